@@ -13,6 +13,7 @@ const PURE: &[&str] = &[
     "connect-data",
     "log",
     "mqtt",
+    "mirror",
     "controller",
     "replica",
     "raft",

@@ -199,6 +199,11 @@ impl Log {
         self.log_start_offset == self.log_end_offset
     }
 
+    /// When a batch was last written, also before a restart; `None` if the log has no batch.
+    pub fn last_written(&self) -> Option<Timestamp> {
+        self.segments.as_slice().iter().rev().find(|segment| segment.size() > 0).map(|last| last.modified())
+    }
+
     /// Newest leader epoch known.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.leader_epochs.latest_epoch()
