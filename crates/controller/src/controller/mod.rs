@@ -7,6 +7,7 @@ mod delegation_tokens;
 mod elections;
 mod error;
 mod index;
+mod mirror;
 mod mutation_quotas;
 mod options;
 mod partition_change;

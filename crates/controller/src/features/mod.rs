@@ -167,7 +167,7 @@ impl Feature {
     }
 }
 
-/// The levels of all features that a node of 4.3 supports and registers. Levels that may still change are included only
+/// The levels of all features that a node of 4.3 supports. Levels that may still change are included only
 /// with `unstable_versions` (`unstable.feature.versions.enable`); only `metadata.version` has such levels.
 pub fn supported_features(unstable_versions: bool) -> BTreeMap<String, VersionRange> {
     let latest = match unstable_versions {
@@ -178,6 +178,13 @@ pub fn supported_features(unstable_versions: bool) -> BTreeMap<String, VersionRa
     let mut features: BTreeMap<_, _> =
         Feature::ALL.iter().map(|feature| (feature.name.to_owned(), feature.supported())).collect();
     features.insert(METADATA_VERSION.to_owned(), metadata);
+    features
+}
+
+/// The features with which a node registers: the [supported](supported_features) ones, and Ottla's own, which clients do not see.
+pub fn registered_features(unstable_versions: bool) -> BTreeMap<String, VersionRange> {
+    let mut features = supported_features(unstable_versions);
+    features.insert(ottla_mirror::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features
 }
 

@@ -12,6 +12,7 @@ mod delta;
 mod error;
 mod features;
 mod loader;
+mod mirrors;
 mod partition;
 mod scram;
 #[cfg(test)]
@@ -20,6 +21,7 @@ mod topics;
 
 use std::sync::Arc;
 
+use ottla_mirror::Links;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::metadata::MetadataRecord;
 use ottla_wire::metadata::producer_ids::ProducerIdsRecord;
@@ -34,6 +36,7 @@ pub use delta::{LocalChanges, LocalPartition, MetadataDelta, PartitionChanges};
 pub use error::ReplayError;
 pub use features::FeaturesImage;
 pub use loader::MetadataLoader;
+pub(crate) use mirrors::mirror_record;
 pub use partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 pub use scram::ScramImage;
 pub use topics::{TopicImage, TopicsImage};
@@ -73,6 +76,7 @@ pub struct MetadataImage {
     acls: Arc<AclsImage>,
     scram: Arc<ScramImage>,
     delegation_tokens: Arc<DelegationTokenImage>,
+    mirrors: Arc<Links>,
 }
 
 impl Default for MetadataImage {
@@ -88,6 +92,7 @@ impl Default for MetadataImage {
             acls: Arc::default(),
             scram: Arc::default(),
             delegation_tokens: Arc::default(),
+            mirrors: Arc::default(),
         }
     }
 }
@@ -153,6 +158,11 @@ impl MetadataImage {
         &self.delegation_tokens
     }
 
+    /// Mirrors of other clusters.
+    pub fn mirrors(&self) -> &Links {
+        &self.mirrors
+    }
+
     /// Applies a record. The caller must update [`provenance`](Self::provenance).
     ///
     /// # Errors
@@ -174,6 +184,9 @@ impl MetadataImage {
             | R::RegisterController(_) => self.replay_cluster(record, touched)?,
             R::Topic(_) | R::Partition(_) | R::PartitionChange(_) | R::RemoveTopic(_) | R::ClearElr(_) => {
                 self.replay_topics(record, touched)?;
+            }
+            R::Config(record) if record.resource_type == ottla_mirror::RESOURCE_TYPE => {
+                mirrors::replay(Arc::make_mut(&mut self.mirrors), record);
             }
             R::Config(record) => touched.configs.extend(Arc::make_mut(&mut self.configs).replay(record)),
             R::FeatureLevel(record) => {
@@ -291,6 +304,7 @@ impl MetadataImage {
         self.cluster.write(version, &mut records);
         self.topics.write(version, self.features.is_elr_enabled(), &mut records);
         self.configs.write(&mut records);
+        mirrors::write(&self.mirrors, &mut records);
         self.client_quotas.write(&mut records);
         if self.next_producer_id >= 0 {
             let record = ProducerIdsRecord {

@@ -1,6 +1,7 @@
 //! Producer ids, from blocks that the controller allocates to this broker.
 
 use std::fmt;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use ottla_wire::ErrorCode;
 use ottla_wire::api::allocate_producer_ids::AllocateProducerIdsRequest;
@@ -12,6 +13,8 @@ use crate::ControllerHandle;
 #[derive(Default)]
 pub struct ProducerIds {
     block: Mutex<Block>,
+    /// Ids below this one are not given out.
+    first: AtomicI64,
 }
 
 /// The rest of the current block; empty before the first one.
@@ -28,6 +31,11 @@ impl ProducerIds {
         *self.block.try_lock().expect("a new block is unlocked") = Block { next: 1000, end: 2000 };
     }
 
+    /// Gives up the rest of a block below this id.
+    pub fn discard_below(&self, first: i64) {
+        self.first.fetch_max(first, Ordering::AcqRel);
+    }
+
     /// Returns an unused producer id.
     ///
     /// # Errors
@@ -35,7 +43,7 @@ impl ProducerIds {
     /// `COORDINATOR_LOAD_IN_PROGRESS` if the controller allocates no block. Clients then retry.
     pub async fn next(&self, controller: &ControllerHandle, node_id: i32) -> Result<i64, ErrorCode> {
         let mut block = self.block.lock().await;
-        if block.next == block.end {
+        if block.next == block.end || block.next < self.first.load(Ordering::Acquire) {
             *block = new_block(controller, node_id).await?;
         }
         let id = block.next;

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use ottla_config::{Change, Operation};
+use ottla_mirror::Part;
+use ottla_mirror::topics::is_local_key;
 use ottla_record::Timestamp;
 use ottla_wire::api::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse, AlterConfigsResponse,
@@ -98,6 +100,11 @@ impl Controller {
         let mut changes: Vec<Change> = requested.changes.into_iter().collect::<Result<_, _>>()?;
         if requested.replaces_all {
             changes = replacing(&self.image.configs().texts(&resource), changes);
+        }
+        if resource_type == ConfigResourceType::Topic
+            && !changes.iter().all(|change| is_local_key(&change.name))
+        {
+            self.check_not_mirrored(&resource.name, Some(Part::Configs))?;
         }
         self.alter(&Alteration { resource, changes, is_new: false, via }, inherited)
     }

@@ -156,6 +156,10 @@ impl Controller {
         let mut finalized = self.image.features().all_levels();
         finalized.insert(METADATA_VERSION.to_owned(), version.level());
         finalized.insert(KRAFT_VERSION.to_owned(), self.kraft_version);
+        if !self.image.mirrors().is_empty() {
+            // A broker that does not know mirrors would take writes to their topics.
+            finalized.insert(ottla_mirror::FEATURE.to_owned(), 1);
+        }
         let range = |feature: &Feature| VersionRange {
             min: feature.min_supported_version,
             max: feature.max_supported_version,

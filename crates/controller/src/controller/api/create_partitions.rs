@@ -55,6 +55,7 @@ impl Controller {
         let version = self.metadata_version()?;
         let topic = self.image.topics().topic_by_name(&requested.name).cloned();
         let topic = topic.ok_or(ApiError { code: ErrorCode::UnknownTopicOrPartition, message: None })?;
+        self.check_not_mirrored(&topic.name, None)?;
         let additional = additional(&topic, requested)?;
         if additional > max {
             let message = "Excessively large number of partitions per request.";

@@ -117,7 +117,7 @@ impl Controller {
         Ok((records, result))
     }
 
-    fn check_new_name(&self, name: &str) -> Result<(), ApiError> {
+    pub(in crate::controller) fn check_new_name(&self, name: &str) -> Result<(), ApiError> {
         topic_name::check(name)?;
         if self.image.topics().topic_id(name).is_some() {
             let message = format!("Topic '{name}' already exists.");
@@ -203,7 +203,11 @@ impl Controller {
     }
 
     /// Partitions with replicas that the controller chooses.
-    fn placed(&mut self, version: MetadataVersion, topic: &CreatableTopic) -> Result<Partitions, ApiError> {
+    pub(in crate::controller) fn placed(
+        &mut self,
+        version: MetadataVersion,
+        topic: &CreatableTopic,
+    ) -> Result<Partitions, ApiError> {
         let factor = topic.replication_factor;
         if factor < -1 || factor == 0 {
             return Err(ApiError::new(
@@ -311,7 +315,7 @@ impl Controller {
         VersionedRecord::new(record, version.partition_record_version())
     }
 
-    fn new_topic_id(&mut self) -> Uuid {
+    pub(in crate::controller) fn new_topic_id(&mut self) -> Uuid {
         loop {
             let id = Uuid::random(&mut self.random);
             if self.image.topics().topic(id).is_none() {

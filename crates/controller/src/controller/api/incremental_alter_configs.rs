@@ -1,6 +1,7 @@
-//! IncrementalAlterConfigs, API key 44: changes single configuration values (KIP-339).
+//! IncrementalAlterConfigs, API key 44: changes single configuration values (KIP-339). It also carries the requests about mirrors.
 
 use ottla_config::{Change, Operation};
+use ottla_mirror::messages::{MirrorRequest, MirrorResponse};
 use ottla_record::Timestamp;
 use ottla_wire::api::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -22,6 +23,13 @@ impl Controller {
         request: &IncrementalAlterConfigsRequest,
         via: Via,
     ) -> Outcome<IncrementalAlterConfigsResponse> {
+        if let Some(mirror) = MirrorRequest::within(request) {
+            let malformed =
+                |error| Outcome::unchanged(MirrorResponse::error(ErrorCode::InvalidRequest, error));
+            return mirror
+                .map_or_else(malformed, |request| self.handle_mirror(&request))
+                .map(|response| response.wrap());
+        }
         let requested = request.resources.iter().map(requested).collect();
         let outcome = self.alter_each(requested, via, request.validate_only);
         outcome.map(|results| IncrementalAlterConfigsResponse {

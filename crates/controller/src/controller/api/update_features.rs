@@ -161,7 +161,12 @@ impl Controller {
     }
 
     /// Checks that every node of the cluster supports the level.
-    fn check_supported(&self, current: MetadataVersion, name: &str, level: i16) -> Result<(), String> {
+    pub(in crate::controller) fn check_supported(
+        &self,
+        current: MetadataVersion,
+        name: &str,
+        level: i16,
+    ) -> Result<(), String> {
         let own_id = self.options.node_id;
         let own = self.options.supported_features.get(name).copied();
         supports(&format!("Local controller {own_id}"), own, level)?;

@@ -8,6 +8,7 @@ mod configs;
 mod delegation_tokens;
 mod elections;
 mod feature_levels;
+mod mirror;
 mod mutation_quotas;
 mod partitions;
 mod random;
@@ -94,7 +95,7 @@ pub(super) fn options(config: &str, levels: &[(&str, i16)]) -> ControllerOptions
         let record = FeatureLevelRecord { name: name.into(), feature_level, ..FeatureLevelRecord::default() };
         VersionedRecord::new(record, 0)
     };
-    let supported_features = features::supported_features(true);
+    let supported_features = features::registered_features(true);
     ControllerOptions {
         node_id: 1,
         cluster_id: "cluster".to_owned(),

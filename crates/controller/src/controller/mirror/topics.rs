@@ -1,0 +1,191 @@
+//! Makes the topics of a mirror like those of its source.
+
+use std::collections::BTreeSet;
+
+use ottla_config::{Change as ConfigChange, Operation};
+use ottla_mirror::messages::{Pair, SourceTopic};
+use ottla_mirror::topics::{Relation, is_local_key, raised_epoch, relation};
+use ottla_mirror::{Entry, MirroredTopic, Phase};
+use ottla_record::LeaderEpoch;
+use ottla_wire::Uuid;
+use ottla_wire::api::create_topics::CreatableTopic;
+use ottla_wire::metadata::topic::TopicRecord;
+
+use super::{Change, refused};
+use crate::controller::configs::{Alteration, Inherited, replacing};
+use crate::controller::error::{ApiError, RECORDS_PER_REQUEST_MAX};
+use crate::controller::index::is_reserved;
+use crate::controller::{Controller, Via};
+use crate::image::{ConfigResource, PartitionRegistration, TopicImage};
+use crate::outcome::VersionedRecord;
+
+impl Controller {
+    /// Creates and changes topics. One that is refused gets a warning, and does not hold up the others.
+    pub(super) fn sync_topics(&mut self, change: &mut Change<'_>, topics: &[SourceTopic]) {
+        let inherited = self.inherited();
+        let (mut names, mut ids) = (BTreeSet::new(), BTreeSet::new());
+        for source in topics {
+            // Records that create a name or an id twice could not be replayed.
+            if !names.insert(&source.name) || (!source.id.is_zero() && !ids.insert(source.id)) {
+                continue;
+            }
+            let before = change.records.len();
+            if let Err(error) = self.sync_topic(change, source, &inherited) {
+                change.records.truncate(before);
+                change.warn(&format!("{} is not copied: {}", source.name, error.message.unwrap_or_default()));
+            }
+        }
+    }
+
+    fn sync_topic(
+        &mut self,
+        change: &mut Change<'_>,
+        source: &SourceTopic,
+        inherited: &Inherited,
+    ) -> Result<(), ApiError> {
+        let name = &source.name;
+        let here = self.image.topics().topic_by_name(name).cloned();
+        let relation = relation(change.link, source, here.as_ref().map(|topic| topic.id));
+        let id = match (relation, &here) {
+            (Relation::Left, _) => return Ok(()),
+            (Relation::Taken, _) => return Err(refused("another topic has its name here")),
+            (_, None) => self.create_mirrored(change, source, relation)?,
+            (_, Some(topic)) => {
+                if let Some((other, ..)) =
+                    self.image.mirrors().of_topic(name, topic.id).filter(|(of, ..)| *of != change.name)
+                {
+                    return Err(refused(format!("the mirror {other} has it")));
+                }
+                self.raise_epochs(change, topic, source, relation == Relation::Returning);
+                topic.id
+            }
+        };
+        let mirrored = MirroredTopic { phase: Phase::Following, id, source_id: source.id };
+        if change.link.topic(name) != Some(mirrored) {
+            change.set(Entry::topic(name, &mirrored));
+        }
+        if let Some(configs) = &source.configs {
+            self.sync_configs(change, source, configs, inherited);
+        }
+        self.add_partitions(change, source, id, here.as_deref())
+    }
+
+    /// Returns the topic's id, which is the source's if possible: clients that move then take it for the same topic.
+    fn create_mirrored(
+        &mut self,
+        change: &mut Change<'_>,
+        source: &SourceTopic,
+        relation: Relation,
+    ) -> Result<Uuid, ApiError> {
+        self.check_new_name(&source.name)?;
+        if source.partitions < 1 {
+            return Err(refused("it has no partitions"));
+        }
+        let is_free = relation == Relation::New
+            && !is_reserved(source.id)
+            && self.image.topics().topic(source.id).is_none();
+        let topic_id = if is_free { source.id } else { self.new_topic_id() };
+        let record = TopicRecord { name: source.name.clone(), topic_id, ..TopicRecord::default() };
+        change.records.push(VersionedRecord::new(record, 0));
+        Ok(topic_id)
+    }
+
+    /// Raises the leader epochs that are too near to the source's. A topic that begins to follow gets new ones in any case.
+    fn raise_epochs(
+        &self,
+        change: &mut Change<'_>,
+        topic: &TopicImage,
+        source: &SourceTopic,
+        is_returning: bool,
+    ) {
+        for (&partition, registration) in &topic.partitions {
+            let next = is_returning.then(|| LeaderEpoch(registration.leader_epoch.0.saturating_add(1)));
+            let Some(leader_epoch) = raised_epoch(registration.leader_epoch, source).or(next) else {
+                continue;
+            };
+            let partition_epoch = registration.partition_epoch.wrapping_add(1);
+            let raised = PartitionRegistration {
+                leader_epoch,
+                partition_epoch,
+                ..PartitionRegistration::clone(registration)
+            };
+            change.records.push(self.partition_record(change.version, topic.id, partition, &raised));
+        }
+    }
+
+    /// Adds the partitions that are missing. If they are too many, the next request continues.
+    fn add_partitions(
+        &mut self,
+        change: &mut Change<'_>,
+        source: &SourceTopic,
+        id: Uuid,
+        here: Option<&TopicImage>,
+    ) -> Result<(), ApiError> {
+        let first = here.and_then(|topic| topic.partitions.keys().next_back()).map_or(0, |last| last + 1);
+        let missing = source.partitions.saturating_sub(first).min(RECORDS_PER_REQUEST_MAX as i32);
+        if missing <= 0 {
+            return Ok(());
+        }
+        let existing =
+            here.and_then(|topic| topic.partitions.values().next()).map(|partition| partition.replicas.len());
+        let wanted = existing.unwrap_or_else(|| source.replication_factor.unsigned_abs().into());
+        let replication_factor =
+            i16::try_from(wanted.min(self.image.cluster().brokers.len()).max(1)).unwrap_or(i16::MAX);
+        let layout =
+            CreatableTopic { num_partitions: missing, replication_factor, ..CreatableTopic::default() };
+        for (partition, registration) in (first..).zip(self.placed(change.version, &layout)?) {
+            let leader_epoch =
+                raised_epoch(registration.leader_epoch, source).unwrap_or(registration.leader_epoch);
+            let registration = PartitionRegistration { leader_epoch, ..registration };
+            change.records.push(self.partition_record(change.version, id, partition, &registration));
+        }
+        Ok(())
+    }
+
+    /// Replaces a topic's configuration. A value that this release refuses gets a warning, and the others still apply.
+    fn sync_configs(
+        &self,
+        change: &mut Change<'_>,
+        source: &SourceTopic,
+        configs: &[Pair],
+        inherited: &Inherited,
+    ) {
+        let resource = ConfigResource::topic(source.name.clone());
+        let mut existing = self.image.configs().texts(&resource);
+        existing.retain(|key, _| !is_local_key(key));
+        let set = |pair: &Pair| ConfigChange {
+            name: pair.key.to_string(),
+            operation: Operation::Set,
+            value: Some(pair.value.to_string()),
+        };
+        let changes = replacing(&existing, configs.iter().map(set).collect());
+        let alter = |changes| {
+            self.alter(
+                &Alteration { resource: resource.clone(), changes, is_new: true, via: Via::Broker },
+                inherited,
+            )
+        };
+        let records = alter(changes.clone()).unwrap_or_else(|_| {
+            let (mut valid, mut records) = (Vec::new(), Vec::new());
+            for one in changes {
+                match alter([&valid[..], std::slice::from_ref(&one)].concat()) {
+                    Ok(more) => {
+                        records = more;
+                        valid.push(one);
+                    }
+                    Err(error) => {
+                        change.warn(&format!(
+                            "{} of {} is not copied: {}",
+                            one.name,
+                            source.name,
+                            error.message.unwrap_or_default()
+                        ));
+                    }
+                }
+            }
+            records
+        });
+        let cleared = self.clear_elr_records(&records);
+        change.records.extend(records.into_iter().chain(cleared));
+    }
+}

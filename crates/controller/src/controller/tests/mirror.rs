@@ -1,0 +1,224 @@
+use ottla_mirror::messages::{Action, MirrorRequest, MirrorResponse, Pair, SourceTopic};
+use ottla_mirror::{FEATURE, Phase, Settings};
+use ottla_wire::api::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+use ottla_wire::api::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use ottla_wire::metadata::access_control_entry::AccessControlEntryRecord;
+
+use super::*;
+use crate::image::ConfigResource;
+
+const ID: Uuid = Uuid::from_halves(7, 7);
+
+impl Cluster {
+    fn mirror(&mut self, request: &MirrorRequest) -> MirrorResponse {
+        let outcome =
+            self.controller.handle_incremental_alter_configs(self.now, &request.wrap().unwrap(), Via::Broker);
+        MirrorResponse::within(&self.apply(outcome)).unwrap()
+    }
+
+    fn start_mirror(&mut self, cluster_id: &str) -> MirrorResponse {
+        let client = [(Settings::SERVERS.to_owned(), "old:9092".to_owned())].into();
+        let settings = Settings { client, cluster_id: cluster_id.to_owned(), ..Settings::default() };
+        self.mirror(&MirrorRequest::with_settings(Action::Start, "old", &settings))
+    }
+
+    fn with_topics(&mut self, action: Action, topics: &[SourceTopic]) -> MirrorResponse {
+        self.mirror(&MirrorRequest { topics: topics.to_vec(), ..MirrorRequest::new(action, "old") })
+    }
+
+    fn phase(&self, topic: &str) -> Option<Phase> {
+        Some(self.image().mirrors().of_topic(topic, self.image().topics().topic_id(topic)?)?.2.phase)
+    }
+}
+
+fn orders() -> SourceTopic {
+    SourceTopic {
+        name: "orders".into(),
+        id: ID,
+        partitions: 2,
+        replication_factor: 3,
+        leader_epoch: 4,
+        configs: None,
+    }
+}
+
+fn following() -> Cluster {
+    let mut cluster = Cluster::with_elr(2);
+    assert_eq!(cluster.start_mirror("source").error_message, "");
+    assert_eq!(cluster.with_topics(Action::SyncTopics, &[orders()]).error_message, "");
+    cluster
+}
+
+#[test]
+fn topic_gets_the_id_of_the_source_and_a_higher_epoch() {
+    let mut cluster = following();
+    assert_eq!(cluster.image().topics().topic_id("orders"), Some(ID));
+    assert_eq!(
+        (cluster.partition("orders", 1).leader_epoch.0, cluster.partition("orders", 1).replicas.len()),
+        (65_540, 2)
+    );
+    cluster.with_topics(Action::SyncTopics, &[orders()]);
+    assert_eq!(cluster.last, []);
+    cluster
+        .with_topics(Action::SyncTopics, &[SourceTopic { partitions: 3, leader_epoch: 40_000, ..orders() }]);
+    assert_eq!([0, 2].map(|partition| cluster.partition("orders", partition).leader_epoch.0), [105_536; 2]);
+}
+
+#[test]
+fn producer_ids_move_once() {
+    let mut cluster = following();
+    let next = cluster.image().next_producer_id();
+    assert!(next >= 1 << 40 && next % (1 << 40) == 0, "{next}");
+    cluster.start_mirror("source");
+    assert_eq!((cluster.image().next_producer_id(), cluster.phase("orders")), (next, Some(Phase::Following)));
+    assert!(cluster.start_mirror("other").error_message.contains("follows another cluster"));
+}
+
+#[test]
+fn promotion_takes_its_steps_in_order() {
+    let mut cluster = following();
+    let other = SourceTopic { name: "other".into(), id: Uuid::ZERO, ..orders() };
+    cluster.with_topics(Action::SyncTopics, std::slice::from_ref(&other));
+    assert_code(cluster.with_topics(Action::Open, &[orders()]).error_code, ErrorCode::InvalidRequest);
+    for (topic, is_last) in [(orders(), false), (other, true)] {
+        for action in [Action::Stop, Action::Stop, Action::EndTransactions, Action::Open] {
+            assert_eq!(cluster.with_topics(action, std::slice::from_ref(&topic)).error_message, "");
+        }
+        cluster.with_topics(Action::SyncTopics, std::slice::from_ref(&topic));
+        assert_eq!(
+            (cluster.phase(&topic.name), cluster.partition(&topic.name, 0).leader_epoch.0),
+            (None, 65_543)
+        );
+        assert_eq!(cluster.image().mirrors().is_empty(), is_last);
+    }
+}
+
+#[test]
+fn own_topic_is_neither_mirrored_nor_deleted() {
+    let mut cluster = following();
+    cluster.create(vec![topic("own", 1, 1)]);
+    let own = [SourceTopic { name: "own".into(), id: Uuid::from_halves(8, 8), ..orders() }];
+    assert_eq!(
+        cluster.with_topics(Action::SyncTopics, &own).warnings,
+        ["own is not copied: another topic has its name here"]
+    );
+    assert_code(cluster.with_topics(Action::CopyAnew, &own).error_code, ErrorCode::InvalidRequest);
+    assert_eq!((cluster.phase("own"), cluster.partition("own", 0).leader_epoch.0), (None, 0));
+}
+
+#[test]
+fn topic_with_the_same_id_follows_again() {
+    let mut cluster = following();
+    let id = cluster.create_assigned("back", &[&[1]]);
+    cluster.with_topics(
+        Action::SyncTopics,
+        &[SourceTopic { name: "back".into(), id, leader_epoch: 65_540, ..orders() }],
+    );
+    assert_eq!(
+        (cluster.phase("back"), cluster.partition("back", 0).leader_epoch.0),
+        (Some(Phase::Following), 131_076)
+    );
+}
+
+#[test]
+fn new_copy_has_another_id() {
+    let mut cluster = following();
+    cluster.with_topics(Action::CopyAnew, &[orders()]);
+    assert_eq!(cluster.image().topics().topic_id("orders"), None);
+    cluster.with_topics(Action::SyncTopics, &[orders()]);
+    assert_eq!(cluster.phase("orders"), Some(Phase::Following));
+    assert_ne!(cluster.image().topics().topic_id("orders"), Some(ID));
+}
+
+#[test]
+fn refused_value_keeps_other_configs() {
+    let mut cluster = following();
+    let mut sync = |pairs: &[(&str, &str)]| {
+        let configs =
+            pairs.iter().map(|&(key, value)| Pair { key: key.into(), value: value.into() }).collect();
+        let response =
+            cluster.with_topics(Action::SyncTopics, &[SourceTopic { configs: Some(configs), ..orders() }]);
+        let keys: Vec<String> =
+            cluster.image().configs().texts(&ConfigResource::topic("orders")).into_keys().collect();
+        (response.warnings.len(), keys.join(" "))
+    };
+    assert_eq!(
+        sync(&[("segment.bytes", "100"), ("cleanup.policy", "compact")]),
+        (1, "cleanup.policy".to_owned())
+    );
+    assert_eq!(sync(&[("min.insync.replicas", "2")]), (0, "min.insync.replicas".to_owned()));
+}
+
+#[test]
+fn clients_cannot_change_a_mirrored_topic() {
+    let mut cluster = following();
+    let more =
+        CreatePartitionsTopic { name: "orders".into(), count: 5, assignments: None, ..Default::default() };
+    let request = CreatePartitionsRequest { topics: vec![more], ..Default::default() };
+    let refused = cluster.controller.handle_create_partitions(cluster.now, &request).response;
+    assert_code(refused.results[0].error_code, ErrorCode::PolicyViolation);
+    for (key, value, code) in [
+        ("retention.ms", "1", ErrorCode::PolicyViolation),
+        ("leader.replication.throttled.replicas", "*", ErrorCode::None),
+    ] {
+        let configs =
+            vec![AlterableConfig { name: key.into(), value: Some(value.into()), ..Default::default() }];
+        let resource = AlterConfigsResource {
+            resource_type: 2,
+            resource_name: "orders".into(),
+            configs,
+            ..Default::default()
+        };
+        let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+        let outcome = cluster.controller.handle_incremental_alter_configs(cluster.now, &request, Via::Broker);
+        assert_code(outcome.response.responses[0].error_code, code);
+    }
+}
+
+#[test]
+fn own_acls_stay() {
+    let mut cluster = following();
+    let acl = |principal: &str| AccessControlEntryRecord {
+        id: ID,
+        resource_type: 2,
+        resource_name: "orders".into(),
+        pattern_type: 3,
+        principal: principal.into(),
+        host: "*".into(),
+        operation: 3,
+        permission_type: 3,
+        ..Default::default()
+    };
+    cluster.replay(&acl("User:own").into());
+    let mut sync = |principals: &[&str]| {
+        let acls = principals.iter().map(|principal| acl(principal)).collect();
+        cluster.mirror(&MirrorRequest { acls, ..MirrorRequest::new(Action::SyncAcls, "old") });
+        let mut principals: Vec<String> =
+            cluster.image().acls().rules().map(|rule| rule.principal.to_string()).collect();
+        principals.sort();
+        principals.join(" ")
+    };
+    assert_eq!(sync(&["User:a", "User:b", "User:own"]), "User:a User:b User:own");
+    assert_eq!(sync(&["User:b"]), "User:b User:own");
+}
+
+#[test]
+fn mirror_and_brokers_without_it_exclude_each_other() {
+    let mut foreign = registration(9, 0);
+    foreign.features.retain(|feature| feature.name != FEATURE);
+    assert_code(following().register(&foreign).error_code, ErrorCode::UnsupportedVersion);
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.register(&foreign);
+    assert!(cluster.start_mirror("source").error_message.contains("Broker 9"));
+}
+
+#[test]
+fn snapshot_keeps_mirrors() {
+    let cluster = following();
+    let records = cluster.image().records(MetadataVersion::LATEST_PRODUCTION);
+    let loaded =
+        MetadataImage::of_snapshot(Provenance::NONE, records.iter().map(|record| &record.record)).unwrap();
+    assert_eq!(loaded.mirrors(), cluster.image().mirrors());
+}
