@@ -20,6 +20,7 @@ use crate::coordinator::transaction::{MarkerWriter, Membership, TransactionCoord
 use crate::fetch_sessions::FetchSessions;
 use crate::loggers::Loggers;
 use crate::metrics::{ConnectorMetrics, IdleShare, RequestMetrics};
+use crate::mirror::Mirrors;
 use crate::net::Gates;
 use crate::partitions::Partitions;
 use crate::quotas::Quotas;
@@ -65,6 +66,8 @@ pub(crate) struct Broker {
     pub(crate) telemetry: Telemetry,
     /// Metrics of connectors that run in the process.
     pub(crate) connectors: ConnectorMetrics,
+    /// Mirrors of other clusters.
+    pub(crate) mirrors: Mirrors,
     /// Measures how busy the IO threads are.
     pub(crate) idle_share: IdleShare,
     /// Limits the log lines that clients cause.

@@ -15,6 +15,7 @@ mod fetch_sessions;
 mod internode;
 mod loggers;
 mod metrics;
+mod mirror;
 mod net;
 mod node;
 mod partitions;

@@ -41,6 +41,7 @@ use crate::coordinator::transaction::{
 use crate::fetch_sessions::FetchSessions;
 use crate::internode::{AskError, Asked, Peer, Peers, RemoteBrokers};
 use crate::metrics::{ConnectorMetrics, IdleShare, RequestMetrics};
+use crate::mirror::Mirrors;
 use crate::net::Gates;
 use crate::partitions::{
     Append, Assignment, DirectoryLosses, DirectoryToOpen, OpenPartitions, Partition, Partitions,
@@ -158,6 +159,7 @@ impl Rig {
             gates: Gates::new(&config, &node_clock),
             telemetry: Telemetry::new(&config),
             connectors: ConnectorMetrics::default(),
+            mirrors: Mirrors::default(),
             quotas: Arc::new(Quotas::new(&config, &node_clock)),
             access: AccessControl::new(&config, &node_clock).expect("users").map(Arc::new),
             groups,

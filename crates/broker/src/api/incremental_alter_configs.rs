@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_config::{Change, Operation};
 use ottla_controller::image::ConfigResourceType;
+use ottla_mirror::messages::MirrorRequest;
 use ottla_wire::KafkaString;
 use ottla_wire::api::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -14,7 +15,7 @@ use ottla_wire::{ErrorCode, api::Listener};
 
 use super::alter_configs::{Request, RequestedChange, Verdict, preprocess_all, reassemble};
 use super::forwarding::UNAVAILABLE;
-use super::{RequestContext, broker_loggers};
+use super::{RequestContext, broker_loggers, mirror};
 use crate::broker::Broker;
 
 const DELETE: i8 = 1;
@@ -24,6 +25,9 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
+    if let Some(within) = MirrorRequest::within(&request) {
+        return mirror::handle(broker, context, request, within).await;
+    }
     let resources = request.resources;
     if context.connection.listener == Listener::Controller {
         return ask_controller(broker, context, resources, request.validate_only).await;

@@ -17,6 +17,7 @@ mod forwarding;
 mod group_describe;
 mod guard;
 mod leaders;
+mod mirror;
 mod of_controllers;
 mod reply;
 mod rules;

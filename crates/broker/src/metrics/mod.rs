@@ -8,6 +8,7 @@ mod exposition;
 mod histogram;
 mod idle_share;
 mod metric;
+mod mirrors;
 mod monitor;
 mod partitions;
 mod per_thread;

@@ -2,8 +2,9 @@
 
 use super::exposition::{Exposition, Format, Labels};
 use super::table::node;
-use super::{clients, controller, partitions, sockets};
+use super::{clients, controller, mirrors, partitions, sockets};
 use crate::broker::Broker;
+use crate::mirror;
 
 /// All metrics, in a format that Prometheus reads.
 pub(crate) fn text(broker: &Broker, format: Format) -> String {
@@ -16,6 +17,7 @@ pub(crate) fn text(broker: &Broker, format: Format) -> String {
     clients::encode(&mut out, broker);
     partitions::encode(&mut out, broker);
     broker.connectors.encode(&mut out);
+    mirrors::encode(&mut out, &mirror::status(broker));
     out.finish()
 }
 
@@ -67,6 +69,7 @@ mod tests {
         };
         let samples = move || connectors::FAMILY.metrics.iter().map(of_connectors).collect();
         rig.broker.connectors.read_from(Box::new(samples));
+        mirror::tests::follow(&rig);
         let text = text(&rig.broker, Format::Text);
         let metrics: Vec<&Metric> =
             FAMILIES.iter().flat_map(|family| family.metrics.iter().copied()).collect();

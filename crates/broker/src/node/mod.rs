@@ -118,9 +118,10 @@ impl Node {
         self.access.clone()
     }
 
-    /// Whether the cluster has a topic, according to the metadata of this node.
+    /// Whether the cluster has a topic, according to the metadata of this node. A mirrored one does not count before its promotion: the
+    /// connectors and queries in it still run at the source.
     pub fn has_topic(&self, name: &str) -> bool {
-        self.partitions.topics().by_name(name).is_some()
+        self.partitions.topics().by_name(name).is_some_and(|topic| topic.state.settings().mirror.is_none())
     }
 
     /// Waits for a fatal failure, such as that of the metadata log or of the last log directory. The caller must then stop the

@@ -46,6 +46,7 @@ use crate::fetch_sessions::FetchSessions;
 use crate::internode::{ClusterPeers, Links, Peers, RemoteBrokers};
 use crate::loggers::Loggers;
 use crate::metrics::{ConnectorMetrics, IdleShare, MetricsEndpoint, Monitor, RequestMetrics};
+use crate::mirror::{MirrorPublisher, Mirrors};
 use crate::net::{self, BindError, BoundSocket, Gates};
 use crate::partitions::{
     DirectoryToOpen, LocalLogs, OpenError, OpenPartitions, Opened, Partitions, log_configs,
@@ -291,6 +292,7 @@ fn broker(
         requests: RequestMetrics::new(),
         telemetry: Telemetry::new(config),
         connectors: ConnectorMetrics::default(),
+        mirrors: Mirrors::default(),
         idle_share: IdleShare::default(),
         client_log_limiter: ClientLogLimiter::default(),
         loggers,
@@ -316,6 +318,7 @@ fn publishers(
         Box::new(TransactionPublisher(Arc::clone(&coordinators.transactions))),
         Box::new(SharePublisher(Arc::clone(&coordinators.share_states))),
         Box::new(SharePartitionPublisher(Arc::clone(&coordinators.shares))),
+        Box::new(MirrorPublisher::new(broker)),
         Box::new(GatesPublisher::new(Arc::clone(&broker.gates), config())),
         Box::new(certificates),
         Box::new(AccessPublisher(broker.access.clone())),

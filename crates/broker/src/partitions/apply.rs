@@ -356,12 +356,12 @@ impl Partitions {
     }
 }
 
-/// The log configurations of topics with overrides, which opening the log directories needs.
+/// The log configurations of topics with overrides or a mirror, which opening the log directories needs.
 pub(crate) fn log_configs(image: &MetadataImage, config: &ServerConfig) -> BTreeMap<String, Arc<LogConfig>> {
-    let topics = image
-        .topics()
-        .iter()
-        .filter(|topic| image.configs().values(&ConfigResource::topic(topic.name.clone())).is_some());
+    let topics = image.topics().iter().filter(|topic| {
+        image.configs().values(&ConfigResource::topic(topic.name.clone())).is_some()
+            || image.mirrors().of_topic(&topic.name, topic.id).is_some()
+    });
     let log_config = |topic: &Arc<TopicImage>| {
         (topic.name.to_string(), TopicSettings::of_topic(image, &topic.name, config).log)
     };

@@ -78,6 +78,9 @@ pub(crate) enum AppendFailure {
         "the volume of the log directory is full; free space on it or move partitions to another log directory"
     )]
     NoRoom,
+    /// The topic follows another cluster. The text says which, and how to open it.
+    #[error("{0}")]
+    Mirrored(String),
     /// A transactional batch or a marker without a valid producer id and epoch.
     #[error("a transaction needs a producer id and epoch")]
     NoProducer,
@@ -91,7 +94,8 @@ impl AppendFailure {
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
             Self::Partition(error) => error.code(),
-            Self::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
+            // Producers retry after this error, so they can move to a mirror before its promotion.
+            Self::NotEnoughReplicas { .. } | Self::Mirrored(_) => ErrorCode::NotEnoughReplicas,
             Self::NoRoom => ErrorCode::KafkaStorageError,
             Self::NoProducer => ErrorCode::InvalidRequest,
             Self::Log(error) => append_error_code(error),
@@ -166,8 +170,8 @@ pub(crate) enum DeleteFailure {
     /// The partition cannot be changed.
     #[error(transparent)]
     Partition(#[from] PartitionError),
-    /// The topic is compacted without `delete` in its `cleanup.policy`.
-    #[error("records of a topic without cleanup.policy=delete cannot be deleted")]
+    /// The topic is compacted without `delete` in its `cleanup.policy`, or follows another cluster.
+    #[error("records of a mirrored topic, or of one without cleanup.policy=delete, cannot be deleted")]
     Policy,
     /// The offset is negative.
     #[error("offset {0} is negative; only -1 is allowed, for the high watermark")]

@@ -189,9 +189,17 @@ impl Partition {
     ) -> Result<(), FollowError> {
         let _no_other_role = self.truncating.lock();
         self.check_follows(epoch)?;
+        Ok(self.change_log(|manager| change(&self.name(), manager))?)
+    }
+
+    /// Changes the log through its directory. `truncating` must be locked.
+    pub(super) fn change_log(
+        &self,
+        change: impl FnOnce(&mut LogManager) -> Result<bool, ManagerError>,
+    ) -> Result<(), ManagerError> {
         let directory = self.directory();
         if let Some(manager) = directory.manager().as_mut() {
-            change(&self.name(), manager)?;
+            change(manager)?;
         }
         self.with_log(|log| self.high_watermark.store(log.high_watermark().0, Ordering::SeqCst));
         Ok(())

@@ -63,6 +63,8 @@ pub(crate) struct Partition {
     pub(super) in_sync: AtomicU32,
     /// Whether the replica was deleted or moved to another broker: its log is out of use.
     retired: AtomicBool,
+    /// Whether a mirror keeps the partition read-only.
+    pub(super) is_mirrored: AtomicBool,
     /// A copy of the log's high watermark, which requests read without the lock.
     pub(super) high_watermark: AtomicI64,
     waiters: Waiters,
@@ -126,6 +128,7 @@ impl Partition {
             replicas: AtomicU32::new(0),
             in_sync: AtomicU32::new(0),
             retired: AtomicBool::new(false),
+            is_mirrored: AtomicBool::new(false),
             high_watermark: AtomicI64::new(high_watermark.0),
             waiters: Waiters::default(),
             flushing: Mutex::new(()),
@@ -344,6 +347,7 @@ impl Partition {
         if append.leader_epoch.is_some_and(|epoch| epoch != leader_epoch) {
             return Err(PartitionError::NotLeader.into());
         }
+        self.check_not_mirrored()?;
         let options = LeaderAppendOptions {
             leader_epoch,
             origin: append.origin,
@@ -454,7 +458,8 @@ impl Partition {
             TimestampQuery::Latest => TimestampAnswer::Found(TimestampAndOffset {
                 timestamp: Timestamp::NONE,
                 offset: last_fetchable,
-                leader_epoch: Some(leader_epoch),
+                // A consumer would take an epoch that the log does not know for a truncation.
+                leader_epoch: if self.is_mirrored() { log.latest_epoch() } else { Some(leader_epoch) },
             }),
             TimestampQuery::Earliest | TimestampQuery::EarliestLocal => {
                 log.offset_for_timestamp(query)?.map_or(TimestampAnswer::Nothing, TimestampAnswer::Found)
@@ -475,7 +480,7 @@ impl Partition {
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<OffsetAndEpoch>, PartitionError> {
         self.check_epoch(current_leader_epoch)?;
-        Ok(self.with_log(|log| log.end_offset_for_epoch(epoch)))
+        Ok(self.with_log(|log| self.end_of_epoch(log, epoch)))
     }
 
     /// Deletes the records below an offset, or below the high watermark for -1. Returns the new log start offset.
@@ -483,7 +488,7 @@ impl Partition {
         const HIGH_WATERMARK: i64 = -1;
         self.check_leader()?;
         let policy = self.topic.settings().log.cleanup_policy;
-        if policy.compact && !policy.delete {
+        if (policy.compact && !policy.delete) || self.is_mirrored() {
             return Err(DeleteFailure::Policy);
         }
         self.with_log(|log| {

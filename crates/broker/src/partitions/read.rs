@@ -101,7 +101,7 @@ impl Partition {
         }
         match &read.reader {
             Reader::Follower(follower) => self.read_for_follower(read, follower),
-            Reader::OfLeader | Reader::OfAnyReplica => self.with_log(|log| read_log(log, read)),
+            Reader::OfLeader | Reader::OfAnyReplica => self.with_log(|log| read_log(self, log, read)),
         }
     }
 
@@ -117,7 +117,7 @@ impl Partition {
                 };
                 return Err(error.into());
             }
-            let mut found = read_log(log, read)?;
+            let mut found = read_log(self, log, read)?;
             if let Found::Records { read: records, .. } = &found.found
                 && follower.is_first_look
             {
@@ -169,10 +169,10 @@ impl Partition {
     }
 }
 
-fn read_log(log: &mut Log, read: &Read) -> Result<PartitionRead, ReadFailure> {
+fn read_log(partition: &Partition, log: &mut Log, read: &Read) -> Result<PartitionRead, ReadFailure> {
     let (high_watermark, last_stable_offset) = (log.high_watermark(), log.last_stable_offset());
     let (log_start_offset, log_end_offset) = (log.log_start_offset(), log.log_end_offset());
-    let found = match diverging_epoch(log, read)? {
+    let found = match diverging_epoch(partition, log, read)? {
         Some(diverging) => Found::Diverging(diverging),
         None => {
             let options = ReadOptions {
@@ -190,9 +190,15 @@ fn read_log(log: &mut Log, read: &Read) -> Result<PartitionRead, ReadFailure> {
 }
 
 /// Where the reader's log diverges from this one, if it does.
-fn diverging_epoch(log: &Log, read: &Read) -> Result<Option<OffsetAndEpoch>, ReadFailure> {
+fn diverging_epoch(
+    partition: &Partition,
+    log: &Log,
+    read: &Read,
+) -> Result<Option<OffsetAndEpoch>, ReadFailure> {
     let Some(last_fetched) = read.last_fetched_epoch else { return Ok(None) };
-    let Some(end) = log.end_offset_for_epoch(last_fetched) else { return Err(ReadFailure::EpochOutOfRange) };
+    let Some(end) = partition.end_of_epoch(log, last_fetched) else {
+        return Err(ReadFailure::EpochOutOfRange);
+    };
     let is_diverging = end.leader_epoch < last_fetched || end.offset < read.offset;
     Ok(is_diverging.then_some(end))
 }

@@ -82,7 +82,12 @@ impl Replication {
         Timestamp(i64::try_from(self.elapsed().as_millis()).unwrap_or(i64::MAX))
     }
 
-    /// The same time as a duration.
+    /// Wall-clock time.
+    pub(super) fn wall_time(&self) -> Timestamp {
+        Timestamp(self.clock.now_ms())
+    }
+
+    /// The monotonic time as a duration.
     pub(super) fn elapsed(&self) -> Duration {
         self.clock.monotonic()
     }

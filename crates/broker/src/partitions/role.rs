@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use ottla_log::leader_epoch::EpochEntry;
 use ottla_log::log::Log;
 use ottla_log::offsets::LogOffsetMetadata;
+use ottla_mirror::Phase;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_replica::{
     Acknowledgement, CommittedIsr, Fetch, Leader, Outcome, Proposal, Settings, TopicIdPartition, Wait,
@@ -38,6 +39,7 @@ impl Partition {
         let is_changed = {
             // A follower finishes truncating before it can lead: a leader's log is never truncated.
             let _not_truncating = self.truncating.lock();
+            self.make_accepted_cut(assignment);
             self.with_log(|log| self.assign_role(assignment, log))
         };
         if is_changed {
@@ -61,6 +63,7 @@ impl Partition {
         self.replicas.store(count(&assignment.replicas), Ordering::Release);
         self.in_sync.store(count(&assignment.isr), Ordering::Release);
         self.known_epoch.store(assignment.leader_epoch.0, Ordering::Release);
+        self.is_mirrored.store(self.mirror_phase().is_some(), Ordering::Release);
         if assignment.leader == self.replication.node_id {
             self.lead(&mut role, assignment, log);
         } else {
@@ -91,8 +94,14 @@ impl Partition {
         };
         let Role::Leads(leader) = role else { return };
         self.epoch_start_offset.store(leader.epoch_start().0, Ordering::Release);
-        // After a restart within the same epoch the log already has an entry for it.
-        if is_new_epoch && log.poison().is_none() && log.latest_epoch().is_none_or(|latest| latest < epoch) {
+        if self.mirror_phase().is_some_and(|phase| phase < Phase::Ending) {
+            // This removes no record, only epochs of this cluster without any. It fails only for a log that is out of use.
+            let _ = log.truncate_to(log_end, now);
+        } else if is_new_epoch
+            && log.poison().is_none()
+            && log.latest_epoch().is_none_or(|latest| latest < epoch)
+        {
+            // After a restart within the same epoch the log already has an entry for it.
             log.assign_epoch_start_offset(EpochEntry { epoch, start_offset: log_end });
         }
         self.leader_epoch.store(epoch.0, Ordering::Release);

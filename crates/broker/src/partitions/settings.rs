@@ -8,6 +8,7 @@ use ottla_log::config::{CleanupPolicy, CompressionPolicy, LogConfig};
 use ottla_record::{Codec, Compression, TimestampType};
 use ottla_wire::KafkaString;
 
+use super::mirrored::MirrorSettings;
 use super::quota::ThrottledReplicas;
 
 /// Settings of a topic's partitions.
@@ -21,6 +22,8 @@ pub(crate) struct TopicSettings {
     pub(crate) verifies_transactions: bool,
     /// Replicas that count towards the replication quotas.
     pub(crate) throttled_replicas: ThrottledReplicas,
+    /// What its mirror decides, if it follows another cluster.
+    pub(crate) mirror: Option<MirrorSettings>,
 }
 
 impl TopicSettings {
@@ -31,12 +34,29 @@ impl TopicSettings {
             min_insync_replicas: topic.min_insync_replicas.unsigned_abs(),
             verifies_transactions: node.keys.transaction.transaction_partition_verification_enable,
             throttled_replicas: ThrottledReplicas::new(topic, node.node_id),
+            mirror: None,
         }
+    }
+
+    /// The settings of a topic in the metadata.
+    pub(super) fn of_topic(image: &MetadataImage, topic: &KafkaString, node: &ServerConfig) -> Self {
+        let settings = Self::with_overrides(image, topic, node);
+        let mirror = image.topics().topic_id(topic).and_then(|id| image.mirrors().of_topic(topic, id));
+        let Some((name, link, mirrored)) = mirror else { return settings };
+        let refusal = format!("{topic} follows {}; ottla mirror promote {name} opens it", link.source());
+        // The log starts where the source's does.
+        let log = LogConfig { retention_bytes: None, retention_ms: None, ..LogConfig::clone(&settings.log) };
+        let mirror = MirrorSettings {
+            phase: mirrored.phase,
+            cuts: link.cuts(topic),
+            refusal: format!("{refusal:.1000}"),
+        };
+        Self { log: Arc::new(log), mirror: Some(mirror), ..settings }
     }
 
     /// The settings of a topic with its overrides in the metadata. An override that was valid in an older release and
     /// is not now must not disable the others: without its `cleanup.policy`, retention would delete a compacted topic.
-    pub(super) fn of_topic(image: &MetadataImage, topic: &KafkaString, node: &ServerConfig) -> Self {
+    fn with_overrides(image: &MetadataImage, topic: &KafkaString, node: &ServerConfig) -> Self {
         let Some(overrides) = image.configs().values(&ConfigResource::topic(topic.clone())) else {
             return Self::new(&node.topic_defaults, node);
         };

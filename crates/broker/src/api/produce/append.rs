@@ -221,7 +221,7 @@ impl Outcome {
             AppendFailure::NoRoom | AppendFailure::Log(AppendError::Storage(StorageError::NoRoom(_))) => {
                 outcome.response.error_message = Some(AppendFailure::NoRoom.to_string().into());
             }
-            AppendFailure::Log(AppendError::Corrupt(CorruptBatch::Frame(_))) => {
+            AppendFailure::Mirrored(_) | AppendFailure::Log(AppendError::Corrupt(CorruptBatch::Frame(_))) => {
                 outcome.response.error_message = Some(failure.to_string().into());
             }
             _ => {}
@@ -243,7 +243,7 @@ fn rejection_message(rejected: &RejectedRecordsError) -> KafkaString {
 fn has_log_start(failure: &AppendFailure) -> bool {
     match failure {
         AppendFailure::Partition(_) | AppendFailure::NoRoom | AppendFailure::NoProducer => false,
-        AppendFailure::NotEnoughReplicas { .. } => true,
+        AppendFailure::NotEnoughReplicas { .. } | AppendFailure::Mirrored(_) => true,
         AppendFailure::Log(error) => match error {
             AppendError::Invalid(invalid) => !is_malformed(invalid),
             AppendError::Rejected(_) | AppendError::Producer(_) => true,

@@ -77,9 +77,11 @@ impl MarkerWriter {
 
     async fn append(&self, partition: &Arc<Partition>, end: &TransactionEnd) -> Result<(), ErrorCode> {
         let now = Timestamp(self.clock.now_ms());
-        let info = partition
-            .append_marker(end, None, now, &mut ValidationScratch::new())
-            .map_err(|failure| failure.code())?;
+        let info = match partition.append_marker(end, None, now, &mut ValidationScratch::new()) {
+            // The partition has refused the batches of this transaction, too.
+            Err(AppendFailure::Mirrored(_)) => return Ok(()),
+            appended => appended.map_err(|failure| failure.code())?,
+        };
         let end_offset = info.last_offset + 1;
         if info.must_flush {
             let partition = Arc::clone(partition);

@@ -10,6 +10,7 @@ pub(crate) mod cluster;
 pub(crate) mod connections;
 pub(crate) mod connectors;
 pub(crate) mod logs;
+pub(crate) mod mirrors;
 pub(crate) mod node;
 pub(crate) mod replicas;
 pub(crate) mod requests;
@@ -29,4 +30,5 @@ pub(super) const FAMILIES: &[Family] = &[
     clients::FAMILY,
     cleaner::FAMILY,
     connectors::FAMILY,
+    mirrors::FAMILY,
 ];

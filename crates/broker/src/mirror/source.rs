@@ -1,0 +1,188 @@
+//! The client of a mirror's source.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ottla_client::admin::{
+    ConfigResource, ConfigResourceType, ConfigSource, DescribeConfigsOptions, GroupFilter,
+};
+use ottla_client::{Admin, CallOptions, ClientConfig, ClientError, Purpose, Target};
+use ottla_mirror::messages::SourceTopic;
+use ottla_mirror::topics::{Configuration, SourceValue, configuration};
+use ottla_mirror::{Filter, Settings};
+use ottla_security::{AccessFilter, AccessRule, PatternFilter};
+use ottla_wire::api::Request;
+use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use ottla_wire::{ErrorCode, KafkaString, Versions};
+use tokio::time::Instant;
+
+/// The limit of an operation with its retries, after which the mirror reports the error and begins again.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// From this version of Metadata on, leader epochs are right during reassignments, too.
+const RELIABLE_EPOCHS_VERSION: i16 = 9;
+
+/// How many topics one DescribeConfigs request names. Each has about 40 values in the response.
+const CONFIGS_PER_REQUEST: usize = 500;
+
+/// The client of a source. Its errors are texts for operators.
+pub(super) struct Source {
+    pub(super) admin: Admin,
+    address: String,
+    /// Empty before a survey has found it.
+    cluster_id: String,
+}
+
+impl Source {
+    pub(super) fn new(settings: &Settings) -> Result<Self, String> {
+        // The system chooses buffers that suit a distant source better than Kafka's default does.
+        let defaults = [("client.id", "ottla-mirror"), ("receive.buffer.bytes", "-1")];
+        let given = settings.client.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        let config =
+            ClientConfig::admin(defaults.into_iter().chain(given)).map_err(|error| error.to_string())?;
+        let admin = Admin::new(config).with_timeout(TIMEOUT);
+        Ok(Self { admin, address: settings.source().to_owned(), cluster_id: settings.cluster_id.clone() })
+    }
+
+    /// The metadata of these topics, or of all.
+    pub(super) async fn metadata(&self, names: Option<Vec<KafkaString>>) -> Result<MetadataResponse, String> {
+        let topic = |name| MetadataRequestTopic { name: Some(name), ..MetadataRequestTopic::default() };
+        let topics = names.map(|names| names.into_iter().map(topic).collect());
+        let request =
+            MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
+        let options = CallOptions { deadline: Some(Instant::now() + TIMEOUT), ..CallOptions::default() };
+        let mut version = 0;
+        let body = |chosen| {
+            version = chosen;
+            request.clone()
+        };
+        // A broker that has just started knows no brokers and no topics.
+        let check = |response: &MetadataResponse| match response.brokers.is_empty() {
+            true => ErrorCode::LeaderNotAvailable,
+            false => ErrorCode::None,
+        };
+        let response = self.admin.client().call(&Target::Any, options, body, check).await;
+        let mut response = response.map_err(|error| format!("{} does not answer: {error}", self.address))?;
+        if response.brokers.is_empty() {
+            return Err(format!("{} has no live brokers", self.address));
+        }
+        let found = response.cluster_id.as_deref().unwrap_or_default();
+        if !self.cluster_id.is_empty() && found != self.cluster_id {
+            let (address, expected) = (&self.address, &self.cluster_id);
+            return Err(format!(
+                "{address} leads to the cluster {found} instead of {expected}; give the source's address to ottla mirror start"
+            ));
+        }
+        if version < RELIABLE_EPOCHS_VERSION {
+            response
+                .topics
+                .iter_mut()
+                .flat_map(|topic| &mut topic.partitions)
+                .for_each(|partition| partition.leader_epoch = -1);
+        }
+        Ok(response)
+    }
+
+    /// Sends a request to a leader, once. The connection is not the one for metadata, since a fetch waits for records.
+    pub(super) async fn ask<R: Request>(
+        &self,
+        broker: i32,
+        request: &R,
+        versions: Versions,
+    ) -> Result<R::Response, String> {
+        let client = self.admin.client();
+        let answer = async {
+            let connection =
+                client.broker_connection(broker, Purpose::Coordinator, Instant::now() + TIMEOUT).await?;
+            Ok::<_, ClientError>(connection.call(request, versions, client.config().request_timeout).await?)
+        };
+        answer.await.map_err(|error| format!("broker {broker} of the source: {error}"))
+    }
+
+    /// The configurations that these topics must have here. `defaults` are the values that topics inherit here.
+    pub(super) async fn configurations(
+        &self,
+        topics: &[SourceTopic],
+        defaults: &BTreeMap<String, String>,
+    ) -> BTreeMap<KafkaString, Result<Configuration, ClientError>> {
+        let mut configurations = BTreeMap::new();
+        for topics in topics.chunks(CONFIGS_PER_REQUEST) {
+            let resources: Vec<_> = topics
+                .iter()
+                .map(|topic| ConfigResource::new(ConfigResourceType::Topic, topic.name.clone()))
+                .collect();
+            for (resource, entries) in
+                self.admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await
+            {
+                let wanted = entries.map(|entries| {
+                    let values = entries.iter().filter_map(|entry| {
+                        let is_own = entry.source == ConfigSource::DynamicTopicConfig;
+                        Some(SourceValue { key: &entry.name, value: entry.value.as_deref()?, is_own })
+                    });
+                    configuration(values, defaults)
+                });
+                configurations.insert(resource.name, wanted);
+            }
+        }
+        configurations
+    }
+
+    /// All ACLs; `None` if the source has no authorizer.
+    pub(super) async fn acls(&self) -> Result<Option<BTreeSet<AccessRule>>, String> {
+        let all = AccessFilter {
+            resource_type: None,
+            patterns: PatternFilter::Any,
+            resource_name: None,
+            principal: None,
+            host: None,
+            operation: None,
+            permission: None,
+        };
+        match self.admin.describe_acls(&all).await {
+            Ok(rules) => Ok(Some(rules)),
+            Err(error) if error.code() == ErrorCode::SecurityDisabled => Ok(None),
+            Err(error) => Err(format!(
+                "the source's ACLs cannot be read, which needs DESCRIBE on its cluster, or --without acls: {error}"
+            )),
+        }
+    }
+
+    /// The selected groups: those with committed offsets, and share groups. Fails unless all brokers answer.
+    pub(super) async fn groups(
+        &self,
+        filter: &Filter,
+    ) -> Result<(Vec<KafkaString>, Vec<KafkaString>), String> {
+        let failed = |error: &ClientError| format!("the source's groups cannot be listed: {error}");
+        let (groups, errors) =
+            self.admin.list_groups(&GroupFilter::default()).await.map_err(|error| failed(&error))?;
+        if let Some(error) = errors.first() {
+            return Err(failed(error));
+        }
+        let (mut with_offsets, mut sharing) = (Vec::new(), Vec::new());
+        for group in groups.into_iter().filter(|group| filter.selects(&group.group_id)) {
+            if group.protocol_type == "share" { &mut sharing } else { &mut with_offsets }
+                .push(group.group_id);
+        }
+        Ok((with_offsets, sharing))
+    }
+}
+
+/// The topics in the source's metadata that a filter selects.
+pub(super) fn selected_topics(metadata: &MetadataResponse, filter: &Filter) -> Vec<SourceTopic> {
+    let usable = metadata.topics.iter().filter(|topic| topic.error_code == 0 && !topic.is_internal);
+    let topics = usable.filter_map(|topic| {
+        // During a reassignment a partition has more replicas.
+        let replicas = topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min()?;
+        Some(SourceTopic {
+            name: topic.name.as_ref().filter(|name| filter.selects(name))?.detach(),
+            id: topic.topic_id,
+            partitions: i32::try_from(topic.partitions.len()).ok()?,
+            replication_factor: i16::try_from(replicas).ok()?,
+            leader_epoch: topic.partitions.iter().map(|partition| partition.leader_epoch).max()?,
+            configs: None,
+        })
+    });
+    let mut topics: Vec<SourceTopic> = topics.collect();
+    topics.sort_by(|one, other| one.name.cmp(&other.name));
+    topics
+}

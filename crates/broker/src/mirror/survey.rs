@@ -1,0 +1,186 @@
+//! What a mirror would copy, and what it could not. A broker asks the source, since the brokers must reach it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_mirror::messages::{MirrorResponse, SourceTopic};
+use ottla_mirror::topics::{Relation, relation};
+use ottla_mirror::{Link, Part, Settings, count, listed};
+use ottla_wire::KafkaString;
+use ottla_wire::api::metadata::MetadataResponse;
+
+use super::source::{Source, selected_topics};
+use super::topics::{is_copied, taken_names, topic_defaults};
+use crate::broker::Broker;
+
+#[derive(Default)]
+struct Survey {
+    findings: Vec<String>,
+    warnings: Vec<String>,
+}
+
+/// Fails for what would keep the mirror from copying.
+pub(super) async fn survey(
+    broker: &Broker,
+    name: &str,
+    settings: &Settings,
+) -> Result<MirrorResponse, String> {
+    settings.check()?;
+    let source = Source::new(settings)?;
+    let metadata = source.metadata(None).await?;
+    if is_this_cluster(broker, &metadata) {
+        return Err(format!(
+            "{} is this cluster; --from names the old one, and --bootstrap-server the new one",
+            settings.source()
+        ));
+    }
+    let topics = selected_topics(&metadata, &settings.topic_filter()?);
+    let mut survey = Survey::default();
+    survey.topics(
+        broker,
+        &broker.metadata.image().mirrors().link(name).cloned().unwrap_or_default(),
+        &topics,
+    );
+    if settings.copies(Part::Configs) {
+        survey.configs(broker, &source, &topics).await?;
+    }
+    if settings.copies(Part::Offsets) {
+        let (groups, sharing) = source.groups(&settings.group_filter()?).await?;
+        survey.findings.push(format!("the committed offsets of {}", count(groups.len(), "group")));
+        survey.warn_of("share groups, which start anew", sharing);
+    }
+    if settings.copies(Part::Acls) {
+        survey.acls(broker, &source).await?;
+    }
+    survey.users_and_quotas(broker, &source).await;
+    let texts = |lines: Vec<String>| lines.into_iter().map(KafkaString::from).collect();
+    Ok(MirrorResponse {
+        findings: texts(survey.findings),
+        warnings: texts(survey.warnings),
+        cluster_id: metadata.cluster_id.unwrap_or_default(),
+        ..MirrorResponse::default()
+    })
+}
+
+/// The id alone does not tell: all clusters of some container images have the same one.
+fn is_this_cluster(broker: &Broker, source: &MetadataResponse) -> bool {
+    let image = broker.metadata.image();
+    let listeners = || image.cluster().brokers.values().flat_map(|broker| broker.listeners.values());
+    source.cluster_id.as_ref() == Some(&broker.cluster_id)
+        && source
+            .brokers
+            .iter()
+            .any(|other| listeners().any(|own| own.host == other.host && i32::from(own.port) == other.port))
+}
+
+impl Survey {
+    fn warn_of(&mut self, what: &str, names: Vec<impl std::fmt::Display>) {
+        if !names.is_empty() {
+            self.warnings.push(format!("{what}: {}", listed(names)));
+        }
+    }
+
+    fn topics(&mut self, broker: &Broker, link: &Link, topics: &[SourceTopic]) {
+        let image = broker.metadata.image();
+        let related = |wanted: &[Relation]| -> Vec<&SourceTopic> {
+            let is_so = |topic: &&SourceTopic| {
+                wanted.contains(&relation(link, topic, image.topics().topic_id(&topic.name)))
+            };
+            topics.iter().filter(is_so).collect()
+        };
+        let copied = related(&[Relation::New, Relation::Anew, Relation::Following, Relation::Returning]);
+        let partitions: i64 = copied.iter().map(|topic| i64::from(topic.partitions)).sum();
+        self.findings.push(match copied.is_empty() {
+            true => {
+                "no topic yet: the source has none that is selected and that the mirror's user may describe"
+                    .to_owned()
+            }
+            false => {
+                let names = listed(copied.iter().map(|topic| &topic.name));
+                format!("{} with {}: {names}", count(copied.len(), "topic"), count(partitions, "partition"))
+            }
+        });
+        let names =
+            |topics: Vec<&'_ SourceTopic>| topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>();
+        self.warn_of(
+            "these topics exist here with the same ids, and become read-only",
+            names(related(&[Relation::Returning])),
+        );
+        self.warnings.extend(taken_names(
+            &related(&[Relation::Taken]).iter().map(|topic| &topic.name).collect::<Vec<_>>(),
+        ));
+        let brokers = image.cluster().brokers.len();
+        let fewer = related(&[Relation::New])
+            .into_iter()
+            .filter(|topic| usize::from(topic.replication_factor.unsigned_abs()) > brokers);
+        self.warn_of(
+            &format!(
+                "this cluster has only {}, so these topics get fewer replicas",
+                count(brokers, "broker")
+            ),
+            names(fewer.collect()),
+        );
+    }
+
+    async fn configs(
+        &mut self,
+        broker: &Broker,
+        source: &Source,
+        topics: &[SourceTopic],
+    ) -> Result<(), String> {
+        let mut left_out = BTreeSet::new();
+        for (topic, configuration) in source.configurations(topics, &topic_defaults(broker)).await {
+            let remedy = "which needs DESCRIBE_CONFIGS on it, or --without configs";
+            left_out.extend(
+                configuration
+                    .map_err(|error| {
+                        format!("the configuration of {topic} cannot be read, {remedy}: {error}")
+                    })?
+                    .left_out,
+            );
+        }
+        self.findings.push("their configurations".to_owned());
+        self.warn_of("these keys of topics are not copied", left_out.into_iter().collect());
+        Ok(())
+    }
+
+    async fn acls(&mut self, broker: &Broker, source: &Source) -> Result<(), String> {
+        if broker.access.is_none() {
+            if source.acls().await != Ok(None) {
+                let remedy = "set authorizer.class.name on all nodes";
+                self.warnings.push(format!("this cluster has no authorizer: ACLs are not copied, and each client may do everything; {remedy}"));
+            }
+            return Ok(());
+        }
+        let Some(rules) = source.acls().await? else { return Ok(()) };
+        let (copied, others): (Vec<_>, Vec<_>) = rules.iter().partition(|rule| is_copied(rule));
+        self.findings.push(count(copied.len(), "ACL"));
+        let principals: BTreeSet<&KafkaString> = others.iter().map(|rule| &rule.principal).collect();
+        self.warn_of(
+            "ACLs on the cluster itself are not copied; add those that are needed here for",
+            principals.into_iter().collect(),
+        );
+        Ok(())
+    }
+
+    /// Many sources do not show these to the mirror's user, which is no reason to refuse the mirror.
+    async fn users_and_quotas(&mut self, broker: &Broker, source: &Source) {
+        let image = broker.metadata.image();
+        let users = source.admin.describe_user_scram_credentials(&[]).await.unwrap_or_default();
+        let missing = users.into_iter().filter(|(user, credentials)| {
+            credentials
+                .iter()
+                .flatten()
+                .any(|(mechanism, _)| image.scram().credential(*mechanism, user).is_none())
+        });
+        let what = "no request returns passwords; set them here with ottla configs, or use --users, for";
+        self.warn_of(what, missing.map(|(user, _)| user).collect());
+        let quotas = source.admin.describe_client_quotas(&BTreeMap::new(), false).await.unwrap_or_default();
+        let entities = quotas.into_keys().map(|entity| {
+            let parts = entity
+                .into_iter()
+                .map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>")));
+            parts.collect::<Vec<_>>().join("/")
+        });
+        self.warn_of("quotas are not copied; set them with ottla configs for", entities.collect());
+    }
+}

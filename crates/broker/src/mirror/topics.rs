@@ -1,0 +1,160 @@
+//! Copies topics, their configurations and ACLs, by requests to the controller.
+//!
+//! The live broker with the lowest id does it. If two take themselves for that one, they send the same requests.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_config::Written;
+use ottla_controller::image::{ConfigResource, MetadataImage};
+use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse, Pair, SourceTopic};
+use ottla_mirror::topics::{Relation, is_local_key, raised_epoch, relation};
+use ottla_mirror::{Link, Part, listed};
+use ottla_security::{AccessRule, ResourceType};
+use ottla_wire::{KafkaString, Uuid};
+use tokio::time::{Instant, timeout};
+
+use super::LinkTask;
+use super::source::{Source, selected_topics};
+use super::status::Work;
+use crate::broker::Broker;
+
+const TOPICS_INTERVAL: Duration = Duration::from_secs(5);
+const CONFIGS_INTERVAL: Duration = Duration::from_secs(30);
+const ACLS_INTERVAL: Duration = Duration::from_secs(60);
+
+pub(super) async fn run(task: &LinkTask, source: &Source) {
+    let (mut generation, mut configs_due, mut acls_due) = (0, Instant::now(), Instant::now());
+    loop {
+        let (link, now) = (task.link(), Instant::now());
+        let lowest = task.broker.metadata.peek().cluster().unfenced().map(|broker| broker.id).min();
+        let is_working = lowest == Some(task.broker.config.node_id) && !link.is_paused();
+        if generation != link.generation() || !is_working {
+            (generation, configs_due, acls_due) = (link.generation(), now, now);
+        }
+        if is_working {
+            let topics = copy_topics(task, source, configs_due <= now).await;
+            if topics.is_ok() && configs_due <= now {
+                configs_due = now + CONFIGS_INTERVAL;
+            }
+            let acls = if topics.is_ok() && acls_due <= now { copy_acls(task, source).await } else { Ok(()) };
+            if topics.is_ok() && acls.is_ok() {
+                acls_due = if acls_due <= now { now + ACLS_INTERVAL } else { acls_due };
+                task.state.set_topics_generation(generation);
+            }
+            task.state.report(Work::Topics, topics.and(acls).err());
+        } else {
+            [Work::Topics, Work::Configs, Work::Names]
+                .into_iter()
+                .for_each(|work| task.state.report(work, None));
+        }
+        let _ = timeout(TOPICS_INTERVAL, task.generation_after(generation)).await;
+    }
+}
+
+/// The values that topics inherit on this broker, by key.
+pub(super) fn topic_defaults(broker: &Broker) -> BTreeMap<String, String> {
+    let entries =
+        broker.dynamic_config.layers().describe_topic(&broker.dynamic_config.current(), &Written::default());
+    entries.into_iter().map(|entry| (entry.name, entry.value.unwrap_or_default())).collect()
+}
+
+/// The warning about topics whose names are in use here.
+pub(super) fn taken_names(names: &[&KafkaString]) -> Option<String> {
+    let remedy = "delete them here, or leave them out with --exclude";
+    (!names.is_empty())
+        .then(|| format!("not copied, since other topics have their names here: {}; {remedy}", listed(names)))
+}
+
+async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> Result<(), String> {
+    let all = selected_topics(&source.metadata(None).await?, &task.settings.topic_filter()?);
+    let (image, link) = (task.broker.metadata.image(), task.link());
+    let relation = |topic: &SourceTopic| relation(&link, topic, image.topics().topic_id(&topic.name));
+    let taken: Vec<&KafkaString> =
+        all.iter().filter(|topic| relation(topic) == Relation::Taken).map(|topic| &topic.name).collect();
+    task.state.report(Work::Names, taken_names(&taken));
+    let is_wanted = |topic: &&SourceTopic| match relation(topic) {
+        Relation::New | Relation::Anew | Relation::Returning => true,
+        Relation::Following => checks_configs || differs(&image, &link, topic),
+        Relation::Left | Relation::Taken => false,
+    };
+    let mut topics: Vec<SourceTopic> = all.iter().filter(is_wanted).cloned().collect();
+    let mut unreadable = Vec::new();
+    if task.settings.copies(Part::Configs) {
+        let mut configurations = source.configurations(&topics, &topic_defaults(&task.broker)).await;
+        // A topic is not created without its configuration: retention could delete what compaction must keep.
+        topics.retain_mut(|topic| match configurations.remove(&topic.name) {
+            Some(Ok(wanted)) => {
+                let pair = |(key, value): (String, String)| Pair { key: key.into(), value: value.into() };
+                topic.configs = Some(wanted.values.into_iter().map(pair).collect());
+                true
+            }
+            failed => {
+                unreadable
+                    .extend(failed.and_then(Result::err).map(|error| format!("{} ({error})", topic.name)));
+                false
+            }
+        });
+    }
+    topics.retain(|topic| relation(topic) != Relation::Following || differs(&image, &link, topic));
+    let mut warnings = Vec::new();
+    for request in MirrorRequest::new(Action::SyncTopics, &task.name).for_topics(topics) {
+        if !request.topics.is_empty() {
+            warnings.extend(ask_controller(task, &request).await?.warnings);
+        }
+    }
+    if checks_configs || !warnings.is_empty() {
+        task.state.report(Work::Configs, (!warnings.is_empty()).then(|| listed(&warnings)));
+    }
+    if unreadable.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "configurations cannot be read, which needs DESCRIBE_CONFIGS, or --without configs: {}",
+        listed(unreadable)
+    ))
+}
+
+/// Whether the controller would change a topic that follows.
+fn differs(image: &MetadataImage, link: &Link, source: &SourceTopic) -> bool {
+    let Some(topic) = image.topics().topic_by_name(&source.name) else { return true };
+    let has_other_configs = source.configs.as_ref().is_some_and(|wanted| {
+        let values = image.configs().values(&ConfigResource::topic(source.name.clone()));
+        let values = values.into_iter().flatten().filter(|(key, _)| !is_local_key(key));
+        !values.eq(wanted.iter().map(|pair| (&pair.key, &pair.value)))
+    });
+    has_other_configs
+        || topic.partitions.len() < source.partitions.unsigned_abs() as usize
+        || topic.partitions.values().any(|partition| raised_epoch(partition.leader_epoch, source).is_some())
+        || link.topic(&source.name).is_some_and(|mirrored| mirrored.source_id != source.id)
+}
+
+/// Whether a mirror copies an ACL. One on the cluster could lock out this cluster's own brokers and administrators.
+pub(super) fn is_copied(rule: &AccessRule) -> bool {
+    rule.resource_type != ResourceType::Cluster
+}
+
+async fn copy_acls(task: &LinkTask, source: &Source) -> Result<(), String> {
+    if !task.settings.copies(Part::Acls) || task.broker.access.is_none() {
+        return Ok(());
+    }
+    let Some(rules) = source.acls().await? else { return Ok(()) };
+    let acls = rules.iter().filter(|rule| is_copied(rule)).map(|rule| rule.to_record(Uuid::ZERO)).collect();
+    let request = MirrorRequest { acls, ..MirrorRequest::new(Action::SyncAcls, &task.name) };
+    // One request writes a limited number of records.
+    for _ in 0..=request.acls.len() / 10_000 {
+        ask_controller(task, &request).await?;
+    }
+    Ok(())
+}
+
+async fn ask_controller(task: &LinkTask, request: &MirrorRequest) -> Result<MirrorResponse, String> {
+    let carrier = request.wrap().map_err(|error| error.to_string())?;
+    let response =
+        task.broker.controller.ask(carrier, CARRIER_VERSION).await.map_err(|error| error.to_string())?;
+    match MirrorResponse::within(&response) {
+        Some(response) if response.error_code == 0 => Ok(response),
+        Some(response) => Err(response.error_message.to_string()),
+        None => Err("the active controller does not know mirrors".to_owned()),
+    }
+}
