@@ -34,6 +34,7 @@ mod leader_election;
 mod log_dirs;
 mod man;
 mod metadata_quorum;
+mod mirror;
 mod produce;
 mod producer_perf_test;
 mod reassign_partitions;
@@ -83,6 +84,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     connect::TOOL,
     connector::TOOL,
     webhook::TOOL,
+    mirror::TOOL,
     connect::STANDALONE,
     connect::DISTRIBUTED,
     connect::MIRROR_MAKER,
