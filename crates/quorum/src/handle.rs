@@ -203,7 +203,7 @@ impl ControllerHandle {
     where
         RequestBody: From<R>,
     {
-        let response = self.ask_as(&client, request.into(), version, ELECTION_MAX).await?;
+        let response = self.ask_as(Some(&client), request.into(), version, ELECTION_MAX).await?;
         R::response_in(response).ok_or(ControllerUnavailable::NoneActive)
     }
 
@@ -214,12 +214,13 @@ impl ControllerHandle {
         version: i16,
         limit: Duration,
     ) -> ControllerResult<ResponseBody> {
-        self.ask_as(&ClientOrigin::default(), request, version, limit).await
+        self.ask_as(None, request, version, limit).await
     }
 
+    /// `client` is `None` for a request of this broker itself.
     async fn ask_as(
         &self,
-        client: &ClientOrigin,
+        client: Option<&ClientOrigin>,
         request: RequestBody,
         version: i16,
         limit: Duration,
@@ -230,7 +231,7 @@ impl ControllerHandle {
             let known = leader.borrow_and_update().clone();
             let answer = match known.leader_id {
                 Some(id) if id == self.node_id => {
-                    let (client, listener) = (client.clone(), KafkaString::default());
+                    let (client, listener) = (client.cloned().unwrap_or_default(), KafkaString::default());
                     let answer = self.ask_here(request.clone(), version, Via::Broker, client, listener);
                     answer.await?.filter(|answer| !is_not_controller(answer))
                 }
@@ -278,7 +279,7 @@ impl ControllerHandle {
     /// Sends a request to the controller of another node. `None` if it is not active or cannot be reached.
     async fn ask_there(
         &self,
-        client: &ClientOrigin,
+        client: Option<&ClientOrigin>,
         leader: &LeaderAndEpoch,
         request: &RequestBody,
         version: i16,
@@ -286,13 +287,14 @@ impl ControllerHandle {
         let Some(endpoint) = leader.endpoints.of_listener(&self.listener) else { return Ok(None) };
         let incompatible = ControllerUnavailable::Incompatible(leader.leader_id.unwrap_or(-1));
         let api = request.api_key();
-        let is_forwarded = envelope::is_forwarded(api);
-        let sent = match is_forwarded {
-            true => envelope::wrap(request, version, client).map_err(|_| incompatible)?.into(),
-            false => request.clone(),
+        // The controller authorizes the principal in an envelope. The broker's own is that of its connection.
+        let client = client.filter(|_| envelope::is_forwarded(api));
+        let sent = match client {
+            Some(client) => envelope::wrap(request, version, client).map_err(|_| incompatible)?.into(),
+            None => request.clone(),
         };
         let answer = match self.network.send(&endpoint.host, endpoint.port, sent).await {
-            Ok(ResponseBody::Envelope(answer)) if is_forwarded => {
+            Ok(ResponseBody::Envelope(answer)) if client.is_some() => {
                 envelope::unwrap(api, version, answer).map_err(|_| incompatible)?
             }
             Ok(answer) => Some(answer),

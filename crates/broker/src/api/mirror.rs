@@ -25,15 +25,13 @@ pub(super) async fn handle(
         Ok(request) => request,
         Err(error) => return MirrorResponse::error(ErrorCode::InvalidRequest, error).wrap(),
     };
-    // A mirror creates topics, ACLs and users, as only an administrator may.
-    let (operation, name) = match request.action == Action::Status as i8 {
-        true => (AclOperation::Describe, "DESCRIBE"),
-        false => (AclOperation::Alter, "ALTER"),
+    let (operation, name) = match Action::from_id(request.action) {
+        Some(Action::Status) => (AclOperation::Describe, "DESCRIBE"),
+        Some(Action::SyncTopics | Action::SyncAcls) => (AclOperation::ClusterAction, "CLUSTER_ACTION"),
+        // A mirror creates topics, ACLs and users, as only an administrator may.
+        _ => (AclOperation::Alter, "ALTER"),
     };
-    // Only a node may send an envelope, and it has checked its client or speaks for itself.
-    if !context.connection.is_envelope
-        && context.access(broker).is_some_and(|access| !access.cluster(operation))
-    {
+    if context.access(broker).is_some_and(|access| !access.cluster(operation)) {
         let message = format!("this command needs {name} on the cluster");
         return MirrorResponse::error(ErrorCode::ClusterAuthorizationFailed, message).wrap();
     }
@@ -42,4 +40,25 @@ pub(super) async fn handle(
     }
     let decided = forwarding::ask(broker, context, carrier).await;
     decided.unwrap_or_else(|error| MirrorResponse::error(UNAVAILABLE, error).wrap())
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_security::AccessRules;
+    use ottla_wire::api::{ApiKey, ResponseBody};
+
+    use super::*;
+    use crate::security::AUTHORIZER_CLASS;
+    use crate::testing::Rig;
+
+    #[tokio::test]
+    async fn each_action_needs_a_right_on_the_cluster() {
+        let rig = Rig::with_config(&format!("authorizer.class.name={AUTHORIZER_CLASS}\n"));
+        rig.broker.access.as_ref().unwrap().set_rules(AccessRules::new([]));
+        for action in Action::ALL {
+            let carrier = MirrorRequest::new(*action, "old").wrap().unwrap();
+            let ResponseBody::IncrementalAlterConfigs(carrier) = rig.ask(ApiKey::IncrementalAlterConfigs, 1, &carrier).await else { panic!() };
+            assert_eq!(MirrorResponse::within(&carrier).unwrap().error_code, ErrorCode::ClusterAuthorizationFailed.number());
+        }
+    }
 }

@@ -109,6 +109,18 @@ fn three_nodes_elect_a_controller_and_replicate_its_log() {
     stop(nodes);
 }
 
+/// This network opens no envelope. A controller with an authorizer would refuse one, since it has no principal of the broker.
+#[test]
+fn broker_creates_topics_in_its_own_name() {
+    let rigs: Vec<Rig> = (1..=3).map(rig).collect();
+    let network: Arc<InMemoryNetwork> = Arc::default();
+    let nodes = start(&rigs, &network);
+    let leader = nodes[0].handle.active().unwrap();
+    assert_eq!(nodes[leader as usize % 3].create("a"), Ok(0));
+    network.0.lock().unwrap().clear();
+    stop(nodes);
+}
+
 /// With the `metadata.version` of Kafka 4.2, heartbeats must not have fields that its controllers do not know.
 #[test]
 fn brokers_serve_under_older_controllers() {
