@@ -194,7 +194,7 @@ impl Rig {
 impl Running {
     /// Waits for a response of the controller.
     pub fn wait<F: Future>(&self, future: F) -> F::Output {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
         runtime.block_on(future)
     }
 

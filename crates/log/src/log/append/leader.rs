@@ -15,6 +15,9 @@ use crate::validate::{ValidatedBatch, ValidationOptions, ValidationScratch, vali
 /// Largest size of a marker's batch after decompression; coordinators do not compress them.
 const MARKER_BYTES_MAX: usize = 64 << 10;
 
+/// A batch whose leader epoch is this far below the leader's was copied from another cluster.
+const OTHER_CLUSTER_EPOCHS: i32 = 32_768;
+
 /// How a leader appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderAppendOptions {
@@ -129,6 +132,14 @@ impl Log {
         let producer = self.producers.entry(batch.producer_id)?;
         let first =
             producer.find_duplicate(batch.producer_epoch, batch.base_sequence, batch.last_sequence())?;
+        // The source of a mirror may have given the same id to another producer, whose batch this one must not pass for. A repetition has
+        // the same timestamp, unless the leader sets it.
+        if first.timestamp != batch.max_timestamp && batch.log_append_time().is_none() {
+            let epoch = self.leader_epochs.epoch_for_offset(first.last_offset);
+            if epoch.is_some_and(|epoch| options.leader_epoch.0 - epoch.0 >= OTHER_CLUSTER_EPOCHS) {
+                return None;
+            }
+        }
         Some(AppendInfo {
             first_offset: first.first_offset(),
             last_offset: first.last_offset,
