@@ -13,6 +13,7 @@ mod json_schema;
 mod lz4;
 mod message;
 mod metadata;
+mod mirror;
 mod mqtt;
 mod names;
 mod node;
@@ -45,6 +46,7 @@ pub const TARGETS: &[Target] = &[
     lz4::TARGET,
     message::TARGET,
     metadata::TARGET,
+    mirror::TARGET,
     mqtt::TARGET,
     names::TARGET,
     node::TARGET,

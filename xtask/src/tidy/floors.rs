@@ -221,6 +221,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connect-data",
             "ottla-connectors",
             "ottla-controller",
+            "ottla-mirror",
             "ottla-registry",
             "ottla-gateway",
             "ottla-quorum",
