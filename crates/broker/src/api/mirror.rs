@@ -57,8 +57,15 @@ mod tests {
         rig.broker.access.as_ref().unwrap().set_rules(AccessRules::new([]));
         for action in Action::ALL {
             let carrier = MirrorRequest::new(*action, "old").wrap().unwrap();
-            let ResponseBody::IncrementalAlterConfigs(carrier) = rig.ask(ApiKey::IncrementalAlterConfigs, 1, &carrier).await else { panic!() };
-            assert_eq!(MirrorResponse::within(&carrier).unwrap().error_code, ErrorCode::ClusterAuthorizationFailed.number());
+            let ResponseBody::IncrementalAlterConfigs(carrier) =
+                rig.ask(ApiKey::IncrementalAlterConfigs, 1, &carrier).await
+            else {
+                panic!()
+            };
+            assert_eq!(
+                MirrorResponse::within(&carrier).unwrap().error_code,
+                ErrorCode::ClusterAuthorizationFailed.number()
+            );
         }
     }
 }

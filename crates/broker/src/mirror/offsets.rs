@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_client::{OffsetAndMetadata, TopicPartition};
+use ottla_controller::image::MetadataImage;
 use ottla_group::Response;
 use ottla_mirror::messages::OffsetsStatus;
 use ottla_mirror::offsets::replaces;
@@ -16,7 +18,7 @@ use ottla_wire::api::offset_commit::{
 };
 use ottla_wire::api::offset_fetch::OffsetFetchRequestGroup;
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use super::LinkTask;
 use super::source::Source;
@@ -53,7 +55,9 @@ pub(super) async fn run(task: &LinkTask, source: &Source) {
             let wait = if copied.is_ok() { INTERVAL } else { BACKOFF };
             task.state
                 .report(Work::Offsets, copied.map(|status| task.state.set_offsets(generation, status)).err());
-            sleep(wait).await;
+            // The offsets of a new topic need not wait.
+            let has_changed = |image: &Arc<MetadataImage>| image.mirrors().link(&task.name) != Some(&link);
+            let _ = timeout(wait, task.broker.mirrors.image.subscribe().wait_for(has_changed)).await;
         };
         // After the last step of a promotion that allows it, no offset may be committed: the next one lowers those above the end.
         tokio::select! {

@@ -44,7 +44,7 @@ impl Source {
         Ok(Self { admin, address: settings.source().to_owned(), cluster_id: settings.cluster_id.clone() })
     }
 
-    /// The metadata of these topics, or of all.
+    /// The metadata of these topics, or of all, with the partitions in order.
     pub(super) async fn metadata(&self, names: Option<Vec<KafkaString>>) -> Result<MetadataResponse, String> {
         let topic = |name| MetadataRequestTopic { name: Some(name), ..MetadataRequestTopic::default() };
         let topics = names.map(|names| names.into_iter().map(topic).collect());
@@ -73,6 +73,10 @@ impl Source {
                 "{address} leads to the cluster {found} instead of {expected}; give the source's address to ottla mirror start"
             ));
         }
+        response
+            .topics
+            .iter_mut()
+            .for_each(|topic| topic.partitions.sort_by_key(|partition| partition.partition_index));
         if version < RELIABLE_EPOCHS_VERSION {
             response
                 .topics

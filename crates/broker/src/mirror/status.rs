@@ -152,7 +152,7 @@ fn link_status(broker: &Broker, image: &MetadataImage, link: &Link, state: &Link
 }
 
 /// The other topics to which producers have written that got their ids here before the mirror started. If such a producer writes to a
-/// promoted topic, its batch can pass for a repetition of one from the source.
+/// promoted topic, it can meet the state of another producer with its id.
 fn topics_of_early_producers(broker: &Broker, link: &Link) -> Vec<KafkaString> {
     let (early, topics) = (0..link.early_producers(), broker.partitions.topics());
     let has_early_producer = |partition: &Arc<Partition>| {

@@ -251,7 +251,7 @@ impl PartitionCopy {
         let first = Batches::new(fetched.records).next().and_then(Result::ok).map(|batch| batch.base_offset);
         let start = first.or_else(|| (fetched.high_watermark <= position).then_some(position))?.min(position);
         if log.end() > Offset(0) {
-            self.missed += (start.0 - log.end().0).max(0);
+            self.missed += position.0 - log.end().0;
         }
         Some(start)
     }

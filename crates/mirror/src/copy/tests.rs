@@ -117,7 +117,7 @@ fn source_starts_within_a_batch_above_the_end() {
     assert_eq!(copy.handle_fetched(NOW, NOW, &fetched(11, 20, &[]), &own), None, "no room in this response");
     assert_eq!(copy.handle_fetched(NOW, NOW, &fetched(11, 20, &batch(&[10, 11])), &own), Some(Offset(10)));
     copy.handle_appended(NOW, &Log(vec![0; 12]));
-    assert_eq!((copy.status(NOW).state(), copy.status(NOW).missed_records), (State::Gap, 7));
+    assert_eq!((copy.status(NOW).state(), copy.status(NOW).missed_records), (State::Gap, 8));
 }
 
 #[test]

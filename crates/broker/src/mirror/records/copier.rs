@@ -112,10 +112,11 @@ impl Copied {
         );
     }
 
-    fn handle_metadata(&mut self, now: Timestamp, topic: Option<&MetadataResponseTopic>) {
-        let Some(topic) = topic else { return };
-        let partition =
-            topic.partitions.iter().find(|partition| partition.partition_index == self.partition.index());
+    fn handle_metadata(&mut self, now: Timestamp, topic: &MetadataResponseTopic) {
+        let found = topic
+            .partitions
+            .binary_search_by_key(&self.partition.index(), |partition| partition.partition_index);
+        let partition = found.ok().map(|position| &topic.partitions[position]);
         let is_other =
             !self.source_id.is_zero() && !topic.topic_id.is_zero() && topic.topic_id != self.source_id;
         match (ErrorCode::from(topic.error_code), partition) {
@@ -496,8 +497,9 @@ impl<'a> Copier<'a> {
                     .filter_map(|topic| Some((topic.name.as_deref()?, topic)))
                     .collect();
                 for copied in copies.values_mut() {
-                    let topic = topics.get(copied.partition.topic().name.as_str()).copied();
-                    copied.handle_metadata(now, topic);
+                    if let Some(topic) = topics.get(copied.partition.topic().name.as_str()) {
+                        copied.handle_metadata(now, topic);
+                    }
                 }
             }
             Err(error) => {

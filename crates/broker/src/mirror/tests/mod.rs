@@ -1,12 +1,14 @@
 //! A broker that copies from a source, which is another broker without sockets.
 
+mod random;
+
 use ottla_controller::image::{MetadataLoader, Provenance};
 use ottla_log::log::{FetchIsolation, TimestampQuery};
 use ottla_log::producer_state::AppendOrigin;
 use ottla_log::validate::ValidationScratch;
 use ottla_mirror::messages::{PartitionStatus, State, Transaction};
-use ottla_mirror::{Cut, Entry, MirroredTopic, Phase, RESOURCE_TYPE};
-use ottla_record::{BatchSettings, LeaderEpoch, Offset, ProducerId};
+use ottla_mirror::{Cut, EPOCH_LEAD, Entry, MirroredTopic, Phase, RESOURCE_TYPE};
+use ottla_record::{BatchSettings, LeaderEpoch, Offset, ProducerId, Timestamp};
 use ottla_wire::ErrorCode;
 use ottla_wire::api::metadata::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
 use ottla_wire::api::{Request, RequestBody};
@@ -19,16 +21,20 @@ use super::records::{Answer, Ask, Copier};
 use super::*;
 use crate::partitions::{Append, TimestampAnswer};
 use crate::testing::{
-    NODE, NOW, Rig, TOPIC, TOPIC_ID, answer, batch, batch_of, idempotent_batch, partition_record,
+    NODE, NOW, Rig, TOPIC, TOPIC_ID, answer, batch, batch_at, batch_of, idempotent_batch, partition_record,
 };
 
 const NAME: &str = "old";
 
 /// Gives a broker the metadata in which it leads the topic in this epoch.
 fn publish(rig: &Rig, leader_epoch: i32, entries: impl IntoIterator<Item = Entry>) {
-    let topic = TopicRecord { name: TOPIC.into(), topic_id: TOPIC_ID, ..TopicRecord::default() };
     let partition =
         PartitionRecord { leader_epoch, partition_epoch: leader_epoch, ..partition_record(TOPIC_ID, 0) };
+    publish_partition(rig, partition, entries);
+}
+
+fn publish_partition(rig: &Rig, partition: PartitionRecord, entries: impl IntoIterator<Item = Entry>) {
+    let topic = TopicRecord { name: TOPIC.into(), topic_id: TOPIC_ID, ..TopicRecord::default() };
     let record = |entry: Entry| {
         let (name, value) = (entry.key.into(), entry.value.map(Into::into));
         ConfigRecord {
@@ -58,7 +64,7 @@ fn in_phase(phase: Phase) -> Entry {
 
 /// Makes the topic a mirrored one.
 pub(crate) fn follow(rig: &Rig) {
-    publish(rig, 65_536, [in_phase(Phase::Following)]);
+    publish(rig, EPOCH_LEAD, [in_phase(Phase::Following)]);
 }
 
 fn source_in(epoch: i32) -> Rig {
@@ -116,8 +122,7 @@ async fn copy(source: &Rig, target: &Rig) -> PartitionStatus {
 }
 
 fn batches(rig: &Rig) -> Vec<u8> {
-    let partition = rig.partition(0);
-    partition.read_batches(partition.log_start_offset(), 1 << 20).unwrap().unwrap_or_default()
+    rig.partition(0).all_batches()
 }
 
 fn produce(rig: &Rig, batch: &[u8]) -> Result<(i64, bool), ErrorCode> {
@@ -153,6 +158,22 @@ async fn batches_keep_offsets_epochs_and_producers() {
         "a producer that moves repeats its batch"
     );
     assert_eq!(produce(&target, &idempotent_batch(1, 0, 2)), Ok((5, false)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_producer_with_the_same_id_is_no_repetition() {
+    let (source, target) = (source_in(0), target());
+    source.append_batch(0, &idempotent_batch(1, 0, 0));
+    copy(&source, &target).await;
+    promote(&target);
+    let settings = BatchSettings {
+        producer_id: ProducerId(9),
+        producer_epoch: 0,
+        base_sequence: 0,
+        ..Default::default()
+    };
+    let later = batch_at(1, Timestamp(NOW.0 + 1), settings);
+    assert_eq!(produce(&target, &later), Err(ErrorCode::OutOfOrderSequenceNumber));
 }
 
 #[tokio::test(start_paused = true)]
@@ -206,7 +227,9 @@ async fn lost_records_stay_until_the_cut_is_accepted() {
 
 #[tokio::test(start_paused = true)]
 async fn log_start_follows_the_source() {
-    for (deleted, state, missed) in [(1, State::Copying, 0), (7, State::Gap, 3), (9, State::Gap, 6)] {
+    for (deleted, state, missed) in
+        [(1, State::Copying, 0), (4, State::Gap, 1), (7, State::Gap, 4), (9, State::Gap, 6)]
+    {
         let (source, target) = (source_in(0), target());
         source.append(0, 3);
         copy(&source, &target).await;

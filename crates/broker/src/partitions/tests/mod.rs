@@ -2,6 +2,7 @@
 
 mod eligibility;
 mod metadata;
+mod replicas;
 mod visibility;
 
 use std::path::Path;

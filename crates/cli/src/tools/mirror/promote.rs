@@ -113,9 +113,14 @@ impl Promotion<'_, '_> {
         let ends = stopped.partitions().map(|(topic, partition)| {
             (TopicPartition::new(topic.name.clone(), partition.index), Offset(partition.end_offset))
         });
-        let lowered = offsets::lower_to(&self.mirror.admin, &ends.collect())
-            .await
-            .map_err(|error| self.interrupted(&format!("{error:#}")))?;
+        // After a complete copy an offset is above the end only if it was so at the source, too.
+        let is_complete = !self.is_now && before.topics.iter().all(|topic| topic.phase == Phase::Following);
+        let lowered = match is_complete {
+            true => offsets::Lowered::default(),
+            false => offsets::lower_to(&self.mirror.admin, &ends.collect())
+                .await
+                .map_err(|error| self.interrupted(&format!("{error:#}")))?,
+        };
         self.mirror.command(Action::Open, ended.topics_in(Phase::Ending)).await?;
 
         before.offsets.clone_from(&stopped.offsets);

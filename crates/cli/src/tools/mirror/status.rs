@@ -119,8 +119,8 @@ pub(super) fn notes(overview: &Overview) -> Vec<String> {
     }
     if !overview.topics_of_early_producers.is_empty() {
         notes.push(format!(
-            "producers of {} got their ids before the mirror started, and the source may use the same ids; before one of them writes to a \
-             promoted topic, restart it, with a new transactional.id if it has one",
+            "producers of {} got their ids before the mirror started, and the source may use the same ids; restart them before they write to a \
+             promoted topic, with a new transactional.id if they have one",
             listed(&overview.topics_of_early_producers)
         ));
     }

@@ -19,6 +19,9 @@ use crate::controller::{Controller, Via};
 use crate::image::{ConfigResource, PartitionRegistration, TopicImage};
 use crate::outcome::VersionedRecord;
 
+/// The highest leader epoch of a source. It allows 16,000 moves from one cluster to the next.
+const LEADER_EPOCH_MAX: i32 = 1 << 30;
+
 impl Controller {
     /// Creates and changes topics. One that is refused gets a warning, and does not hold up the others.
     pub(super) fn sync_topics(&mut self, change: &mut Change<'_>, topics: &[SourceTopic]) {
@@ -43,6 +46,9 @@ impl Controller {
         source: &SourceTopic,
         inherited: &Inherited,
     ) -> Result<(), ApiError> {
+        if source.leader_epoch > LEADER_EPOCH_MAX {
+            return Err(refused("its leader epoch leaves no room for higher ones"));
+        }
         let name = &source.name;
         let here = self.image.topics().topic_by_name(name).cloned();
         let relation = relation(change.link, source, here.as_ref().map(|topic| topic.id));
