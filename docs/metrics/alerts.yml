@@ -114,3 +114,19 @@ groups:
         annotations:
           summary: "A database keeps {{ $value }} bytes of its log for the connector {{ $labels.connector }}."
           description: "Resume or restart the connector before the database's disk is full. If it is no longer needed, drop its replication slot."
+      - alert: OttlaMirrorLags
+        expr: "ottla_mirror_lag_seconds > 60"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The copy of {{ $labels.topic }} on {{ $labels.instance }} is more than a minute behind its source."
+          description: "ottla mirror status shows whether the source answers, and the throttle."
+      - alert: OttlaMirrorNeedsDecision
+        expr: "ottla_mirror_partitions{state=~\"DIVERGED|STALE|MADE_ANEW|SOURCE_GONE\"} > 0"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Partitions of the mirror {{ $labels.mirror }} on {{ $labels.instance }} are {{ $labels.state }} and no longer copied."
+          description: "ottla mirror status names them, with the command that continues."

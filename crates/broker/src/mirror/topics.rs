@@ -32,6 +32,11 @@ pub(super) async fn run(task: &LinkTask, source: &Source) {
         if generation != link.generation() || !is_working {
             (generation, configs_due, acls_due) = (link.generation(), now, now);
         }
+        if is_working && configs_due <= now {
+            // A transactional producer that moves here never asks for its coordinator again, which would create this topic. Without it
+            // the producer would wait for ever, instead of learning that its id is unknown.
+            task.broker.transactions.created_partition_of(&task.broker, &task.name).await;
+        }
         if is_working {
             let topics = copy_topics(task, source, configs_due <= now).await;
             if topics.is_ok() && configs_due <= now {
