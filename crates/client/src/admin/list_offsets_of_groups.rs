@@ -113,6 +113,12 @@ impl Admin {
                 results.extend(by_group(response));
                 results
             }
+            // Before Kafka 3.0 a request names one group.
+            Err(error) if is_unsupported(&error) => {
+                let one =
+                    async |id: &KafkaString| (id.clone(), self.list_group_offsets(id, None, false).await);
+                join_all(group_ids.iter().map(one)).await.into_iter().collect()
+            }
             Err(error) => missing(&error),
         }
     }

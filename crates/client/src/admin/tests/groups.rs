@@ -66,6 +66,10 @@ async fn old_nodes_get_one_request_per_group() {
     });
     nodes.set_versions(ApiKey::FindCoordinator, 0, 3);
     nodes.set_versions(ApiKey::OffsetFetch, 0, 7);
-    let results = admin(&nodes).list_offsets_of_groups(&["a".into(), "b".into()]).await;
-    assert!(results.len() == 2 && results.values().all(Result::is_ok), "{results:?}");
+    let admin = admin(&nodes);
+    // The second call knows the coordinators.
+    for _ in 0..2 {
+        let results = admin.list_offsets_of_groups(&["a".into(), "b".into()]).await;
+        assert!(results.len() == 2 && results.values().all(Result::is_ok), "{results:?}");
+    }
 }
