@@ -26,6 +26,9 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The pause after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
+/// How often a registry whose topic follows another cluster checks whether it still does. Until then no leader could write.
+const MIRROR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// How long the registry may take to leave its group.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -118,6 +121,9 @@ impl Member {
         let _ = self.writer.ready(Duration::MAX / 4).await;
         let mut is_reported = false;
         loop {
+            while self.writer.mirror_refusal().await.is_some() {
+                tokio::time::sleep(MIRROR_CHECK_INTERVAL).await;
+            }
             match self.join_and_stay().await {
                 Ok(()) => is_reported = false,
                 Err(error) => {
@@ -205,7 +211,10 @@ impl Member {
     /// Sends heartbeats. Returns when the group rebalances, or with an error when the coordinator has removed this member.
     async fn stay(&mut self, generation_id: i32) -> Result<(), ClientError> {
         loop {
-            tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+            tokio::select! {
+                () = tokio::time::sleep(HEARTBEAT_INTERVAL) => {}
+                () = self.writer.replaced() => return Ok(()),
+            }
             match self.heartbeat(generation_id).await {
                 Ok(()) => {}
                 Err(error) if error.code() == ErrorCode::RebalanceInProgress => return Ok(()),

@@ -29,6 +29,11 @@ impl Change<'_> {
     /// If the leader refuses the connection, waits for the election of another one. The change did not reach the old leader, so it cannot be
     /// made twice.
     pub(super) async fn make(&self, store: &Store) -> Result<Reply, ApiError> {
+        if !store.has_leader()
+            && let Some(reply) = store.change_of_mirror(|state| api::change(state, self.request)).await
+        {
+            return reply;
+        }
         loop {
             let Some(url) = store.leader().await? else {
                 return store.change(|state| api::change(state, self.request)).await;

@@ -64,6 +64,26 @@ impl Store {
         }
     }
 
+    /// Answers a change if the topic follows another cluster: one that needs no record succeeds, such as the registration of a schema that
+    /// exists, with which producers start. `None` for any other topic.
+    pub(super) async fn change_of_mirror<T>(
+        &self,
+        decide: impl FnOnce(&State) -> Result<(Vec<Record>, T), ApiError>,
+    ) -> Option<Result<T, ApiError>> {
+        let Log::Topic { writer, .. } = &self.log else { return None };
+        let refusal = writer.mirror_refusal().await?;
+        writer.catch_up().await;
+        Some(self.work(decide).await.flatten().and_then(|(records, answer)| match records.is_empty() {
+            true => Ok(answer),
+            false => Err(ApiError::new(42205, format!("the registry is read-only: {refusal}"))),
+        }))
+    }
+
+    /// Whether the registries have elected a leader.
+    pub(super) fn has_leader(&self) -> bool {
+        !matches!(&self.log, Log::Topic { membership, .. } if *membership.role.borrow() == Role::Unknown)
+    }
+
     /// The leader's URL; none if this registry is the leader.
     pub(super) async fn leader(&self) -> Result<Option<String>, ApiError> {
         let Log::Topic { membership, .. } = &self.log else { return Ok(None) };

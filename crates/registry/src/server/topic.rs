@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::{CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
+use ottla_client::admin::{
+    CreatePartitionsOptions, CreateTopicsOptions, IsolationLevel, NewPartitions, NewTopic, OffsetSpec,
+};
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError, ConsumerRecords, TopicPartition};
 use ottla_client::producer::{ProduceError, Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{Admin, ClientConfig, ClientError};
@@ -112,6 +114,13 @@ impl TopicWriter {
         Err(ApiError::new(50001, problem))
     }
 
+    /// Waits until the topic is read from its beginning again, since a mirror has replaced it.
+    pub(super) async fn replaced(&self) {
+        if self.progress.clone().wait_for(|progress| !progress.is_ready).await.is_err() {
+            std::future::pending().await
+        }
+    }
+
     /// Writes records in their order and waits until they are read back.
     pub(super) async fn write(&self, records: &[Record]) -> Result<(), ApiError> {
         let Some((producer, _)) = self.clients.as_deref() else {
@@ -147,6 +156,20 @@ impl TopicWriter {
         let Some((_, admin)) = self.clients.as_deref() else { return };
         if let Some(end) = end_of(admin, &TopicPartition::new(&*self.topic, 0)).await {
             self.has_read(end).await;
+        }
+    }
+
+    /// Why the topic takes no writes, if it follows another cluster. Only then does a node of Ottla refuse more partitions by a policy.
+    pub(super) async fn mirror_refusal(&self) -> Option<String> {
+        let (_, admin) = self.clients.as_deref()?;
+        let more = BTreeMap::from([((*self.topic).into(), NewPartitions { total: 2, assignments: None })]);
+        let checked =
+            admin.create_partitions(&more, CreatePartitionsOptions { validate_only: true }).await.ok()?;
+        match checked.into_values().next()? {
+            Err(ClientError::Api(error)) if error.code == ErrorCode::PolicyViolation => {
+                error.message.filter(|message| message.contains("ottla mirror"))
+            }
+            _ => None,
         }
     }
 
@@ -189,8 +212,11 @@ impl Reader {
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
-        if let Err(error) = self.follow().await {
-            tracing::error!(%error, "the schema registry no longer reads its topic");
+        loop {
+            if let Err(error) = self.follow().await {
+                return tracing::error!(%error, "the schema registry no longer reads its topic");
+            }
+            self.progress.send_replace(Progress { next: 0, is_ready: false });
         }
     }
 
@@ -218,18 +244,20 @@ impl Reader {
         }
     }
 
+    /// Returns if a mirror has replaced the topic, which it does only with one that has no schemas.
     async fn follow(&self) -> Result<(), ConsumerError> {
         let config = ConsumerConfig::new([
             ("bootstrap.servers", self.config.bootstrap_servers.as_str()),
             ("client.id", "schema-registry-reader"),
             ("auto.offset.reset", "earliest"),
+            ("allow.auto.create.topics", "false"),
             ("max.poll.records", "5000"),
         ]);
         let config = config.map_err(|error| ClientError::Invalid(error.to_string()))?;
         let mut consumer = Consumer::new(config);
         let partition = TopicPartition::new(self.config.topic.as_str(), 0);
         consumer.assign([partition.clone()]).await?;
-        let mut end = None;
+        let (mut end, mut first_id) = (None, None);
         loop {
             if end.is_none() {
                 end = end_of(&self.admin, &partition).await;
@@ -243,7 +271,14 @@ impl Reader {
                     *progress != before
                 });
             }
-            match consumer.poll(POLL).await {
+            let polled = consumer.poll(POLL).await;
+            let id = consumer.client().metadata().cluster().topic(&self.config.topic).map(|topic| topic.id);
+            if id.is_some_and(|id| !id.is_zero() && *first_id.get_or_insert(id) != id)
+                && self.state.read_recursive().is_empty()
+            {
+                return Ok(());
+            }
+            match polled {
                 Ok(records) => self.replay(&records),
                 Err(error) if error.is_retriable() => {
                     tracing::warn!(%error, "the schema registry cannot read its topic at the moment");
