@@ -218,6 +218,8 @@ pub struct MirrorResponse {
     pub warnings: Vec<KafkaString>,
     /// What a survey has found to copy.
     pub findings: Vec<KafkaString>,
+    /// The source's topics whose names other topics have here.
+    pub taken_names: Vec<KafkaString>,
     /// The id of the surveyed cluster.
     pub cluster_id: KafkaString,
     /// The status of each mirror.

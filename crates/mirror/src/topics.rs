@@ -6,7 +6,7 @@ use ottla_record::LeaderEpoch;
 use ottla_wire::Uuid;
 
 use crate::messages::SourceTopic;
-use crate::{EPOCH_LEAD, Link, Phase};
+use crate::{EPOCH_LEAD, Link, Phase, listed};
 
 /// Keys that decide which records a topic takes and keeps. If the brokers of the two clusters have different defaults for them, the
 /// topic gets the source's value as its own: otherwise a promotion could delete records that the source would have kept.
@@ -54,6 +54,12 @@ pub fn relation(link: &Link, source: &SourceTopic, here: Option<Uuid>) -> Relati
         }
         (Some(_), _) => Relation::Left,
     }
+}
+
+/// The message about topics that are [`Relation::Taken`].
+pub fn name_clash(names: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
+    let remedy = "delete them here, or leave them out with --exclude";
+    format!("topics are not copied, since other topics have their names here: {}; {remedy}", listed(names))
 }
 
 /// The leader epoch that a partition must get, if its own is not far enough above the source's.

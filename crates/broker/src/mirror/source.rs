@@ -19,9 +19,6 @@ use tokio::time::Instant;
 /// The limit of an operation with its retries, after which the mirror reports the error and begins again.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// From this version of Metadata on, leader epochs are right during reassignments, too.
-const RELIABLE_EPOCHS_VERSION: i16 = 9;
-
 /// How many topics one DescribeConfigs request names. Each has about 40 values in the response.
 const CONFIGS_PER_REQUEST: usize = 500;
 
@@ -51,17 +48,12 @@ impl Source {
         let request =
             MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
         let options = CallOptions { deadline: Some(Instant::now() + TIMEOUT), ..CallOptions::default() };
-        let mut version = 0;
-        let body = |chosen| {
-            version = chosen;
-            request.clone()
-        };
         // A broker that has just started knows no brokers and no topics.
         let check = |response: &MetadataResponse| match response.brokers.is_empty() {
             true => ErrorCode::LeaderNotAvailable,
             false => ErrorCode::None,
         };
-        let response = self.admin.client().call(&Target::Any, options, body, check).await;
+        let response = self.admin.client().call(&Target::Any, options, |_| request.clone(), check).await;
         let mut response = response.map_err(|error| format!("{} does not answer: {error}", self.address))?;
         if response.brokers.is_empty() {
             return Err(format!("{} has no live brokers", self.address));
@@ -77,13 +69,6 @@ impl Source {
             .topics
             .iter_mut()
             .for_each(|topic| topic.partitions.sort_by_key(|partition| partition.partition_index));
-        if version < RELIABLE_EPOCHS_VERSION {
-            response
-                .topics
-                .iter_mut()
-                .flat_map(|topic| &mut topic.partitions)
-                .for_each(|partition| partition.leader_epoch = -1);
-        }
         Ok(response)
     }
 

@@ -9,13 +9,14 @@ use ottla_wire::KafkaString;
 use ottla_wire::api::metadata::MetadataResponse;
 
 use super::source::{Source, selected_topics};
-use super::topics::{is_copied, taken_names, topic_defaults};
+use super::topics::{is_copied, topic_defaults};
 use crate::broker::Broker;
 
 #[derive(Default)]
 struct Survey {
     findings: Vec<String>,
     warnings: Vec<String>,
+    taken_names: Vec<KafkaString>,
 }
 
 /// Fails for what would keep the mirror from copying.
@@ -56,6 +57,7 @@ pub(super) async fn survey(
     Ok(MirrorResponse {
         findings: texts(survey.findings),
         warnings: texts(survey.warnings),
+        taken_names: survey.taken_names,
         cluster_id: metadata.cluster_id.unwrap_or_default(),
         ..MirrorResponse::default()
     })
@@ -105,9 +107,7 @@ impl Survey {
             "these topics exist here with the same ids, and become read-only",
             names(related(&[Relation::Returning])),
         );
-        self.warnings.extend(taken_names(
-            &related(&[Relation::Taken]).iter().map(|topic| &topic.name).collect::<Vec<_>>(),
-        ));
+        self.taken_names = names(related(&[Relation::Taken]));
         let brokers = image.cluster().brokers.len();
         let fewer = related(&[Relation::New])
             .into_iter()

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_config::Written;
 use ottla_controller::image::{ConfigResource, MetadataImage};
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse, Pair, SourceTopic};
-use ottla_mirror::topics::{Relation, is_local_key, raised_epoch, relation};
+use ottla_mirror::topics::{Relation, is_local_key, name_clash, raised_epoch, relation};
 use ottla_mirror::{Link, Part, listed};
 use ottla_security::{AccessRule, ResourceType};
 use ottla_wire::{KafkaString, Uuid};
@@ -64,20 +64,13 @@ pub(super) fn topic_defaults(broker: &Broker) -> BTreeMap<String, String> {
     entries.into_iter().map(|entry| (entry.name, entry.value.unwrap_or_default())).collect()
 }
 
-/// The warning about topics whose names are in use here.
-pub(super) fn taken_names(names: &[&KafkaString]) -> Option<String> {
-    let remedy = "delete them here, or leave them out with --exclude";
-    (!names.is_empty())
-        .then(|| format!("not copied, since other topics have their names here: {}; {remedy}", listed(names)))
-}
-
 async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> Result<(), String> {
     let all = selected_topics(&source.metadata(None).await?, &task.settings.topic_filter()?);
     let (image, link) = (task.broker.metadata.image(), task.link());
     let relation = |topic: &SourceTopic| relation(&link, topic, image.topics().topic_id(&topic.name));
     let taken: Vec<&KafkaString> =
         all.iter().filter(|topic| relation(topic) == Relation::Taken).map(|topic| &topic.name).collect();
-    task.state.report(Work::Names, taken_names(&taken));
+    task.state.report(Work::Names, (!taken.is_empty()).then(|| name_clash(taken)));
     let is_wanted = |topic: &&SourceTopic| match relation(topic) {
         Relation::New | Relation::Anew | Relation::Returning => true,
         Relation::Following => checks_configs || differs(&image, &link, topic),

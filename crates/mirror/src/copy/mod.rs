@@ -31,7 +31,7 @@ pub trait CopiedLog {
 pub struct SourceLeader {
     /// The broker.
     pub broker: i32,
-    /// Its epoch; none before Kafka 2.4.
+    /// Its epoch; none if the source does not tell it.
     pub epoch: LeaderEpoch,
 }
 
@@ -143,6 +143,15 @@ impl PartitionCopy {
 
     /// The source's metadata name this leader.
     pub fn handle_leader(&mut self, now: Timestamp, leader: SourceLeader, log: &impl CopiedLog) {
+        // Without an id, only its absence shows that a topic with as many records as this one is another.
+        if !self.has_topic_id && matches!(self.trouble, Some((State::SourceGone, _))) && log.end() > Offset(0)
+        {
+            self.step = Step::Replaced;
+        }
+        if self.step == Step::Replaced {
+            self.leader = Some(leader);
+            return;
+        }
         // Metadata that are older than the known ones cost only a failed request.
         if self.leader != Some(leader) && now >= self.due {
             (self.leader, self.contact) = (Some(leader), None);

@@ -105,6 +105,15 @@ fn topic_without_id_made_anew() {
     assert_eq!(state(&[0, 3], &[0, 0, 0], 0), State::MadeAnew, "a lower epoch");
     assert_eq!(state(&[0, 0], &[0], 0), State::MadeAnew, "a lower end in the same epoch");
     assert_eq!(state(&[0, 0], &[0, 1], 1), State::Diverged);
+    let own = Log(vec![0, 0]);
+    let mut copy = compared(false, &own, &own, 0);
+    copy.handle_failure(NOW, State::SourceGone, "");
+    [0, 1].into_iter().for_each(|epoch| copy.handle_leader(at(9000), leader(epoch), &own));
+    assert_eq!(
+        (copy.status(NOW).state(), copy.question()),
+        (State::MadeAnew, None),
+        "it was gone in between"
+    );
 }
 
 #[test]

@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often a wait says what it waits for.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A mirror, which need not exist yet.
 pub(super) struct Mirror<'a> {

@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
-use ottla_client::{Admin, CallOptions, Target, TopicPartition};
+use ottla_client::{Admin, TopicPartition};
 use ottla_mirror::messages::{Action, MirrorRequest, PartitionCut, PartitionStatus, State};
 use ottla_mirror::{Overview, count};
 use ottla_record::{Batches, Offset};
-use ottla_wire::api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use ottla_wire::{ErrorCode, KafkaString, Versions};
+use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
 use super::cluster::Mirror;
+use super::records::fetch;
 use super::{confirm, offsets};
 use crate::frame::{Arguments, Column, Console, OptionSpec, Stop, write_columns};
 
@@ -25,7 +25,6 @@ pub(super) const SAVE_TO: OptionSpec =
 /// How long the command waits for the partitions to be compared with the source, and for the cut.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const CUTS_PER_REQUEST: usize = 1000;
-const FETCH_BYTES: i32 = 8 << 20;
 
 /// The size at which the next file begins. `dump-log` reads files of up to 2 GiB, as segments are.
 const FILE_BYTES_MAX: usize = 1 << 30;
@@ -170,37 +169,4 @@ fn create(folder: &Path, offset: Offset) -> anyhow::Result<File> {
     let path = folder.join(format!("{:020}.log", offset.0));
     File::create_new(&path)
         .with_context(|| format!("cannot create {}; choose another folder with --save-to", path.display()))
-}
-
-async fn fetch(
-    admin: &Admin,
-    topic: &KafkaString,
-    partition: i32,
-    offset: Offset,
-) -> anyhow::Result<bytes::Bytes> {
-    let client = admin.client();
-    client.metadata().want(topic);
-    let cluster = client.metadata().refresh(client.deadline()).await?;
-    let leader =
-        cluster.leader(topic, partition).context("it has no leader, or this user may not describe it")?;
-    let asked = FetchPartition {
-        partition,
-        fetch_offset: offset.0,
-        partition_max_bytes: FETCH_BYTES,
-        ..FetchPartition::default()
-    };
-    let topics = vec![FetchTopic { topic: topic.clone(), partitions: vec![asked], ..FetchTopic::default() }];
-    let request = FetchRequest { topics, max_bytes: FETCH_BYTES, ..FetchRequest::default() };
-    // Later versions name topics by id.
-    let options = CallOptions { versions: Versions::new(4, 12), ..CallOptions::default() };
-    let response: FetchResponse =
-        client.call(&Target::Broker(leader.id), options, |_| request.clone(), |_| ErrorCode::None).await?;
-    let data = response
-        .responses
-        .into_iter()
-        .flat_map(|topic| topic.partitions)
-        .next()
-        .context("the leader's response is empty")?;
-    ottla_client::ApiError::check(data.error_code, None)?;
-    Ok(data.records.unwrap_or_default())
 }

@@ -4,6 +4,7 @@ mod cluster;
 mod cut;
 mod offsets;
 mod promote;
+mod records;
 mod start;
 mod status;
 mod users;

@@ -150,8 +150,13 @@ impl Promotion<'_, '_> {
         )?;
         // The source may have topics, partitions, configurations and ACLs that are not due to be copied yet.
         let generation = self.mirror.command(Action::Refresh, Vec::new()).await?;
-        let complete =
-            |overview: &Overview| overview.before_topics_of(generation).or_else(|| quiet(overview));
+        // Offsets that cannot be copied must show before the topics stop.
+        let complete = |overview: &Overview| {
+            overview
+                .before_topics_of(generation)
+                .or_else(|| overview.before_offsets_of(generation))
+                .or_else(|| quiet(overview))
+        };
         let overview =
             self.mirror.wait(self.deadline, self.console, complete).await?.map_err(not_promoted)?;
         check_can_follow(&overview)?;

@@ -6,11 +6,15 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use ottla_client::ConfigProviders;
+use ottla_client::admin::TopicSelector;
 use ottla_mirror::messages::{Action, MirrorRequest};
+use ottla_mirror::topics::name_clash;
 use ottla_mirror::{Part, Settings};
+use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
 use super::cluster::Mirror;
+use super::records::has_no_schemas;
 use super::{TOPICS, bytes_per_second, confirm, users};
 use crate::frame::{Arguments, ClientProperties, Console, OptionSpec, Stop, load_properties};
 
@@ -42,6 +46,8 @@ pub(super) const THROTTLE: OptionSpec = OptionSpec::value(
     "With start: how much each broker copies in a second at most, such as 50MiB.",
 );
 
+const SCHEMAS_TOPIC: &str = "_schemas";
+
 /// How long the command waits for the topics to be created.
 const TOPICS_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -56,14 +62,38 @@ pub(super) async fn start(arguments: &Arguments, name: &str, console: &mut Conso
     let mirror = Mirror::open(arguments, name).await?;
     let survey = mirror.send(&MirrorRequest::with_settings(Action::Survey, name, &settings)).await?;
     settings.cluster_id = survey.cluster_id.to_string();
+    // A registry creates its topic with its first request, such as that of a visit to the console.
+    let schemas = KafkaString::from_static(SCHEMAS_TOPIC);
+    let replaces_schemas = survey.taken_names.contains(&schemas)
+        && has_no_schemas(&mirror.admin, &schemas).await.unwrap_or(false);
+    let taken: Vec<_> =
+        survey.taken_names.iter().filter(|name| !(replaces_schemas && **name == schemas)).collect();
+    if !taken.is_empty() {
+        return Err(anyhow!("not started: {}", name_clash(taken)).into());
+    }
     writeln!(console.out(), "From {}, the mirror {name} copies:", settings.source())?;
     survey.findings.iter().try_for_each(|finding| writeln!(console.out(), "  {finding}"))?;
+    if replaces_schemas {
+        writeln!(console.out(), "  {schemas}, in place of the one here, which has no schemas")?;
+    }
     if !users.is_empty() {
         writeln!(console.out(), "  once, {}", users::described(&users))?;
     }
     survey.warnings.iter().try_for_each(|warning| writeln!(console.out(), "Note: {warning}"))?;
     confirm(arguments, console, "Start?")?;
 
+    if replaces_schemas {
+        // A schema may have come while the question was open.
+        if !has_no_schemas(&mirror.admin, &schemas).await? {
+            return Err(anyhow!("not started: {}", name_clash([&schemas])).into());
+        }
+        mirror
+            .admin
+            .delete_topics(&[TopicSelector::Name(schemas)])
+            .await?
+            .into_values()
+            .collect::<Result<(), _>>()?;
+    }
     let request =
         MirrorRequest { bytes_per_second, ..MirrorRequest::with_settings(Action::Start, name, &settings) };
     let generation = mirror.send(&request).await?.generation;
