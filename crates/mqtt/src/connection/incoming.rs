@@ -1,6 +1,6 @@
 //! Messages from the client: QoS, topic aliases, and how many may be under way.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::num::NonZeroU16;
 
 use bytestring::ByteString;
@@ -25,6 +25,11 @@ pub(super) struct Incoming {
     /// Messages on their way to Kafka.
     writes: BTreeMap<WriteId, Write>,
     next_write: u64,
+    /// Identifiers between PUBREL and PUBCOMP.
+    releasing: BTreeSet<NonZeroU16>,
+    /// A message of QoS 2 with one of these identifiers. Some clients, such as rumqttc, use an identifier again without waiting for
+    /// PUBCOMP. After PUBREL this is no repeat, so it waits for the identifier, and later packets wait behind it.
+    early: Option<Box<Publish>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -44,12 +49,17 @@ impl Incoming {
             quota,
             writes: BTreeMap::new(),
             next_write: 0,
+            releasing: BTreeSet::new(),
+            early: None,
         }
     }
 
     /// Whether Kafka keeps up with the client. A client of version 3.1.1 cannot be told how much it may send, and
     /// messages of QoS 0 are not counted in version 5 either. So the socket is not read for a while.
     pub(super) fn has_room(&self) -> bool {
+        if self.early.is_some() {
+            return false;
+        }
         let most = usize::from(self.limits.receive_maximum.get());
         // In version 5, one message of QoS 1 or 2 too many must be read, since it ends the connection.
         self.writes.len() < if self.version == Version::V3 { most } else { 2 * most }
@@ -61,6 +71,11 @@ impl Incoming {
         session: &Session,
         actions: &mut Actions,
     ) -> Result<(), Fault> {
+        if publish.qos == Qos::ExactlyOnce && publish.packet_id.is_some_and(|id| self.releasing.contains(&id))
+        {
+            self.early = Some(Box::new(publish));
+            return Ok(());
+        }
         self.resolve_alias(&mut publish)?;
         self.check(&publish)?;
         if publish.qos != Qos::AtMostOnce && self.version == Version::V5 {
@@ -169,20 +184,28 @@ impl Incoming {
     }
 
     /// PUBREL: the client will not repeat this message of QoS 2.
-    pub(super) fn release(packet_id: NonZeroU16, session: &Session, actions: &mut Actions) {
-        if session.received.contains(&packet_id) {
-            actions.push(Action::Release(packet_id));
-        } else {
+    pub(super) fn release(&mut self, packet_id: NonZeroU16, session: &Session, actions: &mut Actions) {
+        if !session.received.contains(&packet_id) {
             actions.send(Packet::PubComp(Ack::new(packet_id, Reason::PacketIdNotFound)));
+        } else if self.releasing.insert(packet_id) {
+            actions.push(Action::Release(packet_id));
         }
     }
 
     /// The server has forgotten the identifier, which the client may use again.
-    pub(super) fn released(&mut self, packet_id: NonZeroU16, session: &mut Session, actions: &mut Actions) {
+    pub(super) fn released(
+        &mut self,
+        packet_id: NonZeroU16,
+        session: &mut Session,
+        actions: &mut Actions,
+    ) -> Result<(), Fault> {
+        self.releasing.remove(&packet_id);
         if session.received.remove(&packet_id) {
             self.settle();
         }
         actions.send(Packet::PubComp(Ack::new(packet_id, Reason::Success)));
+        let early = self.early.take_if(|publish| publish.packet_id == Some(packet_id));
+        early.map_or(Ok(()), |publish| self.publish(*publish, session, actions))
     }
 
     /// The client may send one more.

@@ -214,7 +214,9 @@ impl Connection {
     pub fn handle_released(&mut self, packet_id: NonZeroU16, now: Duration) {
         let Phase::Open(open) = &mut self.phase else { return };
         open.excuse_silence(now);
-        open.incoming.released(packet_id, &mut open.session, &mut self.actions);
+        if let Err(fault) = open.incoming.released(packet_id, &mut open.session, &mut self.actions) {
+            self.fail(fault);
+        }
     }
 
     /// Says for each filter of [`Action::Subscribe`] whether the client may have its messages.

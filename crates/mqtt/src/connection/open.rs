@@ -56,7 +56,7 @@ impl Open {
         let session = &mut self.session;
         match packet {
             Packet::Publish(publish) => self.incoming.publish(*publish, session, actions)?,
-            Packet::PubRel(ack) => Incoming::release(ack.packet_id, session, actions),
+            Packet::PubRel(ack) => self.incoming.release(ack.packet_id, session, actions),
             Packet::PubAck(ack) => Outgoing::acknowledge(ack.packet_id, session, actions)?,
             Packet::PubRec(ack) => Outgoing::received(&ack, session, actions)?,
             Packet::PubComp(ack) => {

@@ -49,6 +49,21 @@ fn qos_2_is_written_once() {
 }
 
 #[test]
+fn identifier_used_again_before_pubcomp_is_a_new_message() {
+    for version in [Version::V3, Version::V5] {
+        let mut client = Client::online(version);
+        client.publish(publish("a", Qos::ExactlyOnce, 7));
+        client.written(Ok(()));
+        assert_eq!(client.send(Packet::PubRel(ack(7))), ["release 7"]);
+        assert_eq!(client.publish(publish("b", Qos::ExactlyOnce, 7)), [""; 0]);
+        assert!(!client.connection.wants_bytes(), "later messages must not overtake it");
+        client.connection.handle_released(id(7), client.now);
+        assert_eq!(client.events(), ["PUBCOMP 7 success", "write b QoS 2"]);
+        assert_eq!(client.written(Ok(())), ["PUBREC 7 success"]);
+    }
+}
+
+#[test]
 fn refused_messages() {
     for (qos, answer) in [(Qos::AtLeastOnce, "PUBACK"), (Qos::ExactlyOnce, "PUBREC")] {
         let mut client = Client::online_with(connect(Version::V5), limits(1), None);
