@@ -1,5 +1,6 @@
 //! Takes the screenshots of the manual, on a node with realistic data.
 
+use std::net::TcpStream;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -12,7 +13,7 @@ use serde_json::json;
 use super::{Setup, order};
 use crate::browser::{Browser, Scheme};
 use crate::http;
-use crate::process::execute_ok;
+use crate::process::{execute_ok, until};
 use crate::test_bed::TestBed;
 
 /// How long orders are produced before the screenshots: graphs have a point every ten seconds.
@@ -33,6 +34,8 @@ pub(super) fn take(bed: &TestBed, setup: &mut Setup<'_>, browser: &Browser) -> a
     let folder = bed.work().join("console");
     renew(&folder)?;
     if let Some(port) = setup.registry {
+        // The registry opens its port after the node has opened that for clients.
+        until(|| Ok(TcpStream::connect(("127.0.0.1", port)).is_ok()))?;
         register(port)?;
     }
     let is_over = AtomicBool::new(false);
