@@ -9,6 +9,7 @@ const PAGES = /** @type {[string, string, string][]} */ ([
   ["g", "groups", "Groups"],
   ["s", "schemas", "Schemas"],
   ["c", "connectors", "Connectors"],
+  ["w", "webhooks", "Webhooks"],
   ["q", "sql", "SQL"],
   ["a", "access", "Access"],
 ]);

@@ -14,6 +14,7 @@ import { signIn } from "./sign-in.js";
 import { SqlPage } from "./sql.js";
 import { TopicPage } from "./topic.js";
 import { TopicsPage } from "./topics.js";
+import { WebhookPage, WebhooksPage } from "./webhooks.js";
 
 const main = /** @type {HTMLElement} */ (document.querySelector("main"));
 const clusters = /** @type {HTMLElement} */ (document.querySelector("#clusters"));
@@ -55,6 +56,8 @@ function page() {
       return second ? new SchemaPage(second) : new SchemasPage();
     case "connectors":
       return new ConnectorsPage();
+    case "webhooks":
+      return second ? new WebhookPage(second) : new WebhooksPage();
     case "nodes":
       return new NodePage(second);
     case "access":

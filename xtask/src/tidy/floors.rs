@@ -121,6 +121,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-sasl",
             "ottla-security",
             "ottla-connect",
+            "ottla-gateway",
         ],
     ),
     (

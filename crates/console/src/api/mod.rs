@@ -27,6 +27,7 @@ mod search;
 mod sql;
 mod topic_use;
 mod topics;
+mod webhooks;
 
 use std::sync::Arc;
 
@@ -157,6 +158,7 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
         (_, ["schemas", rest @ ..]) => Box::pin(schemas::answer(context, rest, request)),
         (_, ["connector-plugins", rest @ ..]) => Box::pin(connector_plugins::answer(context, rest, request)),
         (_, ["connectors", rest @ ..]) => Box::pin(connectors::answer(context, rest, request)),
+        (Get, ["webhooks"]) => Box::pin(webhooks::list(context)),
         (Post, ["sql"]) => Box::pin(sql::run(context, request)),
         (method, _) => {
             let path = request.path.join("/");

@@ -68,6 +68,7 @@ const FILES: &[File] = files! {
     "/topic-use.js" SCRIPT "topic-use.js",
     "/topic.js" SCRIPT "topic.js",
     "/topics.js" SCRIPT "topics.js",
+    "/webhooks.js" SCRIPT "webhooks.js",
 };
 
 /// The `ETag` of all files, which changes with each build.

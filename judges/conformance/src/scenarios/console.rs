@@ -6,6 +6,7 @@ mod messages;
 mod rights;
 mod screenshots;
 mod users;
+mod webhooks;
 
 use std::fmt::Write as _;
 use std::process::{Command, Stdio};
@@ -102,6 +103,11 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     }
     messages::check(bed, report, &setup.node, &browser)?;
     if !bed.quick {
+        if let Some(port) = setup.webhooks {
+            report.check("a webhook's page explains a wrong signature", || {
+                webhooks::explain_refusal(bed, &setup.node, port, &browser)
+            });
+        }
         let worker = connectors(bed, report, &setup, &browser)?;
         report.check("each page has its screenshot", || screenshots::take(bed, &mut setup, &browser));
         drop(worker);
@@ -239,6 +245,8 @@ struct Setup<'a> {
     page: String,
     /// The port of the schema registry, if there is one.
     registry: Option<u16>,
+    /// The port for webhooks, if there is one.
+    webhooks: Option<u16>,
     /// The port for a Connect worker.
     worker: u16,
     /// The console, if it does not run in the node.
@@ -248,8 +256,8 @@ struct Setup<'a> {
 impl<'a> Setup<'a> {
     /// Our node runs the console, with schemas and SQL. For Apache Kafka's node the console is a separate process.
     fn start(bed: &'a TestBed) -> anyhow::Result<Self> {
-        let ports @ [console, registry, _, worker] = ports::free()?;
-        let [address, schemas, sql, connect] = ports.map(|port| format!("127.0.0.1:{port}"));
+        let ports @ [console, registry, _, worker, webhooks] = ports::free()?;
+        let [address, schemas, sql, connect, hooks] = ports.map(|port| format!("127.0.0.1:{port}"));
         let page = format!("http://{address}/");
         if bed.subject == Product::Ottla {
             let node = bed.fresh_with(
@@ -259,16 +267,24 @@ impl<'a> Setup<'a> {
                     ("ottla.registry.listener", &schemas),
                     ("ottla.sql.listener", &sql),
                     ("ottla.console.connect", &connect),
+                    ("ottla.webhook.listener", &hooks),
                 ],
             )?;
-            return Ok(Self { node, page, registry: Some(registry), worker, _console: None });
+            return Ok(Self {
+                node,
+                page,
+                registry: Some(registry),
+                webhooks: Some(webhooks),
+                worker,
+                _console: None,
+            });
         }
         let node = bed.fresh("console")?;
         let mut command = Command::new(&bed.pair.ottla);
         command.args(["console", "--listen", &address, "--worker", &connect]);
         command.args(["--bootstrap-server", &node.bootstrap()]);
         let server = Server::start(command, console, &node.dir().join("console.log"))?;
-        Ok(Self { node, page, registry: None, worker, _console: Some(server) })
+        Ok(Self { node, page, registry: None, webhooks: None, worker, _console: Some(server) })
     }
 }
 

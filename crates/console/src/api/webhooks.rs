@@ -1,0 +1,101 @@
+//! The webhooks that take events, each with its last events and refusals.
+
+use ottla_gateway::webhook::{TOPIC, TopicState};
+use serde_json::{Value, json};
+
+use super::reader::{Place, Reader, SILENT, described, ranges};
+use super::{Answer, Context, reply};
+use crate::core::range::{PagePositions, Start};
+use crate::server::error::ApiError;
+
+/// All webhooks. Like `ottla webhook list`, this needs the right to read the topic with their settings.
+pub(super) async fn list(context: &Context) -> Answer {
+    let state = read(context).await?;
+    let is_masked = |topic: &str| !context.mask(topic).is_empty();
+    Ok(reply(&json!({"webhooks": to_json(&state, is_masked)})))
+}
+
+/// What the topic says; nothing if no webhook was ever created.
+async fn read(context: &Context) -> Result<TopicState, ApiError> {
+    let mut state = TopicState::default();
+    let access = &context.access;
+    let partitions = match described(&access.admin, TOPIC, None).await {
+        Err(error) if error.status == 404 => return Ok(state),
+        partitions => partitions?,
+    };
+    let all = Place { start: Start::Beginning, until: None, places: PagePositions::default() };
+    let ranges = ranges(&access.admin, TOPIC, &partitions, &all).await?;
+    if let Some(reason) = ranges.missing.values().next() {
+        return Err(ApiError::new(503, format!("{TOPIC} cannot be read: {reason}")));
+    }
+    let _permit = context.services.reader()?;
+    let mut reader = Reader::new(access)?;
+    reader.assign(ranges.units, false).await?;
+    while !reader.is_done() {
+        let round = reader.next().await?;
+        if !round.silent.is_empty() {
+            return Err(ApiError::new(504, format!("{TOPIC} cannot be read: {SILENT}")));
+        }
+        for record in round.records.iter() {
+            state.replay(record.key().unwrap_or_default(), record.value());
+        }
+    }
+    Ok(state)
+}
+
+/// Names the settings one by one, since others are secrets. The id of an event may be a hidden field of its topic.
+fn to_json(state: &TopicState, is_masked: impl Fn(&str) -> bool) -> Vec<Value> {
+    let webhooks = state.webhooks.iter().map(|(name, settings)| {
+        let settings = match settings {
+            Ok(settings) => settings,
+            Err(error) => return json!({"name": name, "failure": error.to_string()}),
+        };
+        let mut journal = state.journal(name);
+        if is_masked(&settings.topic) {
+            journal.stored.iter_mut().for_each(|event| event.id = None);
+        }
+        let at_node = || Some(format!("{}/{name}", state.listeners.values().next()?));
+        let url = settings.public_url.clone().or_else(at_node);
+        json!({"name": name, "topic": settings.topic, "url": url, "journal": journal.to_json()})
+    });
+    webhooks.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn state() -> TopicState {
+        let settings = json!({
+            "topic": "bills", "proof": "bearer", "id": "none", "key": "none", "secrets": [{"value": "sesame"}],
+            "maxBytes": 1, "rate": 1
+        });
+        let journal = json!({
+            "stored": [{"at": 1, "id": "ann@example.com", "partition": 0, "offset": 7}],
+            "refused": [{"at": 2, "status": 401, "cause": "too old", "address": "::1", "count": 3}]
+        });
+        let listener = json!({"url": "http://127.0.0.1:8084"});
+        let mut state = TopicState::default();
+        for (key, value) in
+            [("billing", settings), ("billing@1", journal), ("@1", listener), ("new", json!({}))]
+        {
+            state.replay(key.as_bytes(), Some(value.to_string().as_bytes()));
+        }
+        state
+    }
+
+    #[test]
+    fn refusals_are_shown_and_secrets_are_not() {
+        let shown = json!(to_json(&state(), |_| false));
+        assert_eq!(shown[0]["url"], "http://127.0.0.1:8084/billing");
+        assert_eq!(shown[0]["journal"]["refused"][0]["cause"], "too old");
+        assert!(shown[1]["failure"].is_string());
+        assert!(!shown.to_string().contains("sesame"), "{shown}");
+    }
+
+    #[test]
+    fn ids_are_hidden_if_the_topic_has_hidden_fields() {
+        let id = |is_masked| to_json(&state(), |_| is_masked)[0]["journal"]["stored"][0]["id"].clone();
+        assert_eq!([id(false), id(true)], [json!("ann@example.com"), Value::Null]);
+    }
+}

@@ -1,0 +1,51 @@
+//! The page of a webhook says why requests were refused.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::Command;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anyhow::ensure;
+use ottla_rival::Node;
+
+use crate::browser::Browser;
+use crate::process::execute_ok;
+use crate::test_bed::TestBed;
+
+pub(super) fn explain_refusal(
+    bed: &TestBed,
+    node: &Node<'_>,
+    port: u16,
+    browser: &Browser,
+) -> anyhow::Result<()> {
+    browser.click("Webhooks")?;
+    browser.see("There are no webhooks")?;
+    let webhook = |arguments: &[&str]| {
+        let mut ottla = Command::new(&bed.pair.ottla);
+        ottla.arg("webhook").args(arguments).args(["-b", &node.bootstrap()]);
+        execute_ok(ottla, "secret")
+    };
+    webhook(&["create", "stripe", "--topic", "payments"])?;
+    webhook(&["test", "stripe"])?;
+    send_with_wrong_signature(port)?;
+    browser.click("stripe")?;
+    browser.see("another secret")?;
+    browser.see("1 event stored in payments")?;
+    browser.click("0")?;
+    browser.see("ottla.webhook.id")?;
+    browser.click("Close")
+}
+
+fn send_with_wrong_signature(port: u16) -> anyhow::Result<()> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+    write!(
+        stream,
+        "POST /stripe HTTP/1.0\r\nStripe-Signature: t={now},v1={}\r\nContent-Length: 2\r\n\r\n{{}}",
+        "0".repeat(64)
+    )?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer)?;
+    ensure!(answer.split(' ').nth(1) == Some("401"), "the answer is {answer:?}");
+    Ok(())
+}
