@@ -8,7 +8,7 @@ use ottla_wire::KafkaString;
 use parking_lot::Mutex;
 
 use crate::core::concern::Concern;
-use crate::core::group_health::{GroupHealth, concerns};
+use crate::core::group_health::{GroupHealth, concerns, is_growing};
 use crate::core::history::{History, Number};
 use crate::core::lag::{PartitionLag, Reader, known_offsets, records_behind, stuck};
 
@@ -56,8 +56,15 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
                     history.put(Number::End(own), now_ms, *end as f64);
                 }
             }
-            if lag > 0 && (is_empty(group) || history.progress.is_late(id, now_ms)) {
-                let health = GroupHealth { id: id.to_owned(), lag, is_empty: is_empty(group), stuck: None };
+            let is_growing = lag > 0 && is_growing(&history, id, offsets, now_ms);
+            if lag > 0 && (is_empty(group) || is_growing || history.progress.is_late(id, now_ms)) {
+                let health = GroupHealth {
+                    id: id.to_owned(),
+                    lag,
+                    is_empty: is_empty(group),
+                    is_growing,
+                    stuck: None,
+                };
                 let offsets = if health.is_empty { Offsets::new() } else { offsets.clone() };
                 behind.push((group.group_id.detach(), offsets, health));
             }
