@@ -14,7 +14,7 @@ const PAGE = "200";
  * @param {string} topic
  * @param {Record<string, string>} query
  * @param {"jsonl" | "csv"} format
- * @param {(found: number) => void} report called with the number of messages so far
+ * @param {(found: number, share: number | null) => void} report called with the number of messages so far, and the share of the range that is read
  * @param {AbortSignal} signal
  */
 export async function download(topic, query, format, report, signal) {
@@ -22,6 +22,8 @@ export async function download(topic, query, format, report, signal) {
   const whole = { ...query, from: query.from || "beginning", limit: PAGE, whole: "true" };
   const parts = format === "csv" ? ["time,partition,offset,key,value,headers\r\n"] : [];
   let found = 0;
+  // The total of the first page: that of later ones is only what is left.
+  let total = 0;
   for (let at = query.at || null, isFirst = true; isFirst || at; isFirst = false) {
     const url = address(["topics", topic, "messages"], { ...whole, at });
     at = null;
@@ -30,9 +32,13 @@ export async function download(topic, query, format, report, signal) {
         parts.push(format === "csv" ? asCsv(line.record) : asJson(line.record));
         found += 1;
       }
+      if (line.progress) {
+        total ||= line.progress.total;
+        if (total > 0) report(found, Math.max(0, 1 - line.progress.left / total));
+      }
       if (line.end) at = line.end.next;
     }
-    report(found);
+    report(found, null);
   }
   const file = URL.createObjectURL(new Blob(parts, { type: format === "csv" ? "text/csv" : "application/x-ndjson" }));
   const link = document.createElement("a");

@@ -376,7 +376,9 @@ export class MessageList extends Part {
 
   /** @param {{left: number, total: number}} progress */
   progress({ left, total }) {
-    if (total > 0) this.say(`${this.found()} ${number(total - left)} of ${number(total)} read…`);
+    if (total === 0 || !this.status) return;
+    const bar = h("progress", { value: total - left, max: total });
+    fill(this.status, bar, ` ${this.found()} ${number(total - left)} of ${number(total)} read…`);
   }
 
   /**
@@ -403,10 +405,13 @@ export class MessageList extends Part {
     const saving = new AbortController();
     this.leaving.signal.addEventListener("abort", () => saving.abort());
     const stop = button("Stop", () => saving.abort(), { class: "quiet" });
-    const report = (/** @type {number} */ found) => {
-      if (this.status) fill(this.status, `${number(found)} messages are read for the file… `, stop);
+    const [bar, text] = [h("progress"), h("span")];
+    const report = (/** @type {number} */ found, /** @type {number | null} */ share) => {
+      text.textContent = ` ${number(found)} messages are read for the file… `;
+      if (share != null) bar.value = share;
     };
-    report(0);
+    if (this.status) fill(this.status, bar, text, stop);
+    report(0, null);
     try {
       const found = await download(this.topic, query, format, report, saving.signal);
       this.say(`${plural(found, "message")} saved.`);
