@@ -6,6 +6,9 @@ import { ask } from "./dialog.js";
 import { failure, field, fill, h } from "./dom.js";
 import { bytes, plural } from "./format.js";
 
+/** The changes that the preview lists. With more, the dialog's buttons would be out of sight. */
+const LISTED_MAX = 5;
+
 /**
  * Asks for the nodes, shows what would be copied, and starts.
  * @param {string} topic
@@ -35,7 +38,7 @@ export async function askToMove(topic, factor) {
       const plan = await get(["topics", topic, "moves"], query);
       if (now !== asked) return;
       count = plan.changes.length;
-      const rows = plan.changes.slice(0, 20).map((/** @type {any} */ each) =>
+      const rows = plan.changes.slice(0, LISTED_MAX).map((/** @type {any} */ each) =>
         h("li", null, `Partition ${each.partition}: ${each.from.join(", ")} → ${each.to.join(", ")}, ${bytes(each.bytes)}`),
       );
       fill(
@@ -43,7 +46,7 @@ export async function askToMove(topic, factor) {
         count
           ? h("p", null, `${plural(count, "partition")} will change, and nodes will copy ${bytes(plan.bytes)}.`)
           : h("p", null, "Nothing has to move."),
-        h("ul", null, rows, count > 20 ? h("li", null, `and ${count - 20} more`) : null),
+        h("ul", null, rows, count > LISTED_MAX ? h("li", null, `and ${count - LISTED_MAX} more`) : null),
       );
     } catch (error) {
       fill(preview, failure(error));
