@@ -91,6 +91,8 @@ function show() {
   const shown = main.firstElementChild;
   if (first === "topics" && shown instanceof TopicPage && shown.goTo(second, third, parameters)) return;
   fill(main, session.needsSignIn ? signIn(begin) : page());
+  // On a phone, only some links of a navigation fit.
+  for (const link of document.querySelectorAll("nav [aria-current]")) link.scrollIntoView({ block: "nearest", inline: "nearest" });
   window.scrollTo(0, 0);
 }
 
