@@ -2,10 +2,11 @@
 //! directories, and Apache Kafka's again, while clients continue. Before each exchange, `ottla server --check` must find
 //! nothing that stops the new node. `--test` selects parts by name.
 
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::ensure;
-use ottla_rival::{Cluster, Node, Product};
+use ottla_rival::{Cluster, Kafka, Node, Pair, Product, fetch_jars};
 
 use super::Scenario;
 use super::failover::{check_results, start_clients};
@@ -17,7 +18,7 @@ use crate::test_bed::TestBed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "replacement",
-    about: "nodes of Apache Kafka become ours in place and Apache Kafka's again, under load; --test selects metadata.version, quorum, logins or kills",
+    about: "nodes of Apache Kafka become ours in place and Apache Kafka's again, under load; --test selects metadata-version, kafka-4.2, quorum, sasl or kill",
     is_of_our_tools: false,
     run,
 };
@@ -28,6 +29,8 @@ struct Part {
     /// The release that the cluster was created with, which decides about its `metadata.version`.
     release: &'static str,
     kind: Kind,
+    /// How often all nodes are exchanged, there and back.
+    rounds: u32,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -40,19 +43,26 @@ enum Kind {
     Logins,
     /// Each node is killed instead of stopped.
     Kills,
+    /// Apache Kafka's nodes are those of the release before the latest.
+    Former,
 }
 
 const PARTS: &[Part] = &[
-    Part { name: "metadata-version-3.3-IV3", release: "3.3-IV3", kind: Kind::Static },
-    Part { name: "metadata-version-3.9-IV0", release: "3.9-IV0", kind: Kind::Static },
-    Part { name: "metadata-version-4.0-IV3", release: "4.0-IV3", kind: Kind::Static },
-    Part { name: "metadata-version-4.3-IV0", release: LATEST, kind: Kind::Static },
-    Part { name: "dynamic-quorum", release: LATEST, kind: Kind::Dynamic },
-    Part { name: "sasl-with-tls", release: LATEST, kind: Kind::Logins },
-    Part { name: "kill-9", release: LATEST, kind: Kind::Kills },
+    Part { name: "metadata-version-3.3-IV3", release: "3.3-IV3", kind: Kind::Static, rounds: 1 },
+    Part { name: "metadata-version-3.9-IV0", release: "3.9-IV0", kind: Kind::Static, rounds: 1 },
+    Part { name: "metadata-version-4.0-IV3", release: "4.0-IV3", kind: Kind::Static, rounds: 1 },
+    Part { name: "metadata-version-4.3-IV0", release: LATEST, kind: Kind::Static, rounds: 3 },
+    Part { name: "kafka-4.2", release: FORMER, kind: Kind::Former, rounds: 3 },
+    Part { name: "dynamic-quorum", release: LATEST, kind: Kind::Dynamic, rounds: 1 },
+    Part { name: "sasl-with-tls", release: LATEST, kind: Kind::Logins, rounds: 3 },
+    Part { name: "kill-9", release: LATEST, kind: Kind::Kills, rounds: 1 },
 ];
 
 const LATEST: &str = "4.3-IV0";
+const FORMER: &str = "4.2-IV1";
+
+/// The project that names the jars of Apache Kafka 4.2.
+const FORMER_POM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/former/pom.xml");
 
 /// Share groups keep their state in a topic with three replicas, as in production.
 const SETTINGS: [(&str, &str); 2] = [
@@ -69,28 +79,45 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
 }
 
 fn exchange_all(bed: &TestBed, report: &mut Report, part: &Part) -> anyhow::Result<()> {
-    let mut cluster = formatted(bed, part)?;
+    let former = (part.kind == Kind::Former).then(|| former_pair(bed)).transpose()?;
+    let mut cluster = formatted(bed, former.as_ref().unwrap_or(&bed.pair), part)?;
     cluster.start()?;
-    let groups = IdleGroups::create(bed, &cluster, part.release == LATEST)?;
+    let groups = IdleGroups::create(bed, &cluster, [FORMER, LATEST].contains(&part.release))?;
     let mut clients = start_clients(bed, &cluster)?;
-    for product in [bed.subject, Product::Kafka] {
-        for id in nodes_in_order(&cluster)? {
-            report.check(&format!("{}: node {id} becomes one of {product}", part.name), || {
-                exchange(bed, &mut cluster, id, product, part.kind, &mut clients)?;
-                groups.must_be_unchanged(&cluster)
-            });
+    for round in 1..=part.rounds {
+        for product in [bed.subject, Product::Kafka] {
+            for id in nodes_in_order(&cluster)? {
+                report.check(
+                    &format!("{}, round {round}: node {id} becomes one of {product}", part.name),
+                    || {
+                        exchange(bed, &mut cluster, id, product, part.kind, &mut clients)?;
+                        groups.must_be_unchanged(&cluster)
+                    },
+                );
+            }
         }
     }
     check_results(report, &cluster, clients, part.name);
     Ok(())
 }
 
-fn formatted<'a>(bed: &'a TestBed, part: &Part) -> anyhow::Result<Cluster<'a>> {
+/// Apache Kafka 4.2 beside our binary, with a work directory of its own.
+fn former_pair(bed: &TestBed) -> anyhow::Result<Pair> {
+    let work = bed.work().join("former");
+    let libs = work.join("libs");
+    fetch_jars(Path::new(FORMER_POM), &libs)?;
+    let kafka = Kafka::prepare(&work, Some(&libs), None)?;
+    Ok(Pair { kafka, ottla: bed.pair.ottla.clone(), machine: bed.pair.machine })
+}
+
+fn formatted<'a>(bed: &TestBed, pair: &'a Pair, part: &Part) -> anyhow::Result<Cluster<'a>> {
     let name = format!("exchange-{}", part.name);
-    let (pair, products) = (&bed.pair, [Product::Kafka; 3]);
+    let products = [Product::Kafka; 3];
     let release = ["--release-version", part.release];
     match part.kind {
-        Kind::Static | Kind::Kills => Cluster::formatted_with(pair, products, &name, &SETTINGS, &release),
+        Kind::Static | Kind::Kills | Kind::Former => {
+            Cluster::formatted_with(pair, products, &name, &SETTINGS, &release)
+        }
         Kind::Dynamic => Cluster::with_dynamic_quorum(pair, products, &name, &SETTINGS),
         Kind::Logins => {
             let (settings, user) =
