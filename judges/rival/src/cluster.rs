@@ -1,11 +1,11 @@
 //! Clusters of several nodes, each of Apache Kafka or Ottla.
 
-use std::fs;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 
+use crate::files::log_of;
 use crate::{Node, Pair, Product, ports};
 
 /// How long it may take until all replicas are in sync.
@@ -162,7 +162,7 @@ impl<'a> Cluster<'a> {
     /// Fails unless all nodes have the same bytes in the log of a partition.
     pub fn must_agree(&self, topic: &str, partition: u32) -> anyhow::Result<()> {
         let logs: Vec<Vec<u8>> =
-            self.nodes.iter().map(|node| log_of(node, topic, partition)).collect::<Result<_, _>>()?;
+            self.nodes.iter().map(|node| log_of(&node.data(), topic, partition)).collect::<Result<_, _>>()?;
         ensure!(!logs[0].is_empty(), "{topic}-{partition} is empty");
         for (node, log) in (1..).zip(&logs) {
             let parts = logs[0].iter().zip(log).position(|(one, other)| one != other);
@@ -187,22 +187,4 @@ fn ports_of_nodes() -> anyhow::Result<[[u16; 2]; 3]> {
 fn join(ports: [[u16; 2]; 3], text: impl Fn(usize, String) -> String) -> String {
     let address = |[_, controller]: [u16; 2]| format!("127.0.0.1:{controller}");
     (1..).zip(ports).map(|(id, ports)| text(id, address(ports))).collect::<Vec<_>>().join(",")
-}
-
-/// The bytes of all segments of a partition's log.
-fn log_of(node: &Node<'_>, topic: &str, partition: u32) -> anyhow::Result<Vec<u8>> {
-    let dir = node.data().join(format!("{topic}-{partition}"));
-    let mut segments = Vec::new();
-    for entry in fs::read_dir(&dir).with_context(|| format!("cannot read {}", dir.display()))? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "log") {
-            segments.push(path);
-        }
-    }
-    segments.sort();
-    let mut log = Vec::new();
-    for segment in segments {
-        log.extend(fs::read(segment)?);
-    }
-    Ok(log)
 }

@@ -50,3 +50,19 @@ pub fn files(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     files.sort();
     Ok(files)
 }
+
+/// The bytes of all segments of a partition in the log directory `data`.
+pub fn log_of(data: &Path, topic: &str, partition: u32) -> anyhow::Result<Vec<u8>> {
+    let mut log = Vec::new();
+    for segment in segments_of(data, topic, partition)? {
+        log.extend(fs::read(segment)?);
+    }
+    Ok(log)
+}
+
+/// The files of these segments, oldest first.
+pub fn segments_of(data: &Path, topic: &str, partition: u32) -> anyhow::Result<Vec<PathBuf>> {
+    let mut segments = files(&data.join(format!("{topic}-{partition}")))?;
+    segments.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
+    Ok(segments)
+}

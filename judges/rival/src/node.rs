@@ -7,7 +7,7 @@ use crate::files::{copy, renew, see};
 use crate::{Pair, Product, Server, ports};
 use anyhow::{Context, ensure};
 
-/// The id of every cluster here.
+/// The id of a cluster, unless the arguments for the storage tool have `--cluster-id`.
 const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
 /// Settings that differ from Kafka's defaults: a single node has no further replicas, and tests should not wait.
@@ -51,8 +51,19 @@ impl<'a> Node<'a> {
         name: &str,
         settings: &[(&str, &str)],
     ) -> anyhow::Result<Self> {
+        Self::formatted_as(pair, product, name, settings, CLUSTER_ID)
+    }
+
+    /// The same with another cluster id, for a node that must be told from other clusters.
+    pub fn formatted_as(
+        pair: &'a Pair,
+        product: Product,
+        name: &str,
+        settings: &[(&str, &str)],
+        cluster_id: &str,
+    ) -> anyhow::Result<Self> {
         let node = Self::laid_out(pair, product, name, settings, ports::free()?)?;
-        node.format(&["--standalone"])?;
+        node.format(&["--standalone", "--cluster-id", cluster_id])?;
         Ok(node)
     }
 
@@ -73,7 +84,10 @@ impl<'a> Node<'a> {
     fn format(&self, arguments: &[&str]) -> anyhow::Result<()> {
         renew(&self.data())?;
         let mut format = self.pair.tool(self.product, "storage")?;
-        format.arg("format").args(arguments).args(["-t", CLUSTER_ID, "-c"]).arg(self.properties());
+        format.arg("format").args(arguments).arg("-c").arg(self.properties());
+        if !arguments.contains(&"--cluster-id") {
+            format.args(["--cluster-id", CLUSTER_ID]);
+        }
         let said =
             format.output().with_context(|| format!("cannot start the storage tool of {}", self.product))?;
         ensure!(
