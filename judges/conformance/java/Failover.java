@@ -9,6 +9,7 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Properties;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
@@ -28,11 +29,11 @@ import org.apache.kafka.common.TopicPartition;
  * Clients of a cluster whose nodes are killed. An idempotent producer sends 0, 1, 2, ... to each partition of a topic; a transactional
  * program copies them to a second topic and aborts every tenth transaction; a group reads the second topic and commits. At the end
  * each partition of both topics must hold every number once and in order, and no committed offset may ever have decreased.
- * Usage: Failover BOOTSTRAP NAME PARTITIONS STOP_FILE RECORDS_PER_SECOND
+ * Usage: Failover BOOTSTRAP NAME PARTITIONS STOP_FILE RECORDS_PER_SECOND [PRODUCER_BOOTSTRAP]
+ * The last is another address for the idempotent producer, which can then move to another cluster before the other clients.
  */
 final class Failover {
     private static final Duration PATIENCE = Duration.ofSeconds(120);
-    private static final short REPLICAS = 3;
     private static final int LINE_EVERY = 100;
 
     private final String bootstrap;
@@ -58,7 +59,7 @@ final class Failover {
     public static void main(String[] args) throws Exception {
         Failover failover = new Failover(args[0], args[1], Integer.parseInt(args[2]), Path.of(args[3]));
         failover.create();
-        Thread producer = failover.start("produce", () -> failover.produce(Long.parseLong(args[4])));
+        Thread producer = failover.start("produce", () -> failover.produce(args[args.length > 5 ? 5 : 0], Long.parseLong(args[4])));
         Thread copier = failover.start("copy", failover::copyAll);
         Thread reader = failover.start("read", failover::readAll);
         producer.join();
@@ -109,15 +110,17 @@ final class Failover {
         try (Admin admin = Admin.create(properties())) {
             List<NewTopic> topics = new ArrayList<>();
             for (String topic : List.of(source, copy)) {
-                topics.add(new NewTopic(topic, partitions, REPLICAS).configs(Map.of("min.insync.replicas", "2")));
+                topics.add(new NewTopic(topic, Optional.of(partitions), Optional.empty()));
             }
             admin.createTopics(topics).all().get();
         }
     }
 
-    private void produce(long perSecond) throws Exception {
+    private void produce(String address, long perSecond) throws Exception {
+        Properties properties = properties();
+        properties.put("bootstrap.servers", address);
         long n = 0;
-        try (KafkaProducer<String, String> producer = new KafkaProducer<>(properties())) {
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(properties)) {
             for (; !Files.exists(stop) && failure.get() == null; n++) {
                 String value = Long.toString(n);
                 long begun = System.nanoTime();

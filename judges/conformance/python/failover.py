@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 bootstrap, topic, partitions, stop, rate = sys.argv[1], sys.argv[2], int(sys.argv[3]), sys.argv[4], int(sys.argv[5])
 
 admin = AdminClient({"bootstrap.servers": bootstrap})
-created = admin.create_topics([NewTopic(topic, partitions, 3, config={"min.insync.replicas": "2"})])
+created = admin.create_topics([NewTopic(topic, partitions)])
 created[topic].result()
 
 failures = []

@@ -48,7 +48,7 @@ struct Options {
     /// Run only the quick parts, as CI does
     #[arg(long)]
     quick: bool,
-    /// Run only the tests of suites whose names contain this
+    /// Run only the tests of suites, or the parts of a scenario, whose names contain this
     #[arg(long, value_name = "PART OF A NAME")]
     test: Option<String>,
     /// Run the tests of suites as well that are listed as failing, to find those that pass

@@ -15,6 +15,7 @@ mod groups;
 mod hostile;
 mod kcat;
 mod limits;
+mod mirroring;
 mod moves;
 mod mqtt;
 mod programs;
@@ -80,6 +81,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     failover::SCENARIO,
     failover::MIXED,
     replacement::SCENARIO,
+    mirroring::SCENARIO,
     moves::SCENARIO,
     volumes::SCENARIO,
     transactions::SCENARIO,

@@ -26,9 +26,9 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const PASSWORD: &str = "secret";
 
 /// The addresses of the listeners with logins, and the folder of the key stores.
-struct Listeners {
+pub(super) struct Listeners {
     plain: String,
-    encrypted: String,
+    pub(super) encrypted: String,
     certified: String,
     stores: PathBuf,
 }
@@ -102,7 +102,7 @@ pub(super) fn cluster_with_logins(stores: &Path) -> anyhow::Result<(Vec<(&'stati
 
 impl Listeners {
     /// Creates the key stores with the usual tools: keytool for the node, openssl for the client.
-    fn new(stores: &Path) -> anyhow::Result<Self> {
+    pub(super) fn new(stores: &Path) -> anyhow::Result<Self> {
         renew(stores)?;
         let address = |port: u16| format!("127.0.0.1:{port}");
         let [plain, encrypted, certified] = ports::free()?.map(address);
@@ -141,7 +141,7 @@ impl Listeners {
         Ok(Self { plain, encrypted, certified, stores: fs::canonicalize(stores)? })
     }
 
-    fn authority(&self) -> PathBuf {
+    pub(super) fn authority(&self) -> PathBuf {
         self.stores.join("node.pem")
     }
 
@@ -172,7 +172,7 @@ impl Listeners {
 
     /// Settings of a node with a listener for each kind of login, beside the plaintext one where all clients are super
     /// users.
-    fn settings(&self) -> Vec<(&'static str, String)> {
+    pub(super) fn settings(&self) -> Vec<(&'static str, String)> {
         let Self { plain, encrypted, certified, stores } = self;
         let module = |name: &str| format!("org.apache.kafka.common.security.{name}");
         let users = format!("{} required user_ann=\"{PASSWORD}\";", module("plain.PlainLoginModule"));
