@@ -52,9 +52,10 @@ impl<'a> Site<'a> {
 
     /// `ottla` with these words, for this cluster.
     pub(super) fn command(&self, words: &str) -> Command {
-        let mut words = words.split_whitespace();
+        let (tool, options) = words.split_at(words.find(" --").unwrap_or(words.len()));
         let mut ottla = Command::new(&self.bed.pair.ottla);
-        ottla.args(words.next()).args(["--bootstrap-server", &self.bootstrap]).args(words);
+        ottla.args(tool.split_whitespace()).args(["--bootstrap-server", &self.bootstrap]);
+        ottla.args(options.split_whitespace());
         ottla
     }
 
