@@ -25,6 +25,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         "registry",
         "sql",
         "connectors",
+        "mirror",
         "mqtt",
     ];
     let is_side_by_side = |first: &String| needs_node.contains(&first.as_str());

@@ -8,7 +8,7 @@
 //! Other modules compare whole servers: [`node`] a node and [`cluster`] a cluster with Apache Kafka's,
 //! [`transactions`], [`commits`] and [`members`] certain loads on both, [`compaction`] the cleaners, [`registry`] two
 //! schema registries, [`partitions`] what idle partitions cost, [`sql`] streaming SQL with Kafka Streams, [`connectors`] the connector for
-//! PostgreSQL with Debezium. [`hostile`] and [`console`] measure a node under disturbing load.
+//! PostgreSQL with Debezium, [`mirror`] the mirror with `MirrorMaker` 2. [`hostile`] and [`console`] measure a node under disturbing load.
 
 pub mod allocations;
 mod benches;
@@ -21,6 +21,7 @@ pub mod console;
 mod figures;
 pub mod hostile;
 pub mod members;
+pub mod mirror;
 pub mod mqtt;
 pub mod node;
 pub mod partitions;

@@ -11,6 +11,7 @@ use ottla_bench::connectors::{self, ConnectorsOptions};
 use ottla_bench::console::{self, ConsoleOptions};
 use ottla_bench::hostile::{self, HostileOptions};
 use ottla_bench::members::{self, MembersOptions};
+use ottla_bench::mirror::{self, MirrorOptions};
 use ottla_bench::mqtt::{self, MqttOptions};
 use ottla_bench::node::{self, NodeOptions};
 use ottla_bench::partitions::{self, PartitionsOptions};
@@ -64,6 +65,8 @@ enum SideBySide {
     Sql(SqlOptions),
     /// The built-in connector for PostgreSQL, compared with Debezium
     Connectors(ConnectorsOptions),
+    /// The mirror of another cluster, compared with `MirrorMaker` 2
+    Mirror(MirrorOptions),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -88,6 +91,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Registry(options) => registry::run(options),
             SideBySide::Sql(options) => sql::run(options),
             SideBySide::Connectors(options) => connectors::run(options),
+            SideBySide::Mirror(options) => mirror::run(options),
         };
     }
     let wanted =
