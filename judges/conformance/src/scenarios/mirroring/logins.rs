@@ -123,7 +123,7 @@ fn start(target: &Site<'_>, listeners: &Listeners, password: &str) -> anyhow::Re
     start.arg(&file);
     let said = execute(start, "", TIMEOUT)?;
     ensure!(!format!("{said:?}").contains(PASSWORD), "start prints the password");
-    // The nodes must not need the operator's file.
+    // The nodes need the trust store, but not the operator's file.
     fs::remove_file(file)?;
     Ok(said)
 }

@@ -233,17 +233,22 @@ impl<'a> Site<'a> {
         caught_up.with_context(|| format!("{:?}", self.mirrors().map(|mirrors| json!(mirrors).to_string())))
     }
 
-    /// Waits until every replica here has the same bytes as the first node of `source`.
+    /// Waits until every replica here has the same bytes as the first replica of `source`.
     pub(super) fn until_same_bytes(&self, source: &Site<'_>, topic: &str) -> anyhow::Result<()> {
         eventually(|| {
             for partition in 0..source.ends(topic)?.len() as u32 {
-                let there = log_of(&source.data[0], topic, partition)?;
+                let (replicas, originals) =
+                    (self.replicas(topic, partition), source.replicas(topic, partition));
+                ensure!(replicas.len() >= originals.len(), "{topic}-{partition} is only in {replicas:?}");
+                let there =
+                    log_of(originals.first().context("the source has no replica")?, topic, partition)?;
                 ensure!(!there.is_empty(), "{topic}-{partition} is empty at the source");
-                for (node, data) in (1..).zip(&self.data) {
+                for data in replicas {
                     let here = log_of(data, topic, partition)?;
                     ensure!(
                         here == there,
-                        "node {node} has {} bytes of {topic}-{partition}, the source {}; they part at {:?}",
+                        "{} has {} bytes of {topic}-{partition}, the source {}; they part at {:?}",
+                        data.display(),
                         here.len(),
                         there.len(),
                         here.iter().zip(&there).position(|(here, there)| here != there)
@@ -252,6 +257,11 @@ impl<'a> Site<'a> {
             }
             Ok(())
         })
+    }
+
+    /// The log directories that have a partition.
+    fn replicas(&self, topic: &str, partition: u32) -> Vec<&PathBuf> {
+        self.data.iter().filter(|data| data.join(format!("{topic}-{partition}")).exists()).collect()
     }
 
     /// Fails unless consumers get the same committed records from both clusters.

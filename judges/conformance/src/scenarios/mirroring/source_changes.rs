@@ -128,7 +128,7 @@ fn deleted_topic(source: &Site<'_>, target: &Site<'_>) -> anyhow::Result<()> {
     target.python("changes_are_refused", &[("TOPIC", "gone")])?;
     let topics = source.run("topics --list")?;
     ensure!(topics.lines().all(|topic| topic != "gone"), "the mirror has created the topic at the source");
-    target.promote("gone")?;
+    target.run("mirror promote gone --now --yes")?;
     target.write("gone", 0, 100..200)?;
     target.must_hold("gone", 0, 0..200)
 }
