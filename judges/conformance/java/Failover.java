@@ -63,8 +63,9 @@ final class Failover {
         Thread copier = failover.start("copy", failover::copyAll);
         Thread reader = failover.start("read", failover::readAll);
         producer.join();
-        copier.join();
         reader.join();
+        // A copier that hangs in a transaction must not hide the reader's failure.
+        copier.join(failover.failure.get() == null ? 0 : 1);
         if (failover.failure.get() != null) {
             failover.failure.get().printStackTrace();
             System.exit(1);

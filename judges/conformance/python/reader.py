@@ -1,5 +1,6 @@
-"""A group of librdkafka that must read 0, 1, 2, ... from each partition, each once, and never reset an offset. Once the stop file
-exists, it reads to the end. Usage: reader.py BOOTSTRAP TOPIC PARTITIONS STOP_FILE"""
+"""A group of librdkafka that must read 0, 1, 2, ... from each partition, and never reset an offset. Only records that it could
+not commit may come again. Once the stop file exists, it reads to the end.
+Usage: reader.py BOOTSTRAP TOPIC PARTITIONS STOP_FILE"""
 
 import os
 import sys
@@ -17,6 +18,7 @@ consumer = Consumer({**settings, "auto.offset.reset": "error"})
 consumer.commit(offsets=[TopicPartition(topic, partition, 0) for partition in range(partitions)], asynchronous=False)
 consumer.subscribe([topic])
 next_values = [0] * partitions
+committed = [0] * partitions
 
 
 def read():
@@ -26,13 +28,15 @@ def read():
             assert not error.fatal() and error.code() not in LOST, error
             print(error, file=sys.stderr)
             continue
-        expected = next_values[message.partition()]
-        assert message.value() == str(expected).encode(), f"{message.partition()}: {message.value()} for {expected}"
-        next_values[message.partition()] += 1
+        partition, value = message.partition(), int(message.value())
+        assert value in (next_values[partition], committed[partition]), f"{partition}: {value} at {next_values}, committed {committed}"
+        next_values[partition] = value + 1
     if messages:
         print(sum(next_values), flush=True)
         try:
-            consumer.commit(asynchronous=False)
+            for done in consumer.commit(asynchronous=False):
+                if not done.error and done.offset >= 0:
+                    committed[done.partition] = done.offset
         except KafkaException as error:
             print("no commit:", error, file=sys.stderr)
 

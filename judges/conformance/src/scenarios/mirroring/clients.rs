@@ -35,7 +35,7 @@ pub(super) fn copier(site: &Site<'_>, topic: &str) -> anyhow::Result<Load> {
     start(site, &name, python, &[])
 }
 
-/// Starts a group of librdkafka that must read each record of the topic `librdkafka` once.
+/// Starts a group of librdkafka that reads the topic `librdkafka`, and must never get a committed record again.
 pub(super) fn reader(site: &Site<'_>, bootstrap: &str) -> anyhow::Result<Load> {
     let mut python = site.bed.python("reader");
     python.args([bootstrap, "librdkafka", &PARTITIONS.to_string()]);

@@ -1,10 +1,11 @@
 //! The mirror logs in to the source by SCRAM over TLS, with no more rights than the manual asks for. Records, offsets,
-//! configurations and ACLs arrive, and the password is shown nowhere.
+//! configurations, ACLs and users arrive, and the password is shown nowhere.
 
 use std::fs;
 
 use anyhow::ensure;
-use ottla_rival::Product;
+use ottla_rival::files::copy;
+use ottla_rival::{Product, ports};
 
 use super::super::security::Listeners;
 use super::site::Site;
@@ -15,13 +16,25 @@ use crate::test_bed::TestBed;
 
 const PASSWORD: &str = "password-of-the-mirror";
 
+/// The folder from which `--users` takes the SCRAM users.
+const METADATA: &str = "__cluster_metadata-0";
+
 const RIGHTS: [&str; 3] = [
     "--topic * --operation Read --operation Describe --operation DescribeConfigs",
     "--group * --operation Describe",
     "--cluster --operation Describe",
 ];
 
-const AUTHORIZER: [(&str, &str); 2] = [
+const TARGET: [(&str, &str); 5] = [
+    (
+        "listener.security.protocol.map",
+        "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT",
+    ),
+    ("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
+    (
+        "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config",
+        "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+    ),
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     ("super.users", "User:ANONYMOUS"),
 ];
@@ -31,9 +44,13 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let settings = listeners.settings();
     let settings: Vec<(&str, &str)> = settings.iter().map(|(key, value)| (*key, value.as_str())).collect();
     let old = one_node(bed, Product::Kafka, "logins-old", OLD, &settings)?;
-    let mut new = one_node(bed, Product::Ottla, "logins-new", NEW, &AUTHORIZER)?;
+    let [port] = ports::free()?;
+    let listener = format!("SASL_PLAINTEXT://127.0.0.1:{port}");
+    let settings = [&TARGET[..], &[("listeners", &listener)]].concat();
+    let mut new = one_node(bed, Product::Ottla, "logins-new", NEW, &settings)?;
     let (source, target) = (Site::of_one(bed, &old), Site::of_one(bed, &new));
     prepare(&source)?;
+    copy(&old.data().join(METADATA), &target.dir.join(METADATA))?;
     eventually(|| target.run("acls --add --allow-principal User:own --topic orders --operation Read"))?;
 
     report.check("logins: a wrong password starts no mirror", || {
@@ -54,7 +71,13 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         until_shown(&target, CONFIGS, &["retention.ms=123456789", "max.message.bytes=2000000"], &[])?;
         until_shown(&target, "acls --list", &["User:ann", "User:bob", "PREFIXED", "DENY"], &["CLUSTER"])
     });
-    report.check("logins: their changes arrive after a restart, and the target's own ACLs stay", || {
+    report.check("logins: a user of the source has the same password and rights here", || {
+        let topics = list_topics(&target, port, "password-of-ann")?.ok()?.stdout;
+        ensure!(topics.trim() == "orders", "ann sees {topics:?}");
+        ensure!(list_topics(&target, port, "wrong")?.status != Some(0), "a wrong password is accepted");
+        Ok(())
+    });
+    report.check("logins: changes arrive after a restart, and the target's own ACLs stay", || {
         new.kill()?;
         source.run("acls --remove --force --allow-principal User:ann --topic orders --operation Read")?;
         source.run("acls --add --allow-principal User:cay --group billing --operation Read")?;
@@ -95,6 +118,8 @@ fn prepare(source: &Site<'_>) -> anyhow::Result<()> {
         "--partitions 1 --config retention.ms=123456789 --config max.message.bytes=2000000",
     )?;
     source.run(&format!("configs --alter --user mirror --add-config SCRAM-SHA-512=[password={PASSWORD}]"))?;
+    source.run("configs --alter --user ann --add-config SCRAM-SHA-512=[password=password-of-ann]")?;
+    source.create("closed", "--partitions 1")?;
     for right in RIGHTS {
         source.run(&format!("acls --add --allow-principal User:mirror {right}"))?;
     }
@@ -108,24 +133,37 @@ fn prepare(source: &Site<'_>) -> anyhow::Result<()> {
 
 fn start(target: &Site<'_>, listeners: &Listeners, password: &str) -> anyhow::Result<Output> {
     let file = target.dir.join("source.properties");
-    let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
     let settings = format!(
-        "security.protocol=SASL_SSL\n\
-         sasl.mechanism=SCRAM-SHA-512\n\
-         sasl.jaas.config={module} required username=\"mirror\" password=\"{password}\";\n\
-         ssl.truststore.type=PEM\n\
-         ssl.truststore.location={}\n",
-        listeners.authority().display()
+        "security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={}\n{}",
+        listeners.authority().display(),
+        login("mirror", password)
     );
     fs::write(&file, settings)?;
     let mut start =
         target.command(&format!("mirror start old --from {} --yes --from-config", listeners.encrypted));
-    start.arg(&file);
+    start.arg(&file).arg("--users").arg(target.dir.join(METADATA));
     let said = execute(start, "", TIMEOUT)?;
     ensure!(!format!("{said:?}").contains(PASSWORD), "start prints the password");
     // The nodes need the trust store, but not the operator's file.
     fs::remove_file(file)?;
     Ok(said)
+}
+
+/// Lists the target's topics as the user `ann`.
+fn list_topics(target: &Site<'_>, port: u16, password: &str) -> anyhow::Result<Output> {
+    let file = target.dir.join("ann.properties");
+    fs::write(&file, format!("security.protocol=SASL_PLAINTEXT\n{}", login("ann", password)))?;
+    let mut topics = target.bed.tool(Product::Ottla, "topics")?;
+    topics.args(["--bootstrap-server", &format!("127.0.0.1:{port}"), "--list", "--command-config"]).arg(file);
+    execute(topics, "", TIMEOUT)
+}
+
+fn login(user: &str, password: &str) -> String {
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
+    format!(
+        "sasl.mechanism=SCRAM-SHA-512\n\
+         sasl.jaas.config={module} required username=\"{user}\" password=\"{password}\";\n"
+    )
 }
 
 /// Waits until a command prints all of `present` and nothing of `absent`.

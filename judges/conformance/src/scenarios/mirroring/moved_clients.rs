@@ -1,6 +1,7 @@
 //! Clients of Java and librdkafka move to the target in the same processes, in the order that the manual gives: producers,
 //! `promote`, consumers. Their bootstrap addresses lead to the target from some moment on, and they lose the source's
-//! brokers. The clients check themselves that they see each record once and in order.
+//! brokers. The clients check themselves that the topics have each record once and in order, and that no group goes back
+//! behind its committed offsets.
 
 use std::fs::File;
 use std::io::Write;
