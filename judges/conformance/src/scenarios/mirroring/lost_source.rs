@@ -17,9 +17,9 @@ use crate::test_bed::TestBed;
 /// Topics that are written until the source dies.
 const BUSY: [&str; 3] = ["java", "java-copy", "librdkafka"];
 
-/// The records of a kilobyte in the topic `behind`, and a throttle under which they would take a quarter of an hour.
-const BACKLOG: i64 = 40_000;
-const BYTES_PER_SECOND: u32 = 40_000;
+/// The records of a kilobyte in the topic `behind`, and a throttle under which they would take eight minutes.
+const BACKLOG: i64 = 10_000;
+const BYTES_PER_SECOND: u32 = 20_000;
 
 /// A row that `promote --now` prints.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +54,7 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let line = format!("{}\n", "x".repeat(1000));
     source.write_lines(
         "behind",
-        "-X enable.idempotence=true -X batch.size=20000",
+        "-X enable.idempotence=true -X batch.size=300000",
         &line.repeat(BACKLOG as usize - 10),
     )?;
     source.commit("ahead", "behind", BACKLOG)?;
