@@ -135,7 +135,7 @@ fn until_copying(target: &Site<'_>) -> anyhow::Result<()> {
 /// Kills the active controller in the first turn, and then each node.
 fn kill_one(cluster: &mut Cluster<'_>, turn: usize) -> anyhow::Result<()> {
     cluster.until_in_sync()?;
-    let victim = if turn == 0 { cluster.controller()? } else { 1 + turn % 3 };
+    let victim = if turn == 0 { eventually(|| cluster.controller())? } else { 1 + turn % 3 };
     cluster.node(victim).kill()?;
     // In some turns the other nodes elect new leaders before the killed one returns, in others not.
     thread::sleep(Duration::from_millis([1000, 0, 12_000, 300][turn % 4]));

@@ -55,6 +55,10 @@ impl<'a> Site<'a> {
         let (tool, options) = words.split_at(words.find(" --").unwrap_or(words.len()));
         let mut ottla = Command::new(&self.bed.pair.ottla);
         ottla.args(tool.split_whitespace()).args(["--bootstrap-server", &self.bootstrap]);
+        if tool.starts_with("mirror ") {
+            // On a busy machine a node may take longer to answer than the default allows.
+            ottla.args(["--timeout", "30s"]);
+        }
         ottla.args(options.split_whitespace());
         ottla
     }
