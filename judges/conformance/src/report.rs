@@ -1,5 +1,6 @@
 //! Collects the results of checks.
 
+use std::thread;
 use std::time::{Duration, Instant};
 
 use ottla_rival::Product;
@@ -62,6 +63,22 @@ impl Report {
         let outcome = check();
         let gap = gaps::missing_for(self.scenario, what).filter(|_| self.has_gaps).map(Gap::MustFail);
         self.note(what, start.elapsed(), gap, outcome)
+    }
+
+    /// Runs parts of a scenario at the same time, each in a thread.
+    pub(crate) fn at_once<P: Sync>(&mut self, parts: &[P], run: impl Fn(&P, &mut Self) + Sync) {
+        let (scenario, has_gaps) = (self.scenario, self.has_gaps);
+        let lines_of = |part| {
+            let mut report = Self { scenario, has_gaps, lines: Vec::new() };
+            run(part, &mut report);
+            report.lines
+        };
+        thread::scope(|scope| {
+            let threads: Vec<_> = parts.iter().map(|part| scope.spawn(|| lines_of(part))).collect();
+            for thread in threads {
+                self.lines.extend(thread.join().expect("a part does not panic"));
+            }
+        });
     }
 
     /// Adds the result of a suite's test. `absent` is what Ottla lacks for it.

@@ -65,14 +65,19 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     if bed.subject == Product::Kafka {
         return Ok(());
     }
-    for part in PARTS {
-        let is_selected = bed.only.as_ref().is_none_or(|only| part.name.contains(only.as_str()));
-        if is_selected
-            && (part.is_quick || !bed.quick)
-            && let Err(error) = (part.run)(bed, report)
-        {
+    let is_selected = |part: &&Part| bed.only.as_ref().is_none_or(|only| part.name.contains(only.as_str()));
+    let parts: Vec<&Part> =
+        PARTS.iter().filter(is_selected).filter(|part| part.is_quick || !bed.quick).collect();
+    let run_part = |part: &&Part, report: &mut Report| {
+        if let Err(error) = (part.run)(bed, report) {
             report.check(&format!("{}: to its end", part.name), || Err(error));
         }
+    };
+    if bed.quick {
+        // The small forms mostly wait for `promote`.
+        report.at_once(&parts, run_part);
+    } else {
+        parts.iter().for_each(|part| run_part(part, report));
     }
     Ok(())
 }
