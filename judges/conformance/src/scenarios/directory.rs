@@ -24,6 +24,9 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const SETTINGS: &[(&str, &str)] =
     &[("log.initial.task.delay.ms", "200"), ("log.flush.start.offset.checkpoint.interval.ms", "200")];
 
+/// The records have timestamps of long ago, so the first check of retention would delete them, by default 30 s after a start.
+const NO_RETENTION: &[(&str, &str)] = &[("log.initial.task.delay.ms", "86400000")];
+
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let pairs: &[(Product, Product)] = match bed.subject {
         Product::Kafka => &[(Product::Kafka, Product::Kafka)],
@@ -44,7 +47,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         }
         node.kill()?;
         take_over(bed, report, &node, &node, second, "killed")?;
-        let mut recovered = node.successor(first, &format!("recovered-{first}"))?;
+        let mut recovered = node.successor_with(first, &format!("recovered-{first}"), NO_RETENTION)?;
         report.check(&format!("{first} recovers after kill -9"), || {
             recovered.start()?;
             has_same_state(bed, &node, &recovered)
@@ -73,7 +76,7 @@ fn take_over(
     product: Product,
     ended: &str,
 ) -> anyhow::Result<()> {
-    let mut successor = left.successor(product, &format!("takeover-{ended}-{product}"))?;
+    let mut successor = left.successor_with(product, &format!("takeover-{ended}-{product}"), NO_RETENTION)?;
     report.check(&format!("{product} takes over the directory of a node that was {ended}"), || {
         successor.start()?;
         has_same_state(bed, before, &successor)
