@@ -88,7 +88,7 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     });
     if !bed.quick {
         report.check("kills: Apache Kafka's dump-log prints the same for both", || {
-            must_agree(&source, &target, |site| dump(site, "java-copy"))
+            must_agree(&source, &target, |site| dump(site, "librdkafka-copy"))
         });
     }
     drop((old, single));
