@@ -10,7 +10,7 @@ use ottla_client::{Admin, CallOptions, ClientConfig, ClientError, Purpose, Targe
 use ottla_mirror::messages::SourceTopic;
 use ottla_mirror::topics::{Configuration, SourceValue, configuration};
 use ottla_mirror::{Filter, Settings};
-use ottla_security::{AccessFilter, AccessRule, PatternFilter};
+use ottla_security::{AccessFilter, AccessRule};
 use ottla_wire::api::Request;
 use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use ottla_wire::{ErrorCode, KafkaString, Versions};
@@ -118,16 +118,7 @@ impl Source {
 
     /// All ACLs; `None` if the source has no authorizer.
     pub(super) async fn acls(&self) -> Result<Option<BTreeSet<AccessRule>>, String> {
-        let all = AccessFilter {
-            resource_type: None,
-            patterns: PatternFilter::Any,
-            resource_name: None,
-            principal: None,
-            host: None,
-            operation: None,
-            permission: None,
-        };
-        match self.admin.describe_acls(&all).await {
+        match self.admin.describe_acls(&AccessFilter::default()).await {
             Ok(rules) => Ok(Some(rules)),
             Err(error) if error.code() == ErrorCode::SecurityDisabled => Ok(None),
             Err(error) => Err(format!(
