@@ -8,7 +8,7 @@ use bytestring::ByteString;
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Bytes, SinkRecord, SourceOffset, SourceRecord};
 
-use crate::{ConnectorClass, Deliveries, TaskError};
+use crate::{ConnectorClass, Deliveries, TaskError, Warnings};
 
 /// The outcome of work that may wait for another system.
 pub type Work<'a, T> = Pin<Box<dyn Future<Output = Result<T, TaskError>> + Send + 'a>>;
@@ -23,6 +23,28 @@ pub struct BuiltIn {
     pub class: ConnectorClass,
     /// How its tasks start.
     pub start: StartTask,
+    /// What it does outside of tasks.
+    pub checks: Checks,
+}
+
+/// What a connector does when a user validates, creates or deletes it.
+#[derive(Debug, Clone, Copy)]
+pub struct Checks {
+    /// The keys among these settings that are accepted, but have no effect.
+    pub without_effect: fn(&Settings) -> Vec<String>,
+    /// Looks at the other system as a task does at its start, and changes nothing there. It adds to [`TaskContext::warnings`].
+    /// [`TaskError::Stop`] makes the settings invalid; [`TaskError::Again`] is only a warning.
+    pub inspect: Option<fn(TaskContext) -> Work<'static, ()>>,
+    /// Removes what the connector has created in the other system for its own use, such as a replication slot.
+    pub drop_resources: Option<DropResources>,
+}
+
+/// See [`Checks::drop_resources`]. Returns a sentence for each resource that was removed or left.
+pub type DropResources = fn(TaskContext) -> Work<'static, Vec<String>>;
+
+impl Checks {
+    /// For a connector that has nothing to check.
+    pub const NONE: Self = Self { without_effect: |_| Vec::new(), inspect: None, drop_resources: None };
 }
 
 /// Starts a task. It may wait for the other system; an error counts as one of the task.
@@ -53,6 +75,8 @@ pub struct TaskContext {
     pub topics: Option<Arc<dyn Topics>>,
     /// Whether users may have the task connect to addresses that only the worker's network reaches.
     pub allows_private_addresses: bool,
+    /// Where the task names what it cannot handle rightly. Users see it in the status.
+    pub warnings: Warnings,
 }
 
 /// The topics of the cluster to which a source writes.

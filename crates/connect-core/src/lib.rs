@@ -31,6 +31,7 @@ mod topic_creation;
 mod transaction_boundary;
 pub mod transforms;
 mod validation;
+mod warnings;
 pub mod workers;
 
 pub use assignment::{TaskId, assign};
@@ -38,8 +39,8 @@ pub use avro_name::avro_name;
 pub use common_keys::{COMMON_KEYS, RUNTIME, SINK_KEYS, SOURCE_KEYS};
 pub use config_key::{ConfigKey, ConfigType, DefaultValue, Importance, Validator, Width};
 pub use connector::{
-    BuiltIn, Refused, Sink, SinkOffsets, Source, StartTask, TaskContext, TopicReader, TopicRecord, Topics,
-    Work,
+    BuiltIn, Checks, DropResources, Refused, Sink, SinkOffsets, Source, StartTask, TaskContext, TopicReader,
+    TopicRecord, Topics, Work,
 };
 pub use connectors::{Change, ConnectorEntry, Connectors};
 pub use dead_letters::{DeadLetter, Stage};
@@ -56,3 +57,4 @@ pub use tasks::{DueTasks, WantedTask, all_tasks, due_tasks, wanted_tasks};
 pub use topic_creation::{TopicCreation, TopicPattern, TopicSettings};
 pub use transaction_boundary::TransactionBoundary;
 pub use validation::{CheckedSetting, Validation, invalid_settings};
+pub use warnings::Warnings;

@@ -147,7 +147,7 @@ impl Plugins {
 pub(crate) mod tests {
     use super::*;
     use crate::config_key::ConfigType;
-    use crate::{StartTask, TaskError};
+    use crate::{Checks, StartTask, TaskError};
 
     const SINK: ConnectorClass = ConnectorClass {
         class: "org.apache.kafka.connect.file.FileStreamSinkConnector",
@@ -171,10 +171,12 @@ pub(crate) mod tests {
             BuiltIn {
                 class: SINK,
                 start: StartTask::Sink(|_| Box::pin(async { Err(TaskError::Stop(String::new())) })),
+                checks: Checks::NONE,
             },
             BuiltIn {
                 class: SOURCE,
                 start: StartTask::Source(|_| Box::pin(async { Err(TaskError::Stop(String::new())) })),
+                checks: Checks::NONE,
             },
         ],
         converters: &[ConverterClass {

@@ -19,21 +19,22 @@ mod operation;
 mod settings;
 mod sink;
 
-use ottla_connect_core::{BuiltIn, Sink, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, TaskError, Work};
 
 use settings::SearchSettings;
 use sink::SearchSink;
 
 /// Confluent's connector for Elasticsearch as the runtime starts it.
 pub const ELASTICSEARCH: BuiltIn =
-    BuiltIn { class: keys::ELASTICSEARCH, start: StartTask::Sink(start_elasticsearch) };
+    BuiltIn { class: keys::ELASTICSEARCH, start: StartTask::Sink(start_elasticsearch), checks: Checks::NONE };
 
 /// Aiven's connector for OpenSearch, up to version 3.
-pub const OPENSEARCH: BuiltIn = BuiltIn { class: keys::OPENSEARCH, start: StartTask::Sink(start_opensearch) };
+pub const OPENSEARCH: BuiltIn =
+    BuiltIn { class: keys::OPENSEARCH, start: StartTask::Sink(start_opensearch), checks: Checks::NONE };
 
 /// The same since version 4, whose class has another name.
 pub const OPENSEARCH_4: BuiltIn =
-    BuiltIn { class: keys::OPENSEARCH_4, start: StartTask::Sink(start_opensearch) };
+    BuiltIn { class: keys::OPENSEARCH_4, start: StartTask::Sink(start_opensearch), checks: Checks::NONE };
 
 fn start_elasticsearch(context: TaskContext) -> Work<'static, Box<dyn Sink>> {
     Box::pin(async move { started(SearchSettings::elasticsearch(&context.settings), &context) })

@@ -8,8 +8,8 @@ use std::io;
 use std::time::Duration;
 
 use ottla_connect_core::{
-    BuiltIn, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, StartTask, TaskContext,
-    TaskError, Validator,
+    BuiltIn, Checks, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, StartTask,
+    TaskContext, TaskError, Validator,
 };
 
 /// Apache Kafka's version whose classes these connectors follow.
@@ -40,6 +40,7 @@ pub const SOURCE: BuiltIn = BuiltIn {
         needs_java: |_| None,
     },
     start: StartTask::Source(source::start),
+    checks: Checks::NONE,
 };
 
 /// Records of topics to lines of a file.
@@ -52,6 +53,7 @@ pub const SINK: BuiltIn = BuiltIn {
         needs_java: |_| None,
     },
     start: StartTask::Sink(sink::start),
+    checks: Checks::NONE,
 };
 
 fn setting<'a>(context: &'a TaskContext, key: &str) -> Result<&'a str, TaskError> {

@@ -47,7 +47,7 @@ mod transaction;
 mod unavailable;
 mod url;
 
-use ottla_connect_core::{BuiltIn, Sink, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, TaskError, Work};
 
 use self::settings::Settings;
 pub use self::settings::{InsertMode, KeyMode};
@@ -55,9 +55,11 @@ use self::sink::JdbcSink;
 pub use self::source::SOURCE;
 
 /// Debezium's class as the runtime starts it.
-pub const DEBEZIUM: BuiltIn = BuiltIn { class: keys::DEBEZIUM, start: StartTask::Sink(start_debezium) };
+pub const DEBEZIUM: BuiltIn =
+    BuiltIn { class: keys::DEBEZIUM, start: StartTask::Sink(start_debezium), checks: Checks::NONE };
 /// Confluent's.
-pub const CONFLUENT: BuiltIn = BuiltIn { class: keys::CONFLUENT, start: StartTask::Sink(start_confluent) };
+pub const CONFLUENT: BuiltIn =
+    BuiltIn { class: keys::CONFLUENT, start: StartTask::Sink(start_confluent), checks: Checks::NONE };
 
 fn start_debezium(context: TaskContext) -> Work<'static, Box<dyn Sink>> {
     Box::pin(async move { start(Settings::debezium(&context.settings)?, &context).await })

@@ -43,7 +43,7 @@ mod value;
 #[cfg(test)]
 mod vectors;
 
-use ottla_connect_core::{BuiltIn, Source, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, TaskError, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 
 pub use charset::Collations;
@@ -99,12 +99,14 @@ impl Product {
 pub const MYSQL: BuiltIn = BuiltIn {
     class: keys::MYSQL_CLASS,
     start: StartTask::Source(|context| start_task(Product::MySql, context)),
+    checks: Checks::NONE,
 };
 
 /// The connector for MariaDB as the runtime starts it.
 pub const MARIADB: BuiltIn = BuiltIn {
     class: keys::MARIADB_CLASS,
     start: StartTask::Source(|context| start_task(Product::MariaDb, context)),
+    checks: Checks::NONE,
 };
 
 fn start_task(product: Product, context: TaskContext) -> Work<'static, Box<dyn Source>> {

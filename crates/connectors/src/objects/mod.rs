@@ -25,7 +25,7 @@ mod sink;
 mod store;
 mod upload;
 
-use ottla_connect_core::{BuiltIn, ConfigKey, Sink, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{BuiltIn, Checks, ConfigKey, Sink, StartTask, TaskContext, TaskError, Work};
 
 use crate::key_values::KeyValues;
 use keys::Names;
@@ -34,13 +34,15 @@ use sink::ObjectSink;
 use store::Store;
 
 /// Confluent's connector for S3 as the runtime starts it.
-pub const S3: BuiltIn = BuiltIn { class: keys::S3, start: StartTask::Sink(start_s3) };
+pub const S3: BuiltIn = BuiltIn { class: keys::S3, start: StartTask::Sink(start_s3), checks: Checks::NONE };
 
 /// That for Google Cloud Storage.
-pub const GCS: BuiltIn = BuiltIn { class: keys::GCS, start: StartTask::Sink(start_gcs) };
+pub const GCS: BuiltIn =
+    BuiltIn { class: keys::GCS, start: StartTask::Sink(start_gcs), checks: Checks::NONE };
 
 /// That for Azure Blob Storage.
-pub const AZURE: BuiltIn = BuiltIn { class: keys::AZURE, start: StartTask::Sink(start_azure) };
+pub const AZURE: BuiltIn =
+    BuiltIn { class: keys::AZURE, start: StartTask::Sink(start_azure), checks: Checks::NONE };
 
 type Connect = fn(&KeyValues<'_>, Retries) -> Result<Store, TaskError>;
 

@@ -37,7 +37,7 @@ mod types;
 pub(crate) mod value;
 mod visibility;
 
-use ottla_connect_core::{BuiltIn, Source, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, TaskError, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 
 pub use keys::{needs_java, without_effect};
@@ -53,7 +53,8 @@ pub use value::ValueError;
 pub use value::modes::{HstoreMode, IntervalMode, Modes};
 
 /// The connector as the runtime starts it.
-pub const BUILT_IN: BuiltIn = BuiltIn { class: keys::CLASS, start: StartTask::Source(start_task) };
+pub const BUILT_IN: BuiltIn =
+    BuiltIn { class: keys::CLASS, start: StartTask::Source(start_task), checks: Checks::NONE };
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Source>> {
     Box::pin(async move {

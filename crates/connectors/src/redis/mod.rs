@@ -19,10 +19,11 @@ mod resp;
 mod settings;
 mod sink;
 
-use ottla_connect_core::{BuiltIn, Sink, StartTask, TaskContext, Work};
+use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work};
 
 /// The connector as the runtime starts it.
-pub const BUILT_IN: BuiltIn = BuiltIn { class: keys::CLASS, start: StartTask::Sink(start_task) };
+pub const BUILT_IN: BuiltIn =
+    BuiltIn { class: keys::CLASS, start: StartTask::Sink(start_task), checks: Checks::NONE };
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Sink>> {
     Box::pin(async move { Ok(Box::new(sink::RedisSink::new(&context)?) as Box<dyn Sink>) })

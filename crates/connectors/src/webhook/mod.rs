@@ -14,13 +14,14 @@ mod settings;
 mod signature;
 mod sink;
 
-use ottla_connect_core::{BuiltIn, Sink, StartTask, TaskContext, Work};
+use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work};
 
 pub use keys::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, URL};
 pub use signature::{Signer, is_secret};
 
 /// The connector as the runtime starts it.
-pub const BUILT_IN: BuiltIn = BuiltIn { class: keys::CLASS, start: StartTask::Sink(start_task) };
+pub const BUILT_IN: BuiltIn =
+    BuiltIn { class: keys::CLASS, start: StartTask::Sink(start_task), checks: Checks::NONE };
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Sink>> {
     Box::pin(async move { Ok(Box::new(sink::WebhookSink::start(&context)?) as Box<dyn Sink>) })

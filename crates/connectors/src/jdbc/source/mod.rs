@@ -22,7 +22,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use ottla_connect_core::{BuiltIn, Source, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, TaskError, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
 use tokio::time::{Instant, sleep_until};
 
@@ -34,7 +34,8 @@ use super::database::Failure;
 use super::dialect::Dialect;
 
 /// The class as the runtime starts it.
-pub const SOURCE: BuiltIn = BuiltIn { class: keys::CLASS, start: StartTask::Source(start) };
+pub const SOURCE: BuiltIn =
+    BuiltIn { class: keys::CLASS, start: StartTask::Source(start), checks: Checks::NONE };
 
 /// How long a call waits for the first row.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -1,0 +1,126 @@
+//! What a user must know about a task that goes on.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// So many warnings a task shows. One more line counts the others.
+const SHOWN_MAX: usize = 200;
+
+/// The warnings of a task. Clones share them: the connector adds, and the runtime shows them in the task's status.
+///
+/// Each has a key such as `truncate:public.orders`, so that a repetition replaces it. Its text names the table or setting, the
+/// cause, and the remedy.
+#[derive(Debug, Clone, Default)]
+pub struct Warnings(Arc<Mutex<Lists>>);
+
+#[derive(Debug, Default)]
+struct Lists {
+    conditions: BTreeMap<String, String>,
+    incidents: BTreeMap<String, String>,
+    /// Grows with each change.
+    revision: u64,
+}
+
+impl Warnings {
+    /// Notes a state that the connector finds again at each start for as long as it lasts, such as a table that is not published.
+    pub fn condition(&self, key: impl Into<String>, text: impl Into<String>) {
+        self.change(|lists| put(&mut lists.conditions, key.into(), text.into()));
+    }
+
+    /// Notes that a condition has ended.
+    pub fn end_condition(&self, key: &str) {
+        self.change(|lists| lists.conditions.remove(key).is_some());
+    }
+
+    /// Notes something that has happened once and left topic or target wrong, such as a change that was skipped. It outlasts
+    /// restarts and crashes, until the user clears it.
+    pub fn incident(&self, key: impl Into<String>, text: impl Into<String>) {
+        self.change(|lists| put(&mut lists.incidents, key.into(), text.into()));
+    }
+
+    /// Forgets the conditions, before a start that finds them again.
+    pub fn end_conditions(&self) {
+        self.change(|lists| !std::mem::take(&mut lists.conditions).is_empty());
+    }
+
+    /// Differs after each change.
+    pub fn revision(&self) -> u64 {
+        self.lock().revision
+    }
+
+    /// The texts of the conditions, in the order of their keys.
+    pub fn conditions(&self) -> Vec<String> {
+        limited(&self.lock().conditions).into_iter().map(|(_, text)| text).collect()
+    }
+
+    /// The incidents, each with its key.
+    pub fn incidents(&self) -> Vec<(String, String)> {
+        limited(&self.lock().incidents)
+    }
+
+    /// The texts of all warnings, incidents first.
+    pub fn texts(&self) -> Vec<String> {
+        self.incidents().into_iter().map(|(_, text)| text).chain(self.conditions()).collect()
+    }
+
+    fn change(&self, has_changed: impl FnOnce(&mut Lists) -> bool) {
+        let mut lists = self.lock();
+        if has_changed(&mut lists) {
+            lists.revision += 1;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Lists> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns whether the list has changed.
+fn put(list: &mut BTreeMap<String, String>, key: String, text: String) -> bool {
+    let is_new = list.get(&key) != Some(&text);
+    list.insert(key, text);
+    is_new
+}
+
+/// A status is one record, whose size is limited.
+fn limited(list: &BTreeMap<String, String>) -> Vec<(String, String)> {
+    let mut shown: Vec<_> =
+        list.iter().take(SHOWN_MAX).map(|(key, text)| (key.clone(), text.clone())).collect();
+    if list.len() > SHOWN_MAX {
+        shown.push(("~more".to_owned(), format!("{} more warnings are not shown", list.len() - SHOWN_MAX)));
+    }
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repetition_is_no_change() {
+        let warnings = Warnings::default();
+        warnings.condition("a", "one");
+        let revision = warnings.revision();
+        warnings.clone().condition("a", "one");
+        assert_eq!(warnings.revision(), revision);
+        warnings.condition("a", "two");
+        assert!(warnings.revision() > revision);
+        assert_eq!(warnings.texts(), ["two"]);
+    }
+
+    #[test]
+    fn incidents_outlast_a_start() {
+        let warnings = Warnings::default();
+        warnings.condition("a", "not published");
+        warnings.incident("b", "truncated");
+        warnings.end_conditions();
+        assert_eq!(warnings.texts(), ["truncated"]);
+    }
+
+    #[test]
+    fn warnings_beyond_the_limit_are_counted() {
+        let warnings = Warnings::default();
+        (0..SHOWN_MAX + 3).for_each(|table| warnings.condition(table.to_string(), "no key"));
+        assert_eq!(warnings.texts().last().unwrap(), "3 more warnings are not shown");
+    }
+}
