@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::short_names;
+
 /// An artifact by the names that Maven gives it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Coordinates<'a> {
@@ -111,10 +113,6 @@ pub const WORKER_SHA256: &str = "34123c2695f51fb7bf8af1be08eb1b4960fb33ffa14300b
 /// The connectors that come with the worker.
 pub const FILE_CONNECTORS: [&str; 2] = ["FileStreamSource", "FileStreamSink"];
 
-/// Makes decimals of unsigned BIGINT columns in MySQL and `MariaDB`. Without it, values above the signed maximum arrive as negative
-/// numbers.
-pub(crate) const EXACT_UNSIGNED: (&str, &str) = ("bigint.unsigned.handling.mode", "precise");
-
 /// The connectors, in the order in which they are listed.
 pub const CONNECTORS: &[Connector] = &[
     Connector {
@@ -128,12 +126,7 @@ pub const CONNECTORS: &[Connector] = &[
         )),
         sha256: "725fb87d9d2ca9c9c6de3cde026e8d9d0321f3410939371971e608898f6f49bd",
         licence: "Apache-2.0",
-        // PostgreSQL has this decoder built in, and gives a replication slot to one connector alone.
-        defaults: &[
-            ("topic.prefix", "{name}"),
-            ("plugin.name", "pgoutput"),
-            ("slot.name", "debezium_{slot}"),
-        ],
+        defaults: short_names::postgres::DEFAULTS,
     },
     Connector {
         name: "debezium-mysql",
@@ -142,13 +135,7 @@ pub const CONNECTORS: &[Connector] = &[
         artifact: Artifact::jar(Coordinates::new("io.debezium", "debezium-connector-mysql", "3.7.1.Final")),
         sha256: "2722d2f785d1030bb38bb7296a1e4f5aad1eb65d4e41e3ec3555cf56be2d9a89",
         licence: "Apache-2.0",
-        defaults: &[
-            ("topic.prefix", "{name}"),
-            ("database.server.id", "{id}"),
-            EXACT_UNSIGNED,
-            ("schema.history.internal.kafka.bootstrap.servers", "${env:OTTLA_BOOTSTRAP_SERVERS}"),
-            ("schema.history.internal.kafka.topic", "{name}.schema-history"),
-        ],
+        defaults: short_names::mysql::DEFAULTS,
     },
     Connector {
         name: "debezium-mariadb",
@@ -157,13 +144,7 @@ pub const CONNECTORS: &[Connector] = &[
         artifact: Artifact::jar(Coordinates::new("io.debezium", "debezium-connector-mariadb", "3.7.1.Final")),
         sha256: "2fd449a77e61f0644217dd9430f4ae937d8054f663ebec6c6d01de41c2144aa7",
         licence: "Apache-2.0",
-        defaults: &[
-            ("topic.prefix", "{name}"),
-            ("database.server.id", "{id}"),
-            EXACT_UNSIGNED,
-            ("schema.history.internal.kafka.bootstrap.servers", "${env:OTTLA_BOOTSTRAP_SERVERS}"),
-            ("schema.history.internal.kafka.topic", "{name}.schema-history"),
-        ],
+        defaults: short_names::mysql::DEFAULTS,
     },
     Connector {
         name: "debezium-mongodb",

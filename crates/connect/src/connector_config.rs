@@ -3,9 +3,10 @@
 use ottla_properties::Properties;
 use serde_json::{Map, Value};
 
-use crate::catalog::{self, EXACT_UNSIGNED};
+use crate::catalog;
 use crate::file_converters::converters;
 use crate::settings::DECIMAL_FORMAT;
+use crate::short_names::mysql::EXACT_UNSIGNED;
 use crate::worker_variables::{KnownVariables, SERVERS};
 
 const CLASS: &str = "connector.class";

@@ -29,6 +29,7 @@ pub mod replication_slot;
 pub mod rest;
 pub mod runtime;
 pub mod settings;
+mod short_names;
 pub mod supervisor;
 pub mod worker_restarts;
 pub mod worker_variables;
