@@ -14,6 +14,7 @@ pub(crate) mod reader;
 pub(crate) mod requests;
 pub(crate) mod schemas;
 pub(crate) mod settings;
+mod shared_topics;
 pub(crate) mod signal;
 pub(crate) mod signal_topic;
 mod snapshot;
@@ -29,6 +30,7 @@ pub use names::Adjustment;
 pub use reader::DecodeError;
 pub use requests::{Requests, signal_problems};
 pub use settings::{EventSettings, SettingError, SignalSettings, signal_topic};
+pub use shared_topics::shared_topics;
 pub use timestamp::Timestamp;
 pub use transaction::Counted;
 
