@@ -53,6 +53,7 @@ pub fn due_statuses(connectors: &Connectors, statuses: &Statuses, teller: Teller
             connector: connector(),
             status: None,
         }));
+        due.extend(statuses.clear_incidents(name));
         due.extend(
             known
                 .connector
@@ -82,6 +83,7 @@ impl Teller<'_> {
             worker_id: self.worker_id.to_owned(),
             generation: self.generation,
             version: class.map(|class| class.version.to_owned()),
+            warnings: Vec::new(),
         }
     }
 }

@@ -84,7 +84,7 @@ pub(crate) fn is_name_of(class: &str, name: &str, ending: &str) -> bool {
 }
 
 /// The names in a setting such as `transforms`.
-fn names<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> {
+pub(crate) fn names<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> {
     let list = settings.get(key).map_or("", String::as_str);
     list.split(',').map(str::trim).filter(|name| !name.is_empty())
 }

@@ -28,6 +28,8 @@ pub struct Retries {
     failing: Option<Failing>,
     /// Whether the task has made progress since it was created.
     has_worked: bool,
+    /// The failures since its committed position has moved.
+    failures: u32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,14 +48,22 @@ impl Retries {
             Some(failing) => (failing.since, (failing.delay * 2).min(LONGEST_DELAY)),
         };
         self.failing = Some(Failing { since, delay, cause });
+        self.failures = self.failures.saturating_add(1);
         now + delay.max(after)
     }
 
-    /// Notes that the task has read or written something, or has found nothing to do. A start alone is no progress: the
-    /// first record may fail again.
+    /// Notes that the committed position of the task has moved, or that it has nothing to do. Reading or writing alone is no
+    /// progress: the commit may fail each time.
     pub fn handle_progress(&mut self) {
-        self.failing = None;
-        self.has_worked = true;
+        *self = Self { has_worked: true, ..Self::default() };
+    }
+
+    /// Notes that a sink has read all records and holds some, as for a file that is not full yet. That ends one failure, but not
+    /// a series of them: the sink may fail whenever it writes what it holds.
+    pub fn handle_holding(&mut self) {
+        if self.failures <= 1 {
+            (self.failing, self.has_worked) = (None, true);
+        }
     }
 
     /// The cause of the last failure, if users are to see it. The state of the task is then `RESTARTING`.
@@ -70,6 +80,19 @@ impl Retries {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn holding_records_ends_no_series_of_failures() {
+        let mut retries = Retries::default();
+        let mut fail_and_hold = |seconds| {
+            retries.handle_failure("no upload".to_owned(), Duration::ZERO, Duration::from_secs(seconds));
+            retries.handle_holding();
+            retries.restarting(Duration::from_secs(seconds + 60)).is_some()
+        };
+        assert_eq!([fail_and_hold(0), fail_and_hold(3600)], [false, true]);
+        retries.handle_progress();
+        assert_eq!(retries.restarting(Duration::MAX), None);
+    }
 
     #[test]
     fn delays_double_up_to_a_minute() {

@@ -13,6 +13,19 @@ type Partition = (ByteString, i32);
 #[derive(Debug, Clone, Default)]
 pub struct SinkPositions {
     partitions: BTreeMap<Partition, Position>,
+    /// Whether the last flush has finished a record.
+    has_moved: bool,
+}
+
+/// What a flush has achieved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SinkProgress {
+    /// A committed offset moves past a record.
+    Moved,
+    /// No offset moves, and the connector holds records.
+    Holding,
+    /// There was nothing to finish.
+    Idle,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -23,6 +36,8 @@ struct Position {
     pending: Option<i64>,
     /// Up to where all is finished, if that is known.
     done: Option<i64>,
+    /// At or before the first record that is not finished; none if all are.
+    oldest: Option<i64>,
 }
 
 impl SinkPositions {
@@ -30,11 +45,32 @@ impl SinkPositions {
     pub fn passed(&mut self, partition: &Partition, offset: i64) {
         let position = self.entry(partition);
         (position.next, position.pending) = (offset + 1, Some(offset + 1));
+        position.oldest.get_or_insert(offset);
     }
 
     /// This record needs nothing more.
     pub fn left_out(&mut self, partition: &Partition, offset: i64) {
-        self.entry(partition).next = offset + 1;
+        let position = self.entry(partition);
+        position.next = offset + 1;
+        position.oldest.get_or_insert(offset);
+    }
+
+    /// The consumer has returned all records before this offset. Markers of transactions and aborted records lie between the last
+    /// one and this offset, and would count as lag.
+    pub fn read_up_to(&mut self, partition: &Partition, offset: i64) {
+        if offset > 0 {
+            let position = self.entry(partition);
+            position.next = position.next.max(offset);
+        }
+    }
+
+    /// What the last flush has achieved.
+    pub fn progress(&self) -> SinkProgress {
+        match self.partitions.values().any(|position| position.pending.is_some()) {
+            _ if self.has_moved => SinkProgress::Moved,
+            true => SinkProgress::Holding,
+            false => SinkProgress::Idle,
+        }
     }
 
     fn entry(&mut self, partition: &Partition) -> &mut Position {
@@ -50,9 +86,14 @@ impl SinkPositions {
             position.pending = position.pending.filter(|pending| *pending > offset);
         }
         let mut offsets = Vec::new();
+        self.has_moved = false;
         for (partition, position) in &mut self.partitions {
             if position.pending.is_none() {
                 position.done = Some(position.next);
+            }
+            if position.oldest.is_some() && position.done > position.oldest {
+                self.has_moved = true;
+                position.oldest = position.pending.and(position.done);
             }
             offsets.extend(position.done.map(|offset| (partition.clone(), offset)));
         }
@@ -87,6 +128,27 @@ mod tests {
         let mut positions = SinkPositions::default();
         positions.left_out(&a(), 7);
         assert_eq!(positions.flushed(vec![]), [(a(), 8)]);
+    }
+
+    #[test]
+    fn markers_behind_the_last_record_count_once_it_is_done() {
+        let mut positions = SinkPositions::default();
+        positions.passed(&a(), 4);
+        positions.read_up_to(&a(), 6);
+        assert_eq!(positions.flushed(vec![]), []);
+        assert_eq!(positions.flushed(vec![(a(), 5)]), [(a(), 6)]);
+    }
+
+    #[test]
+    fn progress_is_a_finished_record() {
+        let mut positions = SinkPositions::default();
+        (7..10).for_each(|offset| positions.passed(&a(), offset));
+        let mut flush = |done| {
+            positions.flushed(vec![(a(), done)]);
+            positions.progress()
+        };
+        use SinkProgress::{Holding, Idle, Moved};
+        assert_eq!([7, 8, 8, 10, 10].map(&mut flush), [Holding, Moved, Holding, Moved, Idle]);
     }
 
     #[test]

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use ottla_connect_data::topics::{State, Status, StatusRecord};
+use ottla_connect_data::topics::{Incident, State, Status, StatusRecord};
+
+use crate::TaskId;
+use crate::warnings::{MORE, SHOWN_MAX};
 
 /// The states of all connectors.
 #[derive(Debug, Clone, Default)]
@@ -19,6 +22,8 @@ pub struct ConnectorStatuses {
     pub tasks: BTreeMap<u32, Status>,
     /// The topics that it has used, with the task.
     pub topics: BTreeMap<String, u32>,
+    /// The warnings that last until the user clears them, by their keys.
+    pub incidents: BTreeMap<String, Incident>,
 }
 
 impl Statuses {
@@ -52,7 +57,45 @@ impl Statuses {
                     None => topics.remove(&topic),
                 };
             }
+            StatusRecord::Incident { connector, key, incident } => {
+                let incidents = &mut self.connectors.entry(connector).or_default().incidents;
+                match incident {
+                    Some(incident) => incidents.insert(key, incident),
+                    None => incidents.remove(&key),
+                };
+            }
         }
+    }
+
+    /// The records that store these incidents of a task, as far as they are new and the connector has room for them.
+    pub fn add_incidents(&self, id: &TaskId, incidents: Vec<(String, String)>) -> Vec<StatusRecord> {
+        let none = BTreeMap::new();
+        let known = self.find(&id.connector).map_or(&none, |entry| &entry.incidents);
+        let (mut count, mut new) = (known.len(), BTreeMap::new());
+        for (key, text) in incidents {
+            count += usize::from(!known.contains_key(&key));
+            match known.contains_key(&key) || count <= SHOWN_MAX {
+                true => new.insert(key, text),
+                false => new.insert(MORE.to_owned(), "more warnings are not shown".to_owned()),
+            };
+        }
+        new.retain(|key, text| known.get(key).is_none_or(|known| known.text != *text));
+        let record = |(key, text)| {
+            let incident = Some(Incident { task: id.task, text });
+            StatusRecord::Incident { connector: id.connector.clone(), key, incident }
+        };
+        new.into_iter().map(record).collect()
+    }
+
+    /// The records that delete the incidents of a connector.
+    pub fn clear_incidents(&self, connector: &str) -> Vec<StatusRecord> {
+        let keys = self.find(connector).into_iter().flat_map(|entry| entry.incidents.keys());
+        let deletion = |key: &String| StatusRecord::Incident {
+            connector: connector.to_owned(),
+            key: key.clone(),
+            incident: None,
+        };
+        keys.map(deletion).collect()
     }
 
     /// The states of a connector, once it has one.
@@ -86,10 +129,33 @@ mod tests {
     use super::*;
 
     #[test]
+    fn incidents_are_stored_once_and_up_to_a_limit() {
+        let mut statuses = Statuses::default();
+        let id = TaskId { connector: "a".to_owned(), task: 0 };
+        let mut add = |tables: std::ops::Range<usize>| {
+            let incidents = tables.map(|table| (table.to_string(), "truncated".to_owned()));
+            let records = statuses.add_incidents(&id, incidents.collect());
+            records.iter().for_each(|record| statuses.replay(record.clone()));
+            records.len()
+        };
+        assert_eq!([add(0..2), add(0..2)], [2, 0]);
+        assert_eq!([add(0..SHOWN_MAX + 9), add(0..SHOWN_MAX + 20)], [SHOWN_MAX - 1, 0]);
+        statuses.clear_incidents("a").into_iter().for_each(|record| statuses.replay(record));
+        assert!(statuses.find("a").unwrap().incidents.is_empty());
+    }
+
+    #[test]
     fn late_unassigned_state_of_the_last_worker_is_ignored() {
         let mut statuses = Statuses::default();
         let mut replay = |state, generation| {
-            let status = Status { state, trace: None, worker_id: "w".to_owned(), generation, version: None };
+            let status = Status {
+                state,
+                trace: None,
+                worker_id: "w".to_owned(),
+                generation,
+                version: None,
+                warnings: Vec::new(),
+            };
             let connector =
                 StatusRecord::Connector { connector: "a".to_owned(), status: Some(status.clone()) };
             statuses.replay(connector);

@@ -14,6 +14,10 @@ pub struct Validation {
     class: &'static str,
     /// One for each setting that the connector knows, in the order of their declaration.
     pub settings: Vec<CheckedSetting>,
+    /// What the connector would not handle rightly, although it can run.
+    pub warnings: Vec<String>,
+    /// Why the other system does not suit the connector.
+    unsuitable: Option<String>,
 }
 
 /// A setting with its value and what is wrong with it.
@@ -35,7 +39,7 @@ impl Plugins {
             check_topics(&mut checked, settings);
         }
         check_transforms(&mut checked, settings);
-        Validation { class: class.class, settings: checked }
+        Validation { class: class.class, settings: checked, warnings: Vec::new(), unsuitable: None }
     }
 }
 
@@ -109,6 +113,17 @@ pub fn invalid_settings(errors: &[&str]) -> String {
 }
 
 impl Validation {
+    /// Notes why the other system does not suit the connector. Tools for Apache's worker look for errors at a setting, and Debezium
+    /// has these at the address.
+    pub fn refuse(&mut self, cause: String) {
+        let place = |name: &&str| self.settings.iter().position(|setting| setting.key.name == *name);
+        if let Some(place) = ["database.hostname", "connection.url", "connector.class"].iter().find_map(place)
+        {
+            self.settings[place].errors.push(cause.clone());
+        }
+        self.unsuitable = Some(cause);
+    }
+
     /// All errors.
     pub fn errors(&self) -> impl Iterator<Item = &str> {
         self.settings.iter().flat_map(|setting| &setting.errors).map(String::as_str)
@@ -130,7 +145,16 @@ impl Validation {
         }
         let config = |setting: &CheckedSetting| json!({"definition": definition(setting.key), "value": setting.to_json()});
         let configs: Vec<Value> = self.settings.iter().map(config).collect();
-        json!({"name": self.class, "error_count": self.errors().count(), "groups": groups, "configs": configs})
+        let count = self.errors().count();
+        let mut answer =
+            json!({"name": self.class, "error_count": count, "groups": groups, "configs": configs});
+        if !self.warnings.is_empty() {
+            answer["warnings"] = json!(self.warnings);
+        }
+        if let Some(cause) = &self.unsuitable {
+            answer["refusal"] = json!(cause);
+        }
+        answer
     }
 }
 

@@ -3,8 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// So many warnings a task shows. One more line counts the others.
-const SHOWN_MAX: usize = 200;
+/// So many warnings of each kind are shown. One more line stands for the others.
+pub(crate) const SHOWN_MAX: usize = 200;
+
+/// The key of that line.
+pub(crate) const MORE: &str = "~more";
+
+/// Longer texts are cut, since a cause may quote a value.
+const TEXT_BYTES_MAX: usize = 2000;
 
 /// The warnings of a task. Clones share them: the connector adds, and the runtime shows them in the task's status.
 ///
@@ -58,6 +64,11 @@ impl Warnings {
         limited(&self.lock().incidents)
     }
 
+    /// Hands the incidents over to the runtime, which stores them.
+    pub fn take_incidents(&self) -> Vec<(String, String)> {
+        limited(&std::mem::take(&mut self.lock().incidents))
+    }
+
     /// The texts of all warnings, incidents first.
     pub fn texts(&self) -> Vec<String> {
         self.incidents().into_iter().map(|(_, text)| text).chain(self.conditions()).collect()
@@ -76,7 +87,11 @@ impl Warnings {
 }
 
 /// Returns whether the list has changed.
-fn put(list: &mut BTreeMap<String, String>, key: String, text: String) -> bool {
+fn put(list: &mut BTreeMap<String, String>, key: String, mut text: String) -> bool {
+    if text.len() > TEXT_BYTES_MAX {
+        text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+        text.push('…');
+    }
     let is_new = list.get(&key) != Some(&text);
     list.insert(key, text);
     is_new
@@ -87,7 +102,7 @@ fn limited(list: &BTreeMap<String, String>) -> Vec<(String, String)> {
     let mut shown: Vec<_> =
         list.iter().take(SHOWN_MAX).map(|(key, text)| (key.clone(), text.clone())).collect();
     if list.len() > SHOWN_MAX {
-        shown.push(("~more".to_owned(), format!("{} more warnings are not shown", list.len() - SHOWN_MAX)));
+        shown.push((MORE.to_owned(), format!("{} more warnings are not shown", list.len() - SHOWN_MAX)));
     }
     shown
 }
@@ -101,7 +116,7 @@ mod tests {
         let warnings = Warnings::default();
         warnings.condition("a", "one");
         let revision = warnings.revision();
-        warnings.clone().condition("a", "one");
+        warnings.condition("a", "one");
         assert_eq!(warnings.revision(), revision);
         warnings.condition("a", "two");
         assert!(warnings.revision() > revision);

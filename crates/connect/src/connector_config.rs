@@ -1,5 +1,7 @@
 //! The configuration of a connector as the user writes it: a name from the catalogue, a class or a file, followed by settings.
 
+use ottla_connect_core::settings_that_keep_nulls;
+use ottla_connect_data::topics::Settings;
 use ottla_properties::Properties;
 use serde_json::{Map, Value};
 
@@ -38,6 +40,8 @@ pub struct ConnectorConfig {
     defaults: Vec<(String, String)>,
     /// Whether it reads or writes files: then its transforms decide on the converters.
     is_for_files: bool,
+    /// Whether converters and transforms are set up to keep null. A class name or a file keeps the defaults of Java.
+    keeps_nulls: bool,
 }
 
 /// Why a configuration cannot be used.
@@ -122,6 +126,7 @@ impl ConnectorConfig {
         };
         config.set(CLASS, class);
         config.is_for_files = catalog::FILE_CONNECTORS.contains(&class);
+        config.keeps_nulls = !kind.contains('.');
         let (slot, id) = (slot_of(name), id_of(name).to_string());
         let value = |value: &str| value.replace("{name}", name).replace("{slot}", &slot).replace("{id}", &id);
         config.defaults = defaults.iter().map(|(key, text)| ((*key).to_owned(), value(text))).collect();
@@ -149,6 +154,12 @@ impl ConnectorConfig {
         for (key, value) in defaults {
             self.settings.entry(key).or_insert_with(|| value.into());
         }
+        if self.keeps_nulls {
+            let settings = self.settings.iter().map(|(key, value)| (key.clone(), text(Some(value))));
+            for (key, value) in settings_that_keep_nulls(&settings.collect(), &Settings::new()) {
+                self.set(&key, value);
+            }
+        }
         if !known.servers {
             let variable = format!("${{env:{SERVERS}}}");
             for value in self.settings.values_mut() {
@@ -161,6 +172,7 @@ impl ConnectorConfig {
 
     /// Converts records to JSON that includes their schemas.
     pub fn add_schemas(&mut self) {
+        self.keeps_nulls = true;
         for part in ["key", "value"] {
             self.set(&format!("{part}.converter"), "org.apache.kafka.connect.json.JsonConverter");
             self.set(&format!("{part}.converter.schemas.enable"), "true");
@@ -315,6 +327,18 @@ mod tests {
         let slot = |name| completed(name, "debezium-postgres", OURS)["slot.name"].clone();
         assert_eq!(slot("Shop-2"), "debezium_shop_2");
         assert_ne!(slot("a"), slot("b"));
+    }
+
+    #[test]
+    fn short_names_keep_null() {
+        let switch = |kind: &str| {
+            let mut config = ConnectorConfig::of_kind("shop", kind);
+            config.add("value.converter=JsonConverter").unwrap();
+            config.complete(OURS, "");
+            config.settings.get("value.converter.replace.null.with.default").cloned()
+        };
+        assert_eq!(switch("debezium-postgres"), Some(json!("false")));
+        assert_eq!(switch("io.debezium.connector.postgresql.PostgresConnector"), None);
     }
 
     #[test]

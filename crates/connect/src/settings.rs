@@ -40,6 +40,9 @@ impl Settings {
             // With the default format the decimal 1.01 becomes "ZQ==".
             ("key.converter.decimal.format", DECIMAL_FORMAT),
             ("value.converter.decimal.format", DECIMAL_FORMAT),
+            // Otherwise NULL in a column with a default becomes that default.
+            ("key.converter.replace.null.with.default", "false"),
+            ("value.converter.replace.null.with.default", "false"),
             // Lets connectors refer to environment variables of the worker, such as passwords: ${env:NAME}.
             ("config.providers", "env"),
             ("config.providers.env.class", "org.apache.kafka.common.config.provider.EnvVarConfigProvider"),

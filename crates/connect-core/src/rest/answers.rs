@@ -170,7 +170,21 @@ impl<'a> View<'a> {
     }
 
     fn state(&self, name: &str, task: Option<u32>, status: &Status) -> Value {
-        if self.is_in_java(name) { state(task, &self.java.current(status)) } else { state(task, status) }
+        let mut answer =
+            if self.is_in_java(name) { state(task, &self.java.current(status)) } else { state(task, status) };
+        // The incidents of a task that is gone, as after a stop, stand at the connector.
+        let place = |task: u32| {
+            let has_task = self.statuses_of(name).is_some_and(|statuses| statuses.tasks.contains_key(&task));
+            has_task.then_some(task)
+        };
+        let incidents = self.statuses.find(name).into_iter().flat_map(|known| known.incidents.values());
+        let incidents = incidents.filter(|incident| place(incident.task) == task);
+        let warnings: Vec<&String> =
+            incidents.map(|incident| &incident.text).chain(&status.warnings).collect();
+        if !warnings.is_empty() {
+            answer["warnings"] = json!(warnings);
+        }
+        answer
     }
 
     pub(super) fn plugin_list(&self, query: &str) -> Value {

@@ -91,12 +91,23 @@ pub enum Outcome {
     /// It writes these offsets of a source, or those of a sink's group; no offset deletes one. Then it
     /// answers.
     WriteOffsets(String, Vec<(OffsetKey, Option<SourceOffset>)>, Answer),
-    /// It deletes all offsets of a connector, and then answers.
+    /// It deletes all offsets and incidents of a connector, and then answers.
     ResetOffsets(String, Answer),
     /// It answers with the bytes of log that databases keep for connectors, or for this one.
     ReadRetainedLogs(Option<String>),
     /// It restarts one task, and then answers.
     RestartTask(String, u32, Answer),
+    /// It checks the settings of a built-in connector, which may look at the other system.
+    Validate {
+        /// The class of the connector.
+        class: &'static str,
+        /// All settings.
+        settings: Settings,
+    },
+    /// It deletes the incidents of a connector, and then answers.
+    ClearWarnings(String, Answer),
+    /// It removes what the stopped connector with these settings has created in the other system.
+    DropResources(Settings),
 }
 
 impl Outcome {
@@ -225,6 +236,14 @@ fn respond(route: Route, request: &Request<'_>, view: View<'_>) -> Result {
             let message = "The offsets for this connector have been reset successfully";
             Ok(Outcome::ResetOffsets(name, Answer::ok(json!({"message": message}))))
         }
+        Route::ClearWarnings(name) => {
+            view.existing(&name)?;
+            Ok(Outcome::ClearWarnings(name, Answer::empty(204)))
+        }
+        Route::DropResources(name) => {
+            view.stopped(&name)?;
+            Ok(Outcome::DropResources(view.existing(&name)?.settings.clone()))
+        }
         Route::RetainedLogs => {
             let only = route::parameters(request.query).find(|(key, _)| *key == "connector");
             Ok(Outcome::ReadRetainedLogs(only.map(|(_, name)| route::unescaped(name))))
@@ -347,9 +366,7 @@ fn validate(class: &str, settings: Settings, view: View<'_>) -> Result {
         return Err(Answer::error(400, "Connector config contains no connector type"));
     }
     match (view.plugins.runtime(&settings), view.plugins.connector(included.unwrap_or(class))) {
-        (Runtime::Ottla, Some(class)) => {
-            Ok(Outcome::Answer(Answer::ok(Plugins::validate(class, &settings).to_json())))
-        }
+        (Runtime::Ottla, Some(class)) => Ok(Outcome::Validate { class: class.class, settings }),
         (Runtime::Java { reason }, _) => Ok(Outcome::Java { reason, class: class_of(&settings) }),
         (Runtime::Ottla, None) => Err(Answer::error(404, &format!("Unknown plugin {class}."))),
     }

@@ -28,6 +28,8 @@ pub(super) enum Route {
     PluginKeys(String),
     Validate(String),
     RetainedLogs,
+    ClearWarnings(String),
+    DropResources(String),
 }
 
 impl Route {
@@ -72,6 +74,8 @@ pub(super) fn find(method: &str, path: &str) -> Option<Route> {
         ("GET", ["connectors", _, "offsets"]) => Route::Offsets(name()),
         ("PATCH", ["connectors", _, "offsets"]) => Route::AlterOffsets(name()),
         ("DELETE", ["connectors", _, "offsets"]) => Route::ResetOffsets(name()),
+        ("DELETE", ["connectors", _, "warnings"]) => Route::ClearWarnings(name()),
+        ("DELETE", ["connectors", _, "resources"]) => Route::DropResources(name()),
         ("GET", ["ottla", "retained-logs"]) => Route::RetainedLogs,
         ("GET", ["connector-plugins"]) => Route::Plugins,
         ("GET", ["connector-plugins", _, "config"]) => Route::PluginKeys(name()),

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use ottla_connect_data::topics::{State, Status, StatusRecord};
+use ottla_connect_data::topics::{Incident, State, Status, StatusRecord};
 
 use super::*;
 use crate::ConnectorKind;
@@ -33,6 +33,7 @@ impl Worker {
             worker_id: "w:1".to_owned(),
             generation: 1,
             version: Some("4.3.1".to_owned()),
+            warnings: Vec::new(),
         };
         worker
             .statuses
@@ -160,7 +161,7 @@ fn states_and_tasks_of_java_connectors_are_those_of_apaches_worker() {
     created.into_iter().for_each(|record| drop(worker.connectors.replay(record)));
     let status = |state, worker_id: &str| {
         let worker_id = worker_id.to_owned();
-        Some(Status { state, trace: None, worker_id, generation: 1, version: None })
+        Some(Status { state, trace: None, worker_id, generation: 1, version: None, warnings: Vec::new() })
     };
     let connector = "a".to_owned();
     let own = StatusRecord::Connector { connector, status: status(State::Unassigned, "w:1") };
@@ -270,4 +271,26 @@ fn requests_of_foreign_web_pages_are_refused() {
     }
     let post = Request { method: "POST", body: b"{}", content_type: Some("text/plain"), ..request };
     assert_eq!(status(post), 415);
+}
+
+#[test]
+fn incidents_stand_at_their_task_or_else_at_the_connector() {
+    let mut worker = Worker::with_connector();
+    for task in [0, 1] {
+        let incident = Some(Incident { task, text: format!("of {task}") });
+        worker.statuses.replay(StatusRecord::Incident {
+            connector: "a b".to_owned(),
+            key: task.to_string(),
+            incident,
+        });
+    }
+    let status: Value = serde_json::from_str(&worker.answer("GET /connectors/a%20b/status", "").1).unwrap();
+    assert_eq!(status["tasks"][0]["warnings"], json!(["of 0"]));
+    assert_eq!(status["connector"]["warnings"], json!(["of 1"]));
+    assert!(matches!(worker.send("DELETE /connectors/a%20b/warnings", ""), Outcome::ClearWarnings(..)));
+}
+
+#[test]
+fn resources_of_a_running_connector_are_not_dropped() {
+    assert_eq!(Worker::with_connector().answer("DELETE /connectors/a%20b/resources", "").0, 400);
 }

@@ -13,7 +13,7 @@ use indexmap::IndexMap;
 
 pub use self::configs::{ConfigRecord, TargetState};
 pub use self::offsets::{OffsetKey, offset_value, read_offset_value};
-pub use self::statuses::{State, Status, StatusRecord, TopicStatus};
+pub use self::statuses::{Incident, State, Status, StatusRecord, TopicStatus};
 use crate::json::{JsonConverter, JsonOptions, read_in_order};
 use crate::{DataError, Value};
 

@@ -9,6 +9,7 @@ const CONNECTOR: &str = "status-connector-";
 const TASK: &str = "status-task-";
 const TOPIC: &str = "status-topic-";
 const TOPIC_CONNECTOR: &str = ":connector-";
+const INCIDENT: &str = "ottla-incident-";
 
 /// A record of the topic. Without a status it deletes its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +39,24 @@ pub enum StatusRecord {
         /// By which task, and since when.
         status: Option<TopicStatus>,
     },
+    /// `ottla-incident-["N","KEY"]`: a warning that lasts until the user clears it. Apache's worker ignores the record.
+    Incident {
+        /// The connector.
+        connector: String,
+        /// What tells it from the connector's other incidents.
+        key: String,
+        /// What has happened.
+        incident: Option<Incident>,
+    },
+}
+
+/// Something that has left a topic or a target wrong.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Incident {
+    /// The task that has noticed it.
+    pub task: u32,
+    /// The table or topic, the cause and the remedy.
+    pub text: String,
 }
 
 /// The status of a connector or a task.
@@ -53,6 +72,8 @@ pub struct Status {
     pub generation: i32,
     /// The version of the connector.
     pub version: Option<String>,
+    /// What the task cannot handle rightly at the moment. Apache's worker ignores the field.
+    pub warnings: Vec<String>,
 }
 
 /// What a connector or a task does.
@@ -110,13 +131,20 @@ impl State {
 
 impl Status {
     fn value(&self) -> Value {
-        object([
+        let mut value = object([
             ("state", self.state.name().into()),
             ("trace", self.trace.as_deref().into()),
             ("worker_id", self.worker_id.as_str().into()),
             ("generation", self.generation.into()),
             ("version", self.version.as_deref().into()),
-        ])
+        ]);
+        if let Value::Map(members) = &mut value
+            && !self.warnings.is_empty()
+        {
+            let texts = self.warnings.iter().map(|text| text.as_str().into());
+            members.push(("warnings".into(), Value::Array(texts.collect())));
+        }
+        value
     }
 
     fn read(value: &Value) -> Option<Self> {
@@ -127,8 +155,14 @@ impl Status {
             worker_id: text_member(value, "worker_id").unwrap_or_default(),
             generation: number_member(value, "generation")?,
             version: text_member(value, "version"),
+            warnings: member(value, "warnings").map(texts).unwrap_or_default(),
         })
     }
+}
+
+fn texts(list: &Value) -> Vec<String> {
+    let Value::Array(items) = list else { return Vec::new() };
+    items.iter().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 impl StatusRecord {
@@ -138,6 +172,11 @@ impl StatusRecord {
             Self::Connector { connector, .. } => format!("{CONNECTOR}{connector}"),
             Self::Task { connector, task, .. } => format!("{TASK}{connector}-{task}"),
             Self::Topic { topic, connector, .. } => format!("{TOPIC}{topic}{TOPIC_CONNECTOR}{connector}"),
+            // Both names may have any character.
+            Self::Incident { connector, key, .. } => {
+                let names = Value::Array(vec![connector.as_str().into(), key.as_str().into()]);
+                format!("{INCIDENT}{}", String::from_utf8_lossy(&json(&names)))
+            }
         }
     }
 
@@ -154,6 +193,10 @@ impl StatusRecord {
                     ("discoverTimestamp", status.discover_timestamp.into()),
                 ]);
                 object([("topic", fields)])
+            }
+            Self::Incident { incident, .. } => {
+                let Incident { task, text } = incident.as_ref()?;
+                object([("task", i64::from(*task).into()), ("text", text.as_str().into())])
             }
         };
         Some(json(&value))
@@ -177,6 +220,16 @@ impl StatusRecord {
             let (connector, task) = task_id(id).ok_or_else(wrong_key)?;
             return Ok(Self::Task { connector, task, status: status()? });
         }
+        if let Some(names) = key.strip_prefix(INCIDENT) {
+            let names = texts(&read_in_order(&Bytes::copy_from_slice(names.as_bytes()))?);
+            let [connector, name] = <[String; 2]>::try_from(names).map_err(|_| wrong_key())?;
+            let read = |value: &Value| {
+                Some(Incident { task: number_member(value, "task")?, text: text_member(value, "text")? })
+            };
+            let incident =
+                value.as_ref().map(|value| read(value).ok_or_else(|| lacks("text"))).transpose()?;
+            return Ok(Self::Incident { connector, key: name, incident });
+        }
         let names = key.strip_prefix(TOPIC).and_then(|names| names.split_once(TOPIC_CONNECTOR));
         let (topic, connector) = names.ok_or_else(wrong_key)?;
         let topic_status = |value: &Value| {
@@ -195,6 +248,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn warnings_and_incidents_are_read_back() {
+        let connector = || "a:\"b".to_owned();
+        let (worker_id, warnings) = ("w".to_owned(), vec!["no key".to_owned()]);
+        let status =
+            Status { state: State::Running, trace: None, worker_id, generation: 1, version: None, warnings };
+        let incident =
+            |incident| StatusRecord::Incident { connector: connector(), key: "t:é".to_owned(), incident };
+        for record in [
+            StatusRecord::Task { connector: connector(), task: 0, status: Some(status) },
+            incident(Some(Incident { task: 2, text: "truncated".to_owned() })),
+            incident(None),
+        ] {
+            assert_eq!(StatusRecord::read(&record.key(), record.value().as_ref()), Ok(record));
+        }
+    }
+
+    #[test]
     fn records_have_the_bytes_of_apaches_worker() {
         let connector = || "my-shop".to_owned();
         let failed = Status {
@@ -203,6 +273,7 @@ mod tests {
             worker_id: "127.0.0.1:8083".to_owned(),
             generation: 3,
             version: None,
+            warnings: Vec::new(),
         };
         let running = Status {
             state: State::Running,

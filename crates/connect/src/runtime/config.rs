@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ottla_client::{ClientConfig, ConfigError, ConfigProviders};
-use ottla_connect_core::{Plugins, RetainedLog};
+use ottla_connect_core::{Plugins, RetainedLog, Variables};
 use ottla_connect_data::topics::Settings;
 
 use super::metrics::ConnectMetrics;
@@ -204,6 +204,11 @@ impl WorkerConfig {
         }
         merged.extend(fixed.into_iter().map(|(key, value)| (key.to_owned(), value)));
         merged.into_iter().collect()
+    }
+
+    /// The variables in the settings of a connector, whose values are never shown.
+    pub(super) fn variables(&self, settings: &Settings) -> Variables {
+        Variables::of(settings, |variable| self.providers.resolve(variable).ok().map(Into::into))
     }
 
     /// The settings of a connector with the values of its variables.

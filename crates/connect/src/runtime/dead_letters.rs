@@ -95,6 +95,10 @@ impl DeadLetters {
         Ok(())
     }
 
+    pub(super) fn topic(&self) -> &str {
+        &self.topic
+    }
+
     /// Whether letters were sent since the last flush.
     pub(super) fn has_open(&self) -> bool {
         !self.sent.is_empty()

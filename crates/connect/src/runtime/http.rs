@@ -17,9 +17,9 @@ use tokio::sync::{Mutex, OnceCell, mpsc, oneshot, watch};
 use super::connector_offsets::ConnectorOffsets;
 use super::java::Outage;
 use super::membership::Assignment;
-use super::state::configs;
+use super::state::{configs, statuses};
 use super::worker::Worker;
-use super::{herder, protected_files, retained_logs};
+use super::{checks, herder, protected_files, retained_logs};
 use crate::catalog::WORKER_VERSION;
 
 const BODY_LIMITS: BodyLimits =
@@ -201,8 +201,12 @@ impl Api {
             }
             Outcome::ResetOffsets(name, answer) => {
                 let reset = offsets(&name)?.reset().await;
-                reset.map(|()| answer).map_err(|problem| Answer::error(400, &problem))
+                reset.map_err(|problem| Answer::error(400, &problem))?;
+                self.clear_incidents(&name).await.map(|()| answer)
             }
+            Outcome::ClearWarnings(name, answer) => self.clear_incidents(&name).await.map(|()| answer),
+            Outcome::Validate { class, settings } => Ok(checks::validate(worker, class, &settings).await),
+            Outcome::DropResources(settings) => checks::drop_resources(worker, &settings).await,
             Outcome::RestartTask(connector, task, answer) => {
                 self.restart(TaskId { connector, task }).await?;
                 Ok(answer)
@@ -215,6 +219,11 @@ impl Api {
         self.worker.configs.write(&configs(records)).await.map_err(failed)?;
         self.settle().await;
         Ok(answer)
+    }
+
+    async fn clear_incidents(&self, connector: &str) -> Result<(), Answer> {
+        let records = self.worker.state.read().statuses.clear_incidents(connector);
+        self.worker.statuses.write(&statuses(&records)).await.map_err(failed)
     }
 
     /// Waits until this worker has carried out the change, so that the next request finds its result. Other workers need

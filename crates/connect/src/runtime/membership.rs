@@ -9,6 +9,7 @@ use ottla_connect_core::{TaskId, all_tasks};
 use ottla_wire::ErrorCode;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::state::State;
 use super::topic_log::TopicLog;
@@ -66,6 +67,7 @@ impl Membership {
             configs,
             assignment: sender,
             again: Arc::clone(&again),
+            failing_since: None,
         };
         let task = tokio::spawn(async move {
             tokio::select! {
@@ -96,6 +98,8 @@ struct Member {
     configs: TopicLog,
     assignment: watch::Sender<Assignment>,
     again: Arc<Notify>,
+    /// The first failure since the worker has last joined.
+    failing_since: Option<Instant>,
 }
 
 impl Member {
@@ -108,7 +112,8 @@ impl Member {
         }
     }
 
-    fn note(&self, error: &ClientError) {
+    fn note(&mut self, error: &ClientError) {
+        let is_recent = self.failing_since.get_or_insert_with(Instant::now).elapsed() < SESSION_TIMEOUT;
         let problem = match error.code() {
             ErrorCode::InconsistentGroupProtocol => {
                 let group = &self.group_id;
@@ -117,6 +122,8 @@ impl Member {
             ErrorCode::RebalanceInProgress | ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => {
                 return;
             }
+            // The coordinator of a new cluster loads or moves.
+            code if code.is_retriable() && is_recent => return,
             _ => format!("the worker cannot join the group {}: {error}", self.group_id),
         };
         self.assignment.send_if_modified(|assignment| {
@@ -145,6 +152,7 @@ impl Member {
         }
         let shares = shares.into_iter().map(|(member, tasks)| (member.into(), tasks)).collect();
         let tasks = read_tasks(&self.member.sync(shares).await?);
+        self.failing_since = None;
         let (generation, leads) = (joined.generation_id, dealt.clone());
         self.assignment.send_replace(Assignment { generation, tasks, leads, problem: None });
         if joined.is_leader && joined.keeps_assignments {

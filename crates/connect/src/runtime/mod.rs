@@ -7,6 +7,7 @@
 //! `ottla-connect-core` decides; here are clients, threads and clocks. Connectors that need Java run in Apache's worker, a child
 //! process that `java` looks after.
 
+mod checks;
 mod config;
 mod connector_offsets;
 mod converters;
@@ -19,6 +20,7 @@ mod leader;
 mod membership;
 mod memory;
 mod metrics;
+mod null_check;
 mod offsets;
 mod pipeline;
 mod protected_files;

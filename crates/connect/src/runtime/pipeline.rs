@@ -10,6 +10,7 @@ use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{ByteString, Bytes, DataError, Headers, Record, SinkRecord, TimestampType};
 
 use super::converters::{AnyConverter, ConverterError};
+use super::null_check::NullCheck;
 
 /// The parts of a record with the prefixes of their settings, their default classes and their stages.
 const PARTS: [(&str, &str, Option<RecordPart>, Stage); 3] = [
@@ -27,6 +28,7 @@ pub(super) struct Pipeline {
     key: Part,
     value: Part,
     header: Part,
+    pub(super) null_check: NullCheck,
 }
 
 struct Part {
@@ -91,10 +93,11 @@ impl Pipeline {
             let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
             errors.join("; ")
         })?;
-        Ok(Self { transforms, key: key?, value: value?, header: header? })
+        Ok(Self { transforms, key: key?, value: value?, header: header?, null_check: NullCheck::default() })
     }
 
-    fn transform(&self, record: Record, offset: Option<i64>) -> Result<Option<Record>, Failure> {
+    fn transform(&mut self, record: Record, offset: Option<i64>) -> Result<Option<Record>, Failure> {
+        self.null_check.check(&record);
         if self.transforms.is_empty() {
             return Ok(Some(record));
         }
@@ -186,7 +189,11 @@ impl Part {
                 stage: self.stage,
                 class: self.class,
                 exception: DataError::JAVA_CLASS,
-                cause: error.to_string(),
+                cause: match self.stage {
+                    Stage::KeyConverter => format!("the key: {error}"),
+                    Stage::ValueConverter => format!("the value: {error}"),
+                    _ => format!("a header: {error}"),
+                },
             }),
         }
     }

@@ -7,13 +7,15 @@ use ottla_client::consumer::{
     Consumer, ConsumerConfig, ConsumerError, ConsumerRecord, Listening, Offsets, RebalanceListener,
 };
 use ottla_client::{Admin, OffsetAndMetadata, TopicPartition, leave_group};
-use ottla_connect_core::{Refused, Sink, SinkOffsets, SinkPositions, Stage, TaskContext, TaskError, Work};
+use ottla_connect_core::{
+    Refused, Sink, SinkOffsets, SinkPositions, SinkProgress, Stage, TaskContext, TaskError, Work,
+};
 use ottla_connect_data::ByteString;
 use ottla_connect_data::topics::Settings;
 use ottla_record::Offset;
 use ottla_wire::KafkaString;
 use tokio::sync::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::dead_letters::DeadLetters;
 use super::deliveries::KeptRecords;
@@ -41,6 +43,9 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("session.timeout.ms", "10000"),
 ];
 
+/// A sink with `topics.regex` learns of new topics only by asking for all topics. Kafka's default is five minutes.
+const NEW_TOPICS: (&str, &str) = ("metadata.max.age.ms", "2000");
+
 /// The longest time between two looks at records on their way while there is no room for others.
 const ROOM_POLL: Duration = Duration::from_millis(100);
 
@@ -61,7 +66,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     let tolerance = Tolerance::new(&settings);
     context.leaves_out = tolerance.leaves_out();
     let writing = Writing {
-        pipeline: Pipeline::new(&settings, task.worker.config.settings()).map_err(TaskError::Stop)?,
+        pipeline: task.pipeline(&settings)?,
         tolerance,
         letters: DeadLetters::open(task, &settings).await?,
         sink: tokio::select! {
@@ -103,7 +108,11 @@ fn consumer(task: &Task, settings: &Settings, instance: &str) -> Result<Consumer
         ("client.id", format!("connector-consumer-{instance}")),
         ("enable.auto.commit", "false".to_owned()),
     ];
-    let properties = task.worker.config.client_of("consumer", DEFAULTS, settings, fixed);
+    let mut defaults = DEFAULTS.to_vec();
+    if settings.get("topics.regex").is_some_and(|pattern| !pattern.trim().is_empty()) {
+        defaults.push(NEW_TOPICS);
+    }
+    let properties = task.worker.config.client_of("consumer", &defaults, settings, fixed);
     let config = ConsumerConfig::new(properties);
     Ok(Consumer::new(config.map_err(|error| TaskError::Stop(format!("consumer.override: {error}")))?))
 }
@@ -175,17 +184,14 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
                 task.worker.report_topic(&task.id, &partition.partition().topic).await;
             }
             let start = Instant::now();
-            writing.put(task, &records).await?;
+            task.watched(writing.put(task, &records)).await?;
+            task.show().await;
             let partitions = consumer.assignment().len();
             task.meter.note(|metrics, now| {
                 metrics.handle_batch(records.len(), start.elapsed(), now);
                 metrics.handle_written(records.len());
                 metrics.set_partitions(partitions);
             });
-        }
-        // The records that the system has refused for a time come first, so an empty poll means that there are none.
-        if !polled.is_empty() || has_partitions {
-            task.works().await;
         }
         let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         let bytes = polled.iter().map(|record| length(record.key()) + length(record.value())).sum();
@@ -195,8 +201,17 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
         let has_letters = writing.letters.as_ref().is_some_and(DeadLetters::has_open);
         if is_full || has_letters || Instant::now() >= next_flush {
             let start = Instant::now();
-            writing.flush(consumer).await?;
+            writing.pass_markers(consumer).await;
+            task.watched(writing.flush(consumer)).await?;
             task.meter.note(|metrics, now| metrics.handle_commit(0, start.elapsed(), now));
+            // The records that the system has refused for a time come first, so an empty poll means that there are none.
+            let is_at_end = polled.is_empty() && has_partitions;
+            match writing.positions.progress() {
+                SinkProgress::Moved => task.works().await,
+                SinkProgress::Idle if is_at_end => task.works().await,
+                SinkProgress::Holding if is_at_end => task.holds().await,
+                SinkProgress::Idle | SinkProgress::Holding => {}
+            }
             next_flush = Instant::now() + interval;
         }
     }
@@ -282,13 +297,26 @@ impl Writing {
         failure: &Failure,
     ) -> Result<(), TaskError> {
         let place = format!("record {} of {}-{}", raw.offset().0, raw.topic(), raw.partition());
+        let failure = &Failure { cause: task.variables.hide(&failure.cause), ..*failure };
         let left_out = self.tolerance.leave_out(&task.id, &place, failure);
         let is_letter = left_out.is_ok() && self.letters.is_some();
         task.meter.note(|metrics, _| metrics.handle_error(left_out.is_ok(), is_letter, unix_millis()));
         left_out?;
+        task.note_left_out(raw.topic(), failure, self.letters.as_ref().map(DeadLetters::topic));
         match &mut self.letters {
             Some(letters) => letters.send(task, raw, failure).await,
             None => Ok(()),
+        }
+    }
+
+    /// Notes the positions of the consumer, all of whose records were put.
+    async fn pass_markers(&mut self, consumer: &mut Consumer) {
+        for partition in consumer.assignment() {
+            // Without time to wait, only a position counts that the consumer knows already.
+            if let Ok(Ok(offset)) = timeout(Duration::ZERO, consumer.position(&partition)).await {
+                let name = (ByteString::from(partition.topic.as_str()), partition.partition);
+                self.positions.read_up_to(&name, offset.0);
+            }
         }
     }
 

@@ -23,8 +23,7 @@ type Start = fn(TaskContext) -> Work<'static, Box<dyn Source>>;
 
 /// Runs the task until it is told to stop.
 pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start) -> Result<(), TaskError> {
-    let pipeline =
-        Pipeline::new(&context.settings, task.worker.config.settings()).map_err(TaskError::Stop)?;
+    let pipeline = task.pipeline(&context.settings)?;
     let tolerance = Tolerance::new(&context.settings);
     // The positions are read after the last transaction of this task was decided, which opening the writer does.
     let writer = SourceWriter::open(task, &context.settings).await?;
@@ -151,6 +150,8 @@ impl Reading {
                 let left_out = self.tolerance.leave_out(&task.id, &place, &failure);
                 task.meter.note(|metrics, _| metrics.handle_error(left_out.is_ok(), false, unix_millis()));
                 left_out?;
+                task.note_left_out(&topic, &failure, None);
+                Box::pin(task.store_incidents()).await;
             }
         }
         self.writer.advance(&source_partition, &source_offset)?;

@@ -1,14 +1,26 @@
 //! A running task: it starts, and starts again after errors, until it is told to stop or only the user can help.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
-use ottla_connect_core::{BuiltIn, Retries, StartTask, TaskContext, TaskError, TaskId};
+use ottla_connect_core::{
+    BuiltIn, Retries, StartTask, TaskContext, TaskError, TaskId, Variables, Warnings, settings_without_effect,
+};
 use ottla_connect_data::topics::{Settings, State, Status};
 use tokio::sync::watch;
 
 use super::metrics::{Meter, unix_millis};
+use super::null_check::NullCheck;
+use super::pipeline::{Failure, Pipeline};
 use super::worker::Worker;
 use super::{protected_files, sink, source};
+
+/// After so long the status says that a task waits for the other system.
+const STALL: Duration = Duration::from_secs(60);
+
+/// The pause after Kafka has not taken an incident.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// What a task is to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +43,11 @@ pub(super) struct Task {
     pub(super) generation: i32,
     pub(super) meter: Meter,
     retries: Retries,
-    told: Option<(State, Option<String>)>,
+    told: Option<Status>,
+    warnings: Warnings,
+    /// The revision of the warnings that users see.
+    shown_revision: u64,
+    pub(super) variables: Variables,
     /// Why the task repeats what it has sent, although it goes on otherwise.
     problem: Option<String>,
     /// How often it has started.
@@ -59,6 +75,9 @@ impl Task {
             meter,
             retries,
             told: None,
+            warnings: Warnings::default(),
+            shown_revision: 0,
+            variables: Variables::default(),
             problem: None,
             starts: 0,
         }
@@ -68,15 +87,18 @@ impl Task {
     pub(super) async fn run(mut self) {
         loop {
             self.starts += 1;
-            let error = match self.attempt().await {
+            let ended = self.attempt().await;
+            self.store_incidents().await;
+            let error = match ended {
                 // Errors of a task that ends anyway matter to none: its successor goes on at the stored offsets.
                 _ if self.is_stopped() => return,
                 Ok(()) => return,
                 Err(error) => error,
             };
             let (cause, after) = match error {
-                TaskError::Again { cause, after } => (cause, after),
+                TaskError::Again { cause, after } => (self.variables.hide(&cause), after),
                 TaskError::Stop(cause) => {
+                    let cause = self.variables.hide(&cause);
                     tracing::error!(
                         connector = self.id.connector,
                         task = self.id.task,
@@ -110,7 +132,13 @@ impl Task {
     async fn attempt(&mut self) -> Result<(), TaskError> {
         let settings = self.worker.config.resolved(&self.settings).map_err(TaskError::Stop)?;
         protected_files::check(&settings, &self.worker.config.protected).map_err(TaskError::Stop)?;
+        self.variables = self.worker.config.variables(&self.settings);
+        self.warnings.end_conditions();
+        for text in settings_without_effect(self.built_in, &self.settings, self.worker.config.settings()) {
+            self.warnings.condition(format!("without-effect:{text}"), text);
+        }
         let context = TaskContext {
+            warnings: self.warnings.clone(),
             connector: self.id.connector.clone(),
             task: self.id.task,
             run_id: self.run_id(),
@@ -146,13 +174,28 @@ impl Task {
         let _ = self.orders.clone().wait_for(|order| *order == Order::Stop).await;
     }
 
-    /// The task has read or written something, or has found nothing to do.
+    /// The transforms and converters of a connector with these settings.
+    pub(super) fn pipeline(&self, settings: &Settings) -> Result<Pipeline, TaskError> {
+        let of_worker = self.worker.config.settings();
+        let mut pipeline = Pipeline::new(settings, of_worker).map_err(TaskError::Stop)?;
+        pipeline.null_check = NullCheck::new(settings, of_worker, self.warnings.clone());
+        Ok(pipeline)
+    }
+
+    /// The committed position of the task has moved, or it has nothing to do.
     pub(super) async fn works(&mut self) {
         self.retries.handle_progress();
         self.show().await;
     }
 
-    /// Tells the state of a task that has started or got an order. After failures it stays `RESTARTING` until it works.
+    /// A sink has read all records, and holds some that it writes later.
+    pub(super) async fn holds(&mut self) {
+        self.retries.handle_holding();
+        self.show().await;
+    }
+
+    /// Tells the state and the warnings of a task if they are new. After failures it stays `RESTARTING` until it works. Returns
+    /// once Kafka has the incidents, so that no offset is committed past one that a crash would lose.
     pub(super) async fn show(&mut self) {
         let failure = self.retries.restarting(self.worker.now()).map(str::to_owned);
         let failure = failure.or_else(|| self.problem.clone());
@@ -166,19 +209,78 @@ impl Task {
 
     /// Notes why the task repeats what it has sent. Users see it as for a task that starts again: it keeps trying.
     pub(super) fn set_problem(&mut self, problem: Option<String>) {
-        self.problem = problem;
+        self.problem = problem.map(|problem| self.variables.hide(&problem));
+    }
+
+    /// Notes a record that `errors.tolerance=all` leaves out. One warning stands for all of a topic.
+    pub(super) fn note_left_out(&self, topic: &str, failure: &Failure, dead_letters: Option<&str>) {
+        let key = format!("left-out:{topic}");
+        let known = self.worker.state.read();
+        if known.statuses.get(&self.id.connector).is_some_and(|known| known.incidents.contains_key(&key)) {
+            return;
+        }
+        let fate = match dead_letters {
+            Some(letters) => format!("went to the dead letters in {letters}"),
+            None => "were left out, as errors.tolerance=all allows".to_owned(),
+        };
+        let text = format!("{topic}: records {fate}, one because of this: {}", failure.cause);
+        self.warnings.incident(key, text);
+    }
+
+    /// Runs work that waits for the other system. If that takes long, the status says so meanwhile.
+    pub(super) async fn watched<T>(&self, work: impl Future<Output = T>) -> T {
+        const KEY: &str = "stalled";
+        let mut work = pin!(work);
+        if let Ok(done) = tokio::time::timeout(STALL, &mut work).await {
+            return done;
+        }
+        let text =
+            format!("nothing is committed: the target has not taken records for over {} s", STALL.as_secs());
+        self.warnings.condition(KEY, text);
+        if let Some(told) = self.told.as_ref().filter(|_| !self.is_stopped()) {
+            self.worker.report_task(&self.id, self.status(told.state, told.trace.clone())).await;
+        }
+        let done = work.await;
+        self.warnings.end_condition(KEY);
+        if let Some(told) = self.told.clone().filter(|_| !self.is_stopped()) {
+            self.worker.report_task(&self.id, told).await;
+        }
+        done
+    }
+
+    /// Waits until Kafka has the new incidents, or the task is told to stop.
+    pub(super) async fn store_incidents(&self) {
+        let incidents = self.warnings.take_incidents().into_iter();
+        let incidents: Vec<_> =
+            incidents.map(|(key, text)| (self.variables.hide(&key), self.variables.hide(&text))).collect();
+        while !incidents.is_empty()
+            && let Err(error) = self.worker.report_incidents(&self.id, incidents.clone()).await
+            && !self.is_stopped()
+        {
+            tracing::warn!(error, connector = self.id.connector, "a warning cannot be stored at the moment");
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
     }
 
     /// Tells the state if it is new.
     async fn tell(&mut self, state: State, trace: Option<String>) {
-        let new = Some((state, trace));
-        if self.told == new || self.is_stopped() {
+        let revision = self.warnings.revision();
+        let is_same = |told: &Status| (told.state, &told.trace) == (state, &trace);
+        if revision == self.shown_revision && self.told.as_ref().is_some_and(is_same) {
             return;
         }
-        self.told = new;
+        self.shown_revision = revision;
+        Box::pin(self.store_incidents()).await;
+        let status = self.status(state, trace);
+        if self.told.as_ref() == Some(&status) || self.is_stopped() {
+            return;
+        }
+        let known = self.told.replace(status.clone()).map(|told| told.warnings).unwrap_or_default();
+        for text in status.warnings.iter().filter(|text| !known.contains(text)) {
+            tracing::warn!(connector = self.id.connector, task = self.id.task, "{text}");
+        }
         self.meter.note(|metrics, now| metrics.handle_state(state, now));
-        let trace = self.told.as_ref().and_then(|(_, trace)| trace.clone());
-        self.worker.report_task(&self.id, self.status(state, trace)).await;
+        self.worker.report_task(&self.id, status).await;
     }
 
     /// A state of this task, as the topic of states has it.
@@ -189,6 +291,7 @@ impl Task {
             worker_id: self.worker.config.worker_id().to_owned(),
             generation: self.generation,
             version: Some(self.built_in.class.version.to_owned()),
+            warnings: self.warnings.conditions().iter().map(|text| self.variables.hide(text)).collect(),
         }
     }
 }

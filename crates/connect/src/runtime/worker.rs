@@ -47,6 +47,25 @@ impl Worker {
         }
     }
 
+    /// Stores incidents of a task, unless its connector is gone, and waits until Kafka has them.
+    pub(super) async fn report_incidents(
+        &self,
+        id: &TaskId,
+        incidents: Vec<(String, String)>,
+    ) -> Result<(), String> {
+        let records = {
+            let known = self.state.read();
+            known.connectors.get(&id.connector).map(|_| known.statuses.add_incidents(id, incidents))
+        };
+        let records = records.unwrap_or_default();
+        for record in &records {
+            if let StatusRecord::Incident { incident: Some(incident), .. } = record {
+                tracing::warn!(connector = id.connector, task = id.task, "{}", incident.text);
+            }
+        }
+        self.statuses.write(&statuses(&records)).await
+    }
+
     /// Whether a connector is known to use a topic.
     pub(super) fn uses_topic(&self, connector: &str, topic: &str) -> bool {
         self.state.read().statuses.topics(connector).any(|known| known == topic)

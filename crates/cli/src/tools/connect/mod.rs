@@ -18,6 +18,7 @@ use ottla_connect_core::Plugins;
 use ottla_connect_core::transforms::{PREDICATE_NAMES, TRANSFORM_NAMES};
 use ottla_connectors::CONNECTORS;
 
+pub(super) use self::plugins::similar_connector;
 pub(super) use self::scripts::{DISTRIBUTED, MIRROR_MAKER, PLUGIN_PATH, STANDALONE};
 use super::server::{LOG_FORMAT, LOG_LEVEL, OVERRIDE};
 use crate::frame::{Arguments, BOOTSTRAP_SERVER, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool};

@@ -30,6 +30,8 @@ pub(super) fn install(
     names: &[&str],
 ) -> Result<(), Stop> {
     let source = source(arguments)?;
+    // Before anything is fetched.
+    names.iter().try_for_each(|name| check_name(name))?;
     for name in names {
         if catalog::by_name(name).is_some_and(is_built_in) {
             writeln!(console.out(), "{name} runs without being installed. Apache's worker needs it:")?;
@@ -68,6 +70,32 @@ pub(super) fn install(
     prepare_java(arguments, console, home)?;
     writeln!(console.out(), "Create a connector with: ottla connector create")?;
     Ok(())
+}
+
+/// Refuses a name that stands for nothing that could be installed.
+fn check_name(name: &str) -> anyhow::Result<()> {
+    let is_known = name == WORKER || catalog::by_name(name).is_some() || Coordinates::parse(name).is_some();
+    if is_known || Path::new(name).exists() {
+        return Ok(());
+    }
+    if PLUGINS.connector(name).is_some() {
+        return Err(anyhow!(
+            "{name} is built in, and runs without being installed: ottla connector create NAME {name}"
+        ));
+    }
+    Err(catalog::needs_feature(name).map_or_else(|| unknown(name), |advice| anyhow!(advice)))
+}
+
+/// The name that a misspelt or quoted connector may stand for; none if it is a name or a class that exists.
+pub(in crate::tools) fn similar_connector(given: &str) -> Option<&'static str> {
+    let is_known = PLUGINS.connector(given).is_some() || catalog::by_class(given).is_some();
+    if is_known || catalog::needs_feature(given).is_some() {
+        return None;
+    }
+    let names = CONNECTORS.iter().map(|connector| connector.name).chain(catalog::FILE_CONNECTORS);
+    let names = names.chain(further_built_in().into_iter().map(|[name, ..]| name));
+    let classes = PLUGINS.connectors.iter().map(|connector| connector.class.class);
+    most_similar(given.trim_matches(['"', '\'']), names.chain(classes))
 }
 
 /// Downloads a plugin that is not in the built-in table.

@@ -116,6 +116,12 @@ pub(super) async fn first_problem(worker: &Worker, config: &ConnectorConfig) -> 
     ))
 }
 
+/// Whether a connector or one of its tasks has failed for good.
+pub(super) fn has_failed(status: &Value) -> bool {
+    let tasks = status["tasks"].as_array().into_iter().flatten();
+    [&status["connector"]].into_iter().chain(tasks).any(|part| part["state"] == "FAILED")
+}
+
 /// A warning for PostgreSQL connectors whose decimals some consumers cannot read.
 pub(super) fn unreadable_decimals(config: &ConnectorConfig) -> Option<&'static str> {
     let is_postgres = by_class(config.class()?)?.name == "debezium-postgres";

@@ -10,10 +10,11 @@ use ottla_connect::rest::{RestError, escape};
 use ottla_connect::worker_variables::{KnownVariables, PROBE};
 use serde_json::{Value, json};
 
-use super::advice::{first_problem, misspelt, unreadable_decimals};
+use super::advice::{first_problem, has_failed, misspelt, unreadable_decimals};
 use super::file::read;
-use super::{WITH_SCHEMAS, Worker, failed};
+use super::{WITH_SCHEMAS, Worker, failed, show};
 use crate::frame::{Arguments, BOOTSTRAP_SERVER, Console, Stop};
+use crate::tools::connect::similar_connector;
 
 /// Part of the worker's error if a connector has checked only some of its settings, in place of the actual errors.
 /// Debezium's connectors for MySQL and `MariaDB` do this.
@@ -26,25 +27,38 @@ pub(super) async fn create(
     words: &[&str],
 ) -> Result<(), Stop> {
     let config = complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?).await?;
-    let body = json!({ "name": config.name, "config": config.settings });
+    // If this request fails, the next one says why.
+    let found = checked(worker, &config).await.unwrap_or_default();
+    let name = &config.name;
+    if let Some(cause) = found["refusal"].as_str() {
+        return Err(Stop::Message(format!("{name} was not created: {cause}")));
+    }
+    let body = json!({ "name": name, "config": config.settings });
     match worker.rest.request("POST", "/connectors", Some(&body), worker.wait).await {
         Err(RestError::Refused { message, .. }) if message.contains(HIDDEN_ERRORS) => {
-            let errors = errors(&checked(worker, &config).await?);
-            return Err(Stop::Message(refusal(&errors.join("\n"))));
+            return Err(Stop::Message(refusal(&errors(&found).join("\n"))));
         }
-        answer => answer.map_err(failed)?,
+        answer => answer.map_err(|error| with_similar_class(failed(error), &config))?,
     };
-    let name = &config.name;
     writeln!(console.out(), "{name}: created. Check it with: ottla connector status {name}")?;
     if let Some(hint) = unreadable_decimals(&config) {
         writeln!(console.out(), "{hint}")?;
     }
     console.flush()?;
-    // The connector exists now, so failures of further requests do not matter.
-    let found = checked(worker, &config).await.unwrap_or_default();
-    let advice = misspelt(&config.settings, &found).into_iter();
-    for advice in advice.chain(first_problem(worker, &config).await) {
-        tracing::warn!("{name}: {advice}");
+    let shown = warn(&config, &found);
+    let problem = first_problem(worker, &config).await;
+    // The connector exists now, so a failure of this request does not matter.
+    let status =
+        worker.ask("GET", &format!("/connectors/{}/status", escape(name)), None).await.unwrap_or_default();
+    for warning in show::warnings(&status).filter(|warning| !shown.iter().any(|shown| shown == warning)) {
+        tracing::warn!("{name}: {warning}");
+    }
+    match problem {
+        Some(cause) if has_failed(&status) => {
+            return Err(Stop::Message(format!("{name} has failed: {cause}")));
+        }
+        Some(advice) => tracing::warn!("{name}: {advice}"),
+        None => {}
     }
     Ok(())
 }
@@ -57,17 +71,38 @@ pub(super) async fn validate(
     words: &[&str],
 ) -> Result<(), Stop> {
     let config = complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?).await?;
-    let found = checked(worker, &config).await?;
-    for advice in misspelt(&config.settings, &found) {
-        tracing::warn!("{}: {advice}", config.name);
-    }
-    let errors = errors(&found);
+    let found = checked(worker, &config).await.map_err(|error| with_similar_class(error, &config))?;
+    let warnings = warn(&config, &found);
+    let errors = found["refusal"].as_str().map_or_else(|| errors(&found), |cause| vec![cause.to_owned()]);
     if errors.is_empty() {
-        writeln!(console.out(), "{}: valid", config.name)?;
+        let but = if warnings.is_empty() { "" } else { ", with warnings" };
+        writeln!(console.out(), "{}: valid{but}", config.name)?;
         return Ok(());
     }
     writeln!(console.out(), "{}", refusal(&errors.join("\n")))?;
     Err(Stop::Status(1))
+}
+
+/// Prints and returns the warnings of a validation.
+fn warn(config: &ConnectorConfig, found: &Value) -> Vec<String> {
+    let of_worker = found["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let mut warnings = misspelt(&config.settings, found);
+    warnings.extend(of_worker.map(str::to_owned));
+    for warning in &warnings {
+        tracing::warn!("{}: {warning}", config.name);
+    }
+    warnings
+}
+
+/// A worker takes each class that it does not know for one of Java.
+fn with_similar_class(error: Stop, config: &ConnectorConfig) -> Stop {
+    let class = config.class().unwrap_or_default();
+    match (error, similar_connector(class)) {
+        (Stop::Message(message), Some(similar)) if message.contains(class) => Stop::Message(format!(
+            "there is no connector {class}; did you mean {similar}?\nOtherwise: {message}"
+        )),
+        (error, _) => error,
+    }
 }
 
 /// Adds the default settings of the connector, as far as the worker supports them.

@@ -12,6 +12,7 @@ use ottla_connect::cause::refusal;
 use ottla_connect::replication_slot::ReplicationSlot;
 use ottla_connect::rest::{Rest, RestError, escape};
 use serde_json::Value;
+use tokio::time::{Instant, sleep};
 
 pub(super) use self::file::read as read_connector;
 pub(super) use self::show::retained_logs;
@@ -25,8 +26,8 @@ pub(super) const TOOL: Tool = Tool {
     script: None,
     summary: "Create and control connectors.",
     description: "USAGE: ottla connector create NAME CONNECTOR|CLASS|FILE [KEY=VALUE…] | validate (as create) | list | \
-                  status|restart|pause|resume|stop|delete|offsets|reset-offsets NAME | snapshot NAME TABLE…",
-    syntax: Syntax::Options(&[WORKER, WITH_SCHEMAS, BOOTSTRAP_SERVER, COMMAND_CONFIG, TRACE, TIMEOUT]),
+                  status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings NAME | snapshot NAME TABLE…",
+    syntax: Syntax::Options(&[WORKER, WITH_SCHEMAS, BOOTSTRAP_SERVER, COMMAND_CONFIG, TRACE, DROP, TIMEOUT]),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
@@ -38,6 +39,11 @@ const WITH_SCHEMAS: OptionSpec = OptionSpec::flag(
 );
 const TRACE: OptionSpec =
     OptionSpec::flag("trace", "With status: show the whole stack trace of a failure, not only its cause.");
+
+const DROP: OptionSpec = OptionSpec::flag(
+    "drop",
+    "With delete: also remove the connector's offsets, and its replication slot and publication in the database.",
+);
 
 /// A worker's REST API, and how long to wait for a worker that is starting.
 struct Worker {
@@ -70,6 +76,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             snapshot::snapshot(&worker, arguments, console, name, tables).await
         }
         ["offsets", name] => show::offsets(&worker, console, name).await,
+        ["delete", name] if arguments.has(&DROP) => delete_and_drop(&worker, console, name).await,
         [verb, name] => {
             let Some((method, path, done)) = request(verb) else {
                 return Err(Stop::Usage(TOOL.description.to_owned()));
@@ -93,6 +100,32 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     }
 }
 
+/// Deletes the connector last: until then the command can be repeated, since the worker has the connector's settings.
+async fn delete_and_drop(worker: &Worker, console: &mut Console<'_>, name: &str) -> Result<(), Stop> {
+    let target = format!("/connectors/{}", escape(name));
+    if worker.ask("GET", "/", None).await?["commit"] != "ottla" {
+        return Err(Stop::Message(
+            "--drop needs Ottla's own worker; delete the connector without it".to_owned(),
+        ));
+    }
+    worker.ask("PUT", &format!("{target}/stop"), None).await?;
+    let deadline = Instant::now() + worker.wait;
+    // The leader of the workers takes the tasks away.
+    while worker.ask("GET", &format!("{target}/tasks"), None).await?.get(0).is_some()
+        && Instant::now() < deadline
+    {
+        sleep(Duration::from_millis(100)).await;
+    }
+    let dropped = worker.ask("DELETE", &format!("{target}/resources"), None).await?;
+    for message in dropped["messages"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        writeln!(console.out(), "{message}")?;
+    }
+    worker.ask("DELETE", &format!("{target}/offsets"), None).await?;
+    worker.ask("DELETE", &target, None).await?;
+    writeln!(console.out(), "{name}: deleted, with its offsets")?;
+    Ok(())
+}
+
 /// The HTTP method, path and final message of a command that needs only a connector's name.
 fn request(verb: &str) -> Option<(&'static str, &'static str, &'static str)> {
     Some(match verb {
@@ -102,6 +135,7 @@ fn request(verb: &str) -> Option<(&'static str, &'static str, &'static str)> {
         "stop" => ("PUT", "/stop", "stopped"),
         "delete" => ("DELETE", "", "deleted"),
         "reset-offsets" => ("DELETE", "/offsets", "begins anew when it is resumed"),
+        "clear-warnings" => ("DELETE", "/warnings", "warnings of past events are cleared"),
         _ => return None,
     })
 }

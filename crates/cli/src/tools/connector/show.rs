@@ -1,5 +1,6 @@
 //! `connector list`, `status` and `offsets`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
@@ -23,7 +24,12 @@ pub(super) async fn list(worker: &Worker, console: &mut Console<'_>) -> Result<(
         let tasks: Vec<&str> = items(&status["tasks"]).map(|task| text(&task["state"])).collect();
         let [kind, state] =
             [&status["type"], &status["connector"]["state"]].map(|value| text(value).to_owned());
-        rows.push(vec![name.clone(), kind, state, tasks.join(" "), runtime(status)]);
+        let tasks = match warnings(status).count() {
+            0 => tasks.join(" "),
+            1 => format!("{}, 1 warning", tasks.join(" ")),
+            count => format!("{}, {count} warnings", tasks.join(" ")),
+        };
+        rows.push(vec![name.clone(), kind, state, tasks, runtime(status)]);
     }
     write_table(console.out(), &["NAME", "TYPE", "STATE", "TASKS", "RUNS IN"], &rows)?;
     Ok(())
@@ -49,6 +55,9 @@ pub(super) async fn status(
         if let Some(remedy) = connector_remedy(trace) {
             writeln!(console.out(), "  {remedy}")?;
         }
+    }
+    for warning in warnings(&status) {
+        writeln!(console.out(), "warning: {warning}")?;
     }
     let runtime = runtime(&status);
     if !runtime.is_empty() {
@@ -88,6 +97,13 @@ async fn dead_letters(worker: &Worker, arguments: &Arguments, name: &str) -> Opt
         offsets.push(found.ok()?.offset.0);
     }
     Some((topic, offsets[1] - offsets[0]))
+}
+
+/// The warnings of a connector and its tasks, each once.
+pub(super) fn warnings(status: &Value) -> impl Iterator<Item = &str> {
+    let parts = [&status["connector"]].into_iter().chain(items(&status["tasks"]));
+    let mut seen = BTreeSet::new();
+    parts.flat_map(|part| items(&part["warnings"])).map(text).filter(move |warning| seen.insert(*warning))
 }
 
 /// Where a connector runs, and the setting that needs Java. Apache's workers do not say it.

@@ -1,0 +1,91 @@
+//! What a connector does outside of its tasks: it looks at the other system before it is created, and removes what it made there.
+
+use std::time::Duration;
+
+use ottla_connect_core::rest::Answer;
+use ottla_connect_core::{Plugins, TaskContext, TaskError, settings_without_effect};
+use ottla_connect_data::topics::Settings;
+use serde_json::json;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::protected_files;
+use super::worker::Worker;
+
+/// How long the other system may take.
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The pause while the other system has not noticed yet that a stopped task is gone.
+const RETRY_PAUSE: Duration = Duration::from_millis(300);
+
+fn context(worker: &Worker, settings: &Settings) -> Result<TaskContext, String> {
+    let settings = worker.config.resolved(settings)?;
+    protected_files::check(&settings, &worker.config.protected)?;
+    Ok(TaskContext {
+        connector: settings.get("name").cloned().unwrap_or_default(),
+        settings,
+        allows_private_addresses: worker.config.allows_private_addresses(),
+        ..TaskContext::default()
+    })
+}
+
+/// Checks the settings of a built-in connector, and has it look at the other system if they are valid.
+pub(super) async fn validate(worker: &Worker, class: &str, settings: &Settings) -> Answer {
+    let Some(built_in) = worker.config.plugins.built_in(class) else {
+        return Answer::error(404, &format!("Unknown plugin {class}."));
+    };
+    let mut validation = Plugins::validate(&built_in.class, settings);
+    validation.warnings = settings_without_effect(built_in, settings, worker.config.settings());
+    let inspect = built_in.checks.inspect.filter(|_| validation.errors().next().is_none());
+    let Some(inspect) = inspect else { return Answer::ok(validation.to_json()) };
+    let variables = worker.config.variables(settings);
+    let unchecked = match context(worker, settings) {
+        Ok(context) => {
+            let warnings = context.warnings.clone();
+            let inspected = timeout(TIMEOUT, inspect(context)).await;
+            validation.warnings.extend(warnings.texts().iter().map(|text| variables.hide(text)));
+            match inspected {
+                Ok(Ok(())) => None,
+                Ok(Err(TaskError::Stop(cause))) => {
+                    validation.refuse(variables.hide(&cause));
+                    None
+                }
+                Ok(Err(TaskError::Again { cause, .. })) => Some(cause),
+                Err(_) => Some(format!("no answer within {} s", TIMEOUT.as_secs())),
+            }
+        }
+        // The worker that runs the task may have the variable.
+        Err(cause) => Some(cause),
+    };
+    if let Some(cause) = unchecked {
+        validation.warnings.push(format!("the other system was not checked: {}", variables.hide(&cause)));
+    }
+    Answer::ok(validation.to_json())
+}
+
+/// Removes what a stopped connector has created in the other system.
+pub(super) async fn drop_resources(worker: &Worker, settings: &Settings) -> Result<Answer, Answer> {
+    let built_in = settings.get("connector.class").and_then(|class| worker.config.plugins.built_in(class));
+    let Some(built_in) = built_in else {
+        let problem = "the class of this connector is not built in: remove by hand what it has created";
+        return Err(Answer::error(400, problem));
+    };
+    let Some(drop_resources) = built_in.checks.drop_resources else {
+        return Ok(Answer::ok(json!({"messages": []})));
+    };
+    let variables = worker.config.variables(settings);
+    let context = context(worker, settings).map_err(|cause| Answer::error(400, &cause))?;
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match timeout(TIMEOUT, drop_resources(context.clone())).await {
+            Ok(Ok(messages)) => {
+                let messages: Vec<String> = messages.iter().map(|text| variables.hide(text)).collect();
+                return Ok(Answer::ok(json!({"messages": messages})));
+            }
+            Ok(Err(TaskError::Again { .. })) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+            Ok(Err(TaskError::Again { cause, .. } | TaskError::Stop(cause))) => {
+                return Err(Answer::error(400, &variables.hide(&cause)));
+            }
+            Err(_) => return Err(Answer::error(400, "the other system does not answer")),
+        }
+    }
+}
