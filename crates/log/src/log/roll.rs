@@ -35,6 +35,10 @@ const SEGMENT_FILES_BYTES: u64 = 64 << 10;
 /// Files that a roll may open: those of the old and of the new segment, a snapshot and the directory.
 const ROLL_FILES: usize = 8;
 
+/// How long a segment stays active before the cleaner rolls it, unless `max.compaction.lag.ms` is shorter. Records may arrive with old
+/// timestamps, and each roll then makes the cleaner rewrite the whole log.
+const ACTIVE_MS_MIN: i64 = 60_000;
+
 impl Log {
     /// Decides where an append is written, before anything is changed.
     pub(super) fn placement(
@@ -76,6 +80,23 @@ impl Log {
     /// Rolls the log if the active segment has at least this many bytes and there is room for another.
     pub fn roll_at(&mut self, bytes: u64, now: Timestamp) -> Result<(), StorageError> {
         if u64::from(self.segments.active().size()) < bytes || self.check_room_for_segment().is_err() {
+            return Ok(());
+        }
+        self.roll(now)
+    }
+
+    /// Rolls a compacted log whose active segment has a record older than `max.compaction.lag.ms`, if there is room. The cleaner never
+    /// takes the active segment, and in a quiet log no append rolls it.
+    pub fn roll_if_compaction_is_due(&mut self, now: Timestamp) -> Result<(), StorageError> {
+        self.check_usable()?;
+        let (lag_ms, active) = (self.config.max_compaction_lag_ms, self.segments.active());
+        let is_new = active.size() == 0 || active.open_ms(now) <= lag_ms.min(ACTIVE_MS_MIN);
+        if !self.config.cleanup_policy.compact || lag_ms >= now.0 || is_new {
+            return Ok(());
+        }
+        let active = self.segments.as_slice().len() - 1;
+        let age_ms = self.query_segment(active, |segment| segment.age_ms(now, now))?;
+        if age_ms <= lag_ms || self.check_room_for_segment().is_err() {
             return Ok(());
         }
         self.roll(now)

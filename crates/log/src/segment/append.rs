@@ -57,6 +57,11 @@ impl Segment {
         })
     }
 
+    /// Milliseconds since the segment was created or opened.
+    pub(crate) fn open_ms(&self, now: Timestamp) -> i64 {
+        now.0.saturating_sub(self.created.0)
+    }
+
     /// Appends batches with one vectored write, and adds index entries if they are due.
     ///
     /// After an error the file may have some of the bytes after [`Segment::size`]. They are never read, but the segment

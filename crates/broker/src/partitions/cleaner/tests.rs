@@ -95,6 +95,29 @@ fn dirtiest_log_is_cleaned_first() {
 }
 
 #[test]
+fn quiet_log_is_cleaned_after_max_compaction_lag() {
+    let rig = Rig::with_config(WITHOUT_THREADS);
+    rig.create_topic_with(1, |settings| {
+        let log = LogConfig {
+            cleanup_policy: CleanupPolicy::COMPACT,
+            max_compaction_lag_ms: 5000,
+            ..LogConfig::clone(&settings.log)
+        };
+        settings.log = Arc::new(log);
+    });
+    (0..2).for_each(|_| put(&rig, 0, "key"));
+    let dirty = size(&rig, 0);
+    rig.clock.advance(Duration::from_millis(5000));
+    assert!(!clean(&rig), "the records are too young");
+    rig.clock.advance(Duration::from_millis(1));
+    assert!(clean(&rig));
+    assert_eq!(size(&rig, 0), dirty / 2);
+
+    put(&rig, 0, "key");
+    assert!(!clean(&rig), "an old timestamp does not roll a new segment");
+}
+
+#[test]
 fn checkpoint_follows_truncation_and_deletion() {
     let rig = rig(3, CleanupPolicy::COMPACT);
     fill(&rig, 0, 20);

@@ -152,11 +152,12 @@ impl Partitions {
         }
     }
 
-    /// Computes what can be cleaned. Only flushed records can, so that the log is flushed first if needed. Soon after a
-    /// roll that is quick.
+    /// Computes what can be cleaned. Only flushed records of inactive segments can, so that the log is first rolled and
+    /// flushed if needed. Soon after a roll that is quick.
     pub(super) fn cleanable(&self, log: &CompactedLog, now: Timestamp) -> Result<Cleanable, StorageError> {
         let is_flushed = {
-            let log = lock(&log.handle);
+            let mut log = lock(&log.handle);
+            log.roll_if_compaction_is_due(now)?;
             log.cleanable_point() >= log.last_stable_offset().min(log.active_segment_base_offset())
         };
         if !is_flushed {
