@@ -179,7 +179,8 @@ async fn commit(
         topics.entry(topic_id).or_insert_with(topic).partitions.push(OffsetCommitRequestPartition {
             partition_index: partition.partition,
             committed_offset: offset.offset.0,
-            committed_leader_epoch: offset.leader_epoch.map_or(-1, |epoch| epoch.0),
+            // With the epoch, a consumer that is ahead of the copy would take the log for truncated, and go back.
+            committed_leader_epoch: -1,
             committed_metadata: Some(offset.metadata.clone()),
             ..OffsetCommitRequestPartition::default()
         });

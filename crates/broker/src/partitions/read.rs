@@ -172,6 +172,13 @@ impl Partition {
 fn read_log(partition: &Partition, log: &mut Log, read: &Read) -> Result<PartitionRead, ReadFailure> {
     let (high_watermark, last_stable_offset) = (log.high_watermark(), log.last_stable_offset());
     let (log_start_offset, log_end_offset) = (log.log_start_offset(), log.log_end_offset());
+    // A consumer that has moved here may be ahead of the mirror. It gets nothing until the copy reaches its offset, since it would
+    // answer an error by a reset, and read old records again.
+    let is_ahead = read.offset > log_end_offset
+        && partition.is_mirrored()
+        && !matches!(read.reader, Reader::Follower(_));
+    let read =
+        if is_ahead { &Read { offset: log_end_offset, last_fetched_epoch: None, ..*read } } else { read };
     let found = match diverging_epoch(partition, log, read)? {
         Some(diverging) => Found::Diverging(diverging),
         None => {

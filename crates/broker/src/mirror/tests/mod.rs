@@ -19,7 +19,7 @@ use ottla_wire::metadata::topic::TopicRecord;
 
 use super::records::{Answer, Ask, Copier};
 use super::*;
-use crate::partitions::{Append, TimestampAnswer};
+use crate::partitions::{Append, Found, Read, Reader, TimestampAnswer};
 use crate::testing::{
     NODE, NOW, Rig, TOPIC, TOPIC_ID, answer, batch, batch_at, batch_of, idempotent_batch, partition_record,
 };
@@ -199,6 +199,32 @@ async fn consumers_see_no_truncation() {
     promote(&target);
     target.append(0, 1);
     assert_eq!([end_of(1), end_of(4)], [Some((1, 3)); 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn consumer_ahead_of_the_copy_waits() {
+    let (source, target) = (source_in(0), target());
+    let has_records_at = |offset| {
+        let read = Read {
+            reader: Reader::OfLeader,
+            offset: Offset(offset),
+            bytes_max: 1 << 20,
+            min_one_message: true,
+            isolation: FetchIsolation::HighWatermark,
+            current_leader_epoch: None,
+            last_fetched_epoch: None,
+        };
+        let found = target.partition(0).read(&read).map_err(|failure| failure.code())?.found;
+        Ok(matches!(found, Found::Records { read, .. } if read.slice.is_some()))
+    };
+    source.append(0, 3);
+    copy(&source, &target).await;
+    assert_eq!(has_records_at(5), Ok(false));
+    source.append(0, 3);
+    copy(&source, &target).await;
+    assert_eq!(has_records_at(5), Ok(true));
+    promote(&target);
+    assert_eq!(has_records_at(7), Err(ErrorCode::OffsetOutOfRange));
 }
 
 #[tokio::test(start_paused = true)]
