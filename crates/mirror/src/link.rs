@@ -5,10 +5,11 @@
 //! | key | value |
 //! | --- | --- |
 //! | `generation` | a number; the mirror exists as long as this key does |
-//! | `paused`, `throttle`, `acl-mark`, `early-producers` | numbers |
+//! | `paused`, `throttle`, `acl-mark`, `acls-copied`, `early-producers` | numbers |
 //! | `topic/NAME` | phase, id here, id at the source |
 //! | `cut/NAME/PARTITION` | first offset to remove, end offset, leader epoch of the last record |
 //! | `commit/PRODUCER/EPOCH` | empty |
+//! | `revocation/CHANGE` | empty |
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -28,6 +29,8 @@ const GENERATION: &str = "generation";
 const PAUSED: &str = "paused";
 const THROTTLE: &str = "throttle";
 const ACL_MARK: &str = "acl-mark";
+const ACLS_COPIED: &str = "acls-copied";
+const REVOCATION_PREFIX: &str = "revocation/";
 const EARLY_PRODUCERS: &str = "early-producers";
 const TOPIC_PREFIX: &str = "topic/";
 
@@ -122,6 +125,22 @@ impl Entry {
         Self::new(ACL_MARK, mark)
     }
 
+    /// Sets [`Link::has_copied_acls`].
+    pub fn acls_copied() -> Self {
+        Self::new(ACLS_COPIED, 1)
+    }
+
+    /// Adds one of [`Link::revocations`].
+    pub fn revocation(change: &str) -> Self {
+        Self::new(format!("{REVOCATION_PREFIX}{change}"), "")
+    }
+
+    /// The entry that removes the same key.
+    #[must_use]
+    pub fn removed(self) -> Self {
+        Self { value: None, ..self }
+    }
+
     /// Sets [`Link::early_producers`].
     pub fn early_producers(end: i64) -> Self {
         Self::new(EARLY_PRODUCERS, end)
@@ -196,6 +215,16 @@ impl Link {
     /// The first half of the ids of the ACLs that it has copied. It leaves other ACLs alone.
     pub fn acl_mark(&self) -> u64 {
         self.number(ACL_MARK)
+    }
+
+    /// Whether it has copied all ACLs once.
+    pub fn has_copied_acls(&self) -> bool {
+        self.number::<u8>(ACLS_COPIED) != 0
+    }
+
+    /// The changes of ACLs by which it has taken a right to write away, in words. Producers that move here would be refused.
+    pub fn revocations(&self) -> impl Iterator<Item = &str> {
+        self.below(REVOCATION_PREFIX).map(|(change, _)| change)
     }
 
     /// Producer ids below this one were given out here before the mirror started, so the source may use them, too.

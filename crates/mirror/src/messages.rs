@@ -214,7 +214,7 @@ pub struct MirrorResponse {
     pub error_message: KafkaString,
     /// The [generation](crate::Link::generation) that a command has begun.
     pub generation: i64,
-    /// What was left out, or would be, each with its reason.
+    /// What was left out, or would be, each with its reason. A status has its [notes](Self::notes_of) here.
     pub warnings: Vec<KafkaString>,
     /// What a survey has found to copy.
     pub findings: Vec<KafkaString>,
@@ -406,6 +406,16 @@ impl MirrorResponse {
         Self { error_code: code.number(), error_message, ..Self::default() }
     }
 
+    /// Adds a note about a mirror to a status. [`LinkStatus`] cannot get a field for it while nodes of earlier releases answer, too.
+    pub fn add_note(&mut self, mirror: &str, note: &str) {
+        self.warnings.push(format!("{mirror}: {note:.4000}").into());
+    }
+
+    /// The notes about a mirror in a status.
+    pub fn notes_of<'a>(&'a self, mirror: &'a str) -> impl Iterator<Item = &'a str> {
+        self.warnings.iter().filter_map(move |note| note.strip_prefix(mirror)?.strip_prefix(": "))
+    }
+
     /// The response of Kafka's protocol that carries this one.
     pub fn wrap(&self) -> IncrementalAlterConfigsResponse {
         let fields = field(self).or_else(|error| field(&Self::error(ErrorCode::UnknownServerError, error)));
@@ -454,5 +464,13 @@ mod tests {
         let requests = MirrorRequest::new(Action::Stop, "old").for_topics([5000, 900, 900, 900].map(topic));
         assert_eq!(requests.iter().map(|request| request.topics.len()).collect::<Vec<_>>(), [1, 2, 1]);
         assert_eq!(MirrorRequest::new(Action::Open, "old").for_topics([]).len(), 1);
+    }
+
+    #[test]
+    fn notes_of_mirrors_with_similar_names() {
+        let mut response = MirrorResponse::default();
+        response.add_note("old", "a: b");
+        response.add_note("older", "c");
+        assert_eq!(response.notes_of("old").collect::<Vec<_>>(), ["a: b"]);
     }
 }

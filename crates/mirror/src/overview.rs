@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_wire::KafkaString;
 
 use crate::messages::{
-    LinkStatus, OffsetsStatus, PartitionStatus, SourceTopic, State, TopicStatus, Transaction,
+    LinkStatus, MirrorResponse, OffsetsStatus, PartitionStatus, SourceTopic, State, TopicStatus, Transaction,
 };
 use crate::{Filter, Phase, count, listed};
 
@@ -29,6 +29,8 @@ pub struct Overview {
     pub topics: Vec<TopicOverview>,
     /// What keeps parts from being copied.
     pub problems: BTreeSet<KafkaString>,
+    /// What an operator should know about the copy of ACLs.
+    pub acl_notes: BTreeSet<String>,
     /// Other topics with producers whose ids the source may have given out, too.
     pub topics_of_early_producers: BTreeSet<KafkaString>,
     /// The copy of committed offsets at each broker; empty if the mirror leaves them out.
@@ -71,6 +73,17 @@ impl TopicOverview {
 }
 
 impl Overview {
+    /// All mirrors with their notes, from the responses of the brokers.
+    pub fn of_responses(mut responses: Vec<MirrorResponse>) -> Vec<Self> {
+        let mut all =
+            Self::of_all(responses.iter_mut().flat_map(|response| std::mem::take(&mut response.links)));
+        for overview in &mut all {
+            let notes = responses.iter().flat_map(|response| response.notes_of(&overview.name));
+            overview.acl_notes = notes.map(str::to_owned).collect();
+        }
+        all
+    }
+
     /// All mirrors, from what the brokers have reported.
     pub fn of_all(reports: impl IntoIterator<Item = LinkStatus>) -> Vec<Self> {
         let mut by_name: BTreeMap<KafkaString, Vec<LinkStatus>> = BTreeMap::new();
@@ -105,6 +118,7 @@ impl Overview {
             generation: newest.generation,
             topics: topics.into_values().collect(),
             problems: reports.iter().flat_map(|report| report.problems.clone()).collect(),
+            acl_notes: BTreeSet::new(),
             topics_of_early_producers: reports
                 .iter()
                 .flat_map(|report| report.topics_of_early_producers.clone())

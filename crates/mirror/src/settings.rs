@@ -90,7 +90,16 @@ impl Settings {
     ///
     /// If a pattern is not valid.
     pub fn topic_filter(&self) -> Result<Filter, String> {
-        Ok(Filter { skips_internal: true, ..Filter::new(self.topics.as_deref(), self.exclude.as_deref())? })
+        Ok(Filter { skips_internal: true, ..self.acl_filter()? })
+    }
+
+    /// The filter of the topics whose own ACLs are copied. Internal topics have ACLs, too.
+    ///
+    /// # Errors
+    ///
+    /// If a pattern is not valid.
+    pub fn acl_filter(&self) -> Result<Filter, String> {
+        Filter::new(self.topics.as_deref(), self.exclude.as_deref())
     }
 
     /// The filter of groups.

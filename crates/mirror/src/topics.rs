@@ -9,8 +9,9 @@ use crate::messages::SourceTopic;
 use crate::{EPOCH_LEAD, Link, Phase, listed};
 
 /// Keys that decide which records a topic takes and keeps. If the brokers of the two clusters have different defaults for them, the
-/// topic gets the source's value as its own: otherwise a promotion could delete records that the source would have kept.
-const INHERITED_KEYS: [&str; 9] = [
+/// topic gets the source's value as its own: otherwise a promotion could delete records that the source would have kept, or refuse
+/// records that it took.
+const INHERITED_KEYS: [&str; 12] = [
     "cleanup.policy",
     "retention.ms",
     "retention.bytes",
@@ -20,7 +21,22 @@ const INHERITED_KEYS: [&str; 9] = [
     "max.message.bytes",
     "message.timestamp.type",
     "compression.type",
+    TIMESTAMP_LIMITS[0],
+    TIMESTAMP_LIMITS[1],
+    MIN_INSYNC_REPLICAS,
 ];
+
+const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"];
+
+/// Stands for both [`TIMESTAMP_LIMITS`] before Kafka 3.6, and until 3.9 for each that has no limit of its own.
+const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+
+/// The highest number of milliseconds, which means no limit.
+const UNLIMITED: &str = "9223372036854775807";
+
+/// As good as no limit, for a time that is added to timestamps.
+const CENTURY_MS: &str = "3155760000000";
 
 /// How a topic of the source relates to this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,6 +109,10 @@ pub struct Configuration {
     pub values: BTreeMap<String, String>,
     /// Keys that are set at the source, and not copied.
     pub left_out: Vec<String>,
+    /// Keys among `values` that the topic inherits from the source's brokers.
+    pub inherited: Vec<String>,
+    /// Keys about which records a topic takes and keeps, whose values the source does not show. Services hide some.
+    pub hidden: Vec<&'static str>,
 }
 
 /// The configuration that a topic must have here. `defaults` has all keys of topics with the values that they inherit here.
@@ -100,17 +120,50 @@ pub fn configuration<'a>(
     source: impl IntoIterator<Item = SourceValue<'a>>,
     defaults: &BTreeMap<String, String>,
 ) -> Configuration {
-    let mut configuration = Configuration::default();
+    let source = translated(source.into_iter().collect());
+    let is_hidden = |key: &&str| source.iter().all(|shown| shown.key != *key);
+    let hidden = INHERITED_KEYS.into_iter().filter(is_hidden).collect();
+    let mut configuration = Configuration { hidden, ..Configuration::default() };
     for SourceValue { key, value, is_own } in source {
         match defaults.get(key).filter(|_| !is_local_key(key)) {
-            Some(default) if is_own || (INHERITED_KEYS.contains(&key) && value != default) => {
+            Some(default) if is_own || replaces_default(key, value, default) => {
                 configuration.values.insert(key.to_owned(), value.to_owned());
+                configuration.inherited.extend((!is_own).then(|| key.to_owned()));
             }
             None if is_own => configuration.left_out.push(key.to_owned()),
             _ => {}
         }
     }
     configuration
+}
+
+/// Whether a default of the source's brokers replaces the one here. A topic never gets less durable than the others here.
+fn replaces_default(key: &str, value: &str, default: &str) -> bool {
+    match key {
+        MIN_INSYNC_REPLICAS => value.parse::<i32>().ok() > default.parse().ok(),
+        _ => INHERITED_KEYS.contains(&key) && value != default,
+    }
+}
+
+/// The values of an older Kafka or of another product, as Kafka 4 writes them.
+fn translated(mut values: Vec<SourceValue<'_>>) -> Vec<SourceValue<'_>> {
+    let difference = values.extract_if(.., |shown| shown.key == TIMESTAMP_DIFFERENCE).last();
+    if let Some(difference) = difference {
+        for key in TIMESTAMP_LIMITS {
+            match values.iter_mut().find(|shown| shown.key == key) {
+                None => values.push(SourceValue { key, ..difference }),
+                Some(limit) if limit.value == UNLIMITED && difference.value != UNLIMITED => {
+                    *limit = SourceValue { key, ..difference };
+                }
+                Some(_) => {}
+            }
+        }
+    }
+    // Redpanda's way to say that tombstones stay.
+    for shown in values.iter_mut().filter(|shown| (shown.key, shown.value) == ("delete.retention.ms", "-1")) {
+        shown.value = CENTURY_MS;
+    }
+    values
 }
 
 #[cfg(test)]
@@ -169,8 +222,56 @@ mod tests {
             ("remote.storage.enable", "true", true),
             ("confluent.tier.enable", "true", true),
         ];
-        let Configuration { values, left_out } = configuration(source.map(value), &defaults);
+        let Configuration { values, left_out, .. } = configuration(source.map(value), &defaults);
         assert_eq!(values.keys().collect::<Vec<_>>(), ["flush.ms", "retention.ms"]);
         assert_eq!(left_out, ["remote.storage.enable", "confluent.tier.enable"]);
+    }
+
+    /// The configuration here for values that a topic inherits at the source.
+    fn of_inherited(source: &[(&'static str, &'static str)]) -> Configuration {
+        let defaults = [
+            (MIN_INSYNC_REPLICAS, "2"),
+            (TIMESTAMP_LIMITS[0], UNLIMITED),
+            (TIMESTAMP_LIMITS[1], "3600000"),
+            ("delete.retention.ms", "86400000"),
+        ];
+        let defaults = defaults.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        configuration(source.iter().map(|&(key, value)| SourceValue { key, value, is_own: false }), &defaults)
+    }
+
+    #[test]
+    fn inherited_min_insync_replicas_only_rises() {
+        let copied = |value| of_inherited(&[(MIN_INSYNC_REPLICAS, value)]).values.remove(MIN_INSYNC_REPLICAS);
+        assert_eq!(["1", "2", "10"].map(copied), [None, None, Some("10".to_owned())]);
+    }
+
+    #[test]
+    fn timestamp_limits_of_kafka_3() {
+        let [before, after] = TIMESTAMP_LIMITS;
+        for (source, expected) in [
+            (&[(TIMESTAMP_DIFFERENCE, UNLIMITED)][..], [None, Some(UNLIMITED)]),
+            (
+                &[(before, UNLIMITED), (after, UNLIMITED), (TIMESTAMP_DIFFERENCE, UNLIMITED)],
+                [None, Some(UNLIMITED)],
+            ),
+            (&[(before, "7"), (after, UNLIMITED), (TIMESTAMP_DIFFERENCE, "5")], [Some("7"), Some("5")]),
+            (&[(before, UNLIMITED), (after, "3600000")], [None, None]),
+        ] {
+            let Configuration { values, hidden, .. } = of_inherited(source);
+            assert_eq!(
+                TIMESTAMP_LIMITS.map(|key| values.get(key).map(String::as_str)),
+                expected,
+                "{source:?}"
+            );
+            assert!(!hidden.contains(&after));
+        }
+    }
+
+    #[test]
+    fn source_of_another_product() {
+        let Configuration { values, inherited, hidden, .. } = of_inherited(&[("delete.retention.ms", "-1")]);
+        assert_eq!(values["delete.retention.ms"], CENTURY_MS);
+        assert_eq!(inherited, ["delete.retention.ms"]);
+        assert!(hidden.contains(&MIN_INSYNC_REPLICAS) && !hidden.contains(&"delete.retention.ms"));
     }
 }

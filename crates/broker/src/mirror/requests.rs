@@ -8,7 +8,8 @@ use ottla_mirror::messages::{Action, MirrorRequest, MirrorResponse, Transaction}
 use ottla_record::{Batches, Offset, ProducerId};
 use ottla_wire::ErrorCode;
 
-use super::{status, survey};
+use super::status::status_response;
+use super::survey;
 use crate::broker::Broker;
 use crate::partitions::Partition;
 
@@ -29,7 +30,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, request: MirrorRequest) -> Mirr
     }
     let broker = Arc::clone(broker);
     let answer = move || match request.action == Action::Status as i8 {
-        true => MirrorResponse { links: status(&broker), ..MirrorResponse::default() },
+        true => status_response(&broker),
         false => find_commits(&broker, &request.transactions.into_iter().collect()),
     };
     tokio::task::spawn_blocking(answer)

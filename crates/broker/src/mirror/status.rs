@@ -6,8 +6,10 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use ottla_controller::image::MetadataImage;
 use ottla_io::Clock;
-use ottla_mirror::messages::{LinkStatus, OffsetsStatus, PartitionStatus, State, TopicStatus};
-use ottla_mirror::{Link, MirroredTopic, Part, Phase};
+use ottla_mirror::messages::{
+    LinkStatus, MirrorResponse, OffsetsStatus, PartitionStatus, State, TopicStatus,
+};
+use ottla_mirror::{Link, MirroredTopic, Part, Phase, listed};
 use ottla_record::Timestamp;
 use ottla_replica::TopicIdPartition;
 use ottla_wire::KafkaString;
@@ -41,6 +43,8 @@ pub(super) struct LinkState {
     /// With the time of the last complete copy.
     offsets: Mutex<(OffsetsStatus, Timestamp)>,
     problems: Mutex<BTreeMap<Work, String>>,
+    /// What the controller has said about the last copy of ACLs.
+    acl_notes: Mutex<Vec<KafkaString>>,
 }
 
 impl LinkState {
@@ -54,6 +58,7 @@ impl LinkState {
             topics_generation: AtomicI64::new(-1),
             offsets: Mutex::new((OffsetsStatus::default(), Timestamp(clock.now_ms()))),
             problems: Mutex::default(),
+            acl_notes: Mutex::default(),
         }
     }
 
@@ -68,6 +73,10 @@ impl LinkState {
 
     pub(super) fn set_topics_generation(&self, generation: i64) {
         self.topics_generation.store(generation, Ordering::Release);
+    }
+
+    pub(super) fn set_acl_notes(&self, notes: Vec<KafkaString>) {
+        *self.acl_notes.lock() = notes;
     }
 
     /// A copy of offsets begins. Those of earlier generations have ended.
@@ -91,6 +100,23 @@ impl LinkState {
         }
         problems.insert(work, problem);
     }
+}
+
+/// The response with the status of all mirrors, and with the notes about their ACLs.
+pub(super) fn status_response(broker: &Broker) -> MirrorResponse {
+    let mut response = MirrorResponse { links: status(broker), ..MirrorResponse::default() };
+    for (name, link) in broker.metadata.image().mirrors().iter() {
+        if link.revocations().next().is_some() {
+            let changes = listed(link.revocations());
+            let remedy = "if they still write, undo the change at the source, or here with ottla acls after the promotion";
+            let cause = "the source has taken rights to write away, so these producers are refused here, too";
+            response.add_note(name, &format!("{cause}; {remedy}: {changes}"));
+        }
+        if let Some(state) = broker.mirrors.states.lock().get(name) {
+            state.acl_notes.lock().iter().for_each(|note| response.add_note(name, note));
+        }
+    }
+    response
 }
 
 /// The status of all mirrors. Waits for appends that are running.

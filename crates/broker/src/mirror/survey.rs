@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_mirror::messages::{MirrorResponse, SourceTopic};
 use ottla_mirror::topics::{Relation, relation};
-use ottla_mirror::{Link, Part, Settings, count, listed};
+use ottla_mirror::{Filter, Link, Part, Settings, count, listed};
+use ottla_security::{AccessRule, PatternType, ResourceType};
 use ottla_wire::KafkaString;
 use ottla_wire::api::metadata::MetadataResponse;
 
 use super::source::{Source, selected_topics};
-use super::topics::{is_copied, topic_defaults};
+use super::topics::{default_replication_factor, is_copied, topic_defaults};
 use crate::broker::Broker;
 
 #[derive(Default)]
@@ -50,7 +51,7 @@ pub(super) async fn survey(
         survey.warn_of("share groups, which start anew", sharing);
     }
     if settings.copies(Part::Acls) {
-        survey.acls(broker, &source).await?;
+        survey.acls(broker, &source, &settings.acl_filter()?).await?;
     }
     survey.users_and_quotas(broker, &source).await;
     let texts = |lines: Vec<String>| lines.into_iter().map(KafkaString::from).collect();
@@ -108,16 +109,36 @@ impl Survey {
             names(related(&[Relation::Returning])),
         );
         self.taken_names = names(related(&[Relation::Taken]));
-        let brokers = image.cluster().brokers.len();
-        let fewer = related(&[Relation::New])
-            .into_iter()
-            .filter(|topic| usize::from(topic.replication_factor.unsigned_abs()) > brokers);
+        self.replicas(
+            image.cluster().brokers.len(),
+            default_replication_factor(broker),
+            &related(&[Relation::New]),
+        );
+    }
+
+    /// Names the new topics that get another replication factor than at the source, or a single replica on several brokers.
+    fn replicas(&mut self, brokers: usize, default: i16, topics: &[&SourceTopic]) {
+        let floor = usize::from(default.unsigned_abs()).min(brokers).max(1);
+        let (mut fewer, mut more, mut single) = (Vec::new(), Vec::new(), Vec::new());
+        for topic in topics {
+            let at_source = usize::from(topic.replication_factor.unsigned_abs()).max(1);
+            if at_source > brokers {
+                fewer.push(&topic.name);
+            } else if at_source < floor {
+                more.push(&topic.name);
+            } else if at_source == 1 && brokers > 1 {
+                single.push(&topic.name);
+            }
+        }
+        let brokers = count(brokers, "broker");
+        self.warn_of(&format!("this cluster has only {brokers}, so these topics get fewer replicas"), fewer);
         self.warn_of(
-            &format!(
-                "this cluster has only {}, so these topics get fewer replicas",
-                count(brokers, "broker")
-            ),
-            names(fewer.collect()),
+            &format!("by default.replication.factor, these topics get {floor} replicas, more than the source reports"),
+            more,
+        );
+        self.warn_of(
+            "these topics get a single replica, as the source reports; for more, set default.replication.factor here first",
+            single,
         );
     }
 
@@ -127,23 +148,28 @@ impl Survey {
         source: &Source,
         topics: &[SourceTopic],
     ) -> Result<(), String> {
-        let mut left_out = BTreeSet::new();
+        let (mut left_out, mut inherited, mut hidden) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for (topic, configuration) in source.configurations(topics, &topic_defaults(broker)).await {
             let remedy = "which needs DESCRIBE_CONFIGS on it, or --without configs";
-            left_out.extend(
-                configuration
-                    .map_err(|error| {
-                        format!("the configuration of {topic} cannot be read, {remedy}: {error}")
-                    })?
-                    .left_out,
-            );
+            let configuration = configuration
+                .map_err(|error| format!("the configuration of {topic} cannot be read, {remedy}: {error}"))?;
+            left_out.extend(configuration.left_out);
+            inherited.extend(configuration.inherited);
+            hidden.extend(configuration.hidden);
         }
-        self.findings.push("their configurations".to_owned());
+        self.findings.push(match inherited.is_empty() {
+            true => "their configurations".to_owned(),
+            false => format!("their configurations, with the source's defaults for {}", listed(inherited)),
+        });
+        self.warn_of(
+            "the source does not show these keys of topics, so this cluster's defaults apply",
+            hidden.into_iter().collect(),
+        );
         self.warn_of("these keys of topics are not copied", left_out.into_iter().collect());
         Ok(())
     }
 
-    async fn acls(&mut self, broker: &Broker, source: &Source) -> Result<(), String> {
+    async fn acls(&mut self, broker: &Broker, source: &Source, filter: &Filter) -> Result<(), String> {
         if broker.access.is_none() {
             if source.acls().await != Ok(None) {
                 let remedy = "set authorizer.class.name on all nodes";
@@ -153,7 +179,13 @@ impl Survey {
         }
         let Some(rules) = source.acls().await? else { return Ok(()) };
         let (copied, others): (Vec<_>, Vec<_>) = rules.iter().partition(|rule| is_copied(rule));
-        self.findings.push(count(copied.len(), "ACL"));
+        let is_selected = |rule: &&&AccessRule| {
+            let names_topic = (rule.resource_type, rule.pattern_type)
+                == (ResourceType::Topic, PatternType::Literal)
+                && rule.resource_name != AccessRule::WILDCARD;
+            !names_topic || filter.selects(&rule.resource_name)
+        };
+        self.findings.push(count(copied.iter().filter(is_selected).count(), "ACL"));
         let principals: BTreeSet<&KafkaString> = others.iter().map(|rule| &rule.principal).collect();
         self.warn_of(
             "ACLs on the cluster itself are not copied; add those that are needed here for",
@@ -182,5 +214,24 @@ impl Survey {
             parts.collect::<Vec<_>>().join("/")
         });
         self.warn_of("quotas are not copied; set them with ottla configs for", entities.collect());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_replication_factor_is_named() {
+        let warnings = |brokers, default, replication_factor| {
+            let topic = SourceTopic { name: "t".into(), replication_factor, ..SourceTopic::default() };
+            let mut survey = Survey::default();
+            survey.replicas(brokers, default, &[&topic]);
+            survey.warnings.join("\n")
+        };
+        assert_eq!([warnings(3, 3, 3), warnings(1, 3, 1), warnings(3, 1, 2)], [""; 3]);
+        assert!(warnings(2, 1, 3).contains("get fewer replicas"));
+        assert!(warnings(2, 3, 0).contains("get 2 replicas"));
+        assert!(warnings(3, 1, 0).contains("get a single replica"));
     }
 }

@@ -52,6 +52,7 @@ pub(super) async fn run(task: &LinkTask, source: &Source) {
             [Work::Topics, Work::Configs, Work::Names]
                 .into_iter()
                 .for_each(|work| task.state.report(work, None));
+            task.state.set_acl_notes(Vec::new());
         }
         let _ = timeout(TOPICS_INTERVAL, task.generation_after(generation)).await;
     }
@@ -62,6 +63,11 @@ pub(super) fn topic_defaults(broker: &Broker) -> BTreeMap<String, String> {
     let entries =
         broker.dynamic_config.layers().describe_topic(&broker.dynamic_config.current(), &Written::default());
     entries.into_iter().map(|entry| (entry.name, entry.value.unwrap_or_default())).collect()
+}
+
+/// The replication factor that a new topic gets at least. Services that keep their copies elsewhere report one replica, or none.
+pub(super) fn default_replication_factor(broker: &Broker) -> i16 {
+    i16::try_from(broker.config.keys.replication.default_replication_factor).unwrap_or(i16::MAX)
 }
 
 async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> Result<(), String> {
@@ -77,6 +83,10 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
         Relation::Left | Relation::Taken => false,
     };
     let mut topics: Vec<SourceTopic> = all.iter().filter(is_wanted).cloned().collect();
+    for topic in &mut topics {
+        // The controller may be a node of its own, with another default.
+        topic.replication_factor = topic.replication_factor.max(default_replication_factor(&task.broker));
+    }
     let mut unreadable = Vec::new();
     if task.settings.copies(Part::Configs) {
         let mut configurations = source.configurations(&topics, &topic_defaults(&task.broker)).await;
@@ -141,7 +151,7 @@ async fn copy_acls(task: &LinkTask, source: &Source) -> Result<(), String> {
     let request = MirrorRequest { acls, ..MirrorRequest::new(Action::SyncAcls, &task.name) };
     // One request writes a limited number of records.
     for _ in 0..=request.acls.len() / 10_000 {
-        ask_controller(task, &request).await?;
+        task.state.set_acl_notes(ask_controller(task, &request).await?.warnings);
     }
     Ok(())
 }

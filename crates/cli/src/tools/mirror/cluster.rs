@@ -108,7 +108,7 @@ impl<'a> Mirror<'a> {
         if answers.iter().all(Result::is_err) {
             answers.pop().unwrap_or_else(|| Err(anyhow!("the cluster has no live broker")))?;
         }
-        Ok(Overview::of_all(answers.into_iter().flatten().flat_map(|response| response.links)))
+        Ok(Overview::of_responses(answers.into_iter().flatten().collect()))
     }
 
     /// This mirror, with the topics that the command is about.

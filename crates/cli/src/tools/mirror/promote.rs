@@ -35,6 +35,8 @@ struct Promotion<'a, 'c> {
     console: &'a mut Console<'c>,
     is_now: bool,
     deadline: Instant,
+    /// The notes about ACLs that stood before the question.
+    shown_notes: BTreeSet<String>,
 }
 
 pub(super) async fn promote(
@@ -58,6 +60,7 @@ pub(super) async fn promote(
         count(overview.topics.len(), "topic"),
         overview.source
     )?;
+    overview.acl_notes.iter().try_for_each(|note| writeln!(out, "Note: {note}"))?;
     overview.problems.iter().try_for_each(|problem| writeln!(out, "Problem: {problem}"))?;
     writeln!(
         out,
@@ -65,7 +68,7 @@ pub(super) async fn promote(
     )?;
     confirm(arguments, console, if is_now { "Promote without what is not copied yet?" } else { "Promote?" })?;
     let deadline = Instant::now() + wait.min(Duration::from_secs(365 * 86_400));
-    let mut promotion = Promotion { mirror, console, is_now, deadline };
+    let mut promotion = Promotion { mirror, console, is_now, deadline, shown_notes: overview.acl_notes };
     // A topic that the source has got meanwhile takes another round.
     while promotion.run().await? {}
     Ok(writeln!(
@@ -124,6 +127,7 @@ impl Promotion<'_, '_> {
         self.mirror.command(Action::Open, ended.topics_in(Phase::Ending)).await?;
 
         before.offsets.clone_from(&stopped.offsets);
+        before.acl_notes = &stopped.acl_notes - &self.shown_notes;
         let mut notes = status::notes(&before);
         notes.extend(lowered.notes());
         if !open.is_empty() {

@@ -101,7 +101,7 @@ fn write_overview(out: &mut dyn Write, overview: &Overview) -> io::Result<()> {
 
 /// What an operator should know before clients move.
 pub(super) fn notes(overview: &Overview) -> Vec<String> {
-    let mut notes = Vec::new();
+    let mut notes: Vec<String> = overview.acl_notes.iter().cloned().collect();
     let busy: BTreeSet<_> =
         overview.offsets.iter().flat_map(|offsets| &offsets.groups_with_members).collect();
     if !busy.is_empty() {

@@ -1,9 +1,11 @@
 //! The ACLs and users that a mirror copies.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
+use ottla_mirror::{Entry, Filter, Link, Phase, listed};
 use ottla_sasl::ScramMechanism;
-use ottla_security::AccessRule;
+use ottla_security::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
 use ottla_wire::Uuid;
 use ottla_wire::metadata::access_control_entry::AccessControlEntryRecord;
 use ottla_wire::metadata::remove_access_control_entry::RemoveAccessControlEntryRecord;
@@ -14,26 +16,149 @@ use crate::controller::Controller;
 use crate::controller::error::{ApiError, RECORDS_PER_REQUEST_MAX, check_size};
 use crate::outcome::VersionedRecord;
 
-impl Controller {
-    /// Creates the source's ACLs that are missing, and removes those that the mirror has created and the source no longer has. If the
-    /// records are too many, the next request continues.
-    pub(super) fn sync_acls(&mut self, change: &mut Change<'_>, acls: &[AccessControlEntryRecord]) {
-        let wanted: BTreeSet<AccessRule> = acls.iter().filter_map(AccessRule::from_record).collect();
-        let mark = change.link.acl_mark();
-        let existing: BTreeSet<AccessRule> = self.image.acls().rules().collect();
-        for (id, entry) in &self.image.acls().entries {
-            let is_gone = AccessRule::from_record(entry).is_none_or(|rule| !wanted.contains(&rule));
-            if id.0.starts_with(&mark.to_be_bytes()) && is_gone {
-                let record =
-                    RemoveAccessControlEntryRecord { id: *id, ..RemoveAccessControlEntryRecord::default() };
-                change.records.push(VersionedRecord::new(record, 0));
-            }
+/// The creation or the removal of an ACL.
+#[derive(Clone, Copy)]
+enum AclChange<'a> {
+    Created(&'a AccessRule),
+    Removed(&'a AccessRule),
+}
+
+impl<'a> AclChange<'a> {
+    const fn rule(self) -> &'a AccessRule {
+        let (Self::Created(rule) | Self::Removed(rule)) = self;
+        rule
+    }
+
+    const fn inverse(self) -> Self {
+        match self {
+            Self::Created(rule) => Self::Removed(rule),
+            Self::Removed(rule) => Self::Created(rule),
         }
-        for rule in wanted.difference(&existing) {
-            let id = Uuid::from_halves(mark, self.random_number());
-            change.records.push(VersionedRecord::new(rule.to_record(id), 0));
+    }
+
+    fn takes_right_away(self) -> bool {
+        matches!(self, Self::Created(_)) == (self.rule().permission == Permission::Deny)
+    }
+
+    fn locks_producers_out(self) -> bool {
+        self.takes_right_away() && matches!(self.rule().operation, AclOperation::Write | AclOperation::All)
+    }
+}
+
+impl fmt::Display for AclChange<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let AccessRule { resource_type, pattern_type, resource_name, principal, host, operation, permission } =
+            self.rule();
+        let (name, principal, host) = (resource_name.as_str(), principal.as_str(), host.as_str());
+        let verb = if matches!(self, Self::Created(_)) { "added" } else { "removed" };
+        let more = if *pattern_type == PatternType::Prefixed { "*" } else { "" };
+        write!(
+            f,
+            "{verb} {permission} {operation} on {resource_type} {name:.300}{more} for {principal:.300}"
+        )?;
+        if host == AccessRule::WILDCARD { Ok(()) } else { write!(f, " from {host:.100}") }
+    }
+}
+
+/// Which changes of the source's ACLs a mirror makes here.
+///
+/// Operators take rights away at the source once an application has moved. That must not lock the application out here.
+struct AclScope<'a> {
+    link: &'a Link,
+    filter: Filter,
+    /// The topics whose promotion has begun or ended.
+    promoted: BTreeSet<&'a str>,
+}
+
+impl<'a> AclScope<'a> {
+    fn of(link: &'a Link) -> Result<Self, ApiError> {
+        let promoted =
+            link.topics().filter(|(_, topic)| !matches!(topic.phase, Phase::Following | Phase::Anew));
+        let filter = link.settings().acl_filter().map_err(refused)?;
+        Ok(Self { link, filter, promoted: promoted.map(|(name, _)| name).collect() })
+    }
+
+    /// Whether an ACL is about one topic alone, which is promoted or not selected.
+    fn ignores(&self, rule: &AccessRule) -> bool {
+        let name = rule.resource_name.as_str();
+        let names_topic = (rule.resource_type, rule.pattern_type)
+            == (ResourceType::Topic, PatternType::Literal)
+            && name != AccessRule::WILDCARD;
+        names_topic
+            && (self.promoted.contains(name)
+                || (self.link.topic(name).is_none() && !self.filter.selects(name)))
+    }
+
+    /// Whether the clients of a promoted topic may depend on an ACL. Any group or transactional id may be theirs.
+    fn concerns_promoted(&self, rule: &AccessRule) -> bool {
+        let name = rule.resource_name.as_str();
+        match (rule.resource_type, rule.pattern_type) {
+            (ResourceType::Topic, PatternType::Prefixed) => {
+                self.promoted.range(name..).next().is_some_and(|topic| topic.starts_with(name))
+            }
+            (ResourceType::Topic, PatternType::Literal) if name != AccessRule::WILDCARD => {
+                self.promoted.contains(name)
+            }
+            _ => !self.promoted.is_empty(),
+        }
+    }
+}
+
+impl Controller {
+    /// Creates the source's ACLs that are missing, and removes those that the mirror has created and the source no longer has, within its
+    /// [`AclScope`]. If the records are too many, the next request continues.
+    pub(super) fn sync_acls(
+        &mut self,
+        change: &mut Change<'_>,
+        acls: &[AccessControlEntryRecord],
+    ) -> Result<(), ApiError> {
+        let (link, scope) = (change.link, AclScope::of(change.link)?);
+        let wanted: BTreeSet<AccessRule> = acls.iter().filter_map(AccessRule::from_record).collect();
+        let existing: BTreeSet<AccessRule> = self.image.acls().rules().collect();
+        let mark = link.acl_mark();
+        let copied = self.image.acls().entries.iter().filter(|(id, _)| id.0.starts_with(&mark.to_be_bytes()));
+        let copied: Vec<(Uuid, AccessRule)> =
+            copied.filter_map(|(id, entry)| Some((*id, AccessRule::from_record(entry)?))).collect();
+        let removed = copied.iter().filter(|(_, rule)| !wanted.contains(rule));
+        let removed = removed.map(|(id, rule)| (Some(*id), AclChange::Removed(rule)));
+        let created = wanted.difference(&existing).map(|rule| (None, AclChange::Created(rule)));
+
+        let revocations: BTreeSet<&str> = link.revocations().collect();
+        let mut withheld = Vec::new();
+        for (id, acl) in removed.chain(created).filter(|(_, acl)| !scope.ignores(acl.rule())) {
+            if acl.takes_right_away() && scope.concerns_promoted(acl.rule()) {
+                withheld.push(acl);
+                continue;
+            }
+            // The first copy brings denials that the source's producers live with already.
+            if acl.locks_producers_out() && (link.has_copied_acls() || id.is_some()) {
+                change.set(Entry::revocation(&acl.to_string()));
+            }
+            if !revocations.is_empty() && revocations.contains(acl.inverse().to_string().as_str()) {
+                change.set(Entry::revocation(&acl.inverse().to_string()).removed());
+            }
+            change.records.push(match id {
+                Some(id) => {
+                    VersionedRecord::new(RemoveAccessControlEntryRecord { id, ..Default::default() }, 0)
+                }
+                None => VersionedRecord::new(
+                    acl.rule().to_record(Uuid::from_halves(mark, self.random_number())),
+                    0,
+                ),
+            });
+        }
+        if !link.has_copied_acls() {
+            change.set(Entry::acls_copied());
         }
         change.records.truncate(RECORDS_PER_REQUEST_MAX);
+        if !withheld.is_empty() {
+            let cause = "these changes of ACLs are not copied, since they could lock the clients of promoted topics out";
+            change.warn(&format!(
+                "{cause}; make those that you want here with ottla acls: {}",
+                listed(withheld)
+            ));
+        }
+        Ok(())
     }
 
     /// Adds salted keys. Users that have a password here keep it.

@@ -81,7 +81,7 @@ impl Controller {
             }
             Action::Throttle | Action::Refresh => {}
             Action::SyncTopics => self.sync_topics(&mut change, &request.topics),
-            Action::SyncAcls => self.sync_acls(&mut change, &request.acls),
+            Action::SyncAcls => self.sync_acls(&mut change, &request.acls)?,
             Action::AddUsers => self.add_users(&mut change, &request.users)?,
             Action::Cut => self.accept_cuts(&mut change, &request.cuts)?,
             Action::CopyAnew => self.copy_anew(&mut change, &request.topics)?,

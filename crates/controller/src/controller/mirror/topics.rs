@@ -134,7 +134,9 @@ impl Controller {
         }
         let existing =
             here.and_then(|topic| topic.partitions.values().next()).map(|partition| partition.replicas.len());
-        let wanted = existing.unwrap_or_else(|| source.replication_factor.unsigned_abs().into());
+        let default = self.options.config.keys.replication.default_replication_factor;
+        let new = default.max(source.replication_factor.into());
+        let wanted = existing.unwrap_or_else(|| new.unsigned_abs() as usize);
         let replication_factor =
             i16::try_from(wanted.min(self.image.cluster().brokers.len()).max(1)).unwrap_or(i16::MAX);
         let layout =

@@ -1,5 +1,6 @@
 use ottla_mirror::messages::{Action, MirrorRequest, MirrorResponse, Pair, SourceTopic};
 use ottla_mirror::{FEATURE, Phase, Settings};
+use ottla_security::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
 use ottla_wire::api::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use ottla_wire::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -202,6 +203,97 @@ fn own_acls_stay() {
     };
     assert_eq!(sync(&["User:a", "User:b", "User:own"]), "User:a User:b User:own");
     assert_eq!(sync(&["User:b"]), "User:b User:own");
+}
+
+/// An ACL about ann's right to write to a topic, or to all with a prefix that ends in `*`.
+fn writing(permission: Permission, topics: &str) -> AccessRule {
+    let prefix = topics.strip_suffix('*');
+    AccessRule {
+        resource_type: ResourceType::Topic,
+        pattern_type: if prefix.is_some() { PatternType::Prefixed } else { PatternType::Literal },
+        resource_name: prefix.unwrap_or(topics).into(),
+        principal: "User:ann".into(),
+        host: "*".into(),
+        operation: AclOperation::Write,
+        permission,
+    }
+}
+
+impl Cluster {
+    /// Returns the warnings.
+    fn sync_acls(&mut self, rules: &[AccessRule]) -> Vec<String> {
+        let acls = rules.iter().map(|rule| rule.to_record(Uuid::ZERO)).collect();
+        let response = self.mirror(&MirrorRequest { acls, ..MirrorRequest::new(Action::SyncAcls, "old") });
+        response.warnings.iter().map(ToString::to_string).collect()
+    }
+
+    fn has_only_acls(&self, rules: &[AccessRule]) -> bool {
+        let here: Vec<AccessRule> = self.image().acls().rules().collect();
+        here.len() == rules.len() && rules.iter().all(|rule| here.contains(rule))
+    }
+}
+
+#[test]
+fn rights_of_promoted_topic_stay() {
+    let mut cluster = following();
+    cluster
+        .with_topics(Action::SyncTopics, &[SourceTopic { name: "stock".into(), id: Uuid::ZERO, ..orders() }]);
+    let group = AccessRule { resource_type: ResourceType::Group, ..writing(Permission::Allow, "billing") };
+    let [of_orders, of_prefix, of_stock] =
+        ["orders", "ord*", "stock"].map(|name| writing(Permission::Allow, name));
+    cluster.sync_acls(&[of_orders.clone(), of_prefix.clone(), group.clone(), of_stock]);
+    for action in [Action::Stop, Action::EndTransactions, Action::Open] {
+        cluster.with_topics(action, &[orders()]);
+    }
+    let [orders, all, stock] = ["orders", "o*", "st*"].map(|name| writing(Permission::Deny, name));
+    let warnings = cluster.sync_acls(&[orders, all, stock.clone()]);
+    assert!(cluster.has_only_acls(&[of_orders, of_prefix, group, stock]));
+    for change in [
+        "removed ALLOW WRITE on TOPIC ord* for User:ann",
+        "GROUP billing",
+        "added DENY WRITE on TOPIC o* for",
+    ] {
+        assert!(warnings[0].contains(change), "{warnings:?}");
+    }
+}
+
+#[test]
+fn lost_right_to_write_is_noted_until_it_returns() {
+    let mut cluster = following();
+    let mut revocations = |rules: &[AccessRule]| {
+        cluster.sync_acls(rules);
+        cluster.image().mirrors().link("old").unwrap().revocations().collect::<Vec<_>>().join(", ")
+    };
+    let first = [writing(Permission::Allow, "orders"), writing(Permission::Deny, "audit")];
+    assert_eq!(revocations(&first), "");
+    assert_eq!(
+        revocations(&[writing(Permission::Deny, "orders")]),
+        "added DENY WRITE on TOPIC orders for User:ann, removed ALLOW WRITE on TOPIC orders for User:ann"
+    );
+    assert_eq!(revocations(&first[..1]), "");
+}
+
+#[test]
+fn acls_of_unselected_topics_are_left_out() {
+    let mut cluster = Cluster::with_brokers(1);
+    let client = [(Settings::SERVERS.to_owned(), "old:9092".to_owned())].into();
+    let settings = Settings { client, topics: Some("orders".to_owned()), ..Settings::default() };
+    cluster.mirror(&MirrorRequest::with_settings(Action::Start, "old", &settings));
+    let rules = ["orders", "o*", "own"].map(|name| writing(Permission::Deny, name));
+    cluster.sync_acls(&rules);
+    assert!(cluster.has_only_acls(&rules[..2]));
+}
+
+#[test]
+fn default_replication_factor_is_the_floor() {
+    let mut cluster = Cluster::new("default.replication.factor=2\n", &[(METADATA_VERSION, 30)]);
+    cluster.start_brokers(3);
+    cluster.start_mirror("source");
+    for (name, replication_factor, expected) in [("none", 0, 2), ("one", 1, 2), ("three", 3, 3)] {
+        let topic = SourceTopic { name: name.into(), id: Uuid::ZERO, replication_factor, ..orders() };
+        cluster.with_topics(Action::SyncTopics, &[topic]);
+        assert_eq!(cluster.partition(name, 0).replicas.len(), expected);
+    }
 }
 
 #[test]

@@ -3,14 +3,12 @@
 //! directories. The quick form has one node as the source, and kills one of the target.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use ottla_rival::files::segments_of;
 use ottla_rival::{Cluster, Product};
-use serde_json::json;
 
 use super::clients::{self, PARTITIONS};
 use super::site::{Records, Site, must_be_equal, must_be_numbers};
@@ -49,10 +47,6 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let mut copier = clients::copier(&source, "librdkafka")?;
     producers[0].makes_progress(100)?;
     target.follow(&source, "old", "")?;
-
-    if bed.quick {
-        add_followers(&target, "java-copy")?;
-    }
 
     let rounds = bed.pick(8, 1);
     let is_promoted = report.check(&format!("kills: the mirror copies through {rounds} kills"), || {
@@ -100,26 +94,6 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         });
     }
     Ok(())
-}
-
-/// Puts a topic on all nodes. A copy has as many replicas as the source's topic, which is one in the quick form.
-fn add_followers(target: &Site<'_>, topic: &str) -> anyhow::Result<()> {
-    target.until_state(topic, "COPYING")?;
-    let file = target.dir.join("reassignment.json");
-    let place = |partition: u32| {
-        let replicas = [0, 1, 2].map(|next| 1 + (partition + next) % 3);
-        json!({"topic": topic, "partition": partition, "replicas": replicas})
-    };
-    let partitions: Vec<_> = (0..PARTITIONS).map(place).collect();
-    fs::write(&file, json!({"version": 1, "partitions": partitions}).to_string())?;
-    let mut reassign = target.command("reassign-partitions --execute --reassignment-json-file");
-    reassign.arg(file);
-    execute_ok(reassign, "")?;
-    eventually(|| {
-        let said = target.run("reassign-partitions --list")?;
-        ensure!(said.starts_with("No partition reassignments"), "{said}");
-        Ok(())
-    })
 }
 
 /// Waits until records arrive, so that a kill meets a mirror at work.
