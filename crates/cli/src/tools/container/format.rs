@@ -1,5 +1,7 @@
 //! Formats the log directories at the first start.
 
+use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
+
 use anyhow::{Context, bail, ensure};
 use ottla_config::ServerConfig;
 use ottla_io::{Clock, RealDisk, SystemClock};
@@ -28,11 +30,7 @@ pub(super) fn format_unless_formatted(
         return Ok(None);
     }
     if formatter.dynamic_quorum && config.process_roles.controller {
-        ensure!(
-            config.quorum_bootstrap_servers.len() == 1,
-            "KAFKA_CONTROLLER_QUORUM_VOTERS environment variable not set. With several controllers it must name all of \
-             them, such as 1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093"
-        );
+        check_only_controller(config)?;
         formatter.initial_controllers = Some(InitialControllers::standalone(config, random_uuid())?);
     }
     let now = Timestamp(SystemClock::new().now_ms());
@@ -40,6 +38,34 @@ pub(super) fn format_unless_formatted(
         .run(&RealDisk, now, &mut random_bytes, &mut |_| {})
         .context("cannot format the log directories")?;
     Ok(Some(formatter.cluster_id))
+}
+
+/// Fails unless the bootstrap servers are this node alone. A node that joins others must not become the only voter: it would found a
+/// second cluster with the same id.
+fn check_only_controller(config: &ServerConfig) -> anyhow::Result<()> {
+    const REMEDY: &str = "KAFKA_CONTROLLER_QUORUM_VOTERS environment variable not set. With several controllers it must name all of \
+                          them, such as 1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093";
+    let [server] = &config.quorum_bootstrap_servers[..] else { bail!(REMEDY) };
+    let advertised = &config.listeners.advertised_controller;
+    let is_advertised =
+        advertised.iter().any(|own| own.host.as_ref() == Some(&server.host) && own.port == server.port);
+    let names = &config.listeners.controller_listener_names;
+    let mut own = config.listeners.listeners.iter().filter(|own| names.contains(&own.listener.to_string()));
+    let port = own.clone().next().map_or(server.port, |own| own.port);
+    ensure!(
+        is_advertised || (own.any(|own| own.port == server.port) && is_this_machine(&server.host)),
+        "{REMEDY}; with this one alone, {}@localhost:{port}. KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS is {server}, which is not \
+         this node",
+        config.node_id
+    );
+    Ok(())
+}
+
+/// Whether all addresses of a host are this machine's own, which a socket can be bound to.
+fn is_this_machine(host: &str) -> bool {
+    let addresses: Vec<SocketAddr> = (host, 0).to_socket_addrs().into_iter().flatten().collect();
+    let is_own = |address: &SocketAddr| address.ip().is_loopback() || UdpSocket::bind(address).is_ok();
+    !addresses.is_empty() && addresses.iter().all(is_own)
 }
 
 #[cfg(test)]
@@ -84,7 +110,15 @@ mod tests {
         };
         let error = format("a:9093,b:9093").unwrap_err().to_string();
         assert!(error.starts_with("KAFKA_CONTROLLER_QUORUM_VOTERS environment variable not set"), "{error}");
-        format("localhost:9093").unwrap();
+        for other in ["192.0.2.1:9093", "127.0.0.1:19093"] {
+            let error = format(other).unwrap_err().to_string();
+            assert!(
+                error.contains("1@localhost:9093") && error.ends_with("which is not this node"),
+                "{error}"
+            );
+        }
+        assert_eq!(cluster_of(directory), None);
+        format("127.0.0.1:9093").unwrap();
         assert_eq!(cluster_of(directory).as_deref(), Some(DEFAULT_CLUSTER_ID));
     }
 }
