@@ -31,7 +31,7 @@ use super::throttle::Throttle;
 use crate::api::{self, Connection, Piece, Reply, RequestContext, RequestError, Started};
 use crate::broker::Broker;
 use crate::metrics::RequestTimes;
-use crate::security::ListenerSecurity;
+use crate::security::{ListenerSecurity, is_gateway};
 
 /// The most produce requests of one connection that are handled at once.
 const PIPELINED_MAX: usize = 64;
@@ -479,9 +479,11 @@ impl ConnectionTask {
     fn read_header(&mut self, mut frame: BytesMut) -> Result<(RequestContext, BytesMut), ConnectionError> {
         let (api_key, header, len) = self.headers.read(&frame).map_err(ConnectionError::Header)?;
         let body = frame.split_off(len);
-        let user = || self.connection.principal();
+        let account =
+            self.broker.quotas.open_account(|| self.connection.principal(), header.client_id.as_ref());
         let context = RequestContext {
-            account: self.broker.quotas.open_account(user, header.client_id.as_ref()),
+            account: account
+                .filter(|_| !is_gateway(&self.broker, &self.connection, header.client_id.as_deref())),
             api_key,
             api_version: header.request_api_version,
             correlation_id: header.correlation_id,

@@ -46,13 +46,15 @@ impl SecurityError {
 
 /// Security settings of a listener.
 pub(crate) struct ListenerSecurity {
-    endpoint: Endpoint,
+    pub(super) endpoint: Endpoint,
     /// None without TLS.
     tls: Option<ArcSwap<rustls::ServerConfig>>,
     /// None without SASL.
     pub(crate) sasl: Option<Arc<SaslOptions>>,
     /// The credentials that logins are checked against.
     pub(crate) credentials: Arc<dyn CredentialStore + Send + Sync>,
+    /// The user of PLAIN as which nodes log in, if this is the inter-broker listener.
+    pub(super) node_user: Option<Secret>,
     /// Maximum size of a request before the client has logged in.
     pub(crate) receive_bytes_max: i32,
     /// How long the response to a failed login is delayed.
@@ -90,7 +92,7 @@ impl ListenerSecurity {
             bearer: None,
             token_secret: token_secret.cloned(),
         };
-        let mut sasl = None;
+        let (mut sasl, mut node_user) = (None, None);
         if protocol.uses_sasl() {
             let mut mechanisms = Vec::new();
             for name in &keys.sasl.sasl_enabled_mechanisms {
@@ -100,7 +102,8 @@ impl ListenerSecurity {
                 let module = login_module(config, endpoint, mechanism)?;
                 match (mechanism, &module) {
                     (Mechanism::Plain, Some(module)) => {
-                        credentials.passwords = ListenerCredentials::passwords(module)
+                        credentials.passwords = ListenerCredentials::passwords(module);
+                        node_user = module.option("username").cloned();
                     }
                     (Mechanism::Oauthbearer, Some(module)) => {
                         credentials.bearer = Some(BearerTokens::new(config, endpoint, module)?);
@@ -119,6 +122,7 @@ impl ListenerSecurity {
             tls,
             sasl,
             credentials: Arc::new(credentials),
+            node_user,
             receive_bytes_max: keys.sasl.sasl_server_max_receive_size,
             failure_delay: Duration::from_millis(u64::try_from(delay).unwrap_or(0)),
             rules: keys.ssl.ssl_principal_mapping_rules.parse()?,

@@ -10,6 +10,7 @@ use ottla_sasl::{Mechanism, ScramCredential, ScramMechanism, Secret};
 use ottla_security::{AclOperation, Principal, QuotaKind, ResourceType};
 
 use super::{ListenerSecurity, NodeLogins, SecurityError};
+use crate::api::Connection;
 use crate::broker::Broker;
 
 /// Answers what a node knows about clients, without network: whether a password is right, whether a client may do something, and
@@ -21,7 +22,29 @@ pub struct LocalAccess {
     listeners: Arc<[Arc<ListenerSecurity>]>,
 }
 
+/// Whether a request comes from the gateway of a node, which all its callers share. It has no quota, since the gateway has
+/// [charged](LocalAccess::charge) the caller's. As for followers, `CLUSTER_ACTION` is the proof that the client is a node.
+pub(crate) fn is_gateway(broker: &Broker, connection: &Connection, client_id: Option<&str>) -> bool {
+    let is_node = || {
+        let host = connection.client_address.ip();
+        let access = broker.access.as_ref().and_then(|control| control.of(connection.principal(), host));
+        access.is_none_or(|access| {
+            access.hides_nothing(
+                AclOperation::ClusterAction,
+                ResourceType::Cluster,
+                ResourceType::CLUSTER_NAME,
+            )
+        })
+    };
+    client_id.is_some_and(|id| id.starts_with(LocalAccess::CLIENT_ID_PREFIX))
+        && connection.endpoint.listener == broker.config.listeners.inter_broker_listener
+        && is_node()
+}
+
 impl LocalAccess {
+    /// How the client ids of a gateway begin. Brokers apply no quotas to such clients with the [login](Self::login) of a node.
+    pub const CLIENT_ID_PREFIX: &str = "ottla-gateway-";
+
     /// The clients of a node, as long as it runs.
     pub(crate) fn new(
         broker: &Arc<Broker>,
@@ -30,21 +53,38 @@ impl LocalAccess {
         Self { broker: Arc::downgrade(broker), listeners: listeners.into_iter().collect() }
     }
 
-    /// Whether a user could log in with this password at one of the node's listeners, by PLAIN or SCRAM. SCRAM's hash takes a
+    /// Whether a user could log in with this password at one of the node's listeners for clients, by PLAIN or SCRAM. SCRAM's hash takes a
     /// millisecond or more.
     pub fn has_password(&self, user: &str, password: &str) -> bool {
+        let Some(broker) = self.broker.upgrade() else { return false };
         let accepts = |listener: &Arc<ListenerSecurity>| {
             let Some(sasl) = &listener.sasl else { return false };
             let credentials = &listener.credentials;
             sasl.mechanisms.iter().any(|(mechanism, _)| match mechanism {
-                Mechanism::Plain => credentials.accepts_password(user, &Secret::from(password)),
+                Mechanism::Plain => {
+                    credentials.accepts_password(user, &Secret::from(password))
+                        && !self.is_internal_user(&broker, listener, user)
+                }
                 Mechanism::Scram(mechanism) => credentials
                     .scram_credential(*mechanism, user)
                     .is_some_and(|credential| is_of_password(&credential, *mechanism, password)),
                 Mechanism::Oauthbearer => false,
             })
         };
-        self.broker.strong_count() > 0 && self.listeners.iter().any(accepts)
+        self.listeners.iter().any(accepts)
+    }
+
+    /// Whether a listener's user of PLAIN is not meant for clients. A node with several listeners may keep the inter-broker one from
+    /// them, and with it its users. If no other listener takes passwords, clients use that one too, but not as the nodes' own user.
+    fn is_internal_user(&self, broker: &Broker, listener: &ListenerSecurity, user: &str) -> bool {
+        let inter_broker = &broker.config.listeners.inter_broker_listener;
+        if listener.endpoint.listener != *inter_broker || self.listeners.len() == 1 {
+            return false;
+        }
+        let others = self.listeners.iter().filter(|other| other.endpoint.listener != *inter_broker);
+        let mut mechanisms = others.flat_map(|other| &other.sasl).flat_map(|sasl| &sasl.mechanisms);
+        mechanisms.any(|(mechanism, _)| *mechanism != Mechanism::Oauthbearer)
+            || listener.node_user.as_ref().is_some_and(|own| own.expose() == user)
     }
 
     /// Whether a client may do this to a topic. Logs a denial, as for Kafka's clients.
@@ -79,7 +119,9 @@ impl LocalAccess {
     /// Charges a client's quota for bytes that it has produced or fetched. Returns how long it must pause.
     pub fn charge(&self, principal: &Principal, kind: QuotaKind, bytes: usize) -> Duration {
         let Some(broker) = self.broker.upgrade() else { return Duration::ZERO };
-        let account = broker.quotas.open_account(|| Arc::new(principal.clone()), None);
+        // With one client id for all, callers would share a default quota for client ids.
+        let client_id = format!("{}{}", Self::CLIENT_ID_PREFIX, principal.name()).into();
+        let account = broker.quotas.open_account(|| Arc::new(principal.clone()), Some(&client_id));
         account.map_or(Duration::ZERO, |account| broker.quotas.charge_bytes(kind, &account, bytes))
     }
 
@@ -109,8 +151,10 @@ mod tests {
     use ottla_security::{
         AccessRule, AccessRules, ClientQuotas, PatternType, Permission, QuotaEntity, QuotaKey, QuotaName,
     };
+    use ottla_wire::api::ApiKey;
 
     use super::*;
+    use crate::security::AUTHORIZER_CLASS;
     use crate::testing::Rig;
 
     const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -135,6 +179,45 @@ mod tests {
                 .map(|(user, word)| access.has_password(user, word)),
             [true, false, false]
         );
+    }
+
+    #[test]
+    fn plain_users_of_the_inter_broker_listener() {
+        let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+        let accepted = |protocol: &str| {
+            let rig = Rig::with_config(&format!(
+                "listeners=INTERNAL://:1,CLIENTS://:2,CONTROLLER://:9093\n\
+                 advertised.listeners=INTERNAL://a:1,CLIENTS://a:2\n\
+                 listener.security.protocol.map=INTERNAL:SASL_PLAINTEXT,CLIENTS:{protocol},CONTROLLER:PLAINTEXT\n\
+                 inter.broker.listener.name=INTERNAL\n\
+                 sasl.enabled.mechanisms=PLAIN\n\
+                 sasl.mechanism.inter.broker.protocol=PLAIN\n\
+                 listener.name.internal.plain.sasl.jaas.config={module} username=node password=x user_node=x user_tool=x;\n\
+                 listener.name.clients.plain.sasl.jaas.config={module} user_ann=x;\n"
+            ));
+            let config = &rig.broker.config;
+            let security = |endpoint: &Endpoint| {
+                Arc::new(ListenerSecurity::new(config, endpoint, &rig.broker.metadata).unwrap())
+            };
+            let access = LocalAccess::new(&rig.broker, config.listeners.broker_listeners().map(security));
+            ["node", "tool", "ann"].map(|user| access.has_password(user, "x"))
+        };
+        assert_eq!(accepted("SASL_PLAINTEXT"), [false, false, true]);
+        assert_eq!(accepted("PLAINTEXT"), [false, true, false]);
+    }
+
+    #[test]
+    fn only_nodes_count_as_gateways() {
+        let is_gateway = |super_user: &str, client_id| {
+            let rig = Rig::with_config(&format!(
+                "authorizer.class.name={AUTHORIZER_CLASS}\nsuper.users={super_user}\n"
+            ));
+            rig.broker.access.as_ref().unwrap().set_rules(AccessRules::new([]));
+            is_gateway(&rig.broker, &rig.context(ApiKey::Produce, 9).connection, client_id)
+        };
+        assert!(is_gateway("User:ANONYMOUS", Some("ottla-gateway-mqtt")));
+        assert!(!is_gateway("User:node", Some("ottla-gateway-mqtt")));
+        assert!(!is_gateway("User:ANONYMOUS", Some("mqtt")) && !is_gateway("User:ANONYMOUS", None));
     }
 
     #[test]

@@ -12,4 +12,5 @@ mod signing_keys;
 pub(crate) use access::{AUTHORIZER_CLASS, Access, AccessControl};
 pub(crate) use listener::{ListenerSecurity, SecurityError};
 pub use local_access::LocalAccess;
+pub(crate) use local_access::is_gateway;
 pub(crate) use node_logins::NodeLogins;
