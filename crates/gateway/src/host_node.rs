@@ -29,6 +29,11 @@ pub trait HostNode: Send + Sync + 'static {
     /// Charges the caller's quota for bytes that it has produced or fetched. Returns how long it must pause.
     fn charge(&self, caller: &Caller, kind: QuotaKind, bytes: usize) -> Duration;
 
+    /// How the gateway's client ids must begin, so that brokers apply no quota to the clients that all callers share.
+    fn client_id_prefix(&self) -> &'static str {
+        ""
+    }
+
     /// The node's own login to its cluster.
     ///
     /// # Errors

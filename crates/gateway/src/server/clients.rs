@@ -27,8 +27,16 @@ pub(super) struct Clients {
     pub(super) admin: Admin,
     /// Part of the client ids.
     name: &'static str,
+    /// The beginning of the client ids.
+    id_prefix: &'static str,
     bootstrap_servers: String,
     security: Security,
+}
+
+/// Lets a client log in as the node. No quota holds it up, since each caller is charged for its own bytes.
+fn make_own(client: &mut ClientConfig, security: &Security, id_prefix: &str) {
+    client.security = security.clone();
+    client.client_id.insert_str(0, id_prefix);
 }
 
 impl Clients {
@@ -60,12 +68,14 @@ impl Clients {
             ("default.api.timeout.ms", "5000"),
         ])
         .map_err(|error| error.to_string())?;
-        producer.client.security = security.clone();
-        admin.security = security.clone();
+        let id_prefix = node.client_id_prefix();
+        make_own(&mut producer.client, &security, id_prefix);
+        make_own(&mut admin, &security, id_prefix);
         Ok(Self {
             producer: Producer::new(producer),
             admin: Admin::new(admin),
             name,
+            id_prefix,
             bootstrap_servers: bootstrap_servers.to_owned(),
             security,
         })
@@ -84,7 +94,7 @@ impl Clients {
             ("request.timeout.ms", REQUEST_TIMEOUT_MS),
         ])
         .map_err(|error| ClientError::Invalid(error.to_string()))?;
-        config.client.security = self.security.clone();
+        make_own(&mut config.client, &self.security, self.id_prefix);
         Ok(Producer::new(config))
     }
 
@@ -105,7 +115,7 @@ impl Clients {
             [("bootstrap.servers", self.bootstrap_servers.as_str()), ("allow.auto.create.topics", "false")];
         let config = ConsumerConfig::new(shared.iter().chain(settings).copied());
         let mut config = config.map_err(|error| ClientError::Invalid(error.to_string()))?;
-        config.client.security = self.security.clone();
+        make_own(&mut config.client, &self.security, self.id_prefix);
         Ok(Consumer::new(config))
     }
 
@@ -124,12 +134,12 @@ impl Clients {
             ("max.poll.records", &records_max.to_string()),
         ]);
         let mut config = config.map_err(|error| ClientError::Invalid(error.to_string()))?;
-        config.client.security = self.security.clone();
+        make_own(&mut config.client, &self.security, self.id_prefix);
         Ok(ShareConsumer::new(config))
     }
 
-    /// A consumer of committed records in all partitions of a topic, at these positions. If one is no longer there, it goes on at the
-    /// end.
+    /// A consumer of committed records in all partitions of a topic, at these positions. If retention passes one, it goes on at the
+    /// start of the log; if one is behind the end, at the end.
     pub(super) async fn reader_at(
         &self,
         topic: &str,
@@ -139,15 +149,20 @@ impl Clients {
         let mut consumer = self.consumer_with(&[
             ("client.id", &client_id),
             ("isolation.level", "read_committed"),
-            ("auto.offset.reset", "latest"),
+            ("auto.offset.reset", "earliest"),
             ("fetch.max.bytes", "524288"),
             ("max.partition.fetch.bytes", "524288"),
         ])?;
         let partitions: Vec<_> =
             positions.iter().map(|(partition, _)| TopicPartition::new(topic, partition)).collect();
         consumer.assign(partitions.iter().cloned()).await?;
+        let wanted = partitions.iter().map(|partition| (partition.clone(), OffsetSpec::Latest)).collect();
+        let ends = self.admin.list_offsets(wanted, IsolationLevel::default()).await;
         for partition in &partitions {
-            consumer.seek(partition, Offset(positions.of(partition.partition)))?;
+            let position = Offset(positions.of(partition.partition));
+            // A partition without a leader must not keep the others from being read.
+            let end = ends.get(partition).and_then(|end| end.as_ref().ok());
+            consumer.seek(partition, end.map_or(position, |end| position.min(end.offset)))?;
         }
         Ok(consumer)
     }
