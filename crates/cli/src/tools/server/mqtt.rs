@@ -7,8 +7,8 @@ use ottla_config::ServerConfig;
 use ottla_gateway::server::mqtt::MqttConfig;
 use ottla_gateway::server::{Listener, Standby};
 
-use super::console_tls::Stores;
-use super::rest::{needs_login, open_to_others};
+use super::console_tls::{Port, Stores};
+use super::rest::{CallersPort, needs_login};
 use super::webhooks::{RunningNode, own_address};
 
 /// Opens the port for MQTT if the configuration has a listener for it. If that fails, the node runs without it.
@@ -21,15 +21,15 @@ pub(super) fn open(node: &Node, config: &ServerConfig, stores: &Stores) -> Optio
 fn open_at(node: &Node, config: &ServerConfig, address: &str, stores: &Stores) -> Result<Standby, String> {
     let keys = &config.keys.network;
     let topics = keys.ottla_mqtt_topics.parse().map_err(|error| format!("ottla.mqtt.topics: {error}"))?;
-    let (host, tls) = stores.mqtt(address)?;
+    let Port { host, tls, needs_certificate } = stores.mqtt(address, config)?;
     let bootstrap_servers =
         own_address(config, node.listeners()).ok_or("a controller alone has no topics for it")?;
     let listener = Listener::bind(host).map_err(|error| {
         let hint = "choose another one with --override ottla.mqtt.listener=HOST:PORT";
         format!("it cannot be listened on: {error}; {hint}")
     })?;
-    let needs_login = needs_login(config, node.listeners(), listener.address())
-        .ok_or_else(|| open_to_others("ottla.mqtt.listener=127.0.0.1:1883"))?;
+    let port = CallersPort { name: "mqtt", address: listener.address(), needs_certificate };
+    let needs_login = needs_login(config, node.listeners(), &port)?;
     Ok(listener.stand_by(MqttConfig {
         bootstrap_servers,
         node: Arc::new(RunningNode(node.local_access())),

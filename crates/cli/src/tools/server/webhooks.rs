@@ -10,7 +10,7 @@ use ottla_gateway::{Caller, HostNode};
 use ottla_link::Security;
 use ottla_security::{AclOperation, QuotaKind};
 
-use super::console_tls::Stores;
+use super::console_tls::{Port, Stores};
 use super::registry::reachable;
 
 /// The node, as the gateway asks it.
@@ -33,6 +33,10 @@ impl HostNode for RunningNode {
         self.0.charge(&caller.principal, kind, bytes)
     }
 
+    fn client_id_prefix(&self) -> &'static str {
+        LocalAccess::CLIENT_ID_PREFIX
+    }
+
     fn login(&self) -> Result<Security, String> {
         self.0.login()
     }
@@ -47,7 +51,7 @@ pub(super) fn open(node: &Node, config: &ServerConfig, stores: &Stores) -> Optio
 }
 
 fn open_at(node: &Node, config: &ServerConfig, address: &str, stores: &Stores) -> Result<Standby, String> {
-    let (host, tls) = stores.webhooks(address)?;
+    let Port { host, tls, .. } = stores.webhooks(address)?;
     let bootstrap_servers =
         own_address(config, node.listeners()).ok_or("a controller alone has no topics for them")?;
     let proxies = config.keys.network.ottla_webhook_proxies.as_deref().unwrap_or_default();
