@@ -9,18 +9,43 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::format::Format;
+use super::key::Window;
 
-/// Key and value of a record as JSON texts.
+/// Key and value of a record as JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shown {
     /// The key.
-    pub key: String,
+    pub key: Json,
+    /// The window that the key ends with.
+    pub window: Option<Window>,
     /// The value.
-    pub value: String,
+    pub value: Json,
+}
+
+/// A key or a value as JSON.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Json {
+    /// The JSON text.
+    pub text: String,
+    /// Whether it is a string of base64 in place of the format that was asked for.
+    pub is_base64: bool,
+}
+
+impl Json {
+    /// Bytes that cannot be shown in another way.
+    pub fn base64(bytes: &[u8]) -> Self {
+        Self { text: quoted(&BASE64_STANDARD.encode(bytes)), is_base64: true }
+    }
+}
+
+impl From<String> for Json {
+    fn from(text: String) -> Self {
+        Self { text, is_base64: false }
+    }
 }
 
 /// A text in JSON.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     Value::from(text).to_string()
 }
 
@@ -41,24 +66,35 @@ pub fn show(format: Format, bytes: Option<&[u8]>) -> Result<String, String> {
 }
 
 /// Any bytes as JSON: what is JSON as it is, other text as a string, and the rest in base64.
-pub fn plain_text(bytes: Option<&[u8]>) -> String {
-    show(Format::Json, bytes).unwrap_or_else(|_| {
-        let bytes = bytes.unwrap_or_default();
-        std::str::from_utf8(bytes).map_or_else(|_| quoted(&BASE64_STANDARD.encode(bytes)), quoted)
-    })
+pub fn plain_text(bytes: Option<&[u8]>) -> Json {
+    let text = show(Format::Json, bytes).ok();
+    let bytes = bytes.unwrap_or_default();
+    text.or_else(|| str::from_utf8(bytes).ok().map(quoted)).map_or_else(|| Json::base64(bytes), Json::from)
 }
 
-/// Writes a record as Confluent's proxy does, with its timestamp.
+/// Writes a record as Confluent's proxy does, with its timestamp and with what else a caller needs to read key and value.
 pub fn write_record(out: &mut String, record: &ConsumerRecord<'_>, shown: &Shown) {
     let timestamp = if record.has_timestamp() { record.timestamp().0.to_string() } else { "null".to_owned() };
     let (topic, partition, offset) = (quoted(record.topic()), record.partition(), record.offset().0);
-    let Shown { key, value } = shown;
+    let (key, value) = (&shown.key.text, &shown.value.text);
     // Writing to a string cannot fail.
     let _ = write!(
         out,
         "{{\"topic\":{topic},\"key\":{key},\"value\":{value},\"partition\":{partition},\"offset\":{offset},\
-         \"timestamp\":{timestamp}}}"
+         \"timestamp\":{timestamp}"
     );
+    write_marks(out, shown);
+    out.push('}');
+}
+
+fn write_marks(out: &mut String, Shown { key, window, value }: &Shown) {
+    for (name, _) in [("key", key), ("value", value)].into_iter().filter(|(_, json)| json.is_base64) {
+        let _ = write!(out, ",\"{name}_encoding\":\"base64\"");
+    }
+    if let Some(Window { start, end }) = window {
+        let _ = write!(out, ",\"window_start\":{start}");
+        out.extend(end.map(|end| format!(",\"window_end\":{end}")));
+    }
 }
 
 #[cfg(test)]
@@ -76,8 +112,26 @@ mod tests {
 
     #[test]
     fn any_bytes_have_a_text() {
-        let text = |bytes| plain_text(Some(bytes));
+        let text = |bytes| plain_text(Some(bytes)).text;
         assert_eq!([text(b"7"), text(b"a\"b"), text(b"\xff")], ["7", "\"a\\\"b\"", "\"/w==\""]);
-        assert_eq!(plain_text(None), "null");
+        assert_eq!(plain_text(None).text, "null");
+    }
+
+    #[test]
+    fn base64_and_windows_are_marked() {
+        let marks = |key: &[u8], window, value: &[u8]| {
+            let mut out = String::new();
+            write_marks(
+                &mut out,
+                &Shown { key: plain_text(Some(key)), window, value: plain_text(Some(value)) },
+            );
+            out
+        };
+        assert_eq!(marks(b"a", None, b"{}"), "");
+        assert_eq!(marks(b"\xff", None, b"\xff"), r#","key_encoding":"base64","value_encoding":"base64""#);
+        assert_eq!(
+            marks(b"a", Some(Window { start: 1, end: Some(2) }), b"1"),
+            r#","window_start":1,"window_end":2"#
+        );
     }
 }

@@ -1,6 +1,9 @@
 //! Topics, partitions and offsets in the bodies of a consumer instance's calls.
 
-use ottla_client::TopicPartition;
+use std::collections::BTreeMap;
+
+use ottla_client::{OffsetAndMetadata, TopicPartition};
+use ottla_record::Offset;
 use serde_json::Value;
 
 use super::error::RestError;
@@ -50,16 +53,50 @@ pub fn read_partitions(body: &Value) -> Result<Vec<TopicPartition>, RestError> {
     body["partitions"].as_array().and_then(read).ok_or_else(|| wrong(expected))
 }
 
-/// Reads `{"offsets": [{"topic": "a", "partition": 0, "offset": 5}]}`.
+/// Where `POST …/positions` moves partitions to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Seek {
+    /// To these offsets.
+    pub offsets: Vec<(TopicPartition, OffsetAndMetadata)>,
+    /// To the first record at or after these times, in milliseconds from 1970.
+    pub times: BTreeMap<TopicPartition, i64>,
+}
+
+/// Reads `offsets` as [`read_offsets`] does, `{"timestamps": [{"topic": "a", "partition": 0, "timestamp": "2026-01-31T12:00:00Z"}]}`,
+/// or both.
 ///
 /// # Errors
 ///
 /// It has another form.
-pub fn read_offsets(body: &Value) -> Result<Vec<(TopicPartition, i64)>, RestError> {
-    let expected = "{\"offsets\": [{\"topic\": \"NAME\", \"partition\": 0, \"offset\": 5}]}";
+pub fn read_seek(body: &Value) -> Result<Seek, RestError> {
+    if body["timestamps"].is_null() {
+        return Ok(Seek { offsets: read_offsets(body)?, times: BTreeMap::new() });
+    }
+    let expected =
+        r#"{"timestamps": [{"topic": "NAME", "partition": 0, "timestamp": "2026-01-31T12:00:00Z"}]}"#;
+    let time = |item: &Value| {
+        let time: jiff::Timestamp = item["timestamp"].as_str()?.parse().ok()?;
+        Some((partition(item)?, time.as_millisecond().max(0)))
+    };
+    let times = body["timestamps"].as_array().and_then(|items| items.iter().map(time).collect());
+    let offsets = if body["offsets"].is_null() { Vec::new() } else { read_offsets(body)? };
+    Ok(Seek { offsets, times: times.ok_or_else(|| wrong(expected))? })
+}
+
+/// Reads `{"offsets": [{"topic": "a", "partition": 0, "offset": 5}]}`, where each may have a text as `metadata`.
+///
+/// # Errors
+///
+/// It has another form.
+pub fn read_offsets(body: &Value) -> Result<Vec<(TopicPartition, OffsetAndMetadata)>, RestError> {
+    let expected = r#"{"offsets": [{"topic": "NAME", "partition": 0, "offset": 5}]}, where each may have a text as "metadata""#;
     let offset = |item: &Value| {
-        let offset = number(&item["offset"]).filter(|offset| (0..i64::MAX).contains(offset));
-        Some((partition(item)?, offset?))
+        let offset = number(&item["offset"]).filter(|offset| (0..i64::MAX).contains(offset))?;
+        let metadata = if item["metadata"].is_null() { "" } else { item["metadata"].as_str()? };
+        Some((
+            partition(item)?,
+            OffsetAndMetadata { metadata: metadata.into(), ..OffsetAndMetadata::new(Offset(offset)) },
+        ))
     };
     let read = |items: &Vec<Value>| items.iter().map(offset).collect::<Option<Vec<_>>>();
     body["offsets"].as_array().and_then(read).ok_or_else(|| wrong(expected))
@@ -103,7 +140,10 @@ mod tests {
         let a = || TopicPartition::new("a", 1);
         let item = json!({"topic": "a", "partition": "1", "offset": 5});
         assert_eq!(read_partitions(&json!({"partitions": [item]})), Ok(vec![a()]));
-        assert_eq!(read_offsets(&json!({"offsets": [item]})), Ok(vec![(a(), 5)]));
+        assert_eq!(
+            read_offsets(&json!({"offsets": [item]})),
+            Ok(vec![(a(), OffsetAndMetadata::new(Offset(5)))])
+        );
         for item in [
             json!({"topic": "a", "partition": 1}),
             json!({"topic": "a", "partition": 1, "offset": -1}),
@@ -113,5 +153,30 @@ mod tests {
             assert!(read_offsets(&json!({"offsets": [item]})).is_err(), "{item}");
         }
         assert!(read_partitions(&json!({"partitions": {}})).is_err());
+    }
+
+    #[test]
+    fn offset_with_metadata() {
+        let read = |metadata: Value| {
+            let offsets = read_offsets(
+                &json!({"offsets": [{"topic": "a", "partition": 1, "offset": 5, "metadata": metadata}]}),
+            );
+            offsets.ok().map(|offsets| offsets[0].1.metadata.to_string())
+        };
+        assert_eq!([read(json!("batch 7")), read(json!({}))], [Some("batch 7".to_owned()), None]);
+    }
+
+    #[test]
+    fn seek_to_a_time() {
+        let at = |time: Value| json!([{"topic": "a", "partition": 1, "timestamp": time}]);
+        let seek =
+            Seek { offsets: Vec::new(), times: [(TopicPartition::new("a", 1), 1_700_000_000_250)].into() };
+        let times = at(json!("2023-11-14T23:13:20.250+01:00"));
+        assert_eq!(read_seek(&json!({"timestamps": times})).as_ref(), Ok(&seek));
+        assert_eq!(read_seek(&json!({"offsets": [], "timestamps": times})), Ok(seek));
+        for time in [json!(1_700_000_000), json!("2023-11-14T22:13:20"), Value::Null] {
+            assert!(read_seek(&json!({"offsets": [], "timestamps": at(time)})).is_err());
+        }
+        assert!(read_seek(&json!({})).is_err());
     }
 }

@@ -5,6 +5,7 @@
 
 use super::error::RestError;
 use super::format::Format;
+use super::key::KeyType;
 use crate::fanout::Positions;
 use crate::webhook::form_fields;
 
@@ -17,6 +18,8 @@ pub struct StreamSettings {
     pub key: Option<KeyFilter>,
     /// The format of keys and values. Without one they are shown as JSON, as text, or in base64.
     pub format: Option<Format>,
+    /// The type of the keys, which comes before the format.
+    pub key_type: Option<KeyType>,
 }
 
 /// Where a stream begins.
@@ -41,7 +44,7 @@ impl StreamSettings {
     ///
     /// A parameter is unknown or wrong.
     pub fn read(query: &str, last_event_id: Option<&str>) -> Result<Self, RestError> {
-        let mut settings = Self { start: Start::Latest, key: None, format: None };
+        let mut settings = Self { start: Start::Latest, key: None, format: None, key_type: None };
         for (name, value) in form_fields(query.as_bytes()) {
             match name.as_str() {
                 "from" => settings.start = start(&value)?,
@@ -51,9 +54,15 @@ impl StreamSettings {
                     let expected = "binary, json, avro, jsonschema or protobuf";
                     settings.format = Some(known.ok_or_else(|| wrong("format", &value, expected))?);
                 }
+                "key_type" => {
+                    let known = KeyType::of(&value);
+                    settings.key_type = Some(
+                        known.ok_or_else(|| wrong("key_type", &value, "int, bigint, double or varchar"))?,
+                    );
+                }
                 // It stands for a login, which was checked before.
                 "ticket" => {}
-                other => return Err(wrong("the query", other, "from, key, format and ticket")),
+                other => return Err(wrong("the query", other, "from, key, key_type, format and ticket")),
             }
         }
         if let Some(id) = last_event_id.filter(|id| !id.is_empty()) {
@@ -135,7 +144,7 @@ mod tests {
 
     #[test]
     fn wrong_parameters_are_refused() {
-        for query in ["from=yesterday", "format=xml", "form=latest", "from=0:-1"] {
+        for query in ["from=yesterday", "format=xml", "key_type=long", "form=latest", "from=0:-1"] {
             assert_eq!(
                 StreamSettings::read(query, None).map_err(|error| error.status()),
                 Err(400),

@@ -124,10 +124,27 @@ fn consume(balancer: &Balancer, name: &str) -> anyhow::Result<()> {
         Ok(read.len() >= RECORDS)
     })?;
     balancer.ask_ok(&format!("POST {instance}/offsets"), &json!({}))?;
+    seek_and_commit(balancer, &instance)?;
     balancer.ask_ok(&format!("DELETE {instance}"), &Value::Null)?;
     let gone = balancer.ask(&format!("GET {instance}/records"), &Value::Null)?;
     ensure!(gone.0 == 404, "after its end, the instance has answered {gone:?}");
     Ok(())
+}
+
+/// Commits an offset with metadata, and seeks all partitions to a time before their records.
+fn seek_and_commit(balancer: &Balancer, instance: &str) -> anyhow::Result<()> {
+    let place = json!({"topic": "orders", "partition": 0, "offset": 0, "metadata": "first"});
+    balancer.ask_ok(&format!("POST {instance}/offsets"), &json!({"offsets": [place]}))?;
+    let committed = balancer.ask_ok(&format!("GET {instance}/offsets"), &json!({"partitions": [place]}))?;
+    ensure!(committed["offsets"][0]["metadata"] == "first", "the group has {committed}");
+    let times = [0, 1, 2].map(
+        |partition| json!({"topic": "orders", "partition": partition, "timestamp": "2000-01-01T00:00:00Z"}),
+    );
+    balancer.ask_ok(&format!("POST {instance}/positions"), &json!({"timestamps": times}))?;
+    until(|| {
+        let records = balancer.ask_ok(&format!("GET {instance}/records?timeout=1000"), &Value::Null)?;
+        Ok(records[0]["offset"] == 0)
+    })
 }
 
 fn stream(balancer: &Balancer) -> anyhow::Result<()> {

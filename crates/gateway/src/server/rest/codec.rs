@@ -8,7 +8,7 @@ use ottla_client::schema_registry::{
 };
 use ottla_registry::{FetchError, Form, Schema, Schemas};
 
-use crate::rest::{Format, RestError, SchemaChoice, Shown, encode, show};
+use crate::rest::{Format, Json, RestError, SchemaChoice, Shown, encode, plain_key, show};
 
 /// The registry of the cluster, if there is one.
 #[derive(Clone)]
@@ -91,16 +91,20 @@ impl Codec {
             )
         };
         if format.schema_type().is_none() {
-            let key = show(format, record.key()).unwrap_or_else(|_| crate::rest::plain_text(record.key()));
-            return Ok(Shown { key, value: show(format, record.value()).map_err(problem)? });
+            let key = show(format, record.key()).map_or_else(|_| plain_key(record.key()), Json::from);
+            return Ok(Shown {
+                key,
+                window: None,
+                value: show(format, record.value()).map_err(problem)?.into(),
+            });
         }
         let key = match self.show_part(record, Part::Key).await {
-            Err(Unreadable::Data(_)) => show(Format::Binary, record.key()).unwrap_or_default(),
+            Err(Unreadable::Data(_)) => Json::base64(record.key().unwrap_or_default()),
             Err(Unreadable::Registry(error)) => return Err(error),
-            Ok(key) => key,
+            Ok(key) => key.into(),
         };
         match self.show_part(record, Part::Value).await {
-            Ok(value) => Ok(Shown { key, value }),
+            Ok(value) => Ok(Shown { key, window: None, value: value.into() }),
             Err(Unreadable::Data(text)) => Err(problem(text)),
             Err(Unreadable::Registry(error)) => Err(error),
         }

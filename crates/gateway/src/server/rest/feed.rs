@@ -14,7 +14,10 @@ use tokio::time::Instant;
 use super::codec::Codec;
 use super::proxy::Proxy;
 use crate::fanout::{Next, Positions};
-use crate::rest::{Format, Shown, plain_text, write_record};
+use crate::rest::{
+    Format, Json, KeyType, Shown, StreamSettings, plain_key, plain_text, typed_key, windowed_text,
+    write_record,
+};
 
 /// Chunks that a stream may lie behind before it reads by itself.
 const CHUNKS: usize = 16;
@@ -46,8 +49,8 @@ pub(super) struct Chunk {
     pub(super) read: BTreeMap<i32, Range<i64>>,
     /// Whether the consumer had to go back: the topic is another one, or has lost records.
     has_gone_back: bool,
-    /// Keys and records as JSON, for each format.
-    shown: [OnceCell<Vec<ShownRecord>>; Format::ALL.len() + 1],
+    /// Keys and records as JSON, for each format and each type of keys.
+    shown: [[OnceCell<Vec<ShownRecord>>; KeyType::ALL.len() + 1]; Format::ALL.len() + 1],
 }
 
 /// A record as JSON.
@@ -83,8 +86,10 @@ impl Chunk {
     }
 
     /// The records as JSON, in their order. What is not of the format is shown as text or in base64.
-    pub(super) async fn shown(&self, format: Option<Format>, codec: &Codec) -> &[ShownRecord] {
-        let cell = &self.shown[format.map_or(0, |format| 1 + format as usize)];
+    pub(super) async fn shown(&self, settings: &StreamSettings, codec: &Codec) -> &[ShownRecord] {
+        let (format, key_type) = (settings.format, settings.key_type);
+        let cell = &self.shown[format.map_or(0, |format| 1 + format as usize)]
+            [key_type.map_or(0, |kind| 1 + kind as usize)];
         cell.get_or_init(|| async move {
             let mut all = Vec::with_capacity(self.records.count());
             for record in self.records.iter() {
@@ -92,17 +97,30 @@ impl Chunk {
                     Some(format) => codec.show(format, &record).await.ok(),
                     None => None,
                 };
-                let shown = shown.unwrap_or_else(|| Shown {
-                    key: plain_text(record.key()),
+                let mut shown = shown.unwrap_or_else(|| Shown {
+                    key: plain_key(record.key()),
+                    window: None,
                     value: plain_text(record.value()),
                 });
+                if let Some(key) = record.key() {
+                    read_key(&mut shown, key, key_type);
+                }
                 let mut text = String::new();
                 write_record(&mut text, &record, &shown);
-                all.push(ShownRecord { key: shown.key, record: text });
+                all.push(ShownRecord { key: shown.key.text, record: text });
             }
             all
         })
         .await
+    }
+}
+
+/// Shows a key by its type if that is known, and otherwise splits the window from a text.
+fn read_key(shown: &mut Shown, key: &[u8], key_type: Option<KeyType>) {
+    if let Some(kind) = key_type {
+        (shown.key, shown.window) = typed_key(kind, key).unwrap_or_else(|| (Json::base64(key), None));
+    } else if let Some((text, window)) = windowed_text(key).filter(|_| shown.key.is_base64) {
+        (shown.key, shown.window) = (plain_key(Some(text.as_bytes())), Some(window));
     }
 }
 

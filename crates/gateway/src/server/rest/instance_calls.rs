@@ -1,15 +1,19 @@
 //! The calls of a consumer instance.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Bytes;
-use axum::http::HeaderMap;
+use axum::body::{Body, Bytes};
+use axum::http::header::CONTENT_LENGTH;
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use fancy_regex::Regex;
+use futures_util::{StreamExt as _, stream};
 use ottla_client::TopicPartition;
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::{ConsumerError, OffsetAndMetadata, Offsets};
-use ottla_record::Offset;
+use ottla_record::{Offset, Timestamp};
 use ottla_security::{AclOperation, QuotaKind};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -21,8 +25,8 @@ use super::proxy::Proxy;
 use super::reader::{Batch, Limits, Pattern, Reader};
 use crate::Caller;
 use crate::rest::{
-    Accepted, InstanceCall, InstanceSettings, RestError, Subscription, forwarded_headers, read_offsets,
-    read_partitions, read_subscription,
+    Accepted, InstanceCall, InstanceSettings, RestError, Seek, Subscription, forwarded_headers, read_offsets,
+    read_partitions, read_seek, read_subscription,
 };
 use crate::server::random_text;
 use crate::webhook::form_fields;
@@ -137,11 +141,7 @@ pub(super) async fn answer(
             }
             reader.consumer.assign(partitions).await?;
         }
-        InstanceCall::Seek => {
-            for (partition, offset) in read_offsets(body)? {
-                reader.consumer.seek(&partition, Offset(offset))?;
-            }
-        }
+        InstanceCall::Seek => seek(proxy, caller, reader, read_seek(body)?).await?,
         InstanceCall::SeekToBeginning => reader.consumer.seek_to_beginning(&read_partitions(body)?)?,
         InstanceCall::SeekToEnd => reader.consumer.seek_to_end(&read_partitions(body)?)?,
         InstanceCall::Commit => commit(proxy, caller, reader, body).await?,
@@ -238,6 +238,31 @@ async fn matching_topics(proxy: &Proxy, caller: &Caller, regex: &Regex) -> Resul
     Ok(topics.map(|topic| topic.name.as_str().to_owned()).collect())
 }
 
+/// Moves partitions. One without a record at or after its time goes on at its end.
+async fn seek(proxy: &Proxy, caller: &Caller, reader: &mut Reader, seek: Seek) -> Result<(), RestError> {
+    let Seek { offsets, times } = seek;
+    let timed: Vec<TopicPartition> = times.keys().cloned().collect();
+    check_topics(proxy, caller, AclOperation::Read, &timed)?;
+    // The end comes first, so that a record which arrives between the two lookups is not skipped.
+    let ends =
+        proxy.clients.offsets(&timed, OffsetSpec::Latest).await.map_err(|error| RestError::from(&error))?;
+    let wanted =
+        times.into_iter().map(|(partition, time)| (partition, OffsetSpec::AtTimestamp(Timestamp(time))));
+    let mut targets: Vec<_> = offsets.into_iter().map(|(partition, to)| (partition, to.offset)).collect();
+    for (partition, found) in
+        proxy.clients.admin.list_offsets(wanted.collect(), IsolationLevel::default()).await
+    {
+        let found =
+            Some(found.map_err(|error| RestError::from(&error))?.offset).filter(|offset| offset.is_some());
+        let offset = found.or_else(|| ends.get(&partition).copied().map(Offset));
+        targets.extend(offset.map(|offset| (partition, offset)));
+    }
+    for (partition, offset) in targets {
+        reader.consumer.seek(&partition, offset)?;
+    }
+    Ok(())
+}
+
 /// Commits the named offsets, or all that were read. Confluent's callers name the last record that they have processed.
 async fn commit(proxy: &Proxy, caller: &Caller, reader: &mut Reader, body: &Value) -> Result<(), RestError> {
     if body["offsets"].is_null() {
@@ -245,9 +270,9 @@ async fn commit(proxy: &Proxy, caller: &Caller, reader: &mut Reader, body: &Valu
     }
     let offsets = read_offsets(body)?;
     let mut next = Offsets::new();
-    for (partition, offset) in offsets {
+    for (partition, last) in offsets {
         proxy.check(caller, AclOperation::Read, &partition.topic)?;
-        next.insert(partition, OffsetAndMetadata::new(Offset(offset + 1)));
+        next.insert(partition, OffsetAndMetadata { offset: Offset(last.offset.0 + 1), ..last });
     }
     Ok(reader.consumer.commit_offsets(next).await?)
 }
@@ -285,34 +310,63 @@ async fn records(
         let problem = format!("The consumer instance reads {format}, and the request accepts {other}");
         return Err(RestError::new(RestError::FORMAT, problem));
     }
-    let (mut sender, answer) = oneshot::channel();
-    let (caller, task_proxy) = (instance.owner.clone(), Arc::clone(proxy));
-    // If the caller hangs up, what was read for it must be read again.
-    tokio::spawn(async move {
-        let proxy = task_proxy;
-        let mut locked = instance.reader.lock().await;
-        let Some(reader) = locked.as_mut() else {
-            let _ = sender.send(Err(Instance::missing()));
-            return;
-        };
-        let mut batch = Batch::new(&proxy.held_bytes);
-        let read = async {
-            prepare(&proxy, &instance.owner, reader, instance.settings.auto_commit).await?;
-            reader.read(&proxy.codec, format, &limits, &mut batch).await
-        };
-        let result = tokio::select! {
-            result = read => Some(result),
-            () = sender.closed() => None,
-        };
-        instance.touch();
-        let answer = result.map(|result| result.map(|()| (batch.take_text(), batch.bytes)));
-        if answer.is_none_or(|answer| sender.send(answer).is_err()) {
-            reader.take_back(&mut batch);
-        }
+    let (sender, answer) = oneshot::channel();
+    // The task outlives a caller that hangs up, so that it can take the records back.
+    tokio::spawn(hand_out(Arc::clone(proxy), instance, limits, sender));
+    let (text, written) = answer.await.map_err(|_| Instance::missing())??;
+    let length = HeaderValue::from(text.len());
+    let mut response = answer_json(accepted, watched_body(text, written));
+    response.headers_mut().insert(CONTENT_LENGTH, length);
+    Ok(response)
+}
+
+/// The records of an answer, with the signal that the connection has taken them.
+type Answer = Result<(Bytes, oneshot::Sender<()>), RestError>;
+
+/// Reads the records of an answer. Unless the connection takes all of it, they are read again.
+async fn hand_out(
+    proxy: Arc<Proxy>,
+    instance: Arc<Instance>,
+    limits: Limits,
+    mut sender: oneshot::Sender<Answer>,
+) {
+    let caller = &instance.owner;
+    let mut locked = instance.reader.lock().await;
+    let Some(reader) = locked.as_mut() else {
+        let _ = sender.send(Err(Instance::missing()));
+        return;
+    };
+    let mut batch = Batch::new(&proxy.held_bytes);
+    let read = async {
+        prepare(&proxy, caller, reader, instance.settings.auto_commit).await?;
+        // The user's other instances may have used up its quota.
+        reader.pause_for(proxy.pause(caller, QuotaKind::Fetch, 0));
+        reader.read(&proxy.codec, instance.settings.format, &limits, &mut batch).await
+    };
+    let result = tokio::select! {
+        result = read => Some(result),
+        () = sender.closed() => None,
+    };
+    let (written, is_written) = oneshot::channel();
+    let answer = result.map(|result| result.map(|()| (Bytes::from_owner(batch.take_text()), written)));
+    if answer.is_some_and(|answer| sender.send(answer).is_ok()) && is_written.await.is_ok() {
+        // As in Kafka, a quota delays the next request: a caller may not wait for an answer that is held back.
+        reader.pause_for(proxy.pause(caller, QuotaKind::Fetch, batch.bytes));
+    } else {
+        reader.take_back(&mut batch);
+    }
+    instance.touch();
+}
+
+/// A body that signals when the connection takes its last byte, which it does once it has room after the others.
+fn watched_body(mut text: Bytes, written: oneshot::Sender<()>) -> Body {
+    let last = text.split_off(text.len().saturating_sub(1));
+    let last = stream::once(async move {
+        // The receiver is gone only if the node stops.
+        let _ = written.send(());
+        last
     });
-    let (text, bytes) = answer.await.map_err(|_| Instance::missing())??;
-    proxy.charge(&caller, QuotaKind::Fetch, bytes).await;
-    Ok(answer_json(accepted, Bytes::from_owner(text)))
+    Body::from_stream(stream::iter([text]).chain(last).map(Ok::<_, Infallible>))
 }
 
 /// Checks the caller's rights, commits what the last request returned, and looks for new topics of a pattern.
@@ -342,7 +396,7 @@ async fn prepare(
 
 #[cfg(test)]
 mod tests {
-    use axum::http::{HeaderName, HeaderValue};
+    use axum::http::HeaderName;
 
     use super::*;
 
@@ -372,5 +426,15 @@ mod tests {
             "https://rest.example"
         );
         assert_eq!(url(&[host, ("x-forwarded-proto", "javascript")]), "http://10.0.0.7:8082");
+    }
+
+    #[tokio::test]
+    async fn answer_counts_as_written_with_its_last_byte() {
+        for (parts, expected) in [(0, false), (1, false), (2, true)] {
+            let (written, is_written) = oneshot::channel();
+            let body = watched_body(Bytes::from_static(b"[1]"), written).into_data_stream();
+            let taken: Vec<Bytes> = body.take(parts).map(Result::unwrap).collect().await;
+            assert_eq!((taken.concat() == b"[1]", is_written.await.is_ok()), (expected, expected));
+        }
     }
 }

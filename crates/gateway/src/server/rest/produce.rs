@@ -4,6 +4,7 @@ use axum::http::StatusCode;
 use futures_util::future::join_all;
 use ottla_client::producer::{Delivery, ProduceError, ProducerRecord, RecordMetadata};
 use ottla_security::{AclOperation, QuotaKind};
+use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
 use super::codec::{Part, Writer, bytes_of};
@@ -86,15 +87,29 @@ async fn send(proxy: &Proxy, topic: &str, records: &[Encoded]) -> Vec<Result<Rec
     join_all(sent.into_iter().map(|delivery| async { delivery?.done().await })).await
 }
 
-/// One record that was not stored makes the request a failure, for callers that look only at the status.
+/// One record that was not stored makes the request a failure, for callers that look only at the status. Callers and balancers repeat a
+/// request after 503, so that status is only for one that has stored nothing.
 fn status(results: &[Result<RecordMetadata, ProduceError>]) -> StatusCode {
-    let mut errors = results.iter().filter_map(|result| result.as_ref().err()).peekable();
-    if errors.peek().is_none() {
+    let errors: Vec<&ProduceError> = results.iter().filter_map(|result| result.as_ref().err()).collect();
+    if errors.is_empty() {
         StatusCode::OK
-    } else if errors.all(|error| error.code().is_retriable()) {
-        StatusCode::SERVICE_UNAVAILABLE
-    } else {
+    } else if errors.len() < results.len() || errors.iter().any(|error| !error.code().is_retriable()) {
         StatusCode::UNPROCESSABLE_ENTITY
+    } else if errors.iter().any(|error| may_be_stored(error)) {
+        StatusCode::GATEWAY_TIMEOUT
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    }
+}
+
+/// Whether a leader may have appended the record, although it has not acknowledged it.
+fn may_be_stored(error: &ProduceError) -> bool {
+    match error {
+        ProduceError::Expired { .. } | ProduceError::Lost(_) => true,
+        ProduceError::Rejected(error) => {
+            matches!(error.code, ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend)
+        }
+        _ => false,
     }
 }
 
@@ -106,7 +121,8 @@ fn to_json(result: &Result<RecordMetadata, ProduceError>) -> Value {
         }
         Err(error) => {
             let code = if error.code().is_retriable() { 2 } else { 1 };
-            json!({"partition": null, "offset": null, "error_code": code, "error": error.to_string()})
+            let doubt = if may_be_stored(error) { "; the record may be stored all the same" } else { "" };
+            json!({"partition": null, "offset": null, "error_code": code, "error": format!("{error}{doubt}")})
         }
     }
 }
@@ -114,7 +130,6 @@ fn to_json(result: &Result<RecordMetadata, ProduceError>) -> Value {
 #[cfg(test)]
 mod tests {
     use ottla_record::{Offset, Timestamp};
-    use ottla_wire::ErrorCode;
 
     use super::*;
 
@@ -134,7 +149,9 @@ mod tests {
         let (too_large, passing) = (Some(ErrorCode::MessageTooLarge), Some(ErrorCode::NotEnoughReplicas));
         let status = |errors: &[Option<ErrorCode>]| status(&results(errors)).as_u16();
         assert_eq!(status(&[None, None]), 200);
-        assert_eq!(status(&[None, passing]), 503);
+        assert_eq!(status(&[None, passing]), 422, "a repeat would double the first record");
+        assert_eq!(status(&[passing, passing]), 503);
+        assert_eq!(status(&[passing, Some(ErrorCode::NotEnoughReplicasAfterAppend)]), 504);
         assert_eq!(status(&[passing, too_large]), 422);
     }
 

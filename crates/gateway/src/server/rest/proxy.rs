@@ -84,9 +84,14 @@ impl Proxy {
 
     /// Charges the caller's quota, and lets it wait if it is over.
     pub(super) async fn charge(&self, caller: &Caller, kind: QuotaKind, bytes: usize) {
-        let pause = self.node.charge(caller, kind, bytes);
+        let pause = self.pause(caller, kind, bytes);
         if !pause.is_zero() {
-            tokio::time::sleep(pause.min(PAUSE_MAX)).await;
+            tokio::time::sleep(pause).await;
         }
+    }
+
+    /// Charges the caller's quota. Returns how long it must pause.
+    pub(super) fn pause(&self, caller: &Caller, kind: QuotaKind, bytes: usize) -> Duration {
+        self.node.charge(caller, kind, bytes).min(PAUSE_MAX)
     }
 }

@@ -60,6 +60,8 @@ impl<T> Drop for Held<T> {
 pub(super) struct Reader {
     pub(super) consumer: Consumer,
     pub(super) pattern: Option<Pattern>,
+    /// Until when the caller is over its quota.
+    paused_until: Instant,
 }
 
 /// A subscription to all topics that match.
@@ -127,8 +129,13 @@ impl Batch {
 }
 
 impl Reader {
-    pub(super) const fn new(consumer: Consumer) -> Self {
-        Self { consumer, pattern: None }
+    pub(super) fn new(consumer: Consumer) -> Self {
+        Self { consumer, pattern: None, paused_until: Instant::now() }
+    }
+
+    /// Reads nothing for at least this time.
+    pub(super) fn pause_for(&mut self, pause: Duration) {
+        self.paused_until = self.paused_until.max(Instant::now() + pause);
     }
 
     /// Adds records to the batch until it is complete.
@@ -144,10 +151,13 @@ impl Reader {
         batch: &mut Batch,
     ) -> Result<(), RestError> {
         let deadline = Instant::now() + limits.timeout;
-        if self.pattern.is_some() && self.consumer.subscription().is_empty() {
-            // No topic matches yet.
+        let matches_no_topic = self.pattern.is_some() && self.consumer.subscription().is_empty();
+        if matches_no_topic || self.paused_until > deadline {
             sleep_until(deadline).await;
             return Ok(());
+        }
+        if self.paused_until > Instant::now() {
+            sleep_until(self.paused_until).await;
         }
         loop {
             let left = deadline.saturating_duration_since(Instant::now());

@@ -38,6 +38,9 @@ const CATCH_UP_POLL: Duration = Duration::from_millis(500);
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
+/// Tells nginx whether to collect the answer in its buffer, where events would wait.
+const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+
 struct Stream {
     proxy: Arc<Proxy>,
     caller: Caller,
@@ -100,7 +103,8 @@ pub(super) async fn open(
         }
         Err(error) => return Err(error),
     };
-    let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-cache")];
+    let headers =
+        [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-cache"), (BUFFERING, "no")];
     Ok((headers, body).into_response())
 }
 
@@ -213,7 +217,7 @@ impl Stream {
 
     /// Writes the wanted records of a chunk, as many as fit into a part.
     async fn write(&mut self, chunk: &Arc<Chunk>, index: usize) -> String {
-        let shown = chunk.shown(self.settings.format, &self.proxy.codec).await;
+        let shown = chunk.shown(&self.settings, &self.proxy.codec).await;
         let mut text = String::new();
         for ((at, record), shown) in chunk.records.iter().enumerate().zip(shown).skip(index) {
             if record.offset().0 < self.positions.of(record.partition()) {
