@@ -1,6 +1,7 @@
 //! Takes a request through all steps: signature, rights, limits, repeats, record.
 
 use std::net::IpAddr;
+use std::slice;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use super::gateway::Gateway;
 use super::now_ms;
 use crate::Caller;
 use crate::webhook::{
-    Challenge, Event, Handshake, Refusal, Request, Settings, answer_slack, answer_subscription,
+    Challenge, Event, Handshake, Refusal, Request, Settings, answer_slack, answer_subscription, answer_zoom,
 };
 
 /// How long a sender is to wait after 429 and 503.
@@ -39,6 +40,8 @@ enum Accepted {
     Stored,
     /// It was a check of the URL.
     Challenge(Challenge),
+    /// It was a check of the URL, whose answer is this JSON.
+    Validation(String),
 }
 
 /// Answers a request. The last part of its path names the webhook, so that a proxy may put anything before it.
@@ -69,6 +72,7 @@ pub(super) async fn answer(
             let headers = [(CONTENT_TYPE.as_str(), "text/plain"), ("x-content-type-options", "nosniff")];
             (headers, text).into_response()
         }
+        Ok(Accepted::Validation(json)) => ([(CONTENT_TYPE, "application/json")], json).into_response(),
         Err(refusal) => {
             gateway.refuse(Some(&endpoint), &refusal, address);
             refused(&refusal)
@@ -112,7 +116,18 @@ async fn take(
     let url = called_url(settings, head);
     let request = Request { headers: &head.headers, url: &url, body: &body.bytes };
     let now = now_ms();
-    settings.proof.check(&request, &endpoint.secrets(now)?, now, gateway.is_local)?;
+    let check = |secrets: &[String]| settings.proof.check(&request, secrets, now, gateway.is_local);
+    let secrets = endpoint.secrets(now)?;
+    check(&secrets)?;
+    if handshake == Handshake::UrlValidation {
+        // After a change of the secret there are two, and the sender knows only the one that it has signed with.
+        let answer = |secret: &String| {
+            answer_zoom(&request, secret).filter(|_| check(slice::from_ref(secret)).is_ok())
+        };
+        if let Some(json) = secrets.iter().find_map(answer) {
+            return Ok(Accepted::Validation(json));
+        }
+    }
     if handshake == Handshake::UrlVerification
         && let Some(challenge) = answer_slack(&request)
     {

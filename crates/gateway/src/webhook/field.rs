@@ -21,7 +21,7 @@ pub enum Field {
     Header(Source),
     /// `form:NAME`: a field of the form.
     Form(String),
-    /// A value in the JSON of the body, such as `data.object.id`.
+    /// A value in the JSON of the body, such as `data.object.id`, or in a form that stands for it.
     Json(JsonPath),
 }
 
@@ -71,10 +71,12 @@ impl Field {
             Self::None => None,
             Self::Body => Some(hex(digest::digest(&digest::SHA256, request.body).as_ref())),
             Self::Header(source) => source.value(request.headers).map(str::to_owned),
-            Self::Form(name) => {
-                request.form().into_iter().find(|(field, _)| field == name).map(|(_, value)| value)
-            }
-            Self::Json(path) => path.find(request.body),
+            Self::Form(name) => request.form_field(name),
+            // GitHub and Slack put the JSON into a form's field `payload`. Slack's commands are forms with the names of its events.
+            Self::Json(path) => path.find(request.body).or_else(|| match request.form_field("payload") {
+                Some(payload) => path.find(payload.as_bytes()),
+                None => request.form_field(&path.to_string()),
+            }),
         };
         found.filter(|text| !text.is_empty())
     }

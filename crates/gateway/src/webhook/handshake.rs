@@ -1,10 +1,13 @@
 //! What vendors send to check the URL before they send events.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
+use aws_lc_rs::hmac;
+use serde_json::json;
 
 use super::json_path::JsonPath;
 use super::refusal::Refusal;
 use super::request::{Request, form_fields};
+use super::signature::hex;
 
 /// The text that the vendor wants to read in the answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +40,16 @@ pub fn answer_slack(request: &Request<'_>) -> Option<Challenge> {
     (text("type")? == "url_verification").then(|| text("challenge").map(Challenge))?
 }
 
+/// The JSON that answers Zoom's POST of the event `endpoint.url_validation`; none if the request is another event.
+///
+/// The request must be signed with this secret. Otherwise a stranger could have any text signed, and so forge events.
+pub fn answer_zoom(request: &Request<'_>, secret: &str) -> Option<String> {
+    let text = |path: &str| path.parse::<JsonPath>().ok()?.find(request.body);
+    let token = (text("event")? == "endpoint.url_validation").then(|| text("payload.plainToken"))??;
+    let signed = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()), token.as_bytes());
+    Some(json!({"plainToken": token, "encryptedToken": hex(signed.as_ref())}).to_string())
+}
+
 #[cfg(test)]
 mod tests {
     use axum::http::HeaderMap;
@@ -62,5 +75,21 @@ mod tests {
         assert_eq!(answer(challenge), Some(Challenge("3eZb".to_owned())));
         assert_eq!(answer(r#"{"type":"event_callback","challenge":"x"}"#), None);
         assert_eq!(answer("a=b"), None);
+    }
+
+    #[test]
+    fn zoom_reads_its_token_signed() {
+        let headers = HeaderMap::new();
+        let answer = |event: &str| {
+            let body = json!({"event": event, "payload": {"plainToken": "qgg8"}}).to_string();
+            let answer = answer_zoom(&Request { headers: &headers, url: "", body: body.as_bytes() }, "hush")?;
+            answer.parse::<serde_json::Value>().ok()
+        };
+        let signed = "42b94d1c257d340996d95624959a02f646668825618ebdb15d942aebe26aea71";
+        assert_eq!(
+            answer("endpoint.url_validation"),
+            Some(json!({"plainToken": "qgg8", "encryptedToken": signed}))
+        );
+        assert_eq!(answer("meeting.started"), None);
     }
 }

@@ -21,7 +21,7 @@ mod topic;
 
 pub use event::{Event, ID_HEADER, NAME_HEADER};
 pub use field::{Field, ParseFieldError};
-pub use handshake::{Challenge, answer_slack, answer_subscription};
+pub use handshake::{Challenge, answer_slack, answer_subscription, answer_zoom};
 pub use journal::{Journal, Refused, Stored};
 pub use json_path::{JsonPath, ParseJsonPathError};
 pub use preset::{Handshake, PRESETS, Preset, preset};

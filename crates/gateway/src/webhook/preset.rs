@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::field::Field;
+use super::settings::Settings;
 use super::signature::{Encoding, Hash, KeyForm, Scheme};
 
 /// How a vendor signs and sends.
@@ -28,6 +29,12 @@ pub struct Preset {
     record_key: &'static str,
     /// How long the vendor waits for an answer, less the way there and back.
     pub patience: Duration,
+    /// The default of [`Settings::max_bytes`], which the vendor's longest event fits in.
+    pub max_bytes: usize,
+    /// The default of [`Settings::rate`].
+    pub rate: u32,
+    /// What a user must know if the vendor does not repeat each event that is refused.
+    pub loss_warning: Option<&'static str>,
     /// What the vendor sends to check the URL.
     pub handshake: Handshake,
     /// Whether the answer must be TwiML, the commands to a telephone call.
@@ -43,6 +50,8 @@ pub enum Handshake {
     Subscription,
     /// A signed POST of the type `url_verification`.
     UrlVerification,
+    /// A signed POST of the event `endpoint.url_validation`, with a token to sign.
+    UrlValidation,
 }
 
 /// The longest time that others may take: GitHub waits for 10 seconds and never repeats by itself.
@@ -50,6 +59,9 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(9);
 
 /// How old a signature may be, if it has a time.
 pub(super) const TOLERANCE: Duration = Duration::from_secs(300);
+
+/// The rate for vendors that may not repeat an event after 429. Only signed events count, so strangers cannot use it.
+const RATE_WITHOUT_REPEATS: u32 = 10_000;
 
 /// What most presets have in common.
 const COMMON: Preset = Preset {
@@ -68,6 +80,9 @@ const COMMON: Preset = Preset {
     id: "none",
     record_key: "none",
     patience: PATIENCE,
+    max_bytes: Settings::MAX_BYTES,
+    rate: Settings::RATE,
+    loss_warning: None,
     handshake: Handshake::None,
     wants_twiml: false,
 };
@@ -93,6 +108,11 @@ pub const PRESETS: &[Preset] = &[
         signature: "header:x-hub-signature-256[sha256]",
         id: "header:x-github-delivery",
         record_key: "repository.full_name",
+        max_bytes: Settings::MAX_BYTES_MAX,
+        rate: RATE_WITHOUT_REPEATS,
+        loss_warning: Some(
+            "GitHub never repeats an event. After an outage, redeliver the failed ones under Recent Deliveries.",
+        ),
         ..COMMON
     },
     Preset {
@@ -139,6 +159,7 @@ pub const PRESETS: &[Preset] = &[
         signature: "header:x-hub-signature-256[sha256]",
         id: "body",
         record_key: "entry[0].id",
+        max_bytes: 3 << 20,
         handshake: Handshake::Subscription,
         ..COMMON
     },
@@ -153,7 +174,25 @@ pub const PRESETS: &[Preset] = &[
         encoding: Encoding::Base64,
         id: "header:i-twilio-idempotency-token",
         record_key: "form:From",
+        rate: RATE_WITHOUT_REPEATS,
+        loss_warning: Some(
+            "Twilio repeats an event that was not stored only if its URL there ends with #rc=3&rp=all.",
+        ),
         wants_twiml: true,
+        ..COMMON
+    },
+    Preset {
+        name: "zoom",
+        vendor: "Zoom",
+        secret: "the app's secret token",
+        signature: "header:x-zm-signature[v0]",
+        signed: "v0:{header:x-zm-request-timestamp}:{body}",
+        time: Some("header:x-zm-request-timestamp"),
+        id: "body",
+        record_key: "payload.object.id",
+        patience: Duration::from_millis(2500),
+        rate: RATE_WITHOUT_REPEATS,
+        handshake: Handshake::UrlValidation,
         ..COMMON
     },
 ];

@@ -32,6 +32,11 @@ impl Request<'_> {
     pub fn form(&self) -> Vec<(String, String)> {
         if self.is_form() { form_fields(self.body) } else { Vec::new() }
     }
+
+    /// The first field of the form with this name.
+    pub fn form_field(&self, name: &str) -> Option<String> {
+        self.form().into_iter().find(|(field, _)| field == name).map(|(_, value)| value)
+    }
 }
 
 /// The fields of a form or of a query, decoded, in their order.

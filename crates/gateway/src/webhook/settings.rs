@@ -132,7 +132,8 @@ impl Settings {
     pub fn of_preset(name: &str, topic: &str, preset: &'static Preset) -> Self {
         let proof = Proof::Signature(Box::new(preset.scheme()));
         let general = Self::new(name, topic, proof);
-        Self { preset: Some(preset), id: preset.id(), key: preset.record_key(), ..general }
+        let Preset { max_bytes, rate, .. } = *preset;
+        Self { preset: Some(preset), id: preset.id(), key: preset.record_key(), max_bytes, rate, ..general }
     }
 
     /// A webhook of another sender, still without a secret.
@@ -150,6 +151,27 @@ impl Settings {
             public_url: None,
             verify_token: None,
         }
+    }
+
+    /// What a user must know about events of the vendor that can get lost.
+    pub fn loss_warnings(&self) -> Vec<String> {
+        let Some(Preset { vendor, max_bytes, rate, loss_warning, .. }) = self.preset else {
+            return Vec::new();
+        };
+        let mut warnings: Vec<String> = loss_warning.iter().map(|warning| (*warning).to_owned()).collect();
+        if self.max_bytes < *max_bytes && *max_bytes > Self::MAX_BYTES {
+            warnings.push(format!(
+                "{vendor} sends up to {max_bytes} bytes, and events above {} are lost. create --replace without --max-bytes raises the limit.",
+                self.max_bytes
+            ));
+        }
+        if self.rate < *rate && *rate > Self::RATE {
+            warnings.push(format!(
+                "{vendor}'s events above {} a second can get lost. create --replace without --rate raises the limit.",
+                self.rate
+            ));
+        }
+        warnings
     }
 
     /// How long the sender waits for an answer.
@@ -310,6 +332,16 @@ mod tests {
         for proof in [Proof::Bearer, Proof::Basic, Proof::Unsigned] {
             round_trip(&Settings::new("x", "topic", proof));
         }
+    }
+
+    #[test]
+    fn stored_limits_below_the_vendors_are_named() {
+        let stored = |preset: &str| {
+            let json = json!({"topic": "a", "preset": preset, "secrets": [], "id": "none", "key": "none", "maxBytes": 1000, "rate": 5});
+            Settings::read("x", json.to_string().as_bytes()).unwrap().loss_warnings()
+        };
+        assert_eq!(["github", "twilio", "meta", "stripe"].map(|preset| stored(preset).len()), [3, 2, 1, 0]);
+        assert_eq!(Settings::of_preset("x", "a", preset("github").unwrap()).loss_warnings().len(), 1);
     }
 
     #[test]

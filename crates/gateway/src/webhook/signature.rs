@@ -255,19 +255,18 @@ fn signed_at(source: &Source, request: &Request<'_>) -> Result<i64, Refusal> {
     }
 }
 
-/// The URL with and without its port if that is the usual one: senders differ in which of them they sign.
+/// The URL as it is, and without a login both with and without its port: senders differ in which of them they sign.
 fn url_forms(url: &str) -> Vec<String> {
     let mut forms = vec![url.to_owned()];
     let Some((protocol, rest)) = url.split_once("://") else { return forms };
-    let port = if protocol.eq_ignore_ascii_case("https") { ":443" } else { ":80" };
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let (host, path) = rest.split_at(end);
-    match host.strip_suffix(port) {
-        Some(host) => forms.push(format!("{protocol}://{host}{path}")),
-        // An IPv6 address in brackets has colons of its own.
-        None if host.rsplit(']').next().is_some_and(|end| end.contains(':')) => {}
-        None => forms.push(format!("{protocol}://{host}{port}{path}")),
-    }
+    let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let address = authority.rsplit('@').next().unwrap_or(authority);
+    let usual_port = if protocol.eq_ignore_ascii_case("https") { "443" } else { "80" };
+    // An IPv6 address in brackets has colons of its own.
+    let with_port = address.rsplit_once(':').filter(|(_, port)| !port.contains(']'));
+    let (host, port) = with_port.unwrap_or((address, usual_port));
+    let others = [format!("{protocol}://{host}{path}"), format!("{protocol}://{host}:{port}{path}")];
+    forms.extend(others.into_iter().filter(|other| other != url));
     forms
 }
 
@@ -402,6 +401,16 @@ mod tests {
                 1_700_000_000,
             ),
             vector(
+                "zoom",
+                "hush",
+                &[
+                    ("x-zm-request-timestamp", "1700000000"),
+                    ("x-zm-signature", "v0=c62ce386359bde5c8a2e68a3735771f202d45715d714e08af5c4624dfb74dd21"),
+                ],
+                "{}",
+                1_700_000_000,
+            ),
+            vector(
                 "shopify",
                 "hush",
                 &[("x-shopify-hmac-sha256", "VnKUjZsLuN5iZWjn5EntcBVCF9kMN43LglzCE1/GSeY=")],
@@ -498,14 +507,16 @@ mod tests {
     }
 
     #[test]
-    fn usual_port_may_be_signed_or_not() {
+    fn port_may_be_signed_or_not() {
         for (url, other) in [
             ("https://a.example/x?y", Some("https://a.example:443/x?y")),
             ("https://a.example:443/x", Some("https://a.example/x")),
             ("http://a.example", Some("http://a.example:80")),
             ("https://[::1]/x", Some("https://[::1]:443/x")),
-            ("https://a.example:8443/x", None),
-            ("https://[::1]:8443/x", None),
+            ("https://a.example:8443/x", Some("https://a.example/x")),
+            ("https://[::1]:8443/x", Some("https://[::1]/x")),
+            ("https://me:word@a.example/x", Some("https://a.example/x")),
+            ("/x", None),
         ] {
             let forms = url_forms(url);
             assert_eq!((forms[0].as_str(), forms.get(1).map(String::as_str)), (url, other));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use ottla_client::admin::{ConfigResource, ConfigResourceType, DescribeConfigsOptions};
 use ottla_gateway::webhook::{Handshake, Place, Secret, Settings, TopicKey, TopicState};
 use ottla_security::{AccessFilter, AccessRule, AclOperation, PatternType, Permission, ResourceType};
 use ottla_wire::ErrorCode;
@@ -22,6 +23,8 @@ pub(super) const OLD_SECRET_MS: i64 = 24 * 3600 * 1000;
 
 /// Room for the headers of an event beside its body.
 const HEADER_BYTES: usize = 64 << 10;
+
+const MESSAGE_BYTES_KEY: &str = "max.message.bytes";
 
 pub(super) async fn create(arguments: &Arguments, name: &str, console: &mut Console<'_>) -> Result<(), Stop> {
     let mut settings = settings(arguments, name)?;
@@ -46,9 +49,17 @@ pub(super) async fn create(arguments: &Arguments, name: &str, console: &mut Cons
         settings.verify_token.get_or_insert_with(random_text);
     }
     topic.ensure_itself().await?;
-    let length = (settings.max_bytes + HEADER_BYTES).to_string();
-    if topic.ensure(&settings.topic, &[("max.message.bytes", &length)]).await? {
+    let length = settings.max_bytes + HEADER_BYTES;
+    if topic.ensure(&settings.topic, &[(MESSAGE_BYTES_KEY, &length.to_string())]).await? {
         writeln!(console.out(), "The topic {} is created.", settings.topic)?;
+    } else if let Some(limit) =
+        message_bytes_max(&topic, &settings.topic).await.filter(|limit| *limit < settings.max_bytes)
+    {
+        writeln!(
+            console.out(),
+            "Note: {0} refuses events above {limit} bytes. To raise that: ottla configs --alter --topic {0} --add-config {MESSAGE_BYTES_KEY}={length}",
+            settings.topic
+        )?;
     }
     if let Some(Ok(before)) = before.webhooks.get(name)
         && before.topic != settings.topic
@@ -61,6 +72,14 @@ pub(super) async fn create(arguments: &Arguments, name: &str, console: &mut Cons
     console.flush()?;
     let state = with_listener(&topic).await?;
     write_next_steps(&settings, &state, console)
+}
+
+/// The longest record that a topic takes; none if the user may not read its configuration.
+async fn message_bytes_max(topic: &SettingsTopic, name: &str) -> Option<usize> {
+    let resource = ConfigResource::new(ConfigResourceType::Topic, name.to_owned());
+    let described = topic.admin.describe_configs(&[resource], &DescribeConfigsOptions::default()).await;
+    let mut entries = described.into_values().next()?.ok()?.into_iter();
+    entries.find(|entry| entry.name == MESSAGE_BYTES_KEY)?.value?.parse().ok()
 }
 
 /// What the topic says once a node has a listener, or after a while without one.
@@ -96,6 +115,14 @@ fn write_next_steps(settings: &Settings, state: &TopicState, console: &mut Conso
     if let Some(token) = &settings.verify_token {
         writeln!(console.out(), "Verify token for {sender}: {token}")?;
     }
+    if settings.max_bytes > Settings::MAX_BYTES {
+        let megabytes = settings.max_bytes.div_ceil(1 << 20);
+        writeln!(
+            console.out(),
+            "Note: a proxy must pass long events on; nginx does with client_max_body_size {megabytes}m."
+        )?;
+    }
+    settings.loss_warnings().iter().try_for_each(|warning| writeln!(console.out(), "Note: {warning}"))?;
     writeln!(console.out(), "Try it: ottla webhook test {name}")?;
     Ok(())
 }

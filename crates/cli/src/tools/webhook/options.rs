@@ -17,7 +17,7 @@ pub(super) const TOPIC: OptionSpec =
 pub(super) const PRESET: OptionSpec = OptionSpec::value(
     "preset",
     "SENDER",
-    "The sender, if the webhook has another name: stripe, github, shopify, slack, standard (Standard Webhooks, Svix), meta or twilio.",
+    "The sender, if the webhook has another name: stripe, github, shopify, slack, standard (Standard Webhooks, Svix), meta, twilio or zoom.",
 );
 pub(super) const REPLACE: OptionSpec =
     OptionSpec::flag("replace", "Replace the settings of a webhook that exists.");
@@ -49,10 +49,18 @@ pub(super) const ID: OptionSpec = OptionSpec::value(
     "FIELD",
     "The event's id, by which repeats are recognised: as --key, or body for a hash of the body.",
 );
-pub(super) const MAX_BYTES: OptionSpec =
-    OptionSpec::value("max-bytes", "NUMBER", "The most bytes of an event.").with_default("1048576").integer();
-pub(super) const RATE: OptionSpec =
-    OptionSpec::value("rate", "NUMBER", "The most events in a second.").with_default("100").integer();
+pub(super) const MAX_BYTES: OptionSpec = OptionSpec::value(
+    "max-bytes",
+    "NUMBER",
+    "The most bytes of an event; by default 1048576, and for GitHub and Meta as many as they send.",
+)
+.integer();
+pub(super) const RATE: OptionSpec = OptionSpec::value(
+    "rate",
+    "NUMBER",
+    "The most events in a second; by default 100, and 10000 for GitHub, Twilio and Zoom.",
+)
+.integer();
 pub(super) const SIGNATURE: OptionSpec = OptionSpec::value(
     "signature",
     "header:NAME",
@@ -113,8 +121,12 @@ pub(super) fn settings(arguments: &Arguments, name: &str) -> Result<Settings, St
         let number = usize::try_from(number).ok().filter(|number| (1..=most).contains(number));
         number.ok_or_else(|| Stop::Usage(format!("--{} must be from 1 to {most}.", option.name)))
     };
-    settings.max_bytes = number(&MAX_BYTES, Settings::MAX_BYTES_MAX)?;
-    settings.rate = number(&RATE, 1_000_000)? as u32;
+    if arguments.has(&MAX_BYTES) {
+        settings.max_bytes = number(&MAX_BYTES, Settings::MAX_BYTES_MAX)?;
+    }
+    if arguments.has(&RATE) {
+        settings.rate = number(&RATE, 1_000_000)? as u32;
+    }
     settings.public_url = arguments.value(&PUBLIC_URL)?.map(str::to_owned);
     check_public_url(&settings)?;
     settings.verify_token = arguments.value(&VERIFY_TOKEN)?.map(str::to_owned);
@@ -207,6 +219,14 @@ mod tests {
         }
         let settings = settings_of("create github -t pushes --key header:X-GitHub-Event --rate 5").unwrap();
         assert_eq!((settings.key, settings.rate), ("header:x-github-event".parse().unwrap(), 5));
+    }
+
+    #[test]
+    fn limits_fit_the_sender() {
+        let limits = |line| settings_of(line).map(|settings| (settings.max_bytes, settings.rate));
+        assert_eq!(limits("create github -t a"), Ok((25 << 20, 10_000)));
+        assert_eq!(limits("create github -t a --max-bytes 9"), Ok((9, 10_000)));
+        assert_eq!(limits("create a -t a --bearer"), Ok((1 << 20, 100)));
     }
 
     #[test]

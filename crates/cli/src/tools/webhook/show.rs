@@ -65,6 +65,7 @@ pub(super) async fn show(arguments: &Arguments, name: &str, console: &mut Consol
     ] {
         writeln!(console.out(), "{title:9} {text}")?;
     }
+    settings.loss_warnings().iter().try_for_each(|warning| writeln!(console.out(), "Note: {warning}"))?;
     if !journal.stored.is_empty() {
         writeln!(console.out())?;
         let rows: Vec<_> = journal
