@@ -128,11 +128,37 @@ impl Lines {
     }
 }
 
+/// Whether a line is part of a binary file, which line breaks and the replacement of invalid UTF-8 would destroy. Control characters
+/// alone arrive as they are, and text in another encoding has no zeros.
+fn is_binary(line: &[u8], number: u64) -> bool {
+    const REPLACEMENT: &str = "\u{fffd}";
+    // Parquet, Avro, Arrow, SQLite, PDF, zip, gzip, zstd, xz and PNG, as far as their first bytes survive the replacement.
+    const FILE_STARTS: [&str; 10] = [
+        "PAR1\x15",
+        "Obj\x01",
+        "ARROW1\0",
+        "SQLite format 3\0",
+        "%PDF-",
+        "PK\x03\x04",
+        "\x1f\u{fffd}",
+        "(\u{fffd}/\u{fffd}",
+        "\u{fffd}7zXZ",
+        "\u{fffd}PNG",
+    ];
+    let is_damaged = || line.windows(REPLACEMENT.len()).any(|bytes| bytes == REPLACEMENT.as_bytes());
+    (number == 1 && FILE_STARTS.iter().any(|start| line.starts_with(start.as_bytes())))
+        || (line.contains(&0) && is_damaged())
+}
+
 impl RecordReader for Lines {
     fn read<'a>(&mut self, line: &'a [u8]) -> Result<LineRecord<'a>, String> {
         self.number += 1;
         let number = self.number;
         let record = match &mut self.plain {
+            _ if is_binary(line, number) => Err(format!(
+                "The input is not lines of text: line {number} is binary data, such as of a Parquet, Avro or compressed file. \
+                 Convert it to lines, or send bytes with --json as {{\"value_base64\": \"...\"}}."
+            )),
             Some(reader) => reader.read(line),
             None => record_json::read(line).map_err(|why| format!("Line {number} is no record: {why}")),
         };
@@ -207,6 +233,16 @@ mod tests {
         );
         let (is_skipped, error) = skips(&["--json"], "");
         assert!(is_skipped && error.unwrap().starts_with("Line 2 is no record: "));
+    }
+
+    #[test]
+    fn binary_input_is_refused() {
+        for line in ["PAR1\x15\x04\x15", "Obj\x01\x04", "\x1f\u{fffd}\x08", "a\0\u{fffd}"] {
+            assert!(record(&[], line).unwrap_err().contains("value_base64"), "{line:?}");
+        }
+        for line in ["PAR1", "\0\0\0\x01", "Zo\u{fffd}\x01Berlin", "\x1b[1mbold"] {
+            assert_eq!(record(&[], line), Ok(format!("[] null -> {line}")));
+        }
     }
 
     #[test]
