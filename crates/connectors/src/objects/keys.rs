@@ -226,6 +226,51 @@ fn needs_java(settings: &Settings) -> Option<String> {
     None
 }
 
+/// Keys that count only if another one has one of these values.
+const DEPENDENT_KEYS: [(&str, &str, &[&str]); 11] = [
+    ("s3.sse.kms.key.id", "s3.ssea.name", &["aws:kms"]),
+    ("partition.field.name", "partitioner.class", &["FieldPartitioner"]),
+    ("path.format", "partitioner.class", &["TimeBasedPartitioner"]),
+    ("partition.duration.ms", "partitioner.class", &["TimeBasedPartitioner"]),
+    ("timestamp.field", "timestamp.extractor", &["RecordField"]),
+    (
+        "timestamp.extractor",
+        "partitioner.class",
+        &["TimeBasedPartitioner", "DailyPartitioner", "HourlyPartitioner"],
+    ),
+    (S3_NAMES.compression, "format.class", &["JsonFormat", "ByteArrayFormat"]),
+    (GCS_NAMES.compression, "format.class", &["JsonFormat", "ByteArrayFormat"]),
+    (AZURE_NAMES.compression, "format.class", &["JsonFormat", "ByteArrayFormat"]),
+    ("avro.codec", "format.class", &["AvroFormat"]),
+    ("parquet.codec", "format.class", &["ParquetFormat"]),
+];
+
+/// Keys of Confluent's connectors that would change files or their names there, each with the value that changes nothing.
+const IGNORED_KEYS: [(&str, &str); 7] = [
+    ("s3.schema.partition.affix.type", "NONE"),
+    ("partitioner.max.open.files", "-1"),
+    ("rotate.file.on.partition.change", "false"),
+    ("max.write.duration.ms", ""),
+    ("enable.conditional.writes", "false"),
+    ("report.null.values.to.dlq", "false"),
+    ("append.late.data", "false"),
+];
+
+/// The keys among these settings that have no effect.
+pub(super) fn without_effect(settings: &Settings) -> Vec<String> {
+    let value = |key: &str| settings.get(key).map_or("", |value| value.trim());
+    let is_set = |key: &str| !["", "none", "null", "-1"].contains(&value(key));
+    let is_unused = |(key, other, values): &(&str, &str, &[&str])| {
+        is_set(key) && !value(other).contains("${") && !values.contains(&simple_name(value(other)))
+    };
+    let is_ignored = |(key, neutral): &(&str, &str)| is_set(key) && !value(key).eq_ignore_ascii_case(neutral);
+    let unused = DEPENDENT_KEYS.into_iter().filter(is_unused).map(|(key, ..)| key);
+    let ignored = IGNORED_KEYS.into_iter().filter(is_ignored).map(|(key, _)| key);
+    let logins = ["aws.access.key.id", "gcs.credentials.path", "azblob.account.key"].into_iter();
+    let logins = logins.filter(|key| is_set(key) && value("ottla.credentials") == "machine");
+    unused.chain(ignored).chain(logins).map(str::to_owned).collect()
+}
+
 fn zone_error(name: &str) -> Option<String> {
     let is_right = name.is_empty() || name.contains("${") || TimeZone::get(name).is_ok();
     (!is_right).then(|| "a name such as Europe/Berlin or UTC would be right".to_owned())
@@ -265,6 +310,21 @@ mod tests {
         ] {
             assert_eq!(reason(key, value), None, "{key}={value}");
         }
+    }
+
+    #[test]
+    fn keys_without_effect_are_named() {
+        let pairs = [
+            ("format.class", "io.confluent.connect.s3.format.parquet.ParquetFormat"),
+            ("parquet.codec", "zstd"),
+            ("s3.compression.type", "gzip"),
+            ("s3.sse.kms.key.id", "a"),
+            ("s3.schema.partition.affix.type", "PREFIX"),
+            ("enable.conditional.writes", "false"),
+        ];
+        let settings = pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let named = ["s3.sse.kms.key.id", "s3.compression.type", "s3.schema.partition.affix.type"];
+        assert_eq!(without_effect(&settings), named);
     }
 
     #[test]

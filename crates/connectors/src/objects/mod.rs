@@ -8,6 +8,7 @@
 //! - `timestamp.extractor` is `Record` by default. Their `Wallclock` puts records that are read again into other files.
 //! - Records with another schema get a file of their own, and end none. So two schemas that alternate make two files.
 //! - `rotate.interval.ms` also counts without a partitioner by time, and late records end no file.
+//! - Null in a field with a default stays null.
 //! - Slashes in the values of fields are written as `%2F` in names of directories.
 //! - Files are uploaded in parts of 5 MiB, and not 25 MiB, so that open ones take less memory.
 //! - Keys come from settings or variables. Only `ottla.credentials=machine` asks the cloud for the identity of the machine.
@@ -33,16 +34,17 @@ use settings::{FileSettings, Retries};
 use sink::ObjectSink;
 use store::Store;
 
+const CHECKS: Checks = Checks { without_effect: keys::without_effect, ..Checks::NONE };
+
 /// Confluent's connector for S3 as the runtime starts it.
-pub const S3: BuiltIn = BuiltIn { class: keys::S3, start: StartTask::Sink(start_s3), checks: Checks::NONE };
+pub const S3: BuiltIn = BuiltIn { class: keys::S3, start: StartTask::Sink(start_s3), checks: CHECKS };
 
 /// That for Google Cloud Storage.
-pub const GCS: BuiltIn =
-    BuiltIn { class: keys::GCS, start: StartTask::Sink(start_gcs), checks: Checks::NONE };
+pub const GCS: BuiltIn = BuiltIn { class: keys::GCS, start: StartTask::Sink(start_gcs), checks: CHECKS };
 
 /// That for Azure Blob Storage.
 pub const AZURE: BuiltIn =
-    BuiltIn { class: keys::AZURE, start: StartTask::Sink(start_azure), checks: Checks::NONE };
+    BuiltIn { class: keys::AZURE, start: StartTask::Sink(start_azure), checks: CHECKS };
 
 type Connect = fn(&KeyValues<'_>, Retries) -> Result<Store, TaskError>;
 
@@ -68,5 +70,5 @@ async fn started(
     let settings = FileSettings::read(&values, names, &context.settings)?;
     let store = connect(&values, Retries::read(&values, names))?;
     store.check(&settings.names.root).await?;
-    Ok(Box::new(ObjectSink::new(settings, store, context.leaves_out)))
+    Ok(Box::new(ObjectSink::new(settings, store, context.leaves_out, context.warnings.clone())))
 }

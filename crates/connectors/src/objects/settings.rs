@@ -155,7 +155,12 @@ fn format(values: &KeyValues<'_>, names: Names, all: &Settings) -> Result<Format
         "JsonFormat" => {
             let decimal_format: DecimalFormat =
                 values.text("json.decimal.format").parse().unwrap_or(DecimalFormat::Base64);
-            let options = JsonOptions { schemas_enable: false, decimal_format, ..JsonOptions::default() };
+            let options = JsonOptions {
+                schemas_enable: false,
+                replace_null_with_default: false,
+                decimal_format,
+                ..JsonOptions::default()
+            };
             Format::Json { options, gzip }
         }
         "ByteArrayFormat" => {

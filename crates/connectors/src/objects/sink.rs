@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use jiff::Timestamp;
 use object_store::path::Path;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskError, Work};
+use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskError, Warnings, Work};
 use ottla_connect_data::SinkRecord;
 
 use super::compatibility::projected;
@@ -25,6 +25,7 @@ type Partition = (ByteString, i32);
 pub(super) struct ObjectSink {
     settings: FileSettings,
     leaves_out: bool,
+    warnings: Warnings,
     store: Store,
     open: BTreeMap<Partition, Open>,
     /// Files that have all their records.
@@ -64,10 +65,11 @@ impl From<String> for Refusal {
 
 impl ObjectSink {
     /// Without `leaves_out`, the task ends with the first refused record.
-    pub(super) fn new(settings: FileSettings, store: Store, leaves_out: bool) -> Self {
+    pub(super) fn new(settings: FileSettings, store: Store, leaves_out: bool, warnings: Warnings) -> Self {
         Self {
             settings,
             leaves_out,
+            warnings,
             store,
             open: BTreeMap::new(),
             finished: Vec::new(),
@@ -85,6 +87,17 @@ impl ObjectSink {
         let mut place = partitioner.place(record, &names.directory_delimiter, now)?;
         place.directory = names.directory(&record.record.topic, &place.directory);
         // Smaller offsets mean that the topic was deleted and created again.
+        let next =
+            self.open.get(partition).map(|open| open.next).or_else(|| self.done.get(partition).copied());
+        if let Some(next) = next.filter(|next| record.offset < *next) {
+            let (topic, number) = partition;
+            let text = format!(
+                "{topic}: the offsets of partition {number} went back from {next} to {}, so new files replace old ones of the same \
+                 name. Give a topic that was created again another topics.dir",
+                record.offset
+            );
+            self.warnings.incident(format!("offsets-went-back:{topic}"), text);
+        }
         let ends = |open: &Open| {
             open.state.end_before(rules, &place) || open.state.end_at(now) || record.offset < open.next
         };
@@ -244,7 +257,7 @@ mod tests {
             common.iter().chain(pairs).map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let values = KeyValues::new(keys::S3_KEYS, &settings).unwrap();
         let settings = FileSettings::read(&values, keys::S3_NAMES, &settings).unwrap();
-        ObjectSink::new(settings, Store::new(std::sync::Arc::clone(store)), true)
+        ObjectSink::new(settings, Store::new(std::sync::Arc::clone(store)), true, Warnings::default())
     }
 
     /// Records with two schemas, whose times run through two hours.
@@ -340,6 +353,33 @@ mod tests {
         assert_eq!(task.flush().await.unwrap(), [(("t".into(), 0), 20)]);
         let names = ["topics/t/partition=0/t+0+0000000000.json", "topics/t/partition=0/t+0+0000000010.json"];
         assert_eq!(files(&store).await.into_keys().collect::<Vec<_>>(), names);
+    }
+
+    #[tokio::test]
+    async fn null_in_a_field_with_a_default_stays_null() {
+        let file = async |format: &str, value: Value| {
+            let field = Field::new("state", Schema::new(Kind::String).optional().with_default("new"));
+            let schema = Schema::of_fields([field]).shared();
+            let mut record = records(1).remove(0);
+            record.record.value = SchemaAndValue::new(schema.clone(), Struct::new(schema, vec![value]));
+            let store = std::sync::Arc::new(InMemory::new());
+            let refused =
+                sink(&store, &[("format.class", format), ("flush.size", "1")]).put(vec![record]).await;
+            assert_eq!(refused.unwrap(), []);
+            files(&store).await
+        };
+        for format in ["JsonFormat", "AvroFormat", "ParquetFormat"] {
+            assert_ne!(file(format, Value::Null).await, file(format, "new".into()).await, "{format}");
+        }
+    }
+
+    #[tokio::test]
+    async fn topic_that_was_created_again_is_named() {
+        let mut task = sink(&std::sync::Arc::new(InMemory::new()), &[("format.class", "JsonFormat")]);
+        task.put(records(10)).await.unwrap();
+        assert_eq!(task.warnings.texts(), [""; 0]);
+        task.put(records(1)).await.unwrap();
+        assert!(task.warnings.texts()[0].contains("went back from 10 to 0"));
     }
 
     #[tokio::test]

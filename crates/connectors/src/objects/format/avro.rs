@@ -80,7 +80,10 @@ impl AvroFile {
         codec: AvroCodec,
         settings: &Settings,
     ) -> Result<Self, String> {
-        let setting = |key: &str| settings.get(key).map(String::as_str);
+        let setting = |key: &str| match key {
+            "ignore.default.for.nullables" => Some("true"),
+            _ => settings.get(key).map(String::as_str),
+        };
         let writer = AvroWriter::new(schema, setting).map_err(|error| error.to_string())?;
         let schema = writer.schema_json();
         let marker: [u8; 16] =

@@ -156,7 +156,8 @@ impl Builder {
                 (Ok(ty), NodeKind::Leaf(self.columns.len() - 1))
             }
         };
-        let default = schema.default_value().cloned();
+        // Where null is allowed, it stays null.
+        let default = schema.default_value().filter(|_| !is_optional).cloned();
         let node = Node { name: name.to_owned(), is_optional, default, definition: levels.definition, kind };
         Ok((ty.map_err(text)?.into(), node))
     }
