@@ -117,6 +117,10 @@ fn document(settings: &Settings, id: &str) -> Value {
             path.put(&mut document, text);
         }
     }
+    // A second sample with the same body would count as a repeat.
+    if settings.id == Field::Body {
+        document["sample"] = id.into();
+    }
     document
 }
 
@@ -148,6 +152,22 @@ mod tests {
                 settings.id != Field::None && !is_hash,
                 "{sample:?}"
             );
+        }
+    }
+
+    #[test]
+    fn second_sample_is_no_repeat() {
+        for preset in PRESETS {
+            let settings = Settings::of_preset("x", "topic", preset);
+            let [first, second] = ["evt_1", "evt_2"].map(|id| {
+                let sample = sample(&settings, "c2VjcmV0", id, "", 0).unwrap();
+                Event::new(
+                    &settings,
+                    &Request { headers: &sample.headers, url: "", body: sample.body.as_bytes() },
+                )
+                .id
+            });
+            assert_ne!(first, second, "{}", preset.name);
         }
     }
 }
