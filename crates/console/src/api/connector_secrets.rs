@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use ottla_connect::rest::{Rest, escape};
 use parking_lot::Mutex;
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::connectors::TIMEOUT;
+use crate::core::secrets::connector_settings;
 
 /// How long a list of connectors waits for the worker. To validate settings, some connectors connect to a database that may not answer.
 const VALIDATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -17,24 +18,8 @@ const VALIDATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long after a failed request the worker is asked again.
 const RETRY: Duration = Duration::from_secs(60);
 
-/// Settings with these parts in their names are always hidden: settings that a connector passes to clients have no type.
-const SECRETS: [&str; 12] = [
-    "password",
-    "passphrase",
-    "secret",
-    "token",
-    "jaas",
-    "credential",
-    "private.key",
-    "privatekey",
-    "keystore.key",
-    "access.key",
-    "api.key",
-    "apikey",
-];
-
-/// Settings that are shown even if the worker has not said which ones are passwords.
-const HARMLESS: [&str; 5] = ["connector.class", "name", "tasks.max", "topics", "topics.regex"];
+/// Shown in place of a secret.
+const HIDDEN: &str = "(hidden)";
 
 /// Names of settings.
 type Names = BTreeSet<String>;
@@ -79,7 +64,7 @@ impl PasswordSettings {
         for Asked { config, mut names, .. } in asked {
             let said = tokio::time::timeout_at(deadline, names.wait_for(Option::is_some)).await;
             let names = said.ok().and_then(Result::ok).and_then(|names| names.clone());
-            shown.push(visible(&config, names.as_ref()));
+            shown.push(connector_settings(&config, names.as_ref(), HIDDEN));
         }
         shown
     }
@@ -110,34 +95,10 @@ fn passwords(found: &Value) -> Names {
     passwords.filter_map(|config| config["definition"]["name"].as_str().map(str::to_owned)).collect()
 }
 
-/// Hides the secrets of a configuration. If the worker has not answered, nearly all values are hidden.
-fn visible(config: &Value, passwords: Option<&Names>) -> Value {
-    let settings = config.as_object().into_iter().flatten().map(|(key, value)| {
-        let lower = key.to_ascii_lowercase();
-        let is_secret = match passwords {
-            Some(passwords) => passwords.contains(key),
-            None => !HARMLESS.contains(&key.as_str()),
-        };
-        let is_secret = is_secret
-            || SECRETS.iter().any(|word| lower.contains(word))
-            || value.as_str().is_some_and(has_login);
-        (key.clone(), if is_secret { json!("(hidden)") } else { value.clone() })
-    });
-    Value::Object(settings.collect::<Map<_, _>>())
-}
-
-/// Whether a URL has a password, as in `mongodb://ann:secret@host` and `jdbc:postgresql://host/db?password=secret`.
-fn has_login(value: &str) -> bool {
-    let lower = value.to_ascii_lowercase();
-    let is_login = |rest: &str| {
-        let host = rest.split(['/', '?', ' ']).next().unwrap_or_default();
-        host.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
-    };
-    ["password=", "pwd="].iter().any(|word| lower.contains(word)) || lower.split("://").skip(1).any(is_login)
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn setting(name: &str, kind: &str) -> Value {
@@ -158,35 +119,6 @@ mod tests {
         let expected = json!({
             "connector.class": "a.Snowflake", "snowflake.url.name": "u", "snowflake.private.key": "(hidden)", "license": "(hidden)",
         });
-        assert_eq!(visible(&config, Some(&passwords(&found))), expected);
-    }
-
-    #[test]
-    fn unknown_settings_are_hidden_without_an_answer() {
-        let config = json!({"connector.class": "a.B", "topics": "t", "license": "L", "file": "/a"});
-        let expected =
-            json!({"connector.class": "a.B", "topics": "t", "license": "(hidden)", "file": "(hidden)"});
-        assert_eq!(visible(&config, None), expected);
-    }
-
-    #[test]
-    fn untyped_secrets_are_recognised_by_name_and_value() {
-        for (key, value) in [
-            ("schema.history.internal.consumer.sasl.jaas.config", "x"),
-            ("producer.override.ssl.keystore.key", "x"),
-            ("AWS_ACCESS_KEY", "AKIA password=x"),
-            ("connection.uri", "mongodb://ann:secret@host:27017/db"),
-            ("connection.url", "jdbc:postgresql://host/db?user=ann&password=secret"),
-            ("connection.url", "jdbc:sqlserver://host;user=ann;Password=secret"),
-        ] {
-            assert_eq!(visible(&json!({key: value}), Some(&Names::new()))[key], "(hidden)", "{key}={value}");
-        }
-        for (key, value) in [
-            ("connection.url", "jdbc:postgresql://host:5432/db?user=a@b"),
-            ("key.converter", "org.A"),
-            ("url", "http://ann@h:1/"),
-        ] {
-            assert_eq!(visible(&json!({key: value}), Some(&Names::new()))[key], value);
-        }
+        assert_eq!(connector_settings(&config, Some(&passwords(&found)), HIDDEN), expected);
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::messages::PROGRESS;
 use super::reader::{Place, Reader, described, partitions, ranges};
-use super::{Answer, Context};
+use super::{Answer, Context, check_secrets};
 use crate::core::dead_letter::{origin, original_headers};
 use crate::core::range::{PagePositions, Start};
 use crate::server::error::ApiError;
@@ -30,12 +30,13 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
         return Err(ApiError::bad_request("the messages are in this topic already; choose another one"));
     }
     if let Some(to) = &to {
+        context.check_secrets(to)?;
         // Otherwise the producer could auto-create a topic with a misspelt name.
         partitions(&context.access.admin, to, None).await?;
     }
     let place = context.services.reader()?;
     let described = described(&context.access.admin, topic, None).await?;
-    let (access, topic) = (Arc::clone(&context.access), topic.to_owned());
+    let (access, topic, sees_all) = (Arc::clone(&context.access), topic.to_owned(), context.sees_all);
     Ok(respond(move |lines| {
         Box::pin(async move {
             let _place = place;
@@ -75,6 +76,7 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
                         continue;
                     };
                     if !known.contains(&target) {
+                        check_secrets(&target, sees_all)?;
                         partitions(&access.admin, &target, None).await?;
                         known.insert(target.clone());
                     }

@@ -96,6 +96,7 @@ impl Selection {
 /// Writes a line for each selected record, and lines with the progress of a search. The last line says whether there are more records, where
 /// the next page begins, and which partitions cannot be read.
 pub(super) async fn read(context: &Context, topic: &str, request: &Request) -> Answer {
+    context.check_secrets(topic)?;
     let chosen = ChosenSchema::of(context, topic, request).await?;
     let selection = Selection::read(topic, request, context.mask(topic), chosen)?;
     let place = context.services.reader()?;
@@ -159,6 +160,7 @@ pub(super) async fn one(
     offset: &str,
     request: &Request,
 ) -> Answer {
+    context.check_secrets(topic)?;
     let place = TopicPartition::new(topic, parse(partition, "the partition")?);
     let offset: i64 = parse(offset, "the offset")?;
     let part = request.parameter("part");

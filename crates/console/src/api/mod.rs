@@ -41,6 +41,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub(crate) use self::connector_secrets::PasswordSettings;
 use crate::core::masks::{Mask, Masks};
+use crate::core::secrets::is_secret_topic;
 use crate::server::HostNode;
 use crate::server::access::ClusterAccess;
 use crate::server::error::ApiError;
@@ -53,7 +54,7 @@ pub(crate) struct Context {
     /// The clients of the user who asks.
     pub(crate) access: Arc<ClusterAccess>,
     pub(crate) services: Arc<Services>,
-    /// Whether the user sees the hidden fields of messages.
+    /// Whether the user sees the hidden fields of messages, and topics with secrets.
     pub(crate) sees_all: bool,
 }
 
@@ -63,8 +64,14 @@ impl Context {
         if self.sees_all { Mask::default() } else { self.services.masks.of(topic) }
     }
 
+    /// Refuses to read or write the messages of a topic with secrets.
+    fn check_secrets(&self, topic: &str) -> Result<(), ApiError> {
+        check_secrets(topic, self.sees_all)
+    }
+
     /// Refuses to copy messages with hidden fields, which the user could read elsewhere.
     fn check_copy(&self, topic: &str) -> Result<(), ApiError> {
+        self.check_secrets(topic)?;
         if self.mask(topic).is_empty() {
             return Ok(());
         }
@@ -73,6 +80,17 @@ impl Context {
         );
         Err(ApiError::new(403, problem))
     }
+}
+
+/// Refuses a topic with secrets unless the user sees all. Writing counts, too: a message there can create a connector or a webhook.
+fn check_secrets(topic: &str, sees_all: bool) -> Result<(), ApiError> {
+    if sees_all || !is_secret_topic(topic) {
+        return Ok(());
+    }
+    let problem = format!(
+        "{topic} may have passwords, so its messages need the role administer: see ottla.console.roles"
+    );
+    Err(ApiError::new(403, problem))
 }
 
 /// Services that all users share.

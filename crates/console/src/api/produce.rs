@@ -41,6 +41,7 @@ pub(super) async fn send(context: &Context, topic: &str, request: &Request) -> A
 
 /// Produces a record, and waits for the acknowledgement.
 pub(super) async fn write(context: &Context, record: &ProducerRecord<'_>) -> Answer {
+    context.check_secrets(record.topic)?;
     // Otherwise the producer could auto-create a topic with a misspelt name.
     partitions(&context.access.admin, record.topic, record.partition).await?;
     let producer = context.access.producer()?;

@@ -1,24 +1,42 @@
 //! The webhooks that take events, each with its last events and refusals.
 
+use std::collections::BTreeMap;
+
 use ottla_gateway::webhook::{TOPIC, TopicState};
 use serde_json::{Value, json};
 
 use super::reader::{Place, Reader, SILENT, described, ranges};
+use super::rights::{Purpose, need_cluster};
 use super::{Answer, Context, reply};
 use crate::core::range::{PagePositions, Start};
+use crate::server::access::{ClusterAccess, READ};
 use crate::server::error::ApiError;
 
-/// All webhooks. Like `ottla webhook list`, this needs the right to read the topic with their settings.
+/// All webhooks. The topic with their settings has their secrets, so a user need not have the right to read it: the node reads it for
+/// users who may describe the cluster.
 pub(super) async fn list(context: &Context) -> Answer {
-    let state = read(context).await?;
-    let is_masked = |topic: &str| !context.mask(topic).is_empty();
+    let user = &context.access;
+    let may_read = |operations: &BTreeMap<String, i32>, topic: &str| {
+        operations.get(topic).is_some_and(|bits| bits & READ != 0)
+    };
+    let reads_settings = may_read(&user.topic_operations(&[TOPIC].into()).await?, TOPIC);
+    let state = match &context.services.node {
+        Some(node) if !reads_settings => {
+            need_cluster(context, Purpose::Look, "seeing webhooks").await?;
+            read(context, &ClusterAccess::of_node(&**node)?).await?
+        }
+        _ => read(context, user).await?,
+    };
+    let topics = state.webhooks.values().flatten().map(|settings| settings.topic.as_str());
+    let operations = user.topic_operations(&topics.filter(|_| !reads_settings).collect()).await?;
+    let is_masked =
+        |topic: &str| !context.mask(topic).is_empty() || !(reads_settings || may_read(&operations, topic));
     Ok(reply(&json!({"webhooks": to_json(&state, is_masked)})))
 }
 
 /// What the topic says; nothing if no webhook was ever created.
-async fn read(context: &Context) -> Result<TopicState, ApiError> {
+async fn read(context: &Context, access: &ClusterAccess) -> Result<TopicState, ApiError> {
     let mut state = TopicState::default();
-    let access = &context.access;
     let partitions = match described(&access.admin, TOPIC, None).await {
         Err(error) if error.status == 404 => return Ok(state),
         partitions => partitions?,

@@ -3,14 +3,16 @@
 use ottla_registry::api::{Method, Request};
 use serde_json::{Map, Value, json};
 
+use super::secrets::{connector_settings, is_secret, statements};
+
 /// The topic with these records.
 pub(crate) const TOPIC: &str = "_ottla_console_changes";
 
 /// The longest text of a body that is kept.
 const TEXT_MAX: usize = 1000;
 
-/// Words in the names of fields with secrets.
-const SECRETS: [&str; 6] = ["password", "secret", "token", "credential", "jaas", "private"];
+/// Stored in place of a secret.
+const HIDDEN: &str = "[hidden]";
 
 /// A change before its outcome is known.
 #[derive(Debug, Clone, PartialEq)]
@@ -33,15 +35,8 @@ impl Change {
         };
         let path = request.path.iter().skip(1).map(String::as_str).collect::<Vec<_>>().join("/");
         let body = serde_json::from_slice(&request.body).unwrap_or_default();
-        // Messages are in their topics, and may be private.
-        let is_message = path.starts_with("topics/") && path.ends_with("/messages");
-        let cluster = cluster.map(str::to_owned);
-        Some(Self {
-            cluster,
-            method,
-            path,
-            body: if is_message { Value::Null } else { without_secrets(body) },
-        })
+        let body = without_secrets(kept(&path, body));
+        Some(Self { cluster: cluster.map(str::to_owned), method, path, body })
     }
 
     /// The record's value.
@@ -55,14 +50,31 @@ impl Change {
     }
 }
 
+/// The part of a request's body that is kept. Some bodies have secrets under names that do not show it.
+fn kept(path: &str, body: Value) -> Value {
+    let parts: Vec<&str> = path.split('/').collect();
+    match parts[..] {
+        // Messages are in their topics, and may be private.
+        ["topics", .., "messages"] => Value::Null,
+        ["connectors" | "connector-plugins", ..] if body.get("settings").is_some() => {
+            json!({"name": body["name"], "settings": connector_settings(&body["settings"], None, HIDDEN)})
+        }
+        ["sql"] => json!({"sql": body["sql"].as_str().map(|script| statements(script, HIDDEN))}),
+        ["nodes", _] if is_secret(body["name"].as_str().unwrap_or_default(), &body["value"]) => {
+            json!({"name": body["name"], "value": HIDDEN, "isForAll": body["isForAll"]})
+        }
+        _ => body,
+    }
+}
+
 /// Replaces what may be a secret, and shortens long texts.
 fn without_secrets(value: Value) -> Value {
     match value {
         Value::Object(fields) => {
             let field = |(name, value): (String, Value)| {
-                let lower = name.to_lowercase();
-                let is_secret = !value.is_null() && SECRETS.iter().any(|word| lower.contains(word));
-                (name, if is_secret { "[hidden]".into() } else { without_secrets(value) })
+                // A script has lost its strings already, and `key=` is common in it.
+                let is_hidden = name != "sql" && is_secret(&name, &value);
+                (name, if is_hidden { HIDDEN.into() } else { without_secrets(value) })
             };
             Value::Object(fields.into_iter().map(field).collect::<Map<_, _>>())
         }
@@ -99,5 +111,26 @@ mod tests {
         let seen = change(Method::Post, "/api/topics/orders/messages", r#"{"value": "private"}"#).unwrap();
         assert_eq!((&seen["path"], &seen["body"]), (&json!("topics/orders/messages"), &Value::Null));
         assert_eq!(change(Method::Get, "/api/topics", ""), None);
+    }
+
+    fn body(path: &str, body: &Value) -> Value {
+        change(Method::Post, path, &body.to_string()).unwrap()["body"].clone()
+    }
+
+    #[test]
+    fn settings_of_connectors_keep_only_their_names() {
+        let sent = json!({"name": "web", "settings": {"topics": "orders", "license": "x", "http.url": "http://h/x"}});
+        let kept =
+            json!({"name": "web", "settings": {"topics": "orders", "license": HIDDEN, "http.url": HIDDEN}});
+        assert_eq!(body("/api/connectors", &sent), kept);
+        assert_eq!(body("/api/connector-plugins/Http", &sent), kept);
+    }
+
+    #[test]
+    fn secrets_of_nodes_and_statements_are_hidden() {
+        let node = |name| body("/api/nodes/1", &json!({"name": name, "value": "7"}))["value"].clone();
+        assert_eq!([node("ssl.key.password"), node("num.io.threads")], [HIDDEN, "7"]);
+        let sent = json!({"sql": "CREATE MODEL m WITH (KEY='x');", "session": {"variables": {"K": "x"}}});
+        assert_eq!(body("/api/sql", &sent), json!({"sql": "CREATE MODEL m WITH (KEY='[hidden]');"}));
     }
 }

@@ -21,5 +21,6 @@ pub(crate) mod range;
 pub(crate) mod reset;
 pub(crate) mod roles;
 pub(crate) mod script;
+pub(crate) mod secrets;
 pub(crate) mod traffic;
 pub(crate) mod units;

@@ -168,6 +168,16 @@ fn statements(script: &str) -> Vec<(&str, Vec<&str>)> {
     found
 }
 
+/// The tokens of a script, including white space and comments.
+pub(super) fn tokens(script: &str) -> impl Iterator<Item = &str> {
+    let mut at = 0;
+    std::iter::from_fn(move || {
+        let start = at;
+        at = token_end(script, start);
+        (start < at).then(|| &script[start..at])
+    })
+}
+
 /// The end of the token at this position: a comment, quoted text, word or single character.
 fn token_end(script: &str, at: usize) -> usize {
     let rest = &script[at..];

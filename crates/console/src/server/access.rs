@@ -8,11 +8,12 @@ use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, TopicSe
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::producer::{Producer, ProducerConfig};
 use ottla_client::{Admin, ClientConfig, ConfigError};
+use ottla_link::Security;
 use ottla_wire::KafkaString;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::config::ClusterConfig;
+use super::config::{ClusterConfig, HostNode};
 use super::error::ApiError;
 use super::group_view::{self, GroupView};
 use super::sampler::now_ms;
@@ -47,6 +48,8 @@ pub(crate) const DESCRIBE: i32 = 1 << 8;
 /// The clients of one user. Has no `Debug`, because the settings include a password.
 pub(crate) struct ClusterAccess {
     settings: Vec<(String, String)>,
+    /// The login of the node, if the clients are its own.
+    security: Option<Security>,
     /// The admin client.
     pub(crate) admin: Admin,
     /// The values for this user's graphs.
@@ -70,6 +73,26 @@ impl ClusterAccess {
         login: Vec<(String, String)>,
         history: Arc<Mutex<History>>,
     ) -> Result<Self, ConfigError> {
+        Self::open(cluster, login, None, history)
+    }
+
+    /// Creates clients with the login of the node itself. The caller must check the user's rights.
+    ///
+    /// # Errors
+    ///
+    /// The node cannot log in to its own cluster.
+    pub(crate) fn of_node(node: &dyn HostNode) -> Result<Self, ApiError> {
+        let (bootstrap_servers, security) = node.login().map_err(|problem| ApiError::new(503, problem))?;
+        let cluster = ClusterConfig { bootstrap_servers, settings: Vec::new() };
+        Ok(Self::open(&cluster, Vec::new(), Some(security), Arc::default())?)
+    }
+
+    fn open(
+        cluster: &ClusterConfig,
+        login: Vec<(String, String)>,
+        security: Option<Security>,
+        history: Arc<Mutex<History>>,
+    ) -> Result<Self, ConfigError> {
         let mut settings = vec![
             ("bootstrap.servers".to_owned(), cluster.bootstrap_servers.clone()),
             ("client.id".to_owned(), "ottla-console".to_owned()),
@@ -77,11 +100,12 @@ impl ClusterAccess {
         ];
         settings.extend(cluster.settings.iter().cloned());
         settings.extend(login);
-        let admin =
-            Admin::new(ClientConfig::admin(with(&settings, &[("default.api.timeout.ms", TIMEOUT_MS)]))?);
+        let mut config = ClientConfig::admin(with(&settings, &[("default.api.timeout.ms", TIMEOUT_MS)]))?;
+        config.security = security.clone().unwrap_or(config.security);
         Ok(Self {
             settings,
-            admin,
+            security,
+            admin: Admin::new(config),
             history,
             view: tokio::sync::Mutex::default(),
             groups: tokio::sync::Mutex::default(),
@@ -197,7 +221,9 @@ impl ClusterAccess {
                 ("max.poll.records", "2000"),
             ],
         );
-        Ok(Consumer::new(ConsumerConfig::new(settings)?))
+        let mut config = ConsumerConfig::new(settings)?;
+        config.client.security = self.security.clone().unwrap_or(config.client.security);
+        Ok(Consumer::new(config))
     }
 
     /// A producer that sends each record at once.

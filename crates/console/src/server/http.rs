@@ -379,6 +379,23 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn topics_with_secrets_are_for_administrators() {
+        let console = Arc::into_inner(console(SignIn::None)).unwrap();
+        let console = Arc::new(Console { roles: "operate:*".parse().unwrap(), ..console });
+        for (method, path, body) in [
+            ("GET", "connect-configs/messages?find=password", ""),
+            ("GET", "_ottla_webhooks/0/0?part=value", ""),
+            ("POST", "connect-configs/copies", r#"{"to":"mine"}"#),
+            ("POST", "connect-configs/0/0/return", r#"{"topic":"mine"}"#),
+            ("POST", "mine/copies", r#"{"to":"connect-configs"}"#),
+            ("POST", "connect-configs/messages", r#"{"value":"{}"}"#),
+        ] {
+            let (status, answer) = ask(&console, method, &format!("/api/topics/{path}"), body).await;
+            assert!(status == 403 && answer.contains("may have passwords"), "{path}: {answer}");
+        }
+    }
+
     #[test]
     fn role_limits_requests() {
         let roles = "look:*;produce:ann".parse().unwrap();
