@@ -16,10 +16,12 @@ pub struct Masks(Vec<(String, Vec<String>)>);
 
 /// A text that names no fields of topics.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' names no fields of a topic; write them as customers:email,card;pay-*:iban")]
+#[error(
+    "'{0}' names no fields of a topic; write them without quotes as customers:email,card.number;pay-*:iban"
+)]
 pub struct InvalidMasks(String);
 
-/// The hidden fields of one topic, at any depth of its keys and values.
+/// The hidden fields of one topic, at any depth of its keys and values. Each is a name, or a path such as `customer.email`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Mask(Vec<String>);
 
@@ -32,12 +34,35 @@ impl FromStr for Masks {
             let (topic, fields) = part.split_once(':').ok_or_else(invalid)?;
             let fields = fields.split(',').map(str::trim).filter(|field| !field.is_empty());
             let fields: Vec<String> = fields.map(str::to_owned).collect();
-            let is_complete = !topic.trim().is_empty() && !fields.is_empty();
-            is_complete.then(|| (topic.trim().to_owned(), fields)).ok_or_else(invalid)
+            // A later colon is that of another rule, with a comma in place of the semicolon.
+            let is_valid = is_topic_pattern(topic.trim())
+                && !fields.is_empty()
+                && fields.iter().all(|field| is_field(field))
+                && !fields[1..].iter().any(|field| field.contains(':'));
+            is_valid.then(|| (topic.trim().to_owned(), fields)).ok_or_else(invalid)
         };
         let parts = text.split(';').map(str::trim).filter(|part| !part.is_empty());
         parts.map(rule).collect::<Result<_, _>>().map(Self)
     }
+}
+
+/// Whether a text is the name of a topic, or its beginning and a `*`.
+fn is_topic_pattern(text: &str) -> bool {
+    let name = text.strip_suffix('*').unwrap_or(text);
+    !text.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+}
+
+/// Whether a text is a name or a path. Quotes, patterns and conditions would match no field.
+fn is_field(text: &str) -> bool {
+    let path = dotted(text);
+    (!path.is_empty() || text.parse::<u64>().is_ok()) && !path.contains(['"', '\'', '*', '=', '?'])
+}
+
+/// The names of a path in lower case, each behind a dot, without the steps into arrays: `$.items[*].Card` is `.items.card`.
+fn dotted(path: &str) -> String {
+    let path = path.strip_suffix(".*").unwrap_or(path).replace("[*]", ".");
+    let is_name = |step: &&str| *step != "$" && !step.bytes().all(|byte| byte.is_ascii_digit());
+    path.to_lowercase().split(['.', '[', ']']).filter(is_name).flat_map(|name| [".", name]).collect()
 }
 
 impl Masks {
@@ -95,13 +120,23 @@ impl Mask {
     /// Replaces the values of hidden fields in a valid JSON text, and keeps all else byte for byte.
     fn without_fields(&self, json: &str) -> String {
         let mut shown = String::with_capacity(json.len());
+        let paths: Vec<String> =
+            self.0.iter().map(|field| dotted(field)).filter(|path| !path.is_empty()).collect();
+        // The path of the current field, and the length of that of each open object.
+        let (mut path, mut objects) = (String::new(), Vec::new());
         let (mut at, mut copied) = (0, 0);
-        while let Some(start) = json[at..].find('"').map(|found| at + found) {
-            at = string_end(json, start);
-            let behind = json[at..].trim_start();
-            let Some(value) = behind.strip_prefix(':') else { continue };
-            let name: Result<String, _> = serde_json::from_str(&json[start..at]);
-            if !name.is_ok_and(|name| self.0.contains(&name)) {
+        while let Some(start) = json[at..].find(['"', '{', '}']).map(|found| at + found) {
+            at = start + 1;
+            match json.as_bytes()[start] {
+                b'{' => objects.push(path.len()),
+                b'}' => path.truncate(objects.pop().unwrap_or_default()),
+                _ => at = string_end(json, start),
+            }
+            let Some(value) = json[at..].trim_start().strip_prefix(':') else { continue };
+            let name: String = serde_json::from_str(&json[start..at]).unwrap_or_default();
+            path.truncate(objects.last().copied().unwrap_or_default());
+            path.push_str(&dotted(&name));
+            if !self.0.contains(&name) && !paths.iter().any(|hidden| path.ends_with(hidden)) {
                 continue;
             }
             let value = json.len() - value.trim_start().len();
@@ -200,9 +235,38 @@ mod tests {
 
     #[test]
     fn malformed_rules() {
-        for wrong in ["customers", "customers:", ":email", "a:b;c"] {
+        for wrong in [
+            "customers",
+            "customers:",
+            ":email",
+            "a:b;c",
+            "\"a:b\"",
+            "a:'b'",
+            "a,b:c",
+            "*-eu:c",
+            "a:b,c:d",
+            "a:mail*",
+            "a:$",
+        ] {
             assert!(wrong.parse::<Masks>().is_err(), "{wrong}");
         }
         assert!("".parse::<Masks>().unwrap().is_empty());
+    }
+
+    #[test]
+    fn hidden_fields_by_path() {
+        let value =
+            r#"{"after":{"CUSTOMER":[{"id":{},"EMAIL":1},{"EMAIL":2}],"email":3},"customer.email":4}"#;
+        let wanted = r#"{"after":{"CUSTOMER":[{"id":{},"EMAIL":"[hidden]"},{"EMAIL":"[hidden]"}],"email":3},"customer.email":"[hidden]"}"#;
+        for path in [
+            "customer.email",
+            "$.customer.email",
+            "customer[*].email",
+            "customer.0.email",
+            "..customer.email.*",
+        ] {
+            let mask = format!("orders:{path}").parse::<Masks>().unwrap().of("orders");
+            assert_eq!(mask.hide_in_value(Content::Text(value)).into_text(), wanted, "{path}");
+        }
     }
 }

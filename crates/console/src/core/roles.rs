@@ -64,13 +64,24 @@ impl FromStr for Roles {
             let invalid = || InvalidRoles(part.to_owned());
             let (name, users) = part.split_once(':').ok_or_else(invalid)?;
             let known = NAMES.iter().find(|(known, _)| *known == name.trim()).ok_or_else(invalid)?;
-            let users: Vec<String> =
-                users.split(',').map(str::trim).filter(|user| !user.is_empty()).map(str::to_owned).collect();
-            if users.is_empty() { Err(invalid()) } else { Ok((known.1, users)) }
+            let users = users.split(',').map(str::trim).filter(|user| !user.is_empty());
+            let users: Option<Vec<String>> = users.map(user_name).collect();
+            Ok((known.1, users.filter(|users| !users.is_empty()).ok_or_else(invalid)?))
         };
         let parts = text.split(';').map(str::trim).filter(|part| !part.is_empty());
         parts.map(role).collect::<Result<_, _>>().map(Self)
     }
+}
+
+/// The name of a user, who may be written as in ACLs: `User:bob`. None for what would match no user: quotes, a pattern, a group, or the
+/// next role behind a comma.
+fn user_name(text: &str) -> Option<String> {
+    let name = match text.split_once(':') {
+        Some((kind, name)) if kind.eq_ignore_ascii_case("user") => name.trim(),
+        Some((kind, _)) if kind == "Group" || NAMES.iter().any(|(role, _)| *role == kind) => return None,
+        _ => text,
+    };
+    (name == "*" || !name.is_empty() && !name.contains(['"', '*'])).then(|| name.to_owned())
 }
 
 impl Roles {
@@ -99,7 +110,9 @@ mod tests {
         assert_eq!(roles.of(None), Some(Role::Look));
         assert_eq!("produce:ann".parse::<Roles>().unwrap().of(Some("eve")), None);
         assert_eq!(Roles::default().of(None), Some(Role::Administer));
-        for wrong in ["look", "look:", "watch:ann", "ann"] {
+        for wrong in
+            ["look", "look:", "watch:ann", "ann", "look:dev-*", "look:ann,operate:bob", "look:\"ann\""]
+        {
             assert_eq!(wrong.parse::<Roles>(), Err(InvalidRoles(wrong.to_owned())));
         }
     }
@@ -127,5 +140,14 @@ mod tests {
             let parts: Vec<&str> = path.split('/').collect();
             assert_eq!(Role::needed(method, &parts), role, "{method:?} {path}");
         }
+    }
+
+    #[test]
+    fn users_as_principals() {
+        let roles: Roles = "look:User:*;administer:User:bob".parse().unwrap();
+        assert_eq!(
+            (roles.of(Some("bob")), roles.of(Some("eve"))),
+            (Some(Role::Administer), Some(Role::Look))
+        );
     }
 }
