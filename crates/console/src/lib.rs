@@ -8,13 +8,16 @@
 //! - `core` decides without IO and clock: how records are shown and found, why a group lags, which warnings the overview shows, and which
 //!   values are kept for graphs.
 //!
-//! [`ClusterSummary`] is the overview for a terminal, and [`ClusterObserver`] repeats it.
+//! [`ClusterSummary`] is the overview for a terminal, and [`ClusterObserver`] repeats it. [`EmptyTails`] tells a lag from markers of
+//! transactions.
 //!
 //! The page itself is in `pages`: plain ES modules, embedded in the binary. It never creates HTML from a user's data.
 
 mod api;
 mod core;
+mod empty_tails;
 pub mod server;
 mod summary;
 
+pub use empty_tails::EmptyTails;
 pub use summary::{ClusterObserver, ClusterSummary};

@@ -1,10 +1,12 @@
 //! `lag`: shows the lag of consumer groups.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use ottla_client::Admin;
-use ottla_client::admin::DescribeClusterOptions;
+use ottla_client::admin::{DescribeClusterOptions, GroupDescription};
 use ottla_connect::rest::Rest;
+use ottla_console::EmptyTails;
 use ottla_wire::{ErrorCode, KafkaString};
 
 use super::connector::retained_logs;
@@ -19,7 +21,7 @@ pub(super) const TOOL: Tool = Tool {
     name: "lag",
     script: None,
     summary: "Show the lag of consumer groups.",
-    description: "Shows the lag of consumer groups, the largest first, or of each partition of one group. Below the groups are connectors for which a database keeps its log. Without a committed offset, the lag counts from the first record.",
+    description: "Shows the lag of consumer groups, the largest first, or of each partition of one group. Below the groups are connectors for which a database keeps its log. Without a committed offset, the lag counts from the first record. A partition has no lag if only markers of transactions and aborted records are left to read.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("GROUP")],
         options: &[BOOTSTRAP_SERVER, WORKER, TIMEOUT, COMMAND_CONFIG],
@@ -104,16 +106,40 @@ fn absence(id: &str, known: &[KafkaString], is_hidden: bool) -> String {
     format!("There is no consumer group {id}{unseen}.{similar} ottla lag lists all groups.")
 }
 
+/// Groups with their partitions, and the empty tails of these.
+pub(super) async fn lags_of(
+    admin: &Admin,
+    groups: &[KafkaString],
+) -> Result<(Vec<(GroupDescription, Vec<OffsetRow>)>, EmptyTails), Stop> {
+    let found = offsets_of(admin, groups).await?;
+    let rows = found.iter().flat_map(|(_, rows)| rows);
+    let unread = rows.filter_map(|row| Some((&row.partition, unread_offsets(row)?))).collect();
+    let tails = EmptyTails::find(admin, unread).await;
+    Ok((found, tails))
+}
+
+fn unread_offsets(row: &OffsetRow) -> Option<Range<i64>> {
+    let end = row.end?;
+    Some(end - row.unread()?..end)
+}
+
+/// The lag in a partition, if it has a leader.
+fn lag(row: &OffsetRow, tails: &EmptyTails) -> Option<i64> {
+    let Range { start, end } = unread_offsets(row)?;
+    Some(if tails.contains(&row.partition, start) { 0 } else { end - start })
+}
+
 async fn of_all(admin: &Admin, groups: &[KafkaString], console: &mut Console<'_>) -> Result<(), Stop> {
     if groups.is_empty() {
         return Ok(writeln!(console.err()?, "There are no consumer groups.")?);
     }
     let (mut found, mut beginning) = (Vec::new(), Vec::new());
-    for (group, rows) in offsets_of(admin, groups).await? {
-        if rows.iter().any(counts_all) {
+    let (groups, tails) = lags_of(admin, groups).await?;
+    for (group, rows) in groups {
+        if rows.iter().any(|row| counts_all(row, &tails)) {
             beginning.push(group.group_id.as_str().to_owned());
         }
-        found.push((sum(&rows), group));
+        found.push((sum(&rows, &tails), group));
     }
     found.sort_by(|(left, one), (right, other)| (right, &one.group_id).cmp(&(left, &other.group_id)));
     let rows: Vec<_> = found
@@ -131,8 +157,8 @@ async fn of_all(admin: &Admin, groups: &[KafkaString], console: &mut Console<'_>
 }
 
 /// Whether the group has committed nothing in a partition with records, so that its lag counts from the start offset.
-fn counts_all(row: &OffsetRow) -> bool {
-    row.begins_anew() && row.unread() > Some(0)
+fn counts_all(row: &OffsetRow, tails: &EmptyTails) -> bool {
+    row.begins_anew() && lag(row, tails) > Some(0)
 }
 
 /// Explains how the lag of groups or partitions without a committed offset is counted. The tool does not know where
@@ -155,11 +181,16 @@ fn write_note(console: &mut Console<'_>, without: &[String]) -> std::io::Result<
 }
 
 async fn of_group(admin: &Admin, id: &str, console: &mut Console<'_>) -> Result<(), Stop> {
-    let rows = offsets_of(admin, &[id.into()]).await?.into_iter().flat_map(|(_, rows)| rows).collect();
-    Ok(write_group(console, id, rows)?)
+    let (groups, tails) = lags_of(admin, &[id.into()]).await?;
+    Ok(write_group(console, id, groups.into_iter().flat_map(|(_, rows)| rows).collect(), &tails)?)
 }
 
-fn write_group(console: &mut Console<'_>, id: &str, mut rows: Vec<OffsetRow>) -> std::io::Result<()> {
+fn write_group(
+    console: &mut Console<'_>,
+    id: &str,
+    mut rows: Vec<OffsetRow>,
+    tails: &EmptyTails,
+) -> std::io::Result<()> {
     if rows.is_empty() {
         return writeln!(console.err()?, "Group {id} has no assigned partitions and no committed offsets.");
     }
@@ -174,14 +205,14 @@ fn write_group(console: &mut Console<'_>, id: &str, mut rows: Vec<OffsetRow>) ->
                 row.partition.partition.to_string(),
                 text(row.offset),
                 text(row.end),
-                text(row.unread()),
+                text(lag(row, tails)),
                 member.to_owned(),
             ]
         })
         .collect();
     if rows.len() > 1 {
         let empty = String::new;
-        cells.push(["total".to_owned(), empty(), empty(), empty(), sum(&rows).to_string(), empty()]);
+        cells.push(["total".to_owned(), empty(), empty(), empty(), sum(&rows, tails).to_string(), empty()]);
     }
     let columns = [
         Column::Left("TOPIC"),
@@ -193,13 +224,13 @@ fn write_group(console: &mut Console<'_>, id: &str, mut rows: Vec<OffsetRow>) ->
     ];
     write_columns(console.out(), columns, &cells)?;
     let without: Vec<String> =
-        rows.iter().filter(|row| counts_all(row)).map(|row| row.partition.to_string()).collect();
+        rows.iter().filter(|row| counts_all(row, tails)).map(|row| row.partition.to_string()).collect();
     write_note(console, &without)
 }
 
 /// The lag of all partitions whose lag is known.
-fn sum(rows: &[OffsetRow]) -> i64 {
-    rows.iter().filter_map(OffsetRow::unread).sum()
+pub(super) fn sum(rows: &[OffsetRow], tails: &EmptyTails) -> i64 {
+    rows.iter().filter_map(|row| lag(row, tails)).sum()
 }
 
 #[cfg(test)]
@@ -224,7 +255,7 @@ mod tests {
     fn partitions_of_a_group_with_their_sum() {
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let rows = vec![row(10, Some(5), 1205, Some("app")), row(2, None, 7, None), row(3, Some(7), 7, None)];
-        write_group(&mut Console::new(&mut out, &mut err), "g", rows).unwrap();
+        write_group(&mut Console::new(&mut out, &mut err), "g", rows, &EmptyTails::default()).unwrap();
         expect![[r#"
             TOPIC   PARTITION  COMMITTED   END   LAG  CLIENT
             orders          2          -     7     5  -

@@ -9,7 +9,8 @@ use ottla_client::{Admin, TopicPartition};
 use ottla_console::{ClusterObserver, ClusterSummary};
 use ottla_wire::KafkaString;
 
-use super::consumer_groups::{OffsetRow, consumer_groups, offsets_of};
+use super::consumer_groups::consumer_groups;
+use super::lag::{lags_of, sum};
 use crate::frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, OptionSpec, Run, Stop, StopSignals, Syntax,
     TIMEOUT, Tool, write_columns,
@@ -108,8 +109,9 @@ async fn lags(admin: &Admin) -> Result<Vec<(String, String, usize, i64)>, Stop> 
         consumer_groups(admin).await?.into_iter().map(|group| group.group_id).take(GROUPS_MAX).collect();
     let mut lags = Vec::new();
     if !groups.is_empty() {
-        for (group, rows) in offsets_of(admin, &groups).await? {
-            let lag = rows.iter().filter_map(OffsetRow::unread).sum();
+        let (groups, tails) = lags_of(admin, &groups).await?;
+        for (group, rows) in groups {
+            let lag = sum(&rows, &tails);
             let (id, state) = (group.group_id.as_str().to_owned(), group.state.as_str().to_owned());
             lags.push((id, state, group.members.len(), lag));
         }

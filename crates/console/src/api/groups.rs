@@ -13,9 +13,9 @@ use crate::core::concern::Concern;
 use crate::core::dead_letter::is_for_dead_letters;
 use crate::core::health::ClusterView;
 use crate::core::history::History;
-use crate::core::lag::{PartitionLag, causes, known_offsets, records_behind};
+use crate::core::lag::{PartitionLag, causes, deleted, known_offsets, records_behind};
 use crate::server::error::ApiError;
-use crate::server::group_view::{CHUNK, committed as committed_by, partition_lags};
+use crate::server::group_view::{CHUNK, committed as committed_by, partition_lags, skip_empty_tails};
 use crate::server::lines::respond;
 use crate::server::sampler::now_ms;
 
@@ -84,15 +84,25 @@ pub(super) async fn show(context: &Context, group: &str) -> Answer {
         offsets(admin, &partitions, OffsetSpec::Latest)
     );
     let (starts, ends) = (starts.unwrap_or_default(), ends.unwrap_or_default().into_iter().collect());
+    // A partition without a committed offset has its lag from the start offset on.
+    let (mut advanced, mut firsts) = (committed.clone(), starts.clone());
+    firsts.retain(|partition, _| !committed.contains_key(partition));
+    skip_empty_tails(admin, vec![&mut advanced, &mut firsts], &ends).await;
     let now = now_ms();
     let known = |history: &History| {
-        let lags = partition_lags(&description, &committed, &starts, &ends, history, now);
-        let rows: Vec<Value> =
-            lags.iter().map(|(partition, lag)| row(partition, lag, history, now)).collect();
+        let lags = partition_lags(&description, &advanced, &firsts, &ends, history, now);
+        let row = |(partition, lag)| {
+            let mut row = row(partition, lag, history, now);
+            row["committed"] = json!(committed.get(partition));
+            row["start"] = json!(starts.get(partition).copied().unwrap_or_default());
+            row
+        };
+        let rows: Vec<Value> = lags.iter().map(row).collect();
         (rows, lags.into_values().collect::<Vec<_>>())
     };
     let (rows, lags) = known(&context.access.history.lock());
-    let causes = causes(&description.state, description.members.len(), &lags);
+    let mut causes = causes(&description.state, description.members.len(), &lags);
+    causes.extend(deleted(&committed, &starts));
     let letters = context.access.view().await.map(|view| dead_letter_topics(&view, group, &partitions));
     Ok(reply(&json!({
         "id": group,
@@ -112,8 +122,6 @@ fn row(partition: &TopicPartition, lag: &PartitionLag, history: &History, now_ms
     json!({
         "topic": partition.topic.as_str(),
         "partition": partition.partition,
-        "committed": lag.committed,
-        "start": lag.start,
         "end": lag.end,
         "lag": lag.lag(),
         "waitingMs": behind.and_then(|offset| history.waiting_for(partition, offset, now_ms)),

@@ -25,6 +25,7 @@ pub(crate) struct PartitionLag {
     pub(crate) name: String,
     /// The committed offset, if there is one.
     pub(crate) committed: Option<i64>,
+    /// Where the lag begins without a committed offset.
     pub(crate) start: i64,
     pub(crate) end: i64,
     /// The member to which it is assigned.
@@ -78,7 +79,7 @@ pub(crate) fn causes(state: &str, members: usize, partitions: &[PartitionLag]) -
                       max.poll.interval.ms for the messages of one poll.";
         return vec![Concern::mild("The group is rebalancing, and may read nothing meanwhile.", remedy)];
     }
-    let found = [unread(&behind), deleted(&behind), stuck(partitions), skewed(&behind, partitions.len())];
+    let found = [unread(&behind), stuck(partitions), skewed(&behind, partitions.len())];
     let found: Vec<Concern> = found.into_iter().flatten().collect();
     if found.is_empty() {
         let remedy = "If the lag grows, messages are produced faster than the group reads them: start more members, up to one for each partition.";
@@ -99,10 +100,15 @@ fn unread(behind: &[&PartitionLag]) -> Option<Concern> {
     (!unread.is_empty()).then(|| Concern::urgent(text, remedy))
 }
 
-fn deleted(behind: &[&PartitionLag]) -> Option<Concern> {
-    let lost =
-        |partition: &&&PartitionLag| partition.committed.is_some_and(|committed| committed < partition.start);
-    let lost: Vec<&str> = behind.iter().filter(lost).map(|partition| partition.name.as_str()).collect();
+/// Finds partitions whose start offset has passed the committed offset. A single offset does not count: it is usually a marker.
+pub(crate) fn deleted(
+    committed: &BTreeMap<TopicPartition, i64>,
+    starts: &BTreeMap<TopicPartition, i64>,
+) -> Option<Concern> {
+    let lost = committed
+        .iter()
+        .filter(|(partition, offset)| starts.get(partition).is_some_and(|start| start - **offset > 1));
+    let lost: Vec<&TopicPartition> = lost.map(|(partition, _)| partition).collect();
     let text = format!("Messages were deleted before the group had read them: {}", names(&lost));
     let remedy =
         "The retention of the topic is too short for this group: raise retention.ms or retention.bytes.";
@@ -240,11 +246,10 @@ mod tests {
 
     #[test]
     fn deleted_records_and_skew() {
-        let lost = PartitionLag { start: 30, ..partition(0, 17, 40) };
-        assert_eq!(
-            texts("Stable", 1, &[lost]),
-            ["Messages were deleted before the group had read them: orders-0"]
-        );
+        let at = |offset| BTreeMap::from([(TopicPartition::new("orders", 0), offset)]);
+        let lost = deleted(&at(17), &at(30)).unwrap();
+        assert_eq!(lost.text, "Messages were deleted before the group had read them: orders-0");
+        assert_eq!(deleted(&at(29), &at(30)), None);
         let found = texts("Stable", 3, &[partition(0, 0, 1000), partition(1, 0, 9), partition(2, 9, 9)]);
         assert_eq!(found, ["Most of the lag is in one partition, orders-0."]);
     }

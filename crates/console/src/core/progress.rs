@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use ottla_client::TopicPartition;
 
-/// How long records must wait before a partition is late. Consumers commit every few seconds, Connect's workers every minute.
-const LATE_AFTER_MS: i64 = 60_000;
+/// How long records must wait before a partition is late. Consumers commit every few seconds, Connect's workers every minute, which
+/// takes them up to five seconds.
+const LATE_AFTER_MS: i64 = 70_000;
 
 /// A partition is late if its records wait this many times longer than the records before them.
 const USUAL_PAUSES: i64 = 3;
@@ -146,9 +147,9 @@ mod tests {
     #[test]
     fn partition_is_late_after_a_minute() {
         let tracker = tracker(&[(0, 5, 5), (1000, 5, 9), (1010, 5, 12)]);
-        assert_eq!(late(&tracker, 5, 1059), None, "no records waited before");
-        assert_eq!(late(&tracker, 5, 1060), Some(60));
-        assert!(tracker.is_late("g", 1060 * SECOND) && !tracker.is_late("other", 1060 * SECOND));
+        assert_eq!(late(&tracker, 5, 1069), None, "no records waited before");
+        assert_eq!(late(&tracker, 5, 1070), Some(70));
+        assert!(tracker.is_late("g", 1070 * SECOND) && !tracker.is_late("other", 1070 * SECOND));
     }
 
     #[test]
@@ -162,7 +163,7 @@ mod tests {
     fn recently_changed_offset() {
         let tracker = tracker(&[(0, 5, 9), (10, 7, 9)]);
         let has_moved = |offset, second| tracker.of("g", &partition(0), offset, second * SECOND).has_moved;
-        assert!(has_moved(7, 69) && !has_moved(7, 70));
+        assert!(has_moved(7, 79) && !has_moved(7, 80));
         assert!(has_moved(8, 500), "the offset is newer than the recorded one");
         assert!(!tracker.of("g", &partition(1), 5, 0).has_moved);
     }

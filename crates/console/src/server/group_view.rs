@@ -7,6 +7,7 @@ use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_wire::KafkaString;
 use parking_lot::Mutex;
 
+use crate::EmptyTails;
 use crate::core::concern::Concern;
 use crate::core::group_health::{GroupHealth, concerns, is_growing};
 use crate::core::history::{History, Number};
@@ -94,13 +95,14 @@ fn is_empty(group: &GroupListing) -> bool {
 }
 
 /// The committed offsets of these groups; none if they cannot be fetched. Adds missing end offsets of their partitions to `ends`.
+/// Offsets with nothing to read behind them are [advanced to the end](skip_empty_tails).
 pub(crate) async fn committed(
     admin: &Admin,
     groups: &[KafkaString],
     ends: &mut HashMap<TopicPartition, i64>,
 ) -> Vec<(KafkaString, Option<Offsets>)> {
     let known = admin.list_offsets_of_groups(groups).await.into_iter();
-    let known: Vec<(KafkaString, Option<Offsets>)> =
+    let mut known: Vec<(KafkaString, Option<Offsets>)> =
         known.map(|(group, offsets)| (group, offsets.ok().map(known_offsets))).collect();
     let partitions = known.iter().filter_map(|(_, offsets)| offsets.as_ref()).flat_map(BTreeMap::keys);
     let unknown: BTreeMap<TopicPartition, OffsetSpec> = partitions
@@ -112,7 +114,26 @@ pub(crate) async fn committed(
             ends.insert(partition, end.offset.0);
         }
     }
+    skip_empty_tails(admin, known.iter_mut().filter_map(|(_, offsets)| offsets.as_mut()).collect(), ends)
+        .await;
     known
+}
+
+/// Advances each offset to the end offset if only markers and aborted records lie between them, so that the partition has no lag.
+pub(crate) async fn skip_empty_tails(
+    admin: &Admin,
+    groups: Vec<&mut Offsets>,
+    ends: &HashMap<TopicPartition, i64>,
+) {
+    let offsets = groups.iter().flat_map(|offsets| offsets.iter());
+    let unread: Vec<_> =
+        offsets.filter_map(|(partition, offset)| Some((partition, *offset..*ends.get(partition)?))).collect();
+    let tails = EmptyTails::find(admin, unread).await;
+    for (partition, offset) in groups.into_iter().flatten() {
+        if let Some(end) = ends.get(partition).filter(|_| tails.contains(partition, *offset)) {
+            *offset = *end;
+        }
+    }
 }
 
 /// The lag of a group in each partition that is assigned or has a committed offset.

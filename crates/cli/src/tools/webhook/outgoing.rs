@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_connect::rest::escape;
 use ottla_connectors::webhook::{OLD_SECRET, OLD_SECRET_UNTIL, SECRET, Signer};
+use ottla_console::EmptyTails;
 
 use super::secret::random_text;
 use super::settings_topic::SettingsTopic;
@@ -46,9 +46,17 @@ async fn waiting(topics: &SettingsTopic, webhook: &Outgoing) -> Result<Option<i6
         .into_iter()
         .filter_map(|(partition, offset)| Some((partition, offset.ok()??.offset.0)))
         .collect();
-    let lag =
-        |(partition, end): (TopicPartition, i64)| (end - committed.get(&partition).unwrap_or(&0)).max(0);
-    Ok(Some(ends.into_iter().map(lag).sum()))
+    let earliest = ends.keys().map(|partition| (partition.clone(), OffsetSpec::Earliest)).collect();
+    let starts = topics.admin.list_offsets(earliest, IsolationLevel::default()).await;
+    let mut unread = Vec::new();
+    for (partition, end) in &ends {
+        let start =
+            starts.get(partition).and_then(|start| start.as_ref().ok()).map_or(0, |start| start.offset.0);
+        unread.push((partition, committed.get(partition).map_or(start, |offset| start.max(*offset))..*end));
+    }
+    let tails = EmptyTails::find(&topics.admin, unread.clone()).await;
+    unread.retain(|(partition, offsets)| !tails.contains(partition, offsets.start));
+    Ok(Some(unread.iter().map(|(_, offsets)| (offsets.end - offsets.start).max(0)).sum()))
 }
 
 pub(super) async fn show(
