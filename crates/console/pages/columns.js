@@ -1,6 +1,6 @@
 // Fields of JSON values as columns, and keys and values in the form that the reader chooses.
 
-import { readExactly } from "./json.js";
+import { ExactNumber, readExactly, writeExactly } from "./json.js";
 
 /** @typedef {import("./record.js").Content} Content */
 
@@ -25,12 +25,11 @@ export function fieldOf(content, path) {
   } catch {
     return "";
   }
-  // Debezium's and other connectors' events may have the row under `payload`.
-  for (const name of path.split(".")) {
-    if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return "";
+  for (const name of path.replace(/\[(\d+)\]/g, ".$1").split(".").filter(Boolean)) {
+    if (typeof value !== "object" || value === null || value instanceof ExactNumber || !Object.hasOwn(value, name)) return "";
     value = /** @type {Record<string, unknown>} */ (value)[name];
   }
-  return typeof value === "object" && value !== null && !("text" in value) ? JSON.stringify(value) : String(value);
+  return typeof value === "string" ? value : writeExactly(value);
 }
 
 /** The forms of keys and values. */

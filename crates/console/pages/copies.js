@@ -4,7 +4,7 @@ import { address, lines } from "./api.js";
 import { request } from "./command.js";
 import { ask } from "./dialog.js";
 import { field, fill, h } from "./dom.js";
-import { number, plural } from "./format.js";
+import { number, pending, plural } from "./format.js";
 
 /**
  * Asks for the other topic, and copies with a bar for the progress. Returns a sentence about the outcome, or null if the user cancels.
@@ -23,7 +23,7 @@ export async function askToCopy(topic, isForDeadLetters) {
       h(
         "p",
         { class: "hint" },
-        "Messages keep their keys, values and headers, but for those about a failure. They stay here, too. Who copies twice has them twice.",
+        "Messages keep their keys, values and headers, but for those about a failure. They stay here, too. Messages of aborted transactions are left out. A second copy adds all messages again.",
       ),
       progress,
     ],
@@ -39,7 +39,7 @@ export async function askToCopy(topic, isForDeadLetters) {
         }
         if (line.end) {
           const rest = line.end.leftOut ? ` ${plural(line.end.leftOut, "message")} named no topic.` : "";
-          outcome = `${plural(line.end.sent, "message")} copied.${rest}`;
+          outcome = `${plural(line.end.sent, "message")} copied.${rest}${pending(line.end.pending)}`;
         }
       }
     },

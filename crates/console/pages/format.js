@@ -56,6 +56,14 @@ export function plural(count, one) {
   return `${number(count)} ${one}${count === 1 ? "" : "s"}`;
 }
 
+/**
+ * A sentence about the offsets that a copy or a file lacks, or nothing.
+ * @param {number} count
+ */
+export function pending(count) {
+  return count ? ` Left out, because a transaction is still open: the last ${plural(count, "offset")}.` : "";
+}
+
 /** White space, punctuation, or a number or word of a JSON text. */
 const SIGN_OR_WORD = /\s+|[{}[\],:]|[^\s{}[\],:"]+/y;
 

@@ -6,8 +6,8 @@ import { commandLine, ottla, request } from "./command.js";
 import { download } from "./download.js";
 import { isLost, resume } from "./live.js";
 import { button, failure, field, fill, h, Part, place, select } from "./dom.js";
-import { number, plural, time } from "./format.js";
-import { preview, showRecord } from "./record.js";
+import { number, pending, plural, time } from "./format.js";
+import { preview, showRecord, windowOf } from "./record.js";
 import { savedSearches } from "./saved.js";
 import { Table } from "./table.js";
 
@@ -149,7 +149,11 @@ export class MessageList extends Part {
         { title: "Time", cell: (each) => h("span", { class: "nowrap" }, time(each.time)) },
         { title: "Partition", cell: (each) => each.partition, isNumber: true },
         { title: "Offset", cell: (each) => this.link(each), isNumber: true },
-        { title: "Key", cell: (each) => h("code", { class: "cell key" }, shown(each.key)) },
+        {
+          title: "Key",
+          cell: (each) =>
+            h("div", null, h("code", { class: "cell key" }, shown(each.key)), each.window && h("small", null, windowOf(each.window))),
+        },
         ...(fields.length
           ? fields
           : [
@@ -413,8 +417,9 @@ export class MessageList extends Part {
     if (this.status) fill(this.status, bar, text, stop);
     report(0, null);
     try {
-      const found = await download(this.topic, query, format, report, saving.signal);
-      this.say(`${plural(found, "message")} saved.`);
+      const { columns, form } = this.asked();
+      const saved = await download(this.topic, query, format, { columns: paths(columns), form }, report, saving.signal);
+      this.say(`${plural(saved.found, "committed message")} saved.${pending(saved.pending)}`);
     } catch (error) {
       if (saving.signal.aborted) this.say("Stopped. Nothing is saved.");
       else if (this.status) fill(this.status, failure(error));

@@ -17,6 +17,9 @@ import { ExactNumber, readExactly, writeExactly } from "./json.js";
  * @property {Content} key
  * @property {Content} value
  * @property {{name: string, value: Content}[]} headers
+ * @property {number} [headersLeftOut]
+ * @property {{start: number, end: number | null}} [window] the window in the key of a table
+ * @property {boolean} [isCommitted] only known for a message that is opened
  * @property {Origin} [origin]
  * @property {string} [problem] why the value does not match the schema that the reader has chosen
  */
@@ -33,6 +36,11 @@ export function preview(content) {
     h("i", { class: "hint" }, content.number ? `number ${content.number}, ` : "bytes "),
     spaced(content.hex ?? "").slice(0, 120),
   ];
+}
+
+/** @param {{start: number, end: number | null}} window */
+export function windowOf({ start, end }) {
+  return `window from ${time(start)}${end == null ? "" : ` to ${time(end)}`}`;
 }
 
 /** @param {string} hex */
@@ -93,7 +101,13 @@ function details(topic, message) {
     h("tr", null, h("th", { scope: "row" }, name), h("td", null, h("code", null, preview(value)))),
   );
   const command = ottla("consume", topic, "--partition", partition, "--from", offset, "--count", 1, "--json");
+  const uncommitted = {
+    isUrgent: false,
+    text: "This message is not committed.",
+    remedy: "Its transaction was aborted, or it or an earlier one is still open. Consumers with isolation.level=read_committed do not get it.",
+  };
   return [
+    message.isCommitted === false ? concern(uncommitted) : null,
     origin ? backToOrigin(topic, message, origin) : null,
     similar(origin?.topic ?? topic, message),
     h("p", null, "Time: ", time(message.time), " ", origin ? null : copyOf(topic, message)),
@@ -102,6 +116,7 @@ function details(topic, message) {
     headers.length
       ? [h("h3", null, "Headers"), h("div", { class: "scroll" }, h("table", null, h("tbody", null, headers)))]
       : null,
+    message.headersLeftOut ? h("p", { class: "hint" }, `${message.headersLeftOut} more headers are not shown.`) : null,
     h("p", { class: "hint" }, "The same message as a command:"),
     commandLine(command),
   ].flat();
@@ -131,7 +146,8 @@ function part(topic, message, name) {
     bytes(content.size),
     content.schema && `schema ${content.schema}`,
     content.number && `as a number ${content.number}`,
-    content.hex != null && "binary, shown in hex",
+    name === "key" && message.window && windowOf(message.window),
+    content.text == null && "binary, shown in hex",
     content.isCut && "only the beginning is shown",
   ];
   return [

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::admin::IsolationLevel;
 use ottla_client::producer::{Delivery, ProducerRecord};
 use ottla_registry::api::Request;
 use serde_json::{Value, json};
@@ -13,14 +14,14 @@ use super::messages::PROGRESS;
 use super::reader::{Place, Reader, described, partitions, ranges};
 use super::{Answer, Context, check_secrets};
 use crate::core::dead_letter::{origin, original_headers};
-use crate::core::range::{PagePositions, Start};
+use crate::core::range::Start;
 use crate::server::error::ApiError;
 use crate::server::lines::respond;
 
 /// How long the producer may take to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `{"to": "orders"}`. Without a topic, dead letters go where they came from, and other messages are left out. Copies what the topic has now,
+/// `{"to": "orders"}`. Without a topic, dead letters go where they came from, and other messages are left out. Copies what is committed now,
 /// and writes lines with the progress; the last line has the numbers. It ends when the browser closes the connection.
 pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> Answer {
     context.check_copy(topic)?;
@@ -40,7 +41,7 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
     Ok(respond(move |lines| {
         Box::pin(async move {
             let _place = place;
-            let start = Place { start: Start::Beginning, until: None, places: PagePositions::default() };
+            let start = Place::starting(Start::Beginning, IsolationLevel::ReadCommitted);
             let ranges = ranges(&access.admin, &topic, &described, &start).await?;
             if let Some((partition, reason)) = ranges.missing.first_key_value() {
                 return Err(
@@ -50,7 +51,7 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
             let total: i64 = ranges.units.iter().map(|unit| unit.end - unit.first).sum();
             let ends: BTreeMap<i32, i64> =
                 ranges.units.iter().map(|unit| (unit.partition.partition, unit.end)).collect();
-            let mut reader = Reader::new(&access)?;
+            let mut reader = Reader::new(&access, start.isolation)?;
             reader.assign(ranges.units, false).await?;
             let producer = access.producer()?;
             let (mut sent, mut left_out, mut known) = (0, 0, BTreeSet::new());
@@ -102,7 +103,9 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
                 }
             }
             producer.close(CLOSE_TIMEOUT).await;
-            lines.put(&json!({"end": {"sent": sent, "leftOut": left_out}})).await?;
+            lines
+                .put(&json!({"end": {"sent": sent, "leftOut": left_out, "pending": ranges.pending}}))
+                .await?;
             Ok(())
         })
     }))

@@ -5,7 +5,7 @@ use ottla_client::producer::ProducerRecord;
 use ottla_registry::api::Request;
 use serde_json::Value;
 
-use super::reader::{no_record, record_at};
+use super::reader::{any_record_at, no_record};
 use super::{Answer, Context, parse, produce};
 use crate::core::dead_letter::{origin, original_headers};
 use crate::server::error::ApiError;
@@ -24,7 +24,11 @@ pub(super) async fn send_back(
     let offset: i64 = parse(offset, "the offset")?;
     let body = request.object()?;
     let _permit = context.services.reader()?;
-    let records = record_at(&context.access, &place, offset).await?;
+    let (records, is_committed) = any_record_at(&context.access, &place, offset).await?;
+    if !is_committed {
+        let problem = "the message is not committed: its transaction was aborted, or it or an earlier one is still open";
+        return Err(ApiError::new(409, problem));
+    }
     let record = records.iter().next().ok_or_else(|| no_record(&place, offset))?;
     let headers: Vec<(&[u8], Option<&[u8]>)> = record.headers().collect();
     let named =

@@ -8,10 +8,11 @@ use ottla_registry::{Form, Schemas};
 use serde_json::{Value, json};
 
 use super::chosen_schema::ChosenSchema;
-use crate::core::content::Content;
+use crate::core::content::{Content, hex};
 use crate::core::dead_letter::origin;
 use crate::core::filter::{Filter, RawHeader};
 use crate::core::masks::Mask;
+use crate::core::sql_key::{KeyLayout, Window};
 
 /// Schema ids that the registry did not find. After this number of misses, no more ids are looked up: other data may look like ids.
 const UNKNOWN_MAX: usize = 100;
@@ -25,6 +26,9 @@ const HEADER_BYTES_MAX: usize = 2000;
 /// Headers that are shown.
 const HEADERS_MAX: usize = 100;
 
+/// The limit for a record that is shown whole, with all its headers.
+pub(super) const WHOLE: usize = usize::MAX;
+
 const KEY_SCHEMA: &[u8] = b"__key_schema_id";
 const VALUE_SCHEMA: &[u8] = b"__value_schema_id";
 
@@ -37,6 +41,8 @@ pub(super) struct Decoder {
     mask: Mask,
     /// For values that name no schema.
     chosen: Option<ChosenSchema>,
+    /// For the topic of a stream or table.
+    keys: Option<KeyLayout>,
 }
 
 /// A record, fetched or read from a log.
@@ -72,11 +78,20 @@ pub(super) struct DecodedRecord<'a> {
     pub(super) value: Content<'a>,
     /// Why the value does not match the chosen schema.
     problem: Option<String>,
+    /// The window in the key.
+    window: Option<Window>,
+    /// Whether the key is shown with its bytes, since its text does not tell them.
+    shows_key_bytes: bool,
 }
 
 impl Decoder {
-    pub(super) fn new(schemas: Option<Schemas>, mask: &Mask, chosen: Option<ChosenSchema>) -> Self {
-        Self { schemas, unknown: HashSet::new(), mask: mask.clone(), chosen }
+    pub(super) fn new(
+        schemas: Option<Schemas>,
+        mask: &Mask,
+        chosen: Option<ChosenSchema>,
+        keys: Option<KeyLayout>,
+    ) -> Self {
+        Self { schemas, unknown: HashSet::new(), mask: mask.clone(), chosen, keys }
     }
 
     pub(super) async fn read<'a>(&mut self, record: impl Into<RawRecord<'a>>) -> DecodedRecord<'a> {
@@ -85,7 +100,7 @@ impl Decoder {
             record.headers.iter().find(|(name, _)| *name == wanted).and_then(|(_, value)| *value)
         };
         let (key_schema, value_schema) = (header(KEY_SCHEMA), header(VALUE_SCHEMA));
-        let key = self.content(record.key, key_schema).await;
+        let (key, window) = self.key(record.key, key_schema).await;
         let mut value = self.content(record.value, value_schema).await;
         let mut problem = None;
         if let (Some(chosen), Some(bytes)) = (&self.chosen, record.value)
@@ -98,7 +113,23 @@ impl Decoder {
             }
         }
         let (key, value) = (self.mask.hide_in_key(key), self.mask.hide_in_value(value));
-        DecodedRecord { record, key, value, problem }
+        let shows_key_bytes = self.keys.is_some() && self.mask.is_empty();
+        DecodedRecord { record, key, value, problem, window, shows_key_bytes }
+    }
+
+    async fn key<'a>(
+        &mut self,
+        bytes: Option<&'a [u8]>,
+        header: Option<&[u8]>,
+    ) -> (Content<'a>, Option<Window>) {
+        let (Some(layout), Some(bytes)) = (self.keys, bytes) else {
+            return (self.content(bytes, header).await, None);
+        };
+        let (key, window) = layout.split(bytes);
+        match layout.number(key) {
+            Some(json) => (Content::Decoded { json, schema: None, size: key.len() }, window),
+            None => (self.content(Some(key), header).await, window),
+        }
     }
 
     async fn content<'a>(&mut self, bytes: Option<&'a [u8]>, header: Option<&[u8]>) -> Content<'a> {
@@ -134,8 +165,10 @@ impl DecodedRecord<'_> {
     /// The record for the page, with at most `limit` bytes of key and value.
     pub(super) fn to_json(&self, limit: usize) -> Value {
         let record = &self.record;
-        let headers = record.headers.iter().take(HEADERS_MAX).map(|(name, value)| {
-            json!({"name": String::from_utf8_lossy(name), "value": Content::of(*value).to_json(HEADER_BYTES_MAX)})
+        let (headers_max, header_bytes_max) =
+            if limit == WHOLE { (WHOLE, WHOLE) } else { (HEADERS_MAX, HEADER_BYTES_MAX) };
+        let headers = record.headers.iter().take(headers_max).map(|(name, value)| {
+            json!({"name": String::from_utf8_lossy(name), "value": Content::of(*value).to_json(header_bytes_max)})
         });
         let headers: Vec<Value> = headers.collect();
         let mut shown = json!({
@@ -146,6 +179,16 @@ impl DecodedRecord<'_> {
             "value": self.value.to_json(limit),
             "headers": headers,
         });
+        if record.headers.len() > headers_max {
+            shown["headersLeftOut"] = (record.headers.len() - headers_max).into();
+        }
+        if let Some(key) = record.key.filter(|key| self.shows_key_bytes && key.len() <= limit / 2) {
+            shown["key"]["hex"] = hex(key).into();
+            shown["key"]["size"] = key.len().into();
+        }
+        if let Some(Window { start, end }) = self.window {
+            shown["window"] = json!({"start": start, "end": end});
+        }
         if let Some(problem) = &self.problem {
             shown["problem"] = problem.as_str().into();
         }
@@ -155,5 +198,37 @@ impl DecodedRecord<'_> {
             });
         }
         shown
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn shown(mask: &Mask, key: &[u8], headers: Vec<RawHeader<'_>>, limit: usize) -> Value {
+        let fields = json!([{"schema": {"type": "INTEGER"}, "type": "KEY"}]);
+        let keys = KeyLayout::of(&json!({"keyFormat": "KAFKA", "fields": fields, "windowType": "TUMBLING"}));
+        let record = RawRecord { partition: 0, offset: 0, time: 0, key: Some(key), value: None, headers };
+        Decoder::new(None, mask, None, keys).read(record).await.to_json(limit)
+    }
+
+    #[tokio::test]
+    async fn windowed_key_is_readable_unless_it_is_hidden() {
+        let key = [&7_i32.to_be_bytes()[..], &5_i64.to_be_bytes()].concat();
+        let record = shown(&Mask::default(), &key, Vec::new(), 100).await;
+        assert_eq!(record["key"], json!({"text": "7", "size": 12, "hex": "000000070000000000000005"}));
+        assert_eq!(record["window"], json!({"start": 5, "end": null}));
+        let mask = "t:key".parse::<crate::server::Masks>().unwrap().of("t");
+        assert_eq!(shown(&mask, &key, Vec::new(), 100).await["key"], json!({"text": "[hidden]", "size": 8}));
+    }
+
+    #[tokio::test]
+    async fn headers_are_marked_as_cut_or_whole() {
+        let value = [b'x'; HEADER_BYTES_MAX + 1];
+        let headers = vec![(&b"h"[..], Some(&value[..])); HEADERS_MAX + 2];
+        let cut = shown(&Mask::default(), b"", headers.clone(), 100).await;
+        assert_eq!((&cut["headersLeftOut"], &cut["headers"][0]["value"]["isCut"]), (&json!(2), &json!(true)));
+        let whole = shown(&Mask::default(), b"", headers, WHOLE).await;
+        assert_eq!(whole["headers"][HEADERS_MAX + 1]["value"]["text"].as_str().unwrap().len(), value.len());
     }
 }

@@ -8,18 +8,20 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use ottla_client::TopicPartition;
+use ottla_client::admin::IsolationLevel;
 use ottla_registry::api::Request;
 use serde_json::json;
 
 use super::chosen_schema::ChosenSchema;
-use super::decoder::Decoder;
+use super::decoder::{Decoder, WHOLE};
 use super::page::{Page, named};
-use super::reader::{Place, Reader, described, no_record, ranges, record_at};
-use super::{Answer, Context, Services, parse, reply};
+use super::reader::{Place, Reader, any_record_at, described, no_record, ranges};
+use super::{Answer, Context, Services, parse, reply, sql_keys};
 use crate::core::content::Content;
 use crate::core::filter::Filter;
 use crate::core::masks::Mask;
 use crate::core::range::{PagePositions, Start};
+use crate::core::sql_key::KeyLayout;
 use crate::server::error::ApiError;
 use crate::server::lines::{Ended, Lines, respond};
 
@@ -46,6 +48,7 @@ pub(super) struct Selection {
     pub(super) filter: Filter,
     pub(super) mask: Mask,
     pub(super) chosen: Option<ChosenSchema>,
+    pub(super) keys: Option<KeyLayout>,
 }
 
 impl Selection {
@@ -61,7 +64,17 @@ impl Selection {
         let filter =
             Filter::new(filled("key"), filled("kind").unwrap_or("text"), filled("find").unwrap_or_default());
         let places = filled("at").map(PagePositions::parse).transpose().map_err(|error| bad(&error))?;
+        let isolation = match filled("isolation") {
+            None | Some("read_uncommitted") => IsolationLevel::ReadUncommitted,
+            Some("read_committed") => IsolationLevel::ReadCommitted,
+            Some(other) => {
+                return Err(bad(&format!(
+                    "isolation must be read_committed or read_uncommitted, not '{other}'"
+                )));
+            }
+        };
         let place = Place {
+            isolation,
             start: Start::parse(filled("from").unwrap_or("newest")).map_err(|error| bad(&error))?,
             until: filled("until").map(|text| parse(text, "until")).transpose()?,
             places: places.unwrap_or_default(),
@@ -75,12 +88,18 @@ impl Selection {
             filter: filter.map_err(|error| bad(&error))?,
             mask,
             chosen,
+            keys: None,
         })
     }
 
     /// Decodes the records of this request.
     pub(super) fn decoder(&self, services: &Services) -> Decoder {
-        Decoder::new(services.schemas.clone(), &self.mask, self.chosen.clone())
+        Decoder::new(services.schemas.clone(), &self.mask, self.chosen.clone(), self.keys)
+    }
+
+    /// Whether any record may have a text that its bytes do not contain.
+    pub(super) const fn decodes_all(&self) -> bool {
+        self.chosen.is_some() || self.keys.is_some()
     }
 
     /// Whether a record with this timestamp is selected.
@@ -98,7 +117,8 @@ impl Selection {
 pub(super) async fn read(context: &Context, topic: &str, request: &Request) -> Answer {
     context.check_secrets(topic)?;
     let chosen = ChosenSchema::of(context, topic, request).await?;
-    let selection = Selection::read(topic, request, context.mask(topic), chosen)?;
+    let mut selection = Selection::read(topic, request, context.mask(topic), chosen)?;
+    selection.keys = sql_keys::layout(context, topic).await;
     let place = context.services.reader()?;
     let partitions = described(&context.access.admin, topic, selection.partition).await?;
     let (access, services) = (Arc::clone(&context.access), Arc::clone(&context.services));
@@ -111,7 +131,7 @@ pub(super) async fn read(context: &Context, topic: &str, request: &Request) -> A
                 if !ranges.missing.is_empty() {
                     lines.put(&json!({"missing": named(&ranges.missing)})).await?;
                 }
-                let mut reader = Reader::new(&access)?;
+                let mut reader = Reader::new(&access, selection.place.isolation)?;
                 reader.assign(ranges.units, true).await?;
                 return Box::pin(follow(reader, decoder, &selection.filter, lines)).await;
             }
@@ -152,7 +172,7 @@ async fn follow(
 }
 
 /// Shows a single record, or returns its key or value for a download: `?part=value`. With `form=text`, data with a schema is JSON, and binary
-/// data is in hexadecimal digits.
+/// data is in hexadecimal digits. With `whole=all`, the record is shown without limits.
 pub(super) async fn one(
     context: &Context,
     topic: &str,
@@ -174,13 +194,16 @@ pub(super) async fn one(
     };
     let mask = context.mask(topic);
     let chosen = ChosenSchema::of(context, topic, request).await?;
-    let mut decoder = Decoder::new(context.services.schemas.clone(), &mask, chosen);
+    let keys = sql_keys::layout(context, topic).await;
+    let mut decoder = Decoder::new(context.services.schemas.clone(), &mask, chosen, keys);
     let _permit = context.services.reader()?;
-    let records = record_at(&context.access, &place, offset).await?;
+    let (records, is_committed) = any_record_at(&context.access, &place, offset).await?;
     let record = records.iter().next().ok_or_else(|| no_record(&place, offset))?;
     let Some(part) = part else {
-        let record = decoder.read(record).await;
-        return Ok(reply(&record.to_json(OPENED_BYTES_MAX)));
+        let limit = if request.parameter("whole") == Some("all") { WHOLE } else { OPENED_BYTES_MAX };
+        let mut shown = decoder.read(record).await.to_json(limit);
+        shown["isCommitted"] = is_committed.into();
+        return Ok(reply(&shown));
     };
     let bytes = if part == "key" { record.key_bytes() } else { record.value_bytes() }.unwrap_or_default();
     let name = format!("{place}-{offset}-{part}");

@@ -25,6 +25,7 @@ mod scan;
 mod schemas;
 mod search;
 mod sql;
+mod sql_keys;
 mod topic_use;
 mod topics;
 mod webhooks;

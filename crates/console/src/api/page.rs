@@ -23,6 +23,8 @@ pub(super) struct Page<'a> {
     /// The number of written records.
     pub(super) found: usize,
     pub(super) missing: Missing,
+    /// As in [`Ranges`].
+    pending: i64,
 }
 
 impl<'a> Page<'a> {
@@ -36,7 +38,7 @@ impl<'a> Page<'a> {
                 merge.set_bound(*partition, *time);
             }
         }
-        Self { selection, merge, found: 0, missing: ranges.missing.clone() }
+        Self { selection, merge, found: 0, missing: ranges.missing.clone(), pending: ranges.pending }
     }
 
     /// Whether the page has as many records as requested.
@@ -62,7 +64,7 @@ impl<'a> Page<'a> {
         mut decoder: Decoder,
         lines: &mut Lines,
     ) -> Result<(), Ended> {
-        let mut reader = Reader::new(access)?;
+        let mut reader = Reader::new(access, self.selection.place.isolation)?;
         loop {
             self.write(lines).await?;
             let wanted = self.merge.wanted(self.selection.limit - self.found);
@@ -128,6 +130,7 @@ impl<'a> Page<'a> {
             "found": self.found,
             "next": next,
             "missing": named(&self.missing),
+            "pending": self.pending,
         }})
     }
 }

@@ -42,6 +42,8 @@ pub(super) struct Ranges {
     /// The timestamp of the first record to read, if it is known. For the newest records, that of the last record.
     pub(super) times: BTreeMap<i32, i64>,
     pub(super) missing: Missing,
+    /// Offsets that are left out because a transaction before them is open.
+    pub(super) pending: i64,
 }
 
 /// The requested part of a topic.
@@ -52,6 +54,14 @@ pub(super) struct Place {
     pub(super) until: Option<i64>,
     /// Where the previous page ended.
     pub(super) places: PagePositions,
+    pub(super) isolation: IsolationLevel,
+}
+
+impl Place {
+    /// Everything from this start on.
+    pub(super) fn starting(start: Start, isolation: IsolationLevel) -> Self {
+        Self { start, until: None, places: PagePositions::default(), isolation }
+    }
 }
 
 /// Reads a single record. It is the first one of the result.
@@ -63,14 +73,15 @@ pub(super) async fn record_at(
     access: &ClusterAccess,
     place: &TopicPartition,
     offset: i64,
+    isolation: IsolationLevel,
 ) -> Result<ConsumerRecords, ApiError> {
     let partitions = described(&access.admin, &place.topic, Some(place.partition)).await?;
-    let start = Place { start: Start::Offset(offset), until: None, places: PagePositions::default() };
+    let start = Place::starting(Start::Offset(offset), isolation);
     let ranges = ranges(&access.admin, &place.topic, &partitions, &start).await?;
     if let Some(reason) = ranges.missing.values().next() {
         return Err(ApiError::new(503, format!("{place} cannot be read: {reason}")));
     }
-    let mut reader = Reader::new(access)?;
+    let mut reader = Reader::new(access, isolation)?;
     reader.assign(ranges.units, false).await?;
     while !reader.is_done() {
         let round = reader.next().await?;
@@ -85,6 +96,21 @@ pub(super) async fn record_at(
         }
     }
     Err(no_record(place, offset))
+}
+
+/// Reads a single record as [`record_at`] does, and says whether it is committed. Otherwise its transaction was aborted, or it or an
+/// earlier one is open.
+pub(super) async fn any_record_at(
+    access: &ClusterAccess,
+    place: &TopicPartition,
+    offset: i64,
+) -> Result<(ConsumerRecords, bool), ApiError> {
+    match Box::pin(record_at(access, place, offset, IsolationLevel::ReadCommitted)).await {
+        Err(error) if error.status == 404 => {
+            Ok((Box::pin(record_at(access, place, offset, IsolationLevel::ReadUncommitted)).await?, false))
+        }
+        records => Ok((records?, true)),
+    }
 }
 
 pub(super) fn no_record(place: &TopicPartition, offset: i64) -> ApiError {
@@ -215,12 +241,18 @@ pub(super) async fn ranges(
     let period = Period::ask(admin, &led, place).await;
     let (starts, mut ends) =
         tokio::join!(listed(admin, &led, OffsetSpec::Earliest), listed(admin, &led, OffsetSpec::Latest));
+    let is_committed = place.isolation == IsolationLevel::ReadCommitted;
+    let latest = led.iter().filter(|_| is_committed).map(|partition| (partition.clone(), OffsetSpec::Latest));
+    let mut stable_ends = admin.list_offsets(latest.collect(), IsolationLevel::ReadCommitted).await;
     let mut failure = None;
     for (partition, start) in starts {
         let Some(end) = ends.remove(&partition) else { continue };
-        let (start, end) = match (start, end) {
-            (Ok(start), Ok(end)) => (start.offset.0, end.offset.0.max(start.offset.0)),
-            (Err(error), _) | (_, Err(error)) => {
+        let stable = stable_ends.remove(&partition).unwrap_or_else(|| end.clone());
+        let (start, end, stable) = match (start, end, stable) {
+            (Ok(start), Ok(end), Ok(stable)) => {
+                (start.offset.0, end.offset.0.max(start.offset.0), stable.offset.0)
+            }
+            (Err(error), ..) | (_, Err(error), _) | (.., Err(error)) => {
                 ranges.missing.insert(partition.partition, error.to_string());
                 failure = Some(error);
                 continue;
@@ -235,6 +267,8 @@ pub(super) async fn ranges(
             (_, Some(first)) => (first.max(start), end),
             (from, None) => (from.first((start, end), at_time), end),
         };
+        ranges.pending += (end - stable.max(first)).max(0);
+        let end = end.min(stable);
         if place.start == Start::End || first < end {
             let time =
                 period.starts.get(&partition).filter(|found| known.is_none() && found.timestamp.0 >= 0);
@@ -288,8 +322,8 @@ impl Period {
 }
 
 impl Reader {
-    pub(super) fn new(access: &ClusterAccess) -> Result<Self, ApiError> {
-        Ok(Self { consumer: access.consumer()?, ends: None, left: (0, Instant::now()) })
+    pub(super) fn new(access: &ClusterAccess, isolation: IsolationLevel) -> Result<Self, ApiError> {
+        Ok(Self { consumer: access.consumer(isolation)?, ends: None, left: (0, Instant::now()) })
     }
 
     /// Reads these ranges next. With `is_live`, follows new records from the start of each range.

@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
+use ottla_client::admin::IsolationLevel;
 use ottla_record::{Batch, Batches, Decompressor, Magic, Record};
 use parking_lot::Mutex;
 use rustix::process::nice;
@@ -80,7 +81,7 @@ impl Scan {
         units: Vec<Unit>,
     ) -> Arc<Self> {
         let has_schemas = match &services.schemas {
-            _ if selection.chosen.is_some() => true,
+            _ if selection.decodes_all() => true,
             None => false,
             Some(schemas) => {
                 let subjects = schemas.registry().request("GET", "/subjects?deleted=true", None).await;
@@ -153,6 +154,12 @@ impl Scan {
             let (first, mut next) = (done.end, done.end);
             let len = self.node.read_log(&unit.partition, first, &mut buffer);
             for batch in Batches::new(&buffer[..len.unwrap_or_default()]).map_while(Result::ok) {
+                // Only a fetch tells whether a transaction was aborted.
+                if batch.attributes.is_transactional()
+                    && self.selection.place.isolation == IsolationLevel::ReadCommitted
+                {
+                    break;
+                }
                 self.search_batch(&batch, unit, tools, &mut done);
                 next = next.max(batch.next_offset().0);
                 done.time = Some(batch.max_timestamp.0).filter(|time| *time >= 0);
@@ -225,7 +232,7 @@ impl Scan {
 
     /// Whether a record matches, or may match after it is decoded with its schema.
     fn may_be_found(&self, record: &Record<'_>) -> bool {
-        if self.selection.chosen.is_some() {
+        if self.selection.decodes_all() {
             return true;
         }
         // The schema id is in a header, or in the first five bytes, which begin with 0.

@@ -112,7 +112,7 @@ impl Page<'_> {
         lines: &mut Lines,
     ) -> Result<(), Ended> {
         let Selection { filter, limit, .. } = self.selection;
-        let mut reader = Reader::new(access)?;
+        let mut reader = Reader::new(access, self.selection.place.isolation)?;
         reader.assign(ranges, false).await?;
         let mut said: Option<Instant> = None;
         while !reader.is_done() && !self.is_full() {

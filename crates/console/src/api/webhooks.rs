@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use ottla_client::admin::IsolationLevel;
 use ottla_gateway::webhook::{TOPIC, TopicState};
 use serde_json::{Value, json};
 
 use super::reader::{Place, Reader, SILENT, described, ranges};
 use super::rights::{Purpose, need_cluster};
 use super::{Answer, Context, reply};
-use crate::core::range::{PagePositions, Start};
+use crate::core::range::Start;
 use crate::server::access::{ClusterAccess, READ};
 use crate::server::error::ApiError;
 
@@ -41,13 +42,13 @@ async fn read(context: &Context, access: &ClusterAccess) -> Result<TopicState, A
         Err(error) if error.status == 404 => return Ok(state),
         partitions => partitions?,
     };
-    let all = Place { start: Start::Beginning, until: None, places: PagePositions::default() };
+    let all = Place::starting(Start::Beginning, IsolationLevel::ReadUncommitted);
     let ranges = ranges(&access.admin, TOPIC, &partitions, &all).await?;
     if let Some(reason) = ranges.missing.values().next() {
         return Err(ApiError::new(503, format!("{TOPIC} cannot be read: {reason}")));
     }
     let _permit = context.services.reader()?;
-    let mut reader = Reader::new(access)?;
+    let mut reader = Reader::new(access, all.isolation)?;
     reader.assign(ranges.units, false).await?;
     while !reader.is_done() {
         let round = reader.next().await?;

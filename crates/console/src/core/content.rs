@@ -116,7 +116,7 @@ fn beginning(text: &str, limit: usize) -> Cow<'_, str> {
     Cow::Borrowed(&text[..text.floor_char_boundary(limit)])
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     use std::fmt::Write as _;
     let mut text = String::with_capacity(2 * bytes.len());
     for byte in bytes {

@@ -22,6 +22,7 @@ pub(crate) mod reset;
 pub(crate) mod roles;
 pub(crate) mod script;
 pub(crate) mod secrets;
+pub(crate) mod sql_key;
 pub(crate) mod tail;
 pub(crate) mod traffic;
 pub(crate) mod units;

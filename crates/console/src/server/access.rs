@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, TopicSelector};
+use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, IsolationLevel, TopicSelector};
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::producer::{Producer, ProducerConfig};
 use ottla_client::{Admin, ClientConfig, ConfigError};
@@ -208,7 +208,11 @@ impl ClusterAccess {
     }
 
     /// A consumer without a group.
-    pub(crate) fn consumer(&self) -> Result<Consumer, ApiError> {
+    pub(crate) fn consumer(&self, isolation: IsolationLevel) -> Result<Consumer, ApiError> {
+        let isolation = match isolation {
+            IsolationLevel::ReadCommitted => "read_committed",
+            IsolationLevel::ReadUncommitted => "read_uncommitted",
+        };
         let settings = with(
             &self.settings,
             &[
@@ -218,6 +222,7 @@ impl ClusterAccess {
                 ("fetch.max.bytes", FETCH_BYTES_MAX),
                 // After a seek, the consumer first waits for the previous fetch.
                 ("fetch.max.wait.ms", "50"),
+                ("isolation.level", isolation),
                 ("max.poll.records", "2000"),
             ],
         );

@@ -1,0 +1,35 @@
+//! Asks the SQL server how the keys of a topic are written.
+
+use std::time::Duration;
+
+use ottla_client::schema_registry::HttpStream;
+use serde_json::{Value, json};
+
+use super::Context;
+use crate::core::secrets::is_command_topic;
+use crate::core::sql_key::KeyLayout;
+
+/// How long messages wait for the SQL server. After that their keys are shown as bytes.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The layout of keys, if the topic belongs to a stream or table with windows or binary numbers in its keys.
+pub(super) async fn layout(context: &Context, topic: &str) -> Option<KeyLayout> {
+    let host = context.services.sql.as_deref()?;
+    let asked = async {
+        // A server that was never used would start, and create its topic.
+        let topics = context.access.admin.list_topics().await.ok()?;
+        topics.iter().find(|topic| is_command_topic(&topic.name))?;
+        let lists = run(host, "SHOW TABLES; SHOW STREAMS;").await?;
+        let lists = [&lists[0]["tables"], &lists[1]["streams"]];
+        let mut sources = lists.into_iter().filter_map(Value::as_array).flatten();
+        let name = sources.find(|source| source["topic"] == topic)?["name"].as_str()?;
+        let described = run(host, &format!("DESCRIBE `{}`;", name.replace('`', "``"))).await?;
+        KeyLayout::of(&described[0]["sourceDescription"])
+    };
+    tokio::time::timeout(TIMEOUT, Box::pin(asked)).await.ok()?
+}
+
+async fn run(host: &str, statements: &str) -> Option<Value> {
+    let mut answer = HttpStream::post(host, "/ksql", &json!({"ksql": statements}).to_string()).await.ok()?;
+    serde_json::from_str(&answer.text().await.ok()?).ok()
+}

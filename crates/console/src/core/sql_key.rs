@@ -1,0 +1,106 @@
+//! Reads the keys of SQL's streams and tables, whose bytes do not show what they are.
+
+use serde_json::Value;
+
+/// How a stream or table writes its keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct KeyLayout {
+    number: Option<NumberType>,
+    window: Option<WindowType>,
+}
+
+/// A number in the format `KAFKA`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum NumberType {
+    Integer,
+    Bigint,
+    Double,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum WindowType {
+    /// The key ends with the start of its window.
+    Time,
+    /// The key ends with the end of its window, and then the start.
+    Session,
+}
+
+/// The window of a key, in milliseconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Window {
+    pub(crate) start: i64,
+    /// Only sessions have their end in the key.
+    pub(crate) end: Option<i64>,
+}
+
+impl KeyLayout {
+    /// The layout in the `sourceDescription` of `DESCRIBE`; none if the keys have neither windows nor binary numbers.
+    pub(crate) fn of(description: &Value) -> Option<Self> {
+        let mut fields = description["fields"].as_array()?.iter();
+        let key = fields.find(|field| field["type"] == "KEY").filter(|_| description["keyFormat"] == "KAFKA");
+        let number = match key.and_then(|key| key["schema"]["type"].as_str()) {
+            Some("INTEGER") => Some(NumberType::Integer),
+            Some("BIGINT") => Some(NumberType::Bigint),
+            Some("DOUBLE") => Some(NumberType::Double),
+            _ => None,
+        };
+        let window = description["windowType"].as_str();
+        let window =
+            window.map(|name| if name == "SESSION" { WindowType::Session } else { WindowType::Time });
+        (number.is_some() || window.is_some()).then_some(Self { number, window })
+    }
+
+    /// The bytes of a key before its window, and the window. A key that is too short for one stays whole.
+    pub(crate) fn split(self, key: &[u8]) -> (&[u8], Option<Window>) {
+        let split = || {
+            let (rest, start) = key.split_last_chunk()?;
+            let start = i64::from_be_bytes(*start);
+            if self.window? == WindowType::Time {
+                return Some((rest, Some(Window { start, end: None })));
+            }
+            let (rest, end) = rest.split_last_chunk()?;
+            Some((rest, Some(Window { start, end: Some(i64::from_be_bytes(*end)) })))
+        };
+        split().unwrap_or((key, None))
+    }
+
+    /// The number in a key without its window, if keys are numbers and this one has the right length.
+    pub(crate) fn number(self, key: &[u8]) -> Option<String> {
+        Some(match self.number? {
+            NumberType::Integer => i32::from_be_bytes(key.try_into().ok()?).to_string(),
+            NumberType::Bigint => i64::from_be_bytes(key.try_into().ok()?).to_string(),
+            NumberType::Double => format!("{:?}", f64::from_be_bytes(key.try_into().ok()?)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn layout(format: &str, key: &str, window: Option<&str>) -> Option<KeyLayout> {
+        let fields = json!([{"schema": {"type": key}, "type": "KEY"}, {"schema": {"type": "BIGINT"}}]);
+        KeyLayout::of(&json!({"keyFormat": format, "fields": fields, "windowType": window}))
+    }
+
+    #[test]
+    fn numbers_by_their_type() {
+        let number = |key, bytes: &[u8]| layout("KAFKA", key, None)?.number(bytes);
+        assert_eq!(number("INTEGER", b"ABCD").unwrap(), "1094861636");
+        assert_eq!(number("BIGINT", &(-7_i64).to_be_bytes()).unwrap(), "-7");
+        assert_eq!(number("DOUBLE", &1.5_f64.to_be_bytes()).unwrap(), "1.5");
+        assert_eq!(number("BIGINT", b"ABCD"), None);
+        assert_eq!([layout("KAFKA", "STRING", None), layout("JSON", "INTEGER", None)], [None, None]);
+    }
+
+    #[test]
+    fn windows_at_the_end_of_keys() {
+        let key = [&b"a"[..], &9_i64.to_be_bytes(), &5_i64.to_be_bytes()].concat();
+        let of = |window| layout("KAFKA", "STRING", Some(window)).unwrap();
+        assert_eq!(of("SESSION").split(&key), (&key[..1], Some(Window { start: 5, end: Some(9) })));
+        assert_eq!(of("TUMBLING").split(&key), (&key[..9], Some(Window { start: 5, end: None })));
+        assert_eq!(of("SESSION").split(&key[..9]), (&key[..9], None));
+    }
+}
