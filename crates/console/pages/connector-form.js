@@ -3,7 +3,7 @@
 import { change, get } from "./api.js";
 import { ottla } from "./command.js";
 import { ask } from "./dialog.js";
-import { failure, field, fill, h, select } from "./dom.js";
+import { concern, failure, field, fill, h, select } from "./dom.js";
 
 /** @typedef {{class: string, type: string, version: string}} Plugin */
 /**
@@ -32,6 +32,7 @@ export async function askForConnector(signal) {
     { required: true, change: () => void load() },
   );
   const fields = h("div");
+  const warned = h("div", { role: "status" });
   const more = h("textarea", { rows: 3, spellcheck: false, placeholder: "KEY=VALUE" });
   /** @type {Map<string, {input: HTMLInputElement | HTMLSelectElement, problem: HTMLElement}>} */
   const inputs = new Map();
@@ -53,20 +54,24 @@ export async function askForConnector(signal) {
   const passwords = new Set();
   /**
    * @param {Record<string, string>} chosen
-   * @returns {Promise<Setting[]>}
+   * @returns {Promise<{known: Setting[], warnings: string[]}>}
    */
   const check = async (chosen) => {
-    /** @type {{settings: Setting[]}} */
-    const { settings: known } = await change("POST", ["connector-plugins", kind.value], { settings: chosen });
+    /** @type {{settings: Setting[], warnings: string[]}} */
+    const { settings: known, warnings } = await change("POST", ["connector-plugins", kind.value], { settings: chosen });
     for (const { name: key, type } of known) if (type === "PASSWORD") passwords.add(key);
-    return known;
+    return { known, warnings };
   };
+  /** The warnings that the user has seen. */
+  let seen = "";
   const load = async () => {
     inputs.clear();
     fill(fields);
+    fill(warned);
+    seen = "";
     if (!kind.value) return;
     try {
-      const known = await check(settings());
+      const { known } = await check(settings());
       fill(
         fields,
         known.filter((setting) => setting.isMain).map((setting) => settingField(setting, inputs)),
@@ -91,6 +96,7 @@ export async function askForConnector(signal) {
       field("Plugin", kind, "ottla connect install adds more plugins."),
       fields,
       field("More configuration, one key per line", more),
+      warned,
     ],
     command: () => {
       const { "connector.class": id, ...others } = settings();
@@ -102,11 +108,17 @@ export async function askForConnector(signal) {
     action: "Create",
     run: async () => {
       const chosen = settings();
-      const wrong = (await check(chosen)).filter((setting) => setting.errors.length);
+      const { known, warnings } = await check(chosen);
+      const wrong = known.filter((setting) => setting.errors.length);
       for (const { problem } of inputs.values()) fill(problem);
       for (const { name: key, errors } of wrong) fill(inputs.get(key)?.problem ?? h("p"), errors.join(" "));
       const [first] = wrong;
       if (first) throw new Error(`${first.name}: ${first.errors.join(" ")}`);
+      fill(warned, warnings.map((text) => concern({ isUrgent: false, text, remedy: "" })));
+      if (warnings.length && seen !== JSON.stringify(warnings)) {
+        seen = JSON.stringify(warnings);
+        throw new Error("Read the warnings above. To create the connector all the same, press Create again.");
+      }
       await change("POST", ["connectors"], { name: name.value, settings: chosen });
     },
   });

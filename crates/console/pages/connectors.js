@@ -4,7 +4,8 @@ import { change, get, session } from "./api.js";
 import { ottla } from "./command.js";
 import { askForConnector } from "./connector-form.js";
 import { ask } from "./dialog.js";
-import { button, concern, fill, h, heading, Part, renew } from "./dom.js";
+import { button, concern, fill, h, heading, Part, place, renew } from "./dom.js";
+import { plural } from "./format.js";
 
 /**
  * @typedef {object} Connector
@@ -15,6 +16,8 @@ import { button, concern, fill, h, heading, Part, renew } from "./dom.js";
  * @property {string} worker
  * @property {{id: number, state: string}[]} tasks
  * @property {Failure[]} failures
+ * @property {string[]} warnings
+ * @property {{topic: string, count: number, cause: string | null}} [deadLetters]
  * @property {Record<string, string>} settings
  * @property {"ottla" | "java" | null} runtime null if the worker does not tell it
  * @property {string | null} runtimeReason the setting that needs Java
@@ -97,7 +100,7 @@ export class ConnectorsPage extends Part {
    * @param {() => Promise<void>} load
    */
   connector(connector, load) {
-    const { name, state, tasks, failures, settings } = connector;
+    const { name, state, tasks, failures, warnings, deadLetters, settings } = connector;
     const hasFailed = failures.some((failure) => !failure.isRetrying);
     const act = (/** @type {string} */ action, /** @type {string} */ text) => async () => {
       const isDelete = action === "delete";
@@ -148,6 +151,7 @@ export class ConnectorsPage extends Part {
           { class: failures.length ? "bad" : null },
           hasFailed ? "failed" : failures.length ? "trying again" : (state ?? "starting").toLowerCase(),
         ),
+        warnings.length ? h("span", { class: "warn" }, ` with ${plural(warnings.length, "warning")}`) : null,
         `, ${running} of ${tasks.length} tasks running, ${connector.type ?? "unknown"}, `,
         h("code", null, connector.class),
         connector.runtime === "java"
@@ -164,6 +168,19 @@ export class ConnectorsPage extends Part {
           h("details", null, h("summary", null, "Stack trace"), h("pre", { tabindex: 0 }, trace)),
         ),
       ),
+      warnings.map((text) => concern({ isUrgent: false, text, remedy: "" })),
+      warnings.length
+        ? h("p", { class: "hint" }, "Warnings about past events stay until ", h("code", null, ottla("connector", "clear-warnings", name)))
+        : null,
+      deadLetters &&
+        concern(
+          {
+            isUrgent: false,
+            text: `${plural(deadLetters.count, "message")} could not be written.`,
+            remedy: deadLetters.cause ? `The last one: ${deadLetters.cause}` : "",
+          },
+          h("a", { href: place(["topics", deadLetters.topic]) }, `See them in ${deadLetters.topic}`),
+        ),
       h(
         "details",
         null,

@@ -111,7 +111,7 @@ export class OverviewPage extends Part {
       refresh(
         state,
         isHealthy ? h("p", { class: "well" }, "The cluster is healthy.") : null,
-        concerns.map((/** @type {any} */ each) => concern(each, groupLinks(each.groups))),
+        concerns.map((/** @type {any} */ each) => concern(each, links(each))),
         failures.map(failure),
       );
       refresh(
@@ -153,8 +153,9 @@ export function trafficCharts({ messages, bytes: written }) {
   ];
 }
 
-/** @param {string[]} groups */
-function groupLinks(groups) {
+/** @param {{groups: string[], connector: string | null}} concern */
+function links({ groups, connector }) {
+  if (connector) return h("p", { class: "links" }, h("a", { href: place(["connectors"]) }, connector));
   if (groups.length === 0) return null;
   return h(
     "p",

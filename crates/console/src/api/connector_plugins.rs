@@ -35,7 +35,7 @@ async fn list(worker: &Rest) -> Answer {
     Ok(reply(&json!({"plugins": plugins})))
 }
 
-/// `{"settings": {"topics": "orders"}}`: validates the settings, and returns description and errors of each. Creates nothing.
+/// `{"settings": {"topics": "orders"}}`: validates the settings, and returns description and errors of each, and warnings. Creates nothing.
 async fn check(worker: &Rest, class: &str, request: &Request) -> Answer {
     let mut settings = match request.object()?.remove("settings") {
         Some(Value::Object(settings)) => settings,
@@ -49,7 +49,8 @@ async fn check(worker: &Rest, class: &str, request: &Request) -> Answer {
     let found = found.map_err(refused)?;
     let configs = found["configs"].as_array().into_iter().flatten();
     let settings: Vec<Value> = configs.filter_map(setting).collect();
-    Ok(reply(&json!({"settings": settings})))
+    let warnings = found["warnings"].as_array().cloned().unwrap_or_default();
+    Ok(reply(&json!({"settings": settings, "warnings": warnings})))
 }
 
 fn setting(config: &Value) -> Option<Value> {

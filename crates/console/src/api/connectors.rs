@@ -6,13 +6,22 @@ use ottla_connect::cause::{connector_remedy, root_cause};
 use ottla_connect::rest::{Rest, RestError, escape};
 use ottla_registry::api::{Method, Request};
 use serde_json::{Value, json};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::rights::{Purpose, need_cluster};
-use super::{Answer, Context, reply, text};
+use super::{Answer, Context, connector_letters, reply, text};
+use crate::core::concern::Concern;
+use crate::core::connector_health::{self, warnings};
 use crate::server::error::ApiError;
 
 /// How long a worker may take to answer; it is slow during a rebalance.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How long the overview waits for the worker, and a list for the causes of dead letters.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// All connectors with configuration and status.
+const LIST: &str = "/connectors?expand=info&expand=status";
 
 /// The Connect worker.
 pub(super) fn worker(context: &Context) -> Result<Rest, ApiError> {
@@ -55,7 +64,7 @@ async fn create(worker: &Rest, request: &Request) -> Answer {
 }
 
 async fn list(context: &Context, worker: &Rest) -> Answer {
-    let answer = match worker.exchange("GET", "/connectors?expand=info&expand=status", None, TIMEOUT).await {
+    let answer = match worker.exchange("GET", LIST, None, TIMEOUT).await {
         Ok(answer) => answer,
         // Most clusters have no worker, which is no failure.
         Err(RestError::Unreachable { host, .. }) => return Ok(reply(&json!({"missingWorker": host}))),
@@ -65,9 +74,35 @@ async fn list(context: &Context, worker: &Rest) -> Answer {
     let configs: Vec<(&String, &Value)> =
         connectors.iter().map(|(name, known)| (*name, &known["info"]["config"])).collect();
     let settings = context.services.connector_passwords.shown(worker, &configs).await;
-    let connectors = connectors.into_iter().zip(settings);
-    let connectors = connectors.map(|((name, known), settings)| connector(name, known, settings));
-    Ok(reply(&json!({"connectors": connectors.collect::<Vec<_>>()})))
+    let letters = connector_letters::count(context, &answer).await;
+    let deadline = Instant::now() + SHORT_TIMEOUT;
+    let mut shown = Vec::new();
+    for ((name, known), settings) in connectors.into_iter().zip(settings) {
+        let mut connector = connector(name, known, settings);
+        if let Some(letters) = letters.get(name) {
+            let cause = timeout_at(deadline, Box::pin(connector_letters::cause(context, letters))).await;
+            connector["deadLetters"] =
+                json!({"topic": letters.topic, "count": letters.count, "cause": cause.ok().flatten()});
+        }
+        shown.push(connector);
+    }
+    Ok(reply(&json!({"connectors": shown})))
+}
+
+/// The warnings about groups, and those about connectors if the user may see them and the worker answers in time.
+pub(super) async fn add_concerns(context: &Context, of_groups: &[Concern]) -> Vec<Concern> {
+    let asked = async {
+        need_cluster(context, Purpose::Look, "seeing connectors").await.ok()?;
+        worker(context).ok()?.exchange("GET", LIST, None, SHORT_TIMEOUT).await.ok()
+    };
+    let connectors = timeout(SHORT_TIMEOUT, Box::pin(asked)).await.ok().flatten().unwrap_or_default();
+    let letters = connector_letters::count(context, &connectors).await;
+    let all = connectors.as_object().into_iter().flatten();
+    let all =
+        all.flat_map(|(name, known)| connector_health::concerns(name, &known["status"], letters.get(name)));
+    let mut found = connector_health::shortened(all.collect());
+    found.extend(of_groups.iter().map(|concern| connector_health::of_group(concern, &connectors)));
+    found
 }
 
 fn connector(name: &str, known: &Value, settings: Value) -> Value {
@@ -83,6 +118,7 @@ fn connector(name: &str, known: &Value, settings: Value) -> Value {
         "worker": status["connector"]["worker_id"],
         "tasks": tasks.map(|task| json!({"id": task["id"], "state": task["state"]})).collect::<Vec<_>>(),
         "failures": failures,
+        "warnings": warnings(status),
         "settings": settings,
         // Apache's own worker does not tell these.
         "runtime": status["runtime"],

@@ -3,6 +3,7 @@
 //! `GET` requests change nothing; `POST` and `DELETE` requests do. Long responses are JSON lines, the last of which may be an `error`.
 
 mod chosen_schema;
+mod connector_letters;
 mod connector_plugins;
 mod connector_secrets;
 mod connectors;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Answer, Context, reply};
+use super::{Answer, Context, connectors, reply};
 use crate::core::concern::Concern;
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
 use crate::core::traffic::{Amount, TrafficMeter};
@@ -14,7 +14,11 @@ const BUSIEST: usize = 5;
 
 pub(super) async fn show(context: &Context) -> Answer {
     let view = context.access.view().await?;
-    let groups = context.access.groups().await;
+    let mut groups = GroupView::clone(&*context.access.groups().await);
+    // A request would start a worker that was never used.
+    if groups.has_worker {
+        groups.concerns = connectors::add_concerns(context, &groups.concerns).await;
+    }
     let mut overview = describe(&view, &groups, now_ms());
     overview["busiest"] = busiest(&view, &context.access.history.lock().traffic);
     Ok(reply(&overview))

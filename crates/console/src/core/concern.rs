@@ -15,20 +15,28 @@ pub(crate) struct Concern {
     pub(crate) remedy: String,
     /// The affected groups, for links.
     pub(crate) groups: Vec<String>,
+    /// The affected connector, for a link.
+    pub(crate) connector: Option<String>,
 }
 
 impl Concern {
     pub(crate) fn urgent(text: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { is_urgent: true, text: text.into(), remedy: remedy.into(), groups: Vec::new() }
+        Self { is_urgent: true, ..Self::mild(text, remedy) }
     }
 
     pub(crate) fn mild(text: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { is_urgent: false, text: text.into(), remedy: remedy.into(), groups: Vec::new() }
+        Self {
+            is_urgent: false,
+            text: text.into(),
+            remedy: remedy.into(),
+            groups: Vec::new(),
+            connector: None,
+        }
     }
 
     pub(crate) fn to_json(&self) -> Value {
-        let Self { is_urgent, text, remedy, groups } = self;
-        json!({"isUrgent": is_urgent, "text": text, "remedy": remedy, "groups": groups})
+        let Self { is_urgent, text, remedy, groups, connector } = self;
+        json!({"isUrgent": is_urgent, "text": text, "remedy": remedy, "groups": groups, "connector": connector})
     }
 }
 

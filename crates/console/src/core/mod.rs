@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod concern;
+pub(crate) mod connector_health;
 pub(crate) mod content;
 pub(crate) mod dead_letter;
 pub(crate) mod explanation;

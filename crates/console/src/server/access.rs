@@ -7,7 +7,7 @@ use std::time::Duration;
 use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, IsolationLevel, TopicSelector};
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::producer::{Producer, ProducerConfig};
-use ottla_client::{Admin, ClientConfig, ConfigError};
+use ottla_client::{Admin, ClientConfig, ConfigError, TopicPartition};
 use ottla_link::Security;
 use ottla_wire::KafkaString;
 use parking_lot::Mutex;
@@ -58,6 +58,8 @@ pub(crate) struct ClusterAccess {
     groups: tokio::sync::Mutex<Option<(Instant, Arc<GroupView>)>>,
     /// When the cluster last confirmed that the user may describe it.
     described: Mutex<Option<Instant>>,
+    /// The causes of dead letters that were read, by partition and offset.
+    pub(crate) causes: Mutex<BTreeMap<(TopicPartition, i64), Option<String>>>,
     /// When traffic may be measured again.
     pub(super) traffic_due: Mutex<Option<Instant>>,
 }
@@ -110,6 +112,7 @@ impl ClusterAccess {
             view: tokio::sync::Mutex::default(),
             groups: tokio::sync::Mutex::default(),
             described: Mutex::default(),
+            causes: Mutex::default(),
             traffic_due: Mutex::default(),
         })
     }

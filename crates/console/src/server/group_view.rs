@@ -26,6 +26,8 @@ pub(crate) struct GroupView {
     pub(crate) concerns: Vec<Concern>,
     /// Errors of requests.
     pub(crate) failures: Vec<String>,
+    /// Whether a Connect worker runs.
+    pub(crate) has_worker: bool,
 }
 
 /// Describes all groups that the user may describe, and stores their lag in the history.
@@ -83,7 +85,8 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
         health.stuck = stuck(&partitions.into_values().collect::<Vec<_>>());
     }
     let health = behind.into_iter().map(|(.., health)| health).collect();
-    GroupView { concerns: concerns(health), failures: errors.iter().map(unlisted).collect() }
+    let has_worker = groups.iter().any(|group| group.protocol_type == "connect" && !is_empty(group));
+    GroupView { concerns: concerns(health), failures: errors.iter().map(unlisted).collect(), has_worker }
 }
 
 fn unlisted(error: &ClientError) -> String {

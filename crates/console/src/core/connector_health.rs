@@ -1,0 +1,140 @@
+//! Warnings about connectors, for the overview.
+
+use ottla_connect::cause::root_cause;
+use serde_json::Value;
+
+use super::concern::{Concern, NAMES_MAX, count, grouped};
+
+/// The messages that a sink could not write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct DeadLetters {
+    pub(crate) topic: String,
+    pub(crate) count: i64,
+    /// Partition and offset of the last one.
+    pub(crate) last: (i32, i64),
+}
+
+/// The warnings of all tasks in a connector's status, each once.
+pub(crate) fn warnings(status: &Value) -> Vec<&str> {
+    let mut found = Vec::new();
+    for task in status["tasks"].as_array().into_iter().flatten() {
+        for text in task["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            if !found.contains(&text) {
+                found.push(text);
+            }
+        }
+    }
+    found
+}
+
+/// What the overview says about a connector with this status.
+pub(crate) fn concerns(name: &str, status: &Value, letters: Option<&DeadLetters>) -> Vec<Concern> {
+    let parts = || status["tasks"].as_array().into_iter().flatten().chain([&status["connector"]]);
+    let cause = |state: &str| {
+        parts().filter(|part| part["state"] == state).find_map(|part| part["trace"].as_str()).map(root_cause)
+    };
+    let mut found = Vec::new();
+    if let Some(cause) = cause("FAILED") {
+        found.push(Concern::urgent(format!("Connector {name} has failed."), cause));
+    } else if let Some(cause) = cause("RESTARTING") {
+        found.push(Concern::mild(format!("Connector {name} keeps trying again."), cause));
+    }
+    match warnings(status)[..] {
+        [] => {}
+        [text] => found.push(Concern::mild(format!("Connector {name} has a warning."), text)),
+        ref all @ [first, ..] => {
+            found.push(Concern::mild(
+                format!("Connector {name} has {} warnings.", all.len()),
+                format!("The first: {first}"),
+            ));
+        }
+    }
+    if let Some(DeadLetters { topic, count, .. }) = letters {
+        let text = format!("Connector {name} has dead letters: {} in {topic}.", grouped(*count));
+        found.push(Concern::mild(text, "Their headers have the cause. Send them back, or empty that topic."));
+    }
+    found.iter_mut().for_each(|concern| concern.connector = Some(name.to_owned()));
+    found
+}
+
+/// The most urgent warnings, and one that counts the others.
+pub(crate) fn shortened(mut concerns: Vec<Concern>) -> Vec<Concern> {
+    concerns.sort_by_key(|concern| !concern.is_urgent);
+    if concerns.len() > NAMES_MAX + 1 {
+        let rest = concerns.split_off(NAMES_MAX);
+        let text = format!("Connectors have {}.", count(rest.len(), "more problem", "more problems"));
+        concerns.push(Concern::mild(text, "The page Connectors shows all."));
+    }
+    concerns
+}
+
+/// The warning about a group. A sink that a user has paused is not stuck.
+pub(crate) fn of_group(concern: &Concern, connectors: &Value) -> Concern {
+    let name = concern.groups.first().and_then(|group| group.strip_prefix("connect-"));
+    let is_paused = |name: &&str| connectors[*name]["status"]["connector"]["state"] == "PAUSED";
+    match name.filter(is_paused).filter(|_| concern.is_urgent) {
+        Some(name) => Concern {
+            connector: Some(name.to_owned()),
+            ..Concern::mild(
+                format!("Connector {name} is paused, and has a lag."),
+                "Resume it before retention deletes the messages.",
+            )
+        },
+        None => concern.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn texts(tasks: &Value, letters: Option<&DeadLetters>) -> Vec<String> {
+        let status = json!({"connector": {"state": "RUNNING"}, "tasks": tasks});
+        let text = |concern: Concern| format!("{} {}", concern.text, concern.remedy);
+        concerns("shop", &status, letters).into_iter().map(text).collect()
+    }
+
+    #[test]
+    fn running_connector_has_no_warnings() {
+        assert_eq!(texts(&json!([{"state": "RUNNING"}, {"state": "RESTARTING"}]), None), [""; 0]);
+    }
+
+    #[test]
+    fn warnings_of_tasks_count_once() {
+        let task = |warnings: &[&str]| json!({"state": "RUNNING", "warnings": warnings});
+        assert_eq!(texts(&json!([task(&["a"]), task(&["a"])]), None), ["Connector shop has a warning. a"]);
+        assert_eq!(
+            texts(&json!([task(&["a"]), task(&["b"])]), None),
+            ["Connector shop has 2 warnings. The first: a"]
+        );
+    }
+
+    #[test]
+    fn failure_and_dead_letters() {
+        let letters = DeadLetters { topic: "lost".to_owned(), count: 4000, last: (0, 3999) };
+        let found = texts(&json!([{"state": "FAILED", "trace": "no table"}]), Some(&letters));
+        assert_eq!(found[0], "Connector shop has failed. no table");
+        assert!(found[1].starts_with("Connector shop has dead letters: 4,000 in lost."), "{found:?}");
+    }
+
+    #[test]
+    fn many_warnings_are_counted() {
+        let mut all = vec![Concern::mild("mild", ""); 7];
+        all.push(Concern::urgent("urgent", ""));
+        let shown = shortened(all);
+        assert_eq!((&*shown[0].text, &*shown[5].text), ("urgent", "Connectors have 3 more problems."));
+    }
+
+    #[test]
+    fn paused_sink_is_not_stuck() {
+        let stuck = Concern { groups: vec!["connect-shop".to_owned()], ..Concern::urgent("stuck", "") };
+        let shown =
+            |state| of_group(&stuck, &json!({"shop": {"status": {"connector": {"state": state}}}})).text;
+        assert_eq!(
+            [shown("RUNNING"), shown("PAUSED")],
+            ["stuck", "Connector shop is paused, and has a lag."]
+        );
+    }
+}
