@@ -5,7 +5,7 @@ import { failure, fill, h, heading, Part, place, refresh } from "./dom.js";
 import { number } from "./format.js";
 import { Table } from "./table.js";
 
-/** @typedef {{id: string, state: string, type: string, lag?: number | null}} Group */
+/** @typedef {{id: string, state: string, type: string, isInternal: boolean, lag?: number | null}} Group */
 
 export class GroupsPage extends Part {
   start() {
@@ -34,11 +34,18 @@ export class GroupsPage extends Part {
     );
     table.sortBy(3);
     const problems = h("div");
-    fill(this, heading("Groups"), problems, table.element);
+    const internal = h("input", { type: "checkbox", change: () => show(all) });
+    /** @type {Group[]} */
+    let all = [];
+    const show = (/** @type {Group[]} */ groups) => {
+      all = groups;
+      table.show(all.filter((group) => internal.checked || !group.isInternal));
+    };
+    fill(this, heading("Groups"), problems, table.element, h("label", { class: "check" }, internal, "Show internal groups"));
     this.every(15000, async () => {
       /** @type {Map<string, Group>} */
       const groups = new Map();
-      const before = new Map(table.rows.map((group) => [group.id, group.lag]));
+      const before = new Map(all.map((group) => [group.id, group.lag]));
       let drawn = Date.now();
       for await (const line of lines(address(["groups"]), { signal: this.leaving.signal })) {
         for (const group of line.groups ?? []) groups.set(group.id, { ...group, lag: before.get(group.id) });
@@ -46,11 +53,11 @@ export class GroupsPage extends Part {
         const group = line.lag && groups.get(line.lag.group);
         if (group) group.lag = line.lag.lag;
         if (line.groups || Date.now() - drawn > 300) {
-          table.show([...groups.values()]);
+          show([...groups.values()]);
           drawn = Date.now();
         }
       }
-      table.show([...groups.values()]);
+      show([...groups.values()]);
     });
   }
 }

@@ -51,7 +51,13 @@ pub(super) async fn list(context: &Context) -> Answer {
 }
 
 fn listing(group: &GroupListing) -> Value {
-    json!({"id": group.group_id.as_str(), "state": group.state.as_str(), "type": group.group_type.as_str()})
+    json!({
+        "id": group.group_id.as_str(),
+        "state": group.state.as_str(),
+        "type": group.group_type.as_str(),
+        // Connect's workers and schema registries elect their leaders in groups, which read nothing.
+        "isInternal": matches!(group.protocol_type.as_str(), "connect" | "sr"),
+    })
 }
 
 /// The lag of a group; none if it has members but no committed offsets.

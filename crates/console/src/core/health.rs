@@ -1,5 +1,7 @@
 //! A description of the cluster, and its warnings.
 
+use std::collections::BTreeSet;
+
 use ottla_client::admin::{ClusterDescription, QuorumDescription};
 
 use super::concern::{Concern, count, names};
@@ -63,35 +65,46 @@ impl ClusterView {
     /// All warnings, urgent ones first. Warnings about groups come after those about the cluster, which may be their cause.
     pub(crate) fn concerns(&self, now_ms: i64, of_groups: &[Concern]) -> Vec<Concern> {
         let mut found = Vec::new();
+        let down = self.down_nodes(now_ms);
+        found.extend(self.down(&down));
         found.extend(self.leaderless());
         found.extend(self.under_replicated());
         found.extend(self.disks.iter().filter_map(DiskSummary::concern));
-        found.extend(self.fenced());
-        found.extend(self.controllers(now_ms));
+        found.extend(self.controllers(now_ms, &down));
         found.extend_from_slice(of_groups);
         found.sort_by_key(|concern| !concern.is_urgent);
         found
     }
 
     fn leaderless(&self) -> Option<Concern> {
-        let partitions = self.partitions(|topic| &topic.leaderless);
-        let is_one = count(partitions.len(), "partition has", "partitions have");
-        let text = format!("{is_one} no leader and can neither be read nor written: {}", names(&partitions));
-        (!partitions.is_empty()).then(|| Concern::urgent(text, self.start_missing()))
+        let (count, list) = self.partitions(|topic| &topic.leaderless, ["has", "have"])?;
+        let text = format!("{count} no leader and can neither be read nor written: {list}");
+        Some(Concern::urgent(text, self.start_missing()))
     }
 
     fn under_replicated(&self) -> Option<Concern> {
-        let partitions = self.partitions(|topic| &topic.under_replicated);
-        let is_one = count(partitions.len(), "partition is", "partitions are");
-        let text = format!("{is_one} under-replicated: {}", names(&partitions));
-        (!partitions.is_empty()).then(|| Concern::mild(text, self.start_missing()))
+        let (count, list) = self.partitions(|topic| &topic.under_replicated, ["is", "are"])?;
+        Some(Concern::mild(format!("{count} under-replicated: {list}"), self.start_missing()))
     }
 
-    fn partitions(&self, of: fn(&TopicSummary) -> &Vec<i32>) -> Vec<String> {
-        let named = |topic: &TopicSummary| {
-            of(topic).iter().map(|index| format!("{}-{index}", topic.name)).collect::<Vec<_>>()
+    /// The number of some partitions with a verb, and their names. Internal ones are counted apart, since the overview's total leaves them out.
+    fn partitions(
+        &self,
+        of: fn(&TopicSummary) -> &Vec<i32>,
+        [one, many]: [&str; 2],
+    ) -> Option<(String, String)> {
+        let named = |is_internal: bool| -> Vec<String> {
+            let topics = self.topics.iter().filter(|topic| topic.is_internal == is_internal);
+            topics.flat_map(|topic| of(topic).iter().map(|index| format!("{}-{index}", topic.name))).collect()
         };
-        self.topics.iter().flat_map(named).collect()
+        let (own, internal) = (named(false), named(true));
+        let counts = [(own.len(), "partition"), (internal.len(), "internal partition")];
+        let counts = counts.iter().filter(|(number, _)| *number > 0);
+        let counts: Vec<String> =
+            counts.map(|(number, noun)| count(*number, noun, &format!("{noun}s"))).collect();
+        let all = [own, internal].concat();
+        let verb = if all.len() == 1 { one } else { many };
+        (!all.is_empty()).then(|| (format!("{} {verb}", counts.join(" and ")), names(&all)))
     }
 
     fn start_missing(&self) -> String {
@@ -106,16 +119,34 @@ impl ClusterView {
         }
     }
 
-    fn fenced(&self) -> Option<Concern> {
-        let fenced: Vec<i32> =
-            self.cluster.nodes.iter().filter(|node| node.is_fenced).map(|node| node.id).collect();
-        let is_one = count(fenced.len(), "broker is", "brokers are");
-        let text = format!("{is_one} fenced: {}", names(&fenced));
-        let remedy = "Start them, or unregister them for good: ottla cluster unregister --id ID";
-        (!fenced.is_empty()).then(|| Concern::mild(text, remedy))
+    /// Brokers that are fenced or gone, and controllers that have stopped fetching.
+    fn down_nodes(&self, now_ms: i64) -> Vec<i32> {
+        let is_up = |id: &i32| self.cluster.nodes.iter().any(|node| node.id == *id && !node.is_fenced);
+        let mut nodes: BTreeSet<i32> = self.cluster.nodes.iter().map(|node| node.id).collect();
+        nodes.extend(self.topics.iter().flat_map(|topic| &topic.missing_brokers));
+        if let Ok(Some(quorum)) = &self.quorum {
+            let voters = quorum.voters.iter().filter(|voter| voter.id != quorum.leader);
+            let silent = voters.filter(|voter| {
+                voter.last_fetch.is_some_and(|time| now_ms - time.0 > CONTROLLER_DELAY_MAX_MS)
+            });
+            nodes.extend(silent.map(|voter| voter.id));
+        }
+        nodes.into_iter().filter(|id| !is_up(id)).collect()
     }
 
-    fn controllers(&self, now_ms: i64) -> Vec<Concern> {
+    fn down(&self, nodes: &[i32]) -> Option<Concern> {
+        let text = match nodes {
+            [] => return None,
+            [node] => format!("Node {node} is down, or does not reach the controllers."),
+            _ => format!("The nodes {} are down, or do not reach the controllers.", names(nodes)),
+        };
+        let remedy =
+            "Start each, or see its log. To remove a broker for good: ottla cluster unregister --id ID";
+        let is_urgent = self.topics.iter().any(|topic| !topic.leaderless.is_empty());
+        Some(Concern { is_urgent, ..Concern::mild(text, remedy) })
+    }
+
+    fn controllers(&self, now_ms: i64, down: &[i32]) -> Vec<Concern> {
         let quorum = match &self.quorum {
             Ok(Some(quorum)) => quorum,
             Ok(None) => return Vec::new(),
@@ -128,7 +159,7 @@ impl ClusterView {
         let behind: Vec<i32> = quorum
             .voters
             .iter()
-            .filter(|voter| voter.id != quorum.leader)
+            .filter(|voter| voter.id != quorum.leader && !down.contains(&voter.id))
             .filter(|voter| voter.last_caught_up.is_none_or(|time| is_behind(time.0)))
             .map(|voter| voter.id)
             .collect();
@@ -274,5 +305,27 @@ mod tests {
         assert!(texts(&view)[0].starts_with("Controllers that lag behind the metadata quorum: 2 "));
         view.quorum = Err("no leader".to_owned());
         assert!(view.concerns(NOW, &[])[0].is_urgent);
+    }
+
+    #[test]
+    fn node_that_is_down_is_named_first_and_once() {
+        let mut view = view();
+        view.cluster.nodes[1].is_fenced = true;
+        if let Ok(Some(quorum)) = &mut view.quorum {
+            quorum.voters[1].last_caught_up = None;
+        }
+        view.topics[0].under_replicated = vec![0];
+        let offsets = TopicSummary {
+            name: "__consumer_offsets".to_owned(),
+            is_internal: true,
+            ..view.topics[0].clone()
+        };
+        view.topics.insert(0, offsets);
+        let found: Vec<String> = view.concerns(NOW, &[]).into_iter().map(|concern| concern.text).collect();
+        let expected = [
+            "Node 2 is down, or does not reach the controllers.",
+            "1 partition and 1 internal partition are under-replicated: orders-0, __consumer_offsets-0",
+        ];
+        assert_eq!(found, expected);
     }
 }
