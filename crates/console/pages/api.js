@@ -31,8 +31,8 @@ export const session = {
   clusters: null,
 };
 
-/** The folder of another cluster in the address of the page. */
-export const folder = /^\/clusters\/[^/]+/.exec(location.pathname)?.[0] ?? "";
+/** The folder in the address of the page: that of a proxy, followed by that of another cluster. */
+export const folder = location.pathname.replace(/\/[^/]*$/, "");
 
 /** Loads the session. */
 export async function loadSession() {

@@ -1,7 +1,7 @@
 // The frame around the pages: shows the page of the address, and the signed-in user.
 
 import { AccessPage } from "./access.js";
-import { change, loadSession, session } from "./api.js";
+import { change, folder, loadSession, session } from "./api.js";
 import { ConnectorsPage } from "./connectors.js";
 import { button, failure, fill, h, select } from "./dom.js";
 import { GroupPage } from "./group.js";
@@ -102,8 +102,8 @@ function clusterList() {
   if (names.length === 0) return null;
   const options = /** @type {[string, string][]} */ (names.map((name) => [name, name]));
   const go = () => {
-    const folder = list.value ? `/clusters/${list.value}` : "";
-    location.href = `${folder}/#/${here().first}`;
+    const own = session.cluster ? folder.replace(/\/clusters\/[^/]+$/, "") : folder;
+    location.href = `${own}${list.value ? `/clusters/${list.value}` : ""}/#/${here().first}`;
   };
   const list = select([["", "Own cluster"], ...options], session.cluster ?? "", { "aria-label": "Cluster", change: go });
   return list;

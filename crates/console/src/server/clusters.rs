@@ -23,7 +23,7 @@ pub(super) struct Clusters<T> {
 pub(super) enum Target<'a, T> {
     /// A cluster, and the address below its page.
     Cluster(&'a Arc<T>, &'a str),
-    /// The page of a cluster, whose address lacks the slash at its end.
+    /// The page of a cluster, whose address lacks the slash at its end: the relative address with the slash, which is right behind a proxy, too.
     Slash(String),
 }
 
@@ -42,7 +42,7 @@ impl<T> Clusters<T> {
         let (name, rest) =
             below.map_or(("", ""), |below| below.split_at(below.find('/').unwrap_or(below.len())));
         match self.others.get(name) {
-            Some(_) if rest.is_empty() => Target::Slash(format!("{path}/")),
+            Some(_) if rest.is_empty() => Target::Slash(format!("{name}/")),
             Some(other) => Target::Cluster(other, rest),
             None => Target::Cluster(&self.own, path),
         }
@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(find("/api/topics"), "own /api/topics");
         assert_eq!(find("/clusters/west/"), "west /");
         assert_eq!(find("/clusters/west/api/topics"), "west /api/topics");
-        assert_eq!(find("/clusters/west"), "/clusters/west/");
+        assert_eq!(find("/clusters/west"), "west/");
         assert_eq!(find("/clusters/east/api/topics"), "own /clusters/east/api/topics");
     }
 }

@@ -102,7 +102,9 @@ pub(crate) fn respond(
     let chunks = stream::unfold(receiver, |mut receiver| async move {
         receiver.recv().await.map(|chunk| (Ok::<_, Infallible>(chunk), receiver))
     });
-    ([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(chunks)).into_response()
+    // Otherwise nginx holds the lines back.
+    let unbuffered = (header::HeaderName::from_static("x-accel-buffering"), "no");
+    ([(header::CONTENT_TYPE, "application/x-ndjson"), unbuffered], Body::from_stream(chunks)).into_response()
 }
 
 #[cfg(test)]
