@@ -63,7 +63,7 @@ export class OverviewPage extends Part {
           milliseconds,
         ),
         chart(
-          "Fetch latency",
+          "Fetch latency, without waits",
           [
             { name: "p50", points: known.fetchMedian },
             { name: "p99", points: known.fetch99 },

@@ -163,11 +163,11 @@ impl RequestMetrics {
     }
 
     /// Recent total times of clients' requests in milliseconds: the median and the 99th percentile. None if there were no
-    /// requests.
+    /// requests. Fetches count with their local time, since they wait for records on purpose.
     pub(super) fn median_and_99_ms(&self, key: ApiKey, now: Duration) -> Option<[f64; 2]> {
         let all = self.of_all_threads();
-        let [total, ..] = &all.0.get(served_index(key)?)?.as_ref()?.times;
-        let quantiles = total.quantiles(now);
+        let [total, _, local, ..] = &all.0.get(served_index(key)?)?.as_ref()?.times;
+        let quantiles = if key == ApiKey::Fetch { local } else { total }.quantiles(now);
         let of = |wanted: &str| {
             let place = QUANTILES.iter().position(|(name, _)| *name == wanted)?;
             Some(quantiles[place] as f64 / 1000.0)
