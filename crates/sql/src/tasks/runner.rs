@@ -363,6 +363,7 @@ async fn process_until_stopped(
             next_poll += gather;
         }
         if Instant::now() >= next_commit || tasks.is_commit_due(std::time::Instant::now()) {
+            tasks.skip_markers(consumer).await?;
             tasks.commit(consumer.group_metadata()?).await?;
             next_commit = Instant::now() + job.commit_interval;
         }

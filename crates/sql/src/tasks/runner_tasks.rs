@@ -587,6 +587,26 @@ impl RunnerTasks {
         Ok(())
     }
 
+    /// Moves the offsets of partitions without queued records to the consumer's positions, which are behind markers and
+    /// aborted records. Otherwise the group has a lag for ever. Committing only offsets writes no marker to these
+    /// partitions, so an idle query comes to rest.
+    pub(super) async fn skip_markers(&mut self, consumer: &mut Consumer) -> Result<(), RunError> {
+        for (partition, offset) in &mut self.offsets {
+            let queue = self.tasks.get(&partition.partition).zip(self.job.input_of(&partition.topic));
+            let is_processed = queue.is_some_and(|(task, input)| task.queued_bytes(input) == 0);
+            // With a lag, the position is known, so asking for it does not wait.
+            if !is_processed || consumer.current_lag(partition).is_none() {
+                continue;
+            }
+            let position = consumer.position(partition).await?.0;
+            if position > *offset {
+                *offset = position;
+                self.has_changes = true;
+            }
+        }
+        Ok(())
+    }
+
     /// Commits the transaction. After a timeout of the producer, calling commit again continues to wait.
     async fn end_transaction(&mut self) -> Result<(), RunError> {
         let all = async {
