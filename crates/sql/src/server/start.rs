@@ -20,6 +20,9 @@ use crate::topics::{list_offsets, partitions_of};
 
 const DAY_MS: i64 = 86_400_000;
 
+/// Deleted records leave the disk with their segment, so segments are small, as in Kafka Streams.
+const REPARTITION_SEGMENT_BYTES: u32 = 50 << 20;
+
 /// A persistent query that does not run yet.
 pub(super) struct PlannedQuery {
     pub(super) planned: Planned,
@@ -87,6 +90,7 @@ impl PlannedQuery {
         for (name, partitions) in self.repartitions().iter().zip(&repartitions) {
             let mut topic = new_topic(name, *partitions, internal_replicas, "delete");
             topic.configs.insert("retention.ms".into(), "-1".into());
+            topic.configs.insert("segment.bytes".into(), REPARTITION_SEGMENT_BYTES.to_string().into());
             create_topic(admin, topic).await?;
         }
         // Each task has one partition of each topic, so there are as many tasks as partitions of the largest topic.

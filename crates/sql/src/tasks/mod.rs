@@ -5,6 +5,7 @@ mod budget;
 mod pace;
 mod partitions;
 mod pull;
+mod purge;
 mod push;
 mod restore;
 mod runner;

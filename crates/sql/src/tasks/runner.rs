@@ -365,6 +365,7 @@ async fn process_until_stopped(
         if Instant::now() >= next_commit || tasks.is_commit_due(std::time::Instant::now()) {
             tasks.skip_markers(consumer).await?;
             tasks.commit(consumer.group_metadata()?).await?;
+            tasks.purge(std::time::Instant::now());
             next_commit = Instant::now() + job.commit_interval;
         }
         if tasks.has_partitions() {

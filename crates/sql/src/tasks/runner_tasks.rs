@@ -14,6 +14,7 @@ use ottla_record::{Header, Offset, Timestamp};
 
 use super::budget::Share;
 use super::pace::schedule;
+use super::purge::Purge;
 use super::restore::{now, restore};
 use super::runner::{Job, RunError};
 use super::task::{Destination, OutputRecord, PlanOutput, QueuedRecord, Task};
@@ -83,6 +84,7 @@ pub(super) struct RunnerTasks {
     steps: u64,
     /// All rows before this time have arrived in their topics.
     arrived: i64,
+    purge: Purge,
     /// Whether records wait for other partitions that have earlier ones.
     pub(super) is_waiting: bool,
     /// An error during a rebalance.
@@ -115,6 +117,7 @@ impl RunnerTasks {
             transaction: None,
             steps: 0,
             arrived: i64::MIN,
+            purge: Purge::new(Instant::now()),
             is_waiting: false,
             failure: None,
         }
@@ -621,6 +624,17 @@ impl RunnerTasks {
         tokio::time::timeout(COMMIT_TIMEOUT, all).await.map_err(late)??;
         self.transaction = None;
         Ok(())
+    }
+
+    /// Deletes the committed records of repartition topics now and then.
+    pub(super) fn purge(&mut self, now: Instant) {
+        if self.has_changes {
+            return;
+        }
+        let repartitions = &self.job.topics[self.job.plan.inputs.len()..];
+        let is_repartition = |topic: &str| repartitions.iter().any(|other| other == topic);
+        let committed = self.offsets.iter().filter(|(partition, _)| is_repartition(&partition.topic));
+        self.purge.poll(&self.admin, committed, now);
     }
 
     /// Whether the transaction must be committed now, even if records are left. Otherwise it could time out each time.

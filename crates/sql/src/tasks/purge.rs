@@ -1,0 +1,92 @@
+//! Deletes the records of repartition topics that a query has committed. These topics have no retention, which would
+//! delete records that a paused query still needs.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use ottla_client::{Admin, TopicPartition};
+use ottla_record::Offset;
+use tokio::task::JoinSet;
+
+/// As `repartition.purge.interval.ms` in Kafka Streams.
+const INTERVAL: Duration = Duration::from_secs(30);
+
+/// The deletions of a runner. They run beside it, so that a slow broker does not hold up the query.
+#[derive(Debug)]
+pub(super) struct Purge {
+    next: Instant,
+    /// The start offsets that brokers have confirmed.
+    starts: BTreeMap<TopicPartition, Offset>,
+    requests: JoinSet<BTreeMap<TopicPartition, Offset>>,
+}
+
+impl Purge {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { next: now + INTERVAL, starts: BTreeMap::new(), requests: JoinSet::new() }
+    }
+
+    /// Deletes the records before the committed offsets of repartition topics, if it is time to.
+    pub(super) fn poll<'a>(
+        &mut self,
+        admin: &Admin,
+        committed: impl Iterator<Item = (&'a TopicPartition, &'a i64)>,
+        now: Instant,
+    ) {
+        while let Some(starts) = self.requests.try_join_next() {
+            self.starts.extend(starts.unwrap_or_default());
+        }
+        let before = self.due(committed, now);
+        if !before.is_empty() {
+            self.requests.spawn(delete(admin.clone(), before));
+        }
+    }
+
+    /// The offsets to delete up to now. A deletion that has failed is due again.
+    fn due<'a>(
+        &mut self,
+        committed: impl Iterator<Item = (&'a TopicPartition, &'a i64)>,
+        now: Instant,
+    ) -> BTreeMap<TopicPartition, Offset> {
+        if now < self.next || !self.requests.is_empty() {
+            return BTreeMap::new();
+        }
+        self.next = now + INTERVAL;
+        committed
+            .filter(|(partition, offset)| **offset > self.starts.get(*partition).map_or(0, |start| start.0))
+            .map(|(partition, offset)| (partition.clone(), Offset(*offset)))
+            .collect()
+    }
+}
+
+/// Returns the new start offsets.
+async fn delete(admin: Admin, before: BTreeMap<TopicPartition, Offset>) -> BTreeMap<TopicPartition, Offset> {
+    let mut starts = BTreeMap::new();
+    for (partition, result) in admin.delete_records(before).await {
+        match result {
+            Ok(start) => {
+                starts.insert(partition, start);
+            }
+            Err(error) => tracing::warn!(%partition, %error, "cannot delete the processed records"),
+        }
+    }
+    starts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_new_records_are_due() {
+        let start = Instant::now();
+        let mut purge = Purge::new(start);
+        let partition = |number| TopicPartition::new("repartition", number);
+        let committed = BTreeMap::from([(partition(0), 0), (partition(1), 7), (partition(2), 9)]);
+        assert_eq!(purge.due(committed.iter(), start), BTreeMap::new());
+        let both = BTreeMap::from([(partition(1), Offset(7)), (partition(2), Offset(9))]);
+        assert_eq!(purge.due(committed.iter(), start + INTERVAL), both);
+        assert_eq!(purge.due(committed.iter(), start + INTERVAL), BTreeMap::new());
+        purge.starts.insert(partition(1), Offset(7));
+        assert_eq!(purge.due(committed.iter(), start + 2 * INTERVAL), [(partition(2), Offset(9))].into());
+    }
+}
