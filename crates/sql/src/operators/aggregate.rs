@@ -113,7 +113,7 @@ impl Aggregate {
         values: &[Value],
         windows: &Windows,
     ) -> Result<(), Failure> {
-        let closed_before = context.stream_time.saturating_sub(windows.grace).saturating_sub(windows.size);
+        let closed_before = context.channel_time().saturating_sub(windows.grace).saturating_sub(windows.size);
         let mut session = (row.time, row.time);
         let mut states = Column::start(&self.columns);
         let key = |window| Key { values: row.key.values.clone(), window };
@@ -127,7 +127,7 @@ impl Aggregate {
             }
         }
         if session.1 < closed_before {
-            context.problem(late(row, *context.stream_time));
+            context.late(row.time);
             return Ok(());
         }
         for (store_key, window, stored) in joined {
@@ -148,10 +148,6 @@ impl Aggregate {
     }
 }
 
-fn late(row: &Row, stream_time: i64) -> String {
-    format!("a record of time {} came too late, its window closed before stream time {stream_time}", row.time)
-}
-
 impl Operator for Aggregate {
     fn on_row(&self, context: &mut Context<'_>, _: usize, mut row: Row) -> Result<(), Failure> {
         let Some(values) = row.new.take() else { return Ok(()) };
@@ -165,12 +161,12 @@ impl Operator for Aggregate {
         }
         let mut found = windows.of(row.time).peekable();
         while let Some(window) = found.next() {
-            if window.1 > context.stream_time.saturating_sub(windows.grace) {
+            if window.1 > context.channel_time().saturating_sub(windows.grace) {
                 let is_last = found.peek().is_none();
                 let key = if is_last { std::mem::take(&mut row.key.values) } else { row.key.values.clone() };
                 self.add(context, &row, &values, Key { values: key, window: Some(window) })?;
             } else {
-                context.problem(late(&row, *context.stream_time));
+                context.late(row.time);
             }
         }
         Ok(())

@@ -112,6 +112,28 @@ impl Row {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub(crate) message: String,
+    /// Whether the row was skipped since its window had closed.
+    pub(crate) is_late: bool,
+}
+
+impl Problem {
+    pub(crate) const fn new(message: String) -> Self {
+        Self { message, is_late: false }
+    }
+}
+
+/// Limits to the stream time of an operator whose rows come through several channels, of which some may be far ahead.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The time of the channel that has brought the row. It decides whether the row is late.
+    pub(crate) of_channel: i64,
+    /// The time that all channels have reached. No window closes by a later one.
+    pub(crate) closed: i64,
+}
+
+impl Progress {
+    /// For rows that arrive in the order in which they were written: stream time alone decides.
+    pub(crate) const IN_ORDER: Self = Self { of_channel: i64::MAX, closed: i64::MAX };
 }
 
 /// The state and output of an operator.
@@ -121,6 +143,7 @@ pub(crate) struct Context<'a> {
     pub(crate) keeps_old: bool,
     /// The highest time that this operator has seen on this partition.
     pub(crate) stream_time: &'a mut i64,
+    pub(crate) progress: Progress,
     pub(crate) out: &'a mut Vec<Row>,
     /// The buffer of [`find`](Self::find).
     pub(crate) key: &'a mut Vec<u8>,
@@ -136,7 +159,25 @@ impl Context<'_> {
     }
 
     pub(crate) fn problem(&mut self, message: impl Into<String>) {
-        self.problems.push(Problem { message: message.into() });
+        self.problems.push(Problem::new(message.into()));
+    }
+
+    /// The stream time that decides whether the current row is late.
+    pub(crate) fn channel_time(&self) -> i64 {
+        self.progress.of_channel.min(*self.stream_time)
+    }
+
+    /// The stream time that closes windows.
+    pub(crate) fn closed_time(&self) -> i64 {
+        self.progress.closed.min(*self.stream_time)
+    }
+
+    /// Reports that a row with this time is skipped.
+    pub(crate) fn late(&mut self, time: i64) {
+        let now = self.channel_time();
+        let message =
+            format!("a record of time {time} came too late, its window closed before stream time {now}");
+        self.problems.push(Problem { message, is_late: true });
     }
 }
 
@@ -149,6 +190,17 @@ pub(crate) struct Failure(pub(crate) String);
 pub(crate) trait Operator: fmt::Debug + Send + Sync {
     /// Handles a row from one of its inputs.
     fn on_row(&self, context: &mut Context<'_>, input: usize, row: Row) -> Result<(), Failure>;
+
+    /// Whether it holds rows back until their windows close.
+    fn holds_rows(&self) -> bool {
+        false
+    }
+
+    /// Sends the first row that it holds back, if its window is closed at the stream time `until`. Returns whether it has.
+    fn send_closed(&self, context: &mut Context<'_>, until: i64, partition: i32) -> bool {
+        let _ = (context, until, partition);
+        false
+    }
 
     /// Converts an entry of its store into a row, for pull queries.
     fn stored_row(&self, key: &[u8], stored: Stored) -> Option<Row> {

@@ -49,23 +49,6 @@ impl StreamJoin {
         bytes.extend(key.bytes());
         bytes
     }
-
-    /// Sends the rows for which no match can arrive any more.
-    fn send_unmatched(&self, context: &mut Context<'_>, row: &Row, grace: i64) {
-        let closed = context.stream_time.saturating_sub(grace);
-        while let Some((bytes, stored)) = context.state.first(self.unmatched) {
-            let Some((end, rest)) = bytes.split_first_chunk::<8>() else { return };
-            let Some((_, rest)) = rest.split_first_chunk::<16>() else { return };
-            if i64::from_be_bytes(*end) >= closed {
-                return;
-            }
-            let side = usize::from(rest.first().copied().unwrap_or_default());
-            let key = Key::read(rest.get(1..).unwrap_or_default(), self.key_length).unwrap_or_default();
-            context.state.put(self.unmatched, bytes.clone(), None);
-            let new = Some(self.joined(side, stored.values, None));
-            context.out.push(Row { key, old: None, new, time: stored.time, ..*row });
-        }
-    }
 }
 
 impl Operator for StreamJoin {
@@ -76,9 +59,8 @@ impl Operator for StreamJoin {
             return Ok(());
         }
         *context.stream_time = row.time.max(*context.stream_time);
-        if let Some(grace) = self.grace {
-            self.send_unmatched(context, &row, grace);
-        }
+        let closed = context.closed_time();
+        while self.send_closed(context, closed, row.partition) {}
         let key = row.key.bytes();
         let (earlier, later) = self.reach(side);
         let mut is_matched = false;
@@ -86,7 +68,7 @@ impl Operator for StreamJoin {
             context.state.get(self.stores[side], LATEST).map_or(i64::MIN, |stored| stored.time)
         };
         // The store may still have older rows. The result must not depend on that.
-        let expired = latest(1 - side, context).saturating_sub(self.retention);
+        let expired = latest(1 - side, context).min(context.channel_time()).saturating_sub(self.retention);
         // No record has a time before 1970, so the keys are sorted by time.
         let near = [row.time.saturating_sub(earlier), row.time.saturating_add(later)];
         let near = near.map(|time| [&key[..], &time.max(0).to_be_bytes()].concat());
@@ -110,7 +92,7 @@ impl Operator for StreamJoin {
         if !is_matched && self.kind.keeps_unmatched(side) {
             let stored = Stored { time: row.time, values: values.clone() };
             // A late row is sent at once.
-            match self.grace.filter(|_| row.time.saturating_add(later) >= *context.stream_time) {
+            match self.grace.filter(|_| row.time.saturating_add(later) >= closed) {
                 Some(_) => {
                     let waiting = self.waiting_key(side, &row.key, row.time, row.offset);
                     context.state.put(self.unmatched, waiting, Some(stored));
@@ -125,8 +107,9 @@ impl Operator for StreamJoin {
         if row.time > own_latest {
             let latest = Stored { time: row.time, values: Vec::new() };
             context.state.put(self.stores[side], LATEST.to_vec(), Some(latest));
-        } else if row.time <= own_latest.saturating_sub(self.retention) {
+        } else if row.time <= own_latest.min(context.channel_time()).saturating_sub(self.retention) {
             // No later row can match this one, so it is not stored.
+            context.late(row.time);
             return Ok(());
         }
         let mut own_key = key;
@@ -134,6 +117,27 @@ impl Operator for StreamJoin {
         own_key.extend(row.offset.to_be_bytes());
         context.state.put(self.stores[side], own_key, Some(Stored { time: row.time, values }));
         Ok(())
+    }
+
+    fn holds_rows(&self) -> bool {
+        self.grace.is_some() && self.kind != JoinKind::Inner
+    }
+
+    /// Sends a row for which no match can arrive any more.
+    fn send_closed(&self, context: &mut Context<'_>, until: i64, partition: i32) -> bool {
+        let Some(grace) = self.grace else { return false };
+        let Some((bytes, stored)) = context.state.first(self.unmatched) else { return false };
+        let Some((numbers, rest)) = bytes.split_first_chunk::<24>() else { return false };
+        let [end, _, offset] = [0, 1, 2].map(|index| i64::from_be_bytes(numbers.as_chunks().0[index]));
+        if end >= until.saturating_sub(grace) {
+            return false;
+        }
+        let side = usize::from(rest.first().copied().unwrap_or_default());
+        let key = Key::read(rest.get(1..).unwrap_or_default(), self.key_length).unwrap_or_default();
+        context.state.put(self.unmatched, bytes, None);
+        let new = Some(self.joined(side, stored.values, None));
+        context.out.push(Row { key, old: None, new, time: stored.time, partition, offset });
+        true
     }
 
     fn grace(&self) -> Option<i64> {

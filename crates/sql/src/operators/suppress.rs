@@ -37,16 +37,31 @@ impl Operator for Suppress {
         *context.stream_time = row.time.max(*context.stream_time);
         let stored = row.new.take().map(|values| Stored { time: row.time, values });
         context.state.put(self.store, Self::store_key(&row.key), stored);
-        let closed = context.stream_time.saturating_sub(self.grace);
-        while let Some((store_key, stored)) = context.state.first(self.store) {
-            let Some(key) = self.key(&store_key) else { break };
-            if key.window.is_some_and(|(_, end)| end > closed) {
-                break;
-            }
-            context.state.put(self.store, store_key, None);
-            context.out.push(Row { key, old: None, new: Some(stored.values), time: stored.time, ..row });
-        }
+        let until = context.closed_time();
+        while self.send_closed(context, until, row.partition) {}
         Ok(())
+    }
+
+    fn holds_rows(&self) -> bool {
+        true
+    }
+
+    fn send_closed(&self, context: &mut Context<'_>, until: i64, partition: i32) -> bool {
+        let Some((store_key, stored)) = context.state.first(self.store) else { return false };
+        let Some(key) = self.key(&store_key) else { return false };
+        if key.window.is_some_and(|(_, end)| end > until.saturating_sub(self.grace)) {
+            return false;
+        }
+        context.state.put(self.store, store_key, None);
+        context.out.push(Row {
+            key,
+            old: None,
+            new: Some(stored.values),
+            time: stored.time,
+            partition,
+            offset: 0,
+        });
+        true
     }
 
     fn describe(&self) -> String {

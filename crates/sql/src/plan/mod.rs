@@ -161,6 +161,29 @@ impl Plan {
         }
     }
 
+    /// The number of a node's stage: that of the next repartition topic, or else the number of these topics.
+    pub(crate) fn stage_number(&self, node: usize) -> usize {
+        self.stage_of(Port { node, input: 0 }).unwrap_or(self.repartitions.len())
+    }
+
+    /// The port for the rows of an input. Repartition topics are the inputs after those of the plan.
+    pub(crate) fn port(&self, input: usize) -> Port {
+        match self.inputs.get(input) {
+            Some(source) => source.to,
+            None => self.repartitions[input - self.inputs.len()].to,
+        }
+    }
+
+    /// The shortest grace period from a port on, in milliseconds; `None` if no window follows.
+    pub(crate) fn grace_after(&self, port: Port) -> Option<i64> {
+        let node = &self.nodes[port.node];
+        let own = match &node.step {
+            Step::Run(operator) => operator.grace(),
+            Step::Repartition(_) => None,
+        };
+        own.into_iter().chain(node.next.and_then(|next| self.grace_after(next))).min()
+    }
+
     /// Whether an operator after a node uses the old values of rows. The result of a query has only new ones.
     pub(crate) fn uses_old_after(&self, mut node: usize) -> bool {
         while let Some(next) = self.nodes[node].next {

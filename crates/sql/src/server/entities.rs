@@ -138,7 +138,8 @@ fn running_query(query: &PersistentQuery, health: &Health) -> Value {
     json!({
         "queryString": query.statement, "sinks": [query.sink], "sinkKafkaTopics": [query.sink_topic],
         "id": query.id, "statusCount": { state: 1 }, "queryType": "PERSISTENT", "state": state,
-        "error": health.error(), "skippedRecords": health.problems, "lastProblem": health.last_problem,
+        "error": health.error(), "skippedRecords": health.problems, "lateRecords": health.late,
+        "lastProblem": health.last_problem,
     })
 }
 

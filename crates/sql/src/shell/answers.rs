@@ -70,6 +70,12 @@ fn query_errors(entity: &Value) -> String {
                 text.push_str(&format!("{} {what}: {message}\n", cell(&query["id"])));
             }
         }
+        if let Some(late) = query["lateRecords"].as_u64().filter(|late| *late > 0) {
+            let id = cell(&query["id"]);
+            text.push_str(&format!(
+                "{id} skipped late rows: {late}; a longer GRACE PERIOD would include them\n"
+            ));
+        }
     }
     text
 }

@@ -104,6 +104,11 @@ fn time_key(store: StoreId, time: i64, key: &[u8]) -> Vec<u8> {
     [&[2 * store as u8 + 2], &ordered(time)[..], key].concat()
 }
 
+/// The time in a [`time_key`].
+fn index_time(key: &[u8]) -> Option<i64> {
+    key.get(1..).and_then(<[u8]>::first_chunk).map(|time| i64::from_be_bytes(*time) ^ i64::MIN)
+}
+
 impl Committed {
     /// # Panics
     ///
@@ -189,15 +194,22 @@ impl Committed {
         if batch.is_empty() { Ok(()) } else { self.entries.write(batch) }
     }
 
-    /// The batch that deletes the windows of a store whose latest record is between two times.
-    pub(super) fn expired(&self, store: StoreId, from: i64, before: i64) -> Result<Batch, StoreError> {
+    /// The batch that deletes the windows of a store whose latest record is between two times. If there are too many for
+    /// one batch, also returns the time at which the next one begins.
+    pub(super) fn expired(
+        &self,
+        store: StoreId,
+        from: i64,
+        before: i64,
+    ) -> Result<(Batch, Option<i64>), StoreError> {
         let mut found = Vec::new();
         let first = time_key(store, from, &[]);
         let end = time_key(store, before, &[]);
         self.entries.scan(&first[..]..&end[..], Order::LowestFirst, &mut |key, _| {
             found.push(key.to_vec());
-            true
+            found.len() < CLEAR_BATCH
         })?;
+        let rest = found.get(CLEAR_BATCH - 1).and_then(|key| index_time(key));
         let mut batch = Vec::new();
         for index_key in found {
             let key = index_key.get(9..).unwrap_or_default();
@@ -208,7 +220,7 @@ impl Committed {
             }
             batch.push((index_key, None));
         }
-        Ok(batch)
+        Ok((batch, rest))
     }
 
     /// The first time in the index of a store that is not before `from`.
@@ -216,8 +228,7 @@ impl Committed {
         let mut first = None;
         let end = key_behind(&time_key(store, i64::MAX, &[]));
         self.entries.scan(&time_key(store, from, &[])..&end, Order::LowestFirst, &mut |key, _| {
-            first =
-                key.get(1..).and_then(<[u8]>::first_chunk).map(|time| i64::from_be_bytes(*time) ^ i64::MIN);
+            first = index_time(key);
             false
         })?;
         Ok(first)

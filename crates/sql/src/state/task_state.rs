@@ -165,8 +165,13 @@ impl TaskState {
             let Buffer { oldest, latest, .. } = &mut self.buffers[store];
             let before = stream_time.min(*latest).saturating_sub(retention);
             if before > *oldest {
-                let expired = self.committed.expired(store, *oldest, before)?;
-                self.committed.write(&self.specs, std::iter::empty(), expired, None)?;
+                // A watermark that has waited for a partition lets the windows of a whole replay expire at once.
+                let mut next = Some(*oldest);
+                while let Some(from) = next {
+                    let (expired, rest) = self.committed.expired(store, from, before)?;
+                    self.committed.write(&self.specs, std::iter::empty(), expired, None)?;
+                    next = rest;
+                }
                 *oldest = self.committed.first_time(store, before)?.unwrap_or(i64::MAX);
             }
         }

@@ -7,6 +7,9 @@ mod partitions;
 mod pull;
 mod purge;
 mod push;
+mod quiet;
+#[cfg(test)]
+mod replay_tests;
 mod restore;
 mod runner;
 mod runner_tasks;
@@ -17,6 +20,7 @@ mod task;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod watermarks;
 
 pub(crate) use self::budget::Budget;
 pub(crate) use self::pace::Pace;

@@ -1,9 +1,9 @@
 //! Keeps the partitions of a query close together in time.
 //!
-//! After a repartition, a window receives rows from all partitions of the source. When a query reads old data, one
-//! partition may soon be days ahead of another, whose rows would then arrive after their windows have closed. So no
-//! partition gets further ahead than the grace periods of the windows allow, neither within a runner nor among the
-//! runners of a process.
+//! When a query reads old data, one partition may soon be days ahead of another. [Watermarks](super::watermarks) keep the
+//! windows after a repartition right, but these windows stay open, and the result is as much out of order for the queries
+//! that read it. So, by the timestamps of records, no partition gets further ahead than a part of the grace period,
+//! neither within a runner nor among the runners of a process.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::plan::{Plan, Port, Step};
+use crate::plan::Plan;
 
 /// The minimum lead with several runners, in milliseconds. With less, they would spend more time waiting than reading.
 const LEAD_MIN: i64 = 150_000;
@@ -28,16 +28,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 /// The shortest grace period after each repartition of a plan, in milliseconds; `None` if no window follows.
 pub(super) fn grace_periods(plan: &Plan) -> Vec<Option<i64>> {
-    plan.repartitions.iter().map(|repartition| grace_after(plan, repartition.to)).collect()
-}
-
-fn grace_after(plan: &Plan, port: Port) -> Option<i64> {
-    let node = &plan.nodes[port.node];
-    let (own, next) = match &node.step {
-        Step::Run(operator) => (operator.grace(), node.next),
-        Step::Repartition(number) => (None, Some(plan.repartitions[*number].to)),
-    };
-    own.into_iter().chain(next.and_then(|next| grace_after(plan, next))).min()
+    plan.repartitions.iter().map(|repartition| plan.grace_after(repartition.to)).collect()
 }
 
 /// The times of the runners of a query in this process.

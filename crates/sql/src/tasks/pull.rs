@@ -6,7 +6,7 @@ use std::ops::Range;
 use ottla_client::partitioner::partition_of_key;
 
 use super::status::Stores;
-use crate::operators::{Context, Row};
+use crate::operators::{Context, Progress, Row};
 use crate::plan::{Plan, Pull, Step};
 use crate::state::codec::write_values;
 use crate::state::{State, StoreError, StoreId, Stored};
@@ -88,6 +88,7 @@ fn apply_later_nodes(plan: &Plan, mut node: usize, mut row: Row) -> Option<Row> 
             state: &mut NoState,
             keeps_old: false,
             stream_time: &mut 0,
+            progress: Progress::IN_ORDER,
             out: &mut out,
             key: &mut Vec::new(),
             problems: &mut Vec::new(),

@@ -13,9 +13,10 @@ use tokio::sync::mpsc;
 
 use super::pace::{Pace, schedule};
 use super::partitions::repartition_sizes;
+use super::quiet::{QUIET_AFTER, Times, waiting_stages};
 use super::runner::RunError;
 use super::schemas::SchemaStore;
-use super::task::{Destination, OutputRecord, PlanOutput, QueuedRecord, Task};
+use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Task};
 use crate::models::{Asker, Models, Recent, rows_at_once};
 use crate::operators::Row;
 use crate::parser::ast::SourceKind;
@@ -79,6 +80,9 @@ impl Push {
             ends = list_offsets(&self.admin, &assigned, OffsetSpec::Latest).await?;
         }
         let mut tasks = Tasks {
+            partitions: sizes.first().map_or(1, |count| *count as usize),
+            quiet_check: None,
+            next_offset: 0,
             tasks: BTreeMap::new(),
             pace: Pace::new(&plan),
             plan,
@@ -99,6 +103,7 @@ impl Push {
             tasks.add(&records, &self.schemas).await?;
             tasks.update_has_more(&consumer);
             tasks.run()?;
+            tasks.check_quiet_partitions(Instant::now())?;
             while !tasks.results.is_empty() && !rows.is_closed() {
                 for row in tasks.next_results(&self.models, &asker).await? {
                     let Some(row) = push_row(row, self.planned.kind, &self.planned.key_columns) else {
@@ -159,10 +164,23 @@ async fn assign(
     Ok(counts)
 }
 
+/// Finds out whether watermarks wait only for quiet partitions, as [`quiet`](super::quiet) does for persistent queries.
+struct QuietCheck {
+    stages: BTreeMap<usize, Times>,
+    due: Instant,
+    /// The inputs and tasks that have not been drained since then, in the order in which rows pass them.
+    queues: VecDeque<(usize, i32)>,
+}
+
 /// The tasks of all partitions.
 struct Tasks {
     tasks: BTreeMap<i32, Task>,
     plan: Arc<Plan>,
+    /// The number of partitions of the first source.
+    partitions: usize,
+    quiet_check: Option<QuietCheck>,
+    /// The offset of the next repartitioned record. A join keeps rows with the same key and time apart by it.
+    next_offset: i64,
     /// The number of partitions that each repartition topic would have.
     repartitions: Vec<i32>,
     pace: Pace,
@@ -175,7 +193,13 @@ struct Tasks {
 impl Tasks {
     fn task(&mut self, partition: i32) -> &mut Task {
         self.tasks.entry(partition).or_insert_with(|| {
-            Task::new(Arc::clone(&self.plan), PlanOutput::Rows, Arc::new(Memory::new(self.bytes_max)))
+            let partition = Partition { number: partition, count: self.partitions };
+            Task::new(
+                Arc::clone(&self.plan),
+                PlanOutput::Rows,
+                partition,
+                Arc::new(Memory::new(self.bytes_max)),
+            )
         })
     }
 
@@ -262,6 +286,34 @@ impl Tasks {
         }
     }
 
+    /// Closes the windows that wait only for quiet partitions.
+    fn check_quiet_partitions(&mut self, now: Instant) -> Result<(), RunError> {
+        let Some(check) = &mut self.quiet_check else {
+            let stages = waiting_stages(&self.tasks);
+            let inputs = 0..self.plan.inputs.len() + self.plan.repartitions.len();
+            let queues = inputs.flat_map(|input| self.tasks.keys().map(move |number| (input, *number)));
+            if !stages.is_empty() {
+                self.quiet_check =
+                    Some(QuietCheck { stages, due: now + QUIET_AFTER, queues: queues.collect() });
+            }
+            return Ok(());
+        };
+        while let Some((input, number)) = check.queues.front() {
+            if now < check.due || !self.tasks[number].is_drained(*input) {
+                return Ok(());
+            }
+            check.queues.pop_front();
+        }
+        for (stage, times) in self.quiet_check.take().into_iter().flat_map(|check| check.stages) {
+            for (number, time) in times {
+                self.task(number).watermarks.advance(stage, time);
+            }
+            // The rows that this stage has held back must reach the next one before its windows close.
+            self.run()?;
+        }
+        Ok(())
+    }
+
     /// Adds a repartitioned record to the queue of the next task.
     fn add_repartitioned(&mut self, output: OutputRecord) {
         let Destination::Repartition(number) = output.to else { return };
@@ -269,6 +321,8 @@ impl Tasks {
         let partition =
             partition_of_key(output.key.as_deref().unwrap_or_default(), self.repartitions[number] as usize);
         let (key, value) = (output.key.map(Into::into), output.value.map(Into::into));
+        let offset = self.next_offset;
+        self.next_offset += 1;
         self.task(partition).add(
             input,
             QueuedRecord {
@@ -276,6 +330,7 @@ impl Tasks {
                 value,
                 time: output.time,
                 partition,
+                offset,
                 headers: output.headers,
                 ..QueuedRecord::default()
             },

@@ -15,14 +15,15 @@ use ottla_record::{Header, Offset, Timestamp};
 use super::budget::Share;
 use super::pace::schedule;
 use super::purge::Purge;
+use super::quiet::QuietChecks;
 use super::restore::{now, restore};
 use super::runner::{Job, RunError};
-use super::task::{Destination, OutputRecord, PlanOutput, QueuedRecord, Task};
+use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
 use crate::models::{Asker, rows_at_once};
-use crate::operators::Row;
+use crate::operators::{Problem, Row};
 use crate::plan::Source;
 use crate::state::KeyValues;
-use crate::topics::list_offsets;
+use crate::topics::{list_offsets, partitions_of};
 
 /// The timeout of a commit. After it, the query restarts.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -57,6 +58,13 @@ enum Stopped {
     Done,
 }
 
+/// What the steps of a task have done.
+struct Taken {
+    /// The next offset of each topic whose records they have processed.
+    next_offsets: Vec<Option<i64>>,
+    has_steps: bool,
+}
+
 /// The tasks of a runner, with its producer and transaction.
 pub(super) struct RunnerTasks {
     job: Arc<Job>,
@@ -85,6 +93,7 @@ pub(super) struct RunnerTasks {
     /// All rows before this time have arrived in their topics.
     arrived: i64,
     purge: Purge,
+    quiet_checks: QuietChecks,
     /// Whether records wait for other partitions that have earlier ones.
     pub(super) is_waiting: bool,
     /// An error during a rebalance.
@@ -118,6 +127,7 @@ impl RunnerTasks {
             steps: 0,
             arrived: i64::MIN,
             purge: Purge::new(Instant::now()),
+            quiet_checks: QuietChecks::default(),
             is_waiting: false,
             failure: None,
         }
@@ -146,7 +156,9 @@ impl RunnerTasks {
             }
         }
         let (job, sink, admin) = (&self.job, &self.sink, &self.admin);
-        let restored = stream::iter(missing).map(|number| open_task(job, sink, admin, number));
+        let count = if missing.is_empty() { 0 } else { partitions_of(admin, &job.topics[0]).await?.len() };
+        let restored =
+            stream::iter(missing).map(|number| open_task(job, sink, admin, Partition { number, count }));
         let restored: Vec<(i32, Task)> = restored.buffer_unordered(RESTORED_AT_ONCE).try_collect().await?;
         for (number, task) in restored {
             self.add_task(number, task);
@@ -273,6 +285,7 @@ impl RunnerTasks {
             }
         }
         self.update_has_more(consumer);
+        self.has_changes |= self.quiet_checks.poll(&self.job, &self.admin, &mut self.tasks);
         if self.job.pace.lead.is_some() {
             return self.run_in_time_order(consumer).await;
         }
@@ -372,7 +385,7 @@ impl RunnerTasks {
     /// Processes the queued records of a task. Returns `false` if it stopped early because it must commit first.
     async fn run_until_full(&mut self, number: i32, until: i64) -> Result<bool, RunError> {
         let bytes_max = self.share.bytes() / self.tasks.len().max(1);
-        let mut next_offsets = vec![None; self.job.topics.len()];
+        let mut taken = Taken { next_offsets: vec![None; self.job.topics.len()], has_steps: false };
         let rows_max = rows_at_once(&self.job.plan.models);
         let mut is_full = false;
         let mut last_yield = Instant::now();
@@ -388,7 +401,7 @@ impl RunnerTasks {
             last_steps = now;
             let Some(task) = self.tasks.get_mut(&number) else { break };
             let steps = if is_due || is_slow { 1 } else { STEPS_AT_ONCE };
-            let stopped = take_steps(task, (steps, rows_max), until, bytes_max, &mut next_offsets)?;
+            let stopped = take_steps(task, (steps, rows_max), until, bytes_max, &mut taken)?;
             is_full = stopped == Stopped::Full || is_due && stopped == Stopped::Output;
             let is_last = is_full || stopped == Stopped::Done;
             let rows = task.rows.len();
@@ -406,12 +419,14 @@ impl RunnerTasks {
                 break;
             }
         }
-        for (topic, offset) in self.job.topics.iter().zip(next_offsets) {
+        for (topic, offset) in self.job.topics.iter().zip(taken.next_offsets) {
             if let Some(offset) = offset {
                 self.offsets.insert(TopicPartition::new(topic.as_str(), number), offset);
-                self.has_changes = true;
-                self.steps += 1;
             }
+        }
+        if taken.has_steps {
+            self.has_changes = true;
+            self.steps += 1;
         }
         Ok(!is_full)
     }
@@ -453,7 +468,7 @@ impl RunnerTasks {
             self.send(&output).await?;
         }
         for problem in problems {
-            self.log(&problem.message).await?;
+            self.log(&problem).await?;
         }
         Ok(())
     }
@@ -525,10 +540,10 @@ impl RunnerTasks {
     }
 
     /// Writes a problem to the processing log, as part of the transaction.
-    async fn log(&mut self, message: &str) -> Result<(), RunError> {
+    async fn log(&mut self, problem: &Problem) -> Result<(), RunError> {
         self.begin()?;
-        self.job.status.add_problem(message);
-        let value = self.job.log_record(message);
+        self.job.status.add_problem(problem);
+        let value = self.job.log_record(&problem.message);
         self.producer.send(&ProducerRecord::value(&self.job.processing_log, value.as_bytes())).await?;
         Ok(())
     }
@@ -672,18 +687,21 @@ fn answers_since(metadata: &str) -> Option<i64> {
     metadata.rsplit_once(ANSWERS)?.1.parse().ok()
 }
 
-/// Processes up to `steps` queued records of a task, or until this many rows wait for the answers of models. Notes the next offset of each topic.
+/// Processes up to `steps` queued records of a task, or until this many rows wait for the answers of models.
 fn take_steps(
     task: &mut Task,
     (steps, rows_max): (usize, usize),
     until: i64,
     bytes_max: usize,
-    next_offsets: &mut [Option<i64>],
+    taken: &mut Taken,
 ) -> Result<Stopped, RunError> {
     for _ in 0..steps {
         let stepped = task.step(until).map_err(|failure| RunError::Query(failure.to_string()))?;
-        let Some((input, offset)) = stepped else { return Ok(Stopped::Done) };
-        next_offsets[input] = Some(offset);
+        let Some(stepped) = stepped else { return Ok(Stopped::Done) };
+        taken.has_steps = true;
+        if let Stepped::Record { input, next_offset } = stepped {
+            taken.next_offsets[input] = Some(next_offset);
+        }
         if task.state.buffered_bytes() > bytes_max {
             return Ok(Stopped::Full);
         }
@@ -699,10 +717,12 @@ async fn open_task(
     job: &Job,
     sink: &Arc<Source>,
     admin: &Admin,
-    number: i32,
+    partition: Partition,
 ) -> Result<(i32, Task), RunError> {
+    let number = partition.number;
     let entries = open_entries(job, number).await?;
-    let mut task = Task::new(Arc::clone(&job.plan), PlanOutput::Records(Arc::clone(sink)), entries);
+    let mut task =
+        Task::new(Arc::clone(&job.plan), PlanOutput::Records(Arc::clone(sink)), partition, entries);
     restore(job, admin, number, &mut task).await?;
     Ok((number, task))
 }

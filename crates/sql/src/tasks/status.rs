@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 
+use crate::operators::Problem;
 use crate::state::Committed;
 
 /// The errors of a query.
@@ -14,6 +15,8 @@ pub(crate) struct Health {
     errors: BTreeMap<usize, String>,
     /// The number of rows that were skipped, or have a null because an expression failed.
     pub(crate) problems: u64,
+    /// How many of these rows were late.
+    pub(crate) late: u64,
     pub(crate) last_problem: Option<String>,
 }
 
@@ -43,10 +46,11 @@ impl Status {
         self.health.lock().errors.remove(&runner);
     }
 
-    pub(crate) fn add_problem(&self, message: &str) {
+    pub(crate) fn add_problem(&self, problem: &Problem) {
         let mut health = self.health.lock();
         health.problems += 1;
-        health.last_problem = Some(message.to_owned());
+        health.late += u64::from(problem.is_late);
+        health.last_problem = Some(problem.message.clone());
     }
 }
 

@@ -8,8 +8,9 @@ use ottla_client::consumer::ConsumerRecord;
 use serde_json::json;
 
 use super::pace::grace_periods;
+use super::watermarks::{Origin, Watermarks};
 use crate::formats::{Format, FormatError, Layout, WriterSchema};
-use crate::operators::{Context, Failure, Key, Problem, Row};
+use crate::operators::{Context, Failure, Key, Problem, Progress, Row};
 use crate::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
 use crate::state::codec::{read_record, record};
 use crate::state::{Committed, KeyValues, TaskState};
@@ -100,22 +101,46 @@ pub(crate) enum PlanOutput {
     Rows,
 }
 
-/// The port for the rows of an input. Repartition topics are the inputs after those of the plan.
-fn port(plan: &Plan, input: usize) -> Port {
-    match plan.inputs.get(input) {
-        Some(source) => source.to,
-        None => plan.repartitions[input - plan.inputs.len()].to,
-    }
+/// The partition of a task.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Partition {
+    pub(crate) number: i32,
+    /// The number of partitions of the query's first source.
+    pub(crate) count: usize,
 }
+
+#[cfg(any(test, feature = "testing"))]
+impl Partition {
+    /// The only partition of a query.
+    pub(crate) const ONLY: Self = Self { number: 0, count: 1 };
+}
+
+/// What a task has done in a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stepped {
+    /// It has processed a record of this input, whose next offset this is.
+    Record { input: usize, next_offset: i64 },
+    /// It has sent a row of a closed window, or found that none is left.
+    Closing,
+}
+
+/// While records are queued, a task looks for closed windows only after this many, since it must scan a store for that.
+const RECORDS_PER_CLOSING: usize = 256;
 
 /// One partition of a query.
 #[derive(Debug)]
 pub(crate) struct Task {
     plan: Arc<Plan>,
     plan_output: PlanOutput,
+    partition: i32,
     pub(crate) state: TaskState,
     /// The stream time of each node.
     times: Vec<i64>,
+    pub(super) watermarks: Watermarks,
+    /// The progress for the rows of the current step.
+    progress: Progress,
+    /// The number of records since all closed windows were sent.
+    records_since_closing: usize,
     /// For each node, whether a later one uses the old values of rows.
     keeps_old: Vec<bool>,
     /// The queues of the plan's inputs, then those of its repartition topics.
@@ -132,7 +157,12 @@ pub(crate) struct Task {
 
 impl Task {
     /// `entries` has the committed state, which may be from an earlier run.
-    pub(crate) fn new(plan: Arc<Plan>, plan_output: PlanOutput, entries: Arc<dyn KeyValues>) -> Self {
+    pub(crate) fn new(
+        plan: Arc<Plan>,
+        plan_output: PlanOutput,
+        partition: Partition,
+        entries: Arc<dyn KeyValues>,
+    ) -> Self {
         let of_topic = |(input, source): (usize, &Input)| {
             let readers = plan.readers(&source.source.topic);
             if readers[0] == input { readers } else { Vec::new() }
@@ -142,15 +172,19 @@ impl Task {
             plan.inputs.iter().enumerate().map(of_topic).chain(repartitions.map(|input| vec![input]));
         let grace_periods = grace_periods(&plan);
         let queue = |readers: Vec<usize>| {
-            let stages: Vec<_> = readers.iter().map(|input| plan.stage_of(port(&plan, *input))).collect();
+            let stages: Vec<_> = readers.iter().map(|input| plan.stage_of(plan.port(*input))).collect();
             let is_paced = stages.iter().flatten().any(|stage| grace_periods[*stage].is_some());
             Queue { readers, stages, is_paced, last_time: i64::MIN, ..Queue::default() }
         };
         Self {
             queues: readers.map(queue).collect(),
             plan_output,
+            partition: partition.number,
             state: TaskState::new(plan.stores.clone(), entries),
             times: vec![i64::MIN; plan.nodes.len()],
+            watermarks: Watermarks::new(&plan, partition.count),
+            progress: Progress::IN_ORDER,
+            records_since_closing: 0,
             keeps_old: (0..plan.nodes.len()).map(|node| plan.uses_old_after(node)).collect(),
             outputs: Vec::new(),
             rows: Vec::new(),
@@ -165,10 +199,12 @@ impl Task {
         self.state.committed()
     }
 
-    /// The stream times as text, which is the metadata of committed offsets.
+    /// The stream times and watermarks as text, which is the metadata of committed offsets.
     pub(crate) fn times_text(&self) -> String {
         let time = |time: &i64| if *time == i64::MIN { String::new() } else { time.to_string() };
-        format!("1:{}", self.times.iter().map(time).collect::<Vec<_>>().join(","))
+        let mut text = format!("1:{}", self.times.iter().map(time).collect::<Vec<_>>().join(","));
+        self.watermarks.write(&mut text);
+        text
     }
 
     /// Reads stream times from [`times_text`](Self::times_text). Times never decrease.
@@ -177,11 +213,17 @@ impl Task {
         for (time, text) in self.times.iter_mut().zip(times.split(',')) {
             *time = text.parse().map_or(*time, |kept: i64| kept.max(*time));
         }
+        let of_stage = |stage: usize| {
+            let nodes =
+                self.times.iter().enumerate().filter(|(node, _)| self.plan.stage_number(*node) == stage);
+            nodes.map(|(_, time)| *time).max().unwrap_or(i64::MIN)
+        };
+        self.watermarks.load(text, of_stage);
     }
 
-    /// The latest stream time of all nodes.
+    /// The time by which windows expire: the latest stream time of all nodes, unless a channel is behind.
     pub(crate) fn stream_time(&self) -> i64 {
-        self.times.iter().copied().max().unwrap_or(i64::MIN)
+        self.times.iter().copied().max().unwrap_or(i64::MIN).min(self.watermarks.expiry_limit())
     }
 
     pub(crate) fn add(&mut self, input: usize, record: QueuedRecord) {
@@ -196,6 +238,11 @@ impl Task {
     /// Whether any queue has records.
     pub(crate) fn has_records(&self) -> bool {
         self.queues.iter().any(|queue| !queue.records.is_empty())
+    }
+
+    /// Whether all records of an input have been fetched and processed.
+    pub(crate) fn is_drained(&self, input: usize) -> bool {
+        self.queues[input].records.is_empty() && !self.queues[input].has_more
     }
 
     /// Removes all records from the queues.
@@ -220,10 +267,18 @@ impl Task {
         self.queues.iter().filter(|queue| queue.is_paced).filter_map(time)
     }
 
-    /// Processes the earliest record that does not have to wait. Returns its input and the offset after it, or `None`
-    /// if there is no such record. In topics with a [time](Self::times), records after `until` wait.
-    pub(crate) fn step(&mut self, until: i64) -> Result<Option<(usize, i64)>, Failure> {
-        let Some(input) = self.next_input(until) else { return Ok(None) };
+    /// Processes the earliest record that does not have to wait, or sends a row of a closed window. Returns `None` if there
+    /// is nothing to do. In topics with a [time](Self::times), records after `until` wait.
+    pub(crate) fn step(&mut self, until: i64) -> Result<Option<Stepped>, Failure> {
+        let input = self.next_input(until);
+        if input.is_none() || self.records_since_closing >= RECORDS_PER_CLOSING {
+            if self.close_window()? {
+                return Ok(Some(Stepped::Closing));
+            }
+            self.records_since_closing = 0;
+        }
+        let Some(input) = input else { return Ok(None) };
+        self.records_since_closing += 1;
         let Some(queued) = self.queues[input].records.pop_front() else { return Ok(None) };
         self.queues[input].bytes -= queued.bytes();
         self.queues[input].last_time = queued.time;
@@ -237,21 +292,51 @@ impl Task {
                 output.headers.clone_from(&queued.headers);
             }
         }
-        Ok(Some((input, next_offset)))
+        Ok(Some(Stepped::Record { input, next_offset }))
+    }
+
+    /// Sends one row whose window a watermark has closed. A watermark may close more rows than a transaction can hold.
+    /// Returns `false` if no watermark has moved.
+    fn close_window(&mut self) -> Result<bool, Failure> {
+        let Some(closing) = self.watermarks.next_closing() else { return Ok(false) };
+        let (plan, partition) = (Arc::clone(&self.plan), self.partition);
+        self.progress = closing.progress;
+        for node in closing.nodes.iter().copied() {
+            let Step::Run(operator) = &plan.nodes[node].step else { continue };
+            let until = closing.until.min(self.times[node]);
+            let has_sent =
+                self.run_node(&plan, node, |context| Ok(operator.send_closed(context, until, partition)))?;
+            self.check_state()?;
+            if has_sent {
+                return Ok(true);
+            }
+        }
+        self.watermarks.finish_closing(&closing);
+        Ok(true)
+    }
+
+    /// Fails if a store could not be read.
+    fn check_state(&mut self) -> Result<(), Failure> {
+        self.state.take_failure().map_or(Ok(()), |error| Err(Failure(error.to_string())))
     }
 
     /// Runs the plan on a record of one input. A record that cannot be decoded is skipped.
     fn process(&mut self, input: usize, queued: &QueuedRecord) -> Result<(), Failure> {
         match self.row(input, queued) {
-            Ok(row) => {
+            Ok((row, origin)) => {
+                self.progress = match row.new {
+                    Some(_) => self.watermarks.add_row(input, row.time, origin),
+                    // A null record has no column with its time.
+                    None => self.watermarks.progress(input),
+                };
                 let plan = Arc::clone(&self.plan);
-                self.run_plan(&plan, port(&plan, input), row)?;
-                self.state.take_failure().map_or(Ok(()), |error| Err(Failure(error.to_string())))
+                self.run_plan(&plan, plan.port(input), row)?;
+                self.check_state()
             }
             Err(error) => {
                 let message =
                     format!("{} at offset {} is skipped: {error}", self.input_name(input), queued.offset);
-                self.problems.push(Problem { message });
+                self.problems.push(Problem::new(message));
                 Ok(())
             }
         }
@@ -280,7 +365,7 @@ impl Task {
         ready.min().map(|(_, input)| input)
     }
 
-    fn row(&self, input: usize, queued: &QueuedRecord) -> Result<Row, FormatError> {
+    fn row(&self, input: usize, queued: &QueuedRecord) -> Result<(Row, Option<Origin>), FormatError> {
         if let Some(source) = self.plan.inputs.get(input) {
             let record = Record {
                 key: queued.key.as_deref(),
@@ -291,11 +376,17 @@ impl Task {
                 partition: queued.partition,
                 offset: queued.offset,
             };
-            return decode(&source.source, &record);
+            let row = decode(&source.source, &record)?;
+            let origin = Origin { partition: 0, time: row.time };
+            return Ok((row, Some(origin)));
         }
         let repartition = &self.plan.repartitions[input - self.plan.inputs.len()];
         let stored = read_record(queued.value.as_deref().unwrap_or_default());
         let stored = stored.map_err(|error| FormatError(error.to_string()))?;
+        let origin = match stored.values[..] {
+            [_, _, Value::Integer(partition), Value::Bigint(time)] => Some(Origin { partition, time }),
+            _ => None,
+        };
         let mut sides = stored
             .values
             .into_iter()
@@ -303,41 +394,59 @@ impl Task {
         let values = repartition.key.decode(queued.key.as_deref(), None)?.unwrap_or_default();
         let (old, new) = (sides.next().flatten(), sides.next().flatten());
         let key = Key { values, window: None };
-        Ok(Row { key, old, new, time: stored.time, partition: queued.partition, offset: queued.offset })
+        let row =
+            Row { key, old, new, time: stored.time, partition: queued.partition, offset: queued.offset };
+        Ok((row, origin))
     }
 
     /// Runs the plan on a row, up to the next repartition or the end.
     fn run_plan(&mut self, plan: &Plan, port: Port, row: Row) -> Result<(), Failure> {
-        let operator = match &plan.nodes[port.node].step {
-            Step::Run(operator) => operator,
-            Step::Repartition(number) => return self.write_repartition(*number, row),
-        };
+        match &plan.nodes[port.node].step {
+            Step::Run(operator) => {
+                self.run_node(plan, port.node, |context| operator.on_row(context, port.input, row))
+            }
+            Step::Repartition(number) => self.write_repartition(*number, row),
+        }
+    }
+
+    /// Calls the operator of a node, and runs the rest of the plan on the rows that it sends.
+    fn run_node<T>(
+        &mut self,
+        plan: &Plan,
+        node: usize,
+        call: impl FnOnce(&mut Context<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         let mut out = self.spare_rows.pop().unwrap_or_default();
-        let mut context = Context {
+        let result = call(&mut Context {
             state: &mut self.state,
-            keeps_old: self.keeps_old[port.node],
-            stream_time: &mut self.times[port.node],
+            keeps_old: self.keeps_old[node],
+            stream_time: &mut self.times[node],
+            progress: self.progress,
             out: &mut out,
             key: &mut self.key,
             problems: &mut self.problems,
-        };
-        operator.on_row(&mut context, port.input, row)?;
+        })?;
         for row in out.drain(..) {
-            match plan.nodes[port.node].next {
+            match plan.nodes[node].next {
                 Some(next) => self.run_plan(plan, next, row)?,
                 None => self.finish(row),
             }
         }
         self.spare_rows.push(out);
-        Ok(())
+        Ok(result)
     }
 
-    /// Adds an output record for a repartition topic.
+    /// Adds an output record for a repartition topic. Its values are the old and the new row, and before a window also the
+    /// partition and time of its [`Origin`]. Earlier releases ignore these two.
     fn write_repartition(&mut self, number: usize, row: Row) -> Result<(), Failure> {
         let key = self.plan.repartitions[number].key.encode(&row.key.values);
         let key = key.map_err(|error| Failure(error.to_string()))?;
         let side = |values: Option<Vec<Value>>| values.map_or(Value::Null, Value::Struct);
-        let value = record(row.time, &[side(row.old), side(row.new)]);
+        // Rows that have come through a repartition are out of order already: only the watermark is a promise.
+        let reached = row.time.min(self.progress.closed);
+        let values = [side(row.old), side(row.new), Value::Integer(self.partition), Value::Bigint(reached)];
+        let needs_origin = self.watermarks.needs_origin(self.plan.inputs.len() + number);
+        let value = record(row.time, if needs_origin { &values[..] } else { &values[..2] });
         let to = Destination::Repartition(number);
         let partition_by = key.as_ref().map(Vec::len);
         self.outputs.push(OutputRecord {
@@ -374,7 +483,7 @@ impl Task {
             Ok(output) => self.outputs.push(output),
             Err(error) => {
                 let message = format!("a row cannot be written to {}: {error}", sink.topic);
-                self.problems.push(Problem { message });
+                self.problems.push(Problem::new(message));
             }
         }
     }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::task::{Destination, PlanOutput, QueuedRecord, Task};
+use super::task::{Destination, Partition, PlanOutput, QueuedRecord, Task};
 use crate::formats::{Format, FormatError, Layout, RecordSchema, WriterSchema};
 use crate::parser::ast::Statement;
 use crate::parser::parse;
@@ -85,8 +85,8 @@ impl LocalQuery {
         let timed = Arc::new(TimedEntries { entries: Arc::clone(&entries), reads: Arc::clone(&reads) });
         let output = PlanOutput::Records(Arc::new(sink.source));
         Ok(Self {
-            task: Task::new(Arc::clone(&plan), PlanOutput::Rows, timed),
-            writer: Task::new(Arc::clone(&plan), output, entries),
+            task: Task::new(Arc::clone(&plan), PlanOutput::Rows, Partition::ONLY, timed),
+            writer: Task::new(Arc::clone(&plan), output, Partition::ONLY, entries),
             plan,
             reads,
             offset: 0,

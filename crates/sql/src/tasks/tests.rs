@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use expect_test::{Expect, expect};
 use ottla_client::partitioner::partition_of_key;
 
-use super::task::{Destination, OutputRecord, PlanOutput, QueuedRecord, Task};
+use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Task};
 use crate::parser::ast::Statement;
 use crate::parser::parse;
 use crate::plan::tests::catalogue;
@@ -16,7 +16,7 @@ use crate::state::tests::TombstoneStore;
 use crate::state::{KeyValues, Memory};
 
 /// The plan and the sink of the last statement. The others create its sources.
-fn planned(statements: &[&str]) -> (Arc<Plan>, Arc<Source>) {
+pub(super) fn planned(statements: &[&str]) -> (Arc<Plan>, Arc<Source>) {
     let (query, sources) = statements.split_last().unwrap();
     let catalogue = catalogue(sources);
     let Some(Statement::CreateAs(create)) = parse(query).unwrap().pop() else { panic!("{query}") };
@@ -28,7 +28,12 @@ fn planned(statements: &[&str]) -> (Arc<Plan>, Arc<Source>) {
 /// text.
 fn run(statements: &[&str], records: &[(&str, Option<&str>, Option<&str>, i64)]) -> String {
     let (plan, sink) = planned(statements);
-    let mut task = Task::new(Arc::clone(&plan), PlanOutput::Records(sink), Arc::new(Memory::new(usize::MAX)));
+    let mut task = Task::new(
+        Arc::clone(&plan),
+        PlanOutput::Records(sink),
+        Partition::ONLY,
+        Arc::new(Memory::new(usize::MAX)),
+    );
     let mut lines = Vec::new();
     for (offset, (topic, key, value, time)) in records.iter().enumerate() {
         let bytes = |text: &Option<&str>| text.map(|text| text.as_bytes().to_vec().into());
@@ -118,10 +123,12 @@ fn stream_time_after_restart() {
     let mut task = Task::new(
         Arc::clone(&plan),
         PlanOutput::Records(Arc::clone(&sink)),
+        Partition::ONLY,
         Arc::new(Memory::new(usize::MAX)),
     );
     task.load_times("1:,,77,");
-    let mut next = Task::new(plan, PlanOutput::Records(sink), Arc::new(Memory::new(usize::MAX)));
+    let mut next =
+        Task::new(plan, PlanOutput::Records(sink), Partition::ONLY, Arc::new(Memory::new(usize::MAX)));
     next.load_times(&task.times_text());
     assert_eq!(next.stream_time(), 77);
 }
@@ -377,6 +384,7 @@ fn late_row_in_left_join() {
         ],
         expect![[r#"
             y = {"A":2,"B":null} @60000
+            ! a record of time 60000 came too late, its window closed before stream time 100000
             x = {"A":1,"B":4} @101000
         "#]],
     );
@@ -404,10 +412,10 @@ fn join_with_one_side_far_ahead() {
 }
 
 /// A pseudo-random generator with a fixed seed.
-struct Random(u64);
+pub(super) struct Random(pub(super) u64);
 
 impl Random {
-    fn below(&mut self, end: usize) -> usize {
+    pub(super) fn below(&mut self, end: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % end
     }
@@ -427,9 +435,10 @@ struct Cluster {
 impl Cluster {
     fn new(statements: &[&str], partitions: usize) -> Self {
         let (plan, sink) = planned(statements);
-        let task = |_| {
+        let task = |number: usize| {
+            let partition = Partition { number: number as i32, count: partitions };
             let end = PlanOutput::Records(Arc::clone(&sink));
-            Task::new(Arc::clone(&plan), end, Arc::new(Memory::new(usize::MAX)))
+            Task::new(Arc::clone(&plan), end, partition, Arc::new(Memory::new(usize::MAX)))
         };
         let tasks = (0..partitions).map(task).collect();
         Self { plan, tasks, in_flight: BTreeMap::new(), result: BTreeMap::new() }
@@ -545,8 +554,12 @@ fn foreign_key_join_with_random_changes() {
 fn scanned(statements: &[&str], rows: i64, each: impl Fn(i64) -> Vec<(&'static str, String, i64)>) -> usize {
     let (plan, sink) = planned(statements);
     let entries = Arc::new(TombstoneStore::default());
-    let mut task =
-        Task::new(Arc::clone(&plan), PlanOutput::Records(sink), Arc::clone(&entries) as Arc<dyn KeyValues>);
+    let mut task = Task::new(
+        Arc::clone(&plan),
+        PlanOutput::Records(sink),
+        Partition::ONLY,
+        Arc::clone(&entries) as Arc<dyn KeyValues>,
+    );
     for row in 0..rows {
         for (topic, key, time) in each(row) {
             let (key, value) = (Some(key.into()), Some(r#"{"v":1}"#.into()));
