@@ -36,6 +36,14 @@ impl Windows {
         Self { size, advance, grace, retention }
     }
 
+    /// How long after its end a window can no longer change. A session still grows by a row that is the gap away.
+    pub(crate) const fn open_after_end(&self) -> i64 {
+        match self.advance {
+            Some(_) => self.grace,
+            None => self.grace.saturating_add(self.size).saturating_add(1),
+        }
+    }
+
     /// The tumbling or hopping windows that contain a time, earliest first.
     pub(crate) fn of(&self, time: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
         let (size, advance) = (self.size, self.advance.unwrap_or(self.size));

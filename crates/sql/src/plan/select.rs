@@ -324,9 +324,9 @@ fn aggregate(rows: &mut Rows, query: &Query, grouping: Grouping<'_>, layout: Lay
         rows.plan.then(Aggregate { store, columns, windows, key_length })
     };
     rows.plan.materialized = Some((node, layout));
-    if let (Emit::Final, Some(Windows { grace, .. })) = (query.emit, windows) {
+    if let (Emit::Final, Some(windows)) = (query.emit, windows) {
         let store = rows.plan.store(StoreSpec { name: "Aggregate-Suppress".to_owned(), retention: None });
-        rows.plan.then(Suppress { store, grace, key_length });
+        rows.plan.then(Suppress { store, grace: windows.open_after_end(), key_length });
         rows.plan.materialized = None;
     }
     rows.kind = SourceKind::Table;

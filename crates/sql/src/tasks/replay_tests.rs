@@ -270,6 +270,11 @@ fn final_windows() {
 }
 
 #[test]
+fn final_sessions() {
+    check(&counts("SESSION (3 HOURS, GRACE PERIOD 2 HOURS)", "FINAL"));
+}
+
+#[test]
 fn left_join_after_repartitions() {
     check(
         "CREATE STREAM s AS SELECT v.id, c.ts FROM views v LEFT JOIN clicks c \

@@ -134,6 +134,22 @@ fn stream_time_after_restart() {
 }
 
 #[test]
+fn final_session_waits_for_its_gap() {
+    let view = |time| ("page-views", None, Some(r#"{"page_url":"a"}"#), time);
+    check(
+        &[
+            PAGE_VIEWS,
+            "CREATE TABLE c AS SELECT page_url, COUNT(*) AS n FROM page_views WINDOW SESSION (10 MILLISECONDS) \
+             GROUP BY page_url EMIT FINAL;",
+        ],
+        &[view(65), view(75), view(85), view(96)],
+        expect![[r#"
+            a\x00\x00\x00\x00\x00\x00\x00U\x00\x00\x00\x00\x00\x00\x00A = {"N":3} @85
+        "#]],
+    );
+}
+
+#[test]
 fn table_group_by() {
     check(
         &[
