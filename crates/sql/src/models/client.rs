@@ -105,6 +105,11 @@ impl Models {
         called.is_some_and(|server| server.definition.name == name)
     }
 
+    /// Refuses a new model with a key if the server allows no references to keys.
+    pub(crate) fn check_key(&self, definition: &Definition) -> Result<(), &'static str> {
+        definition.key.as_ref().map_or(Ok(()), |_| self.keys.check_allowed())
+    }
+
     /// Checks a call of a new statement. An error says what is missing.
     pub(crate) fn check(&self, call: &ModelCall) -> Result<(), String> {
         let server = call.model.as_deref().and_then(|name| self.created(name));

@@ -23,7 +23,7 @@ pub(crate) use self::audit::AuditTopic;
 pub(crate) use self::client::Models;
 pub use self::config::ModelConfig;
 pub(crate) use self::definition::{Audit, Definition};
-pub(crate) use self::key::Keys;
+pub(crate) use self::key::{Callers, Keys};
 pub(crate) use self::recent::Recent;
 pub(crate) use self::record::Asker;
 pub(crate) use self::rows::rows_at_once;

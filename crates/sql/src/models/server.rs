@@ -1,6 +1,7 @@
 //! Asks one model: connections, time limits, and what to do without an answer.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -32,6 +33,9 @@ const FAILING_FOR: Duration = Duration::from_secs(900);
 
 /// After this many failures, several texts are asked in parts, so that one of them does not hold up the others.
 const FAILURES_TOGETHER: u32 = 2;
+
+/// Shorter keys, such as `none`, are for servers that need none. Hiding them would garble messages.
+const SECRET_BYTES_MIN: usize = 8;
 
 /// What models at the same server share.
 #[derive(Debug)]
@@ -70,7 +74,30 @@ pub(crate) struct ModelServer {
     /// Requests that have failed without a reason, by their hash: how often, and since when.
     failing: Mutex<BTreeMap<String, (u32, Instant)>>,
     /// Dropped when a pause begins, so that a new key in a file is found.
-    client: Mutex<Option<Arc<HttpClient>>>,
+    client: Mutex<Option<Arc<Client>>>,
+}
+
+/// The connections to a server, with the key in their headers.
+struct Client {
+    http: HttpClient,
+    key: Option<String>,
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.http.url())
+    }
+}
+
+impl Client {
+    /// The body of a response without the key, if it has it. Some servers repeat a key in their errors, which go to statuses,
+    /// dead letters and the audit topic.
+    fn without_key(&self, body: &[u8]) -> Option<String> {
+        let key = self.key.as_deref().filter(|key| key.len() >= SECRET_BYTES_MIN)?;
+        let body = String::from_utf8_lossy(body);
+        let hidden = body.replace(key, "[key]").replace(&key.replace('/', "\\/"), "[key]");
+        (hidden != body).then_some(hidden)
+    }
 }
 
 /// Why texts have no answer yet. Their rows wait.
@@ -186,13 +213,13 @@ impl ModelServer {
     ) -> Result<Reply, Refusal> {
         let client = self.client(keys).map_err(|why| Refusal::Paused { why })?;
         let sent = tokio::select! {
-            sent = client.post(&request.path, &[], request.body.as_bytes()) => sent,
+            sent = client.http.post(&request.path, &[], request.body.as_bytes()) => sent,
             limit = self.time_limit(started) => {
                 return Err(Refusal::Failed { why: format!("no response within {} s", limit.as_secs_f32()) });
             }
         };
         let response = sent.map_err(|error| {
-            let why = format!("{}: {error}", client.url());
+            let why = format!("{}: {error}", client.http.url());
             match error.kind() {
                 // The server may have crashed because of the text.
                 ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::InvalidData => {
@@ -201,7 +228,10 @@ impl ModelServer {
                 _ => Refusal::Busy { why, wait: None },
             }
         })?;
-        let read = apis::read(self.definition.provider, task, texts, response.status, &response.body);
+        let read = |body: &[u8]| apis::read(self.definition.provider, task, texts, response.status, body);
+        let read = read(&response.body).or_else(|refusal| {
+            client.without_key(&response.body).map_or(Err(refusal), |body| read(body.as_bytes()))
+        });
         read.map_err(|refusal| match refusal {
             Refusal::Busy { why, wait } => {
                 let asked = Some(response.wait(SystemTime::now())).filter(|wait| !wait.is_zero());
@@ -211,17 +241,17 @@ impl ModelServer {
         })
     }
 
-    /// The connections to the server, with the key in their headers.
-    fn client(&self, keys: &Keys) -> Result<Arc<HttpClient>, String> {
+    fn client(&self, keys: &Keys) -> Result<Arc<Client>, String> {
         let mut client = self.client.lock();
         if let Some(client) = &*client {
             return Ok(Arc::clone(client));
         }
         let found = self.definition.key.as_ref().map(|reference| keys.find(reference)).transpose()?;
-        let headers = apis::headers(self.definition.provider, found.as_deref().or(self.key.as_deref()));
+        let key = found.or_else(|| self.key.clone());
+        let headers = apis::headers(self.definition.provider, key.as_deref());
         let options = HttpOptions { headers, answer_limit: ANSWER_LIMIT, ..HttpOptions::default() };
-        let new = HttpClient::new(&self.definition.url, options).map_err(|error| error.to_string())?;
-        Ok(Arc::clone(client.insert(Arc::new(new))))
+        let http = HttpClient::new(&self.definition.url, options).map_err(|error| error.to_string())?;
+        Ok(Arc::clone(client.insert(Arc::new(Client { http, key }))))
     }
 
     /// Ends when a request that was sent at `started` has taken too long. Returns the limit.
@@ -320,6 +350,7 @@ mod tests {
 
     use super::*;
     use crate::models::definition::Provider;
+    use crate::models::key::Callers;
     use crate::types::Value;
 
     const ANSWER: &str = r#"{"choices":[{"message":{"content":"Hi"}}]}"#;
@@ -355,7 +386,7 @@ mod tests {
     }
 
     async fn ask(model: &ModelServer, text: &str) -> Result<Response, Unanswered> {
-        let keys = Keys::new(&BTreeMap::new()).unwrap();
+        let keys = Keys::new(&BTreeMap::new(), Callers::ThisMachine).unwrap();
         let _permit = model.permit().await;
         let give_up = Instant::now() + Duration::from_secs(60);
         model.ask(&keys, &ModelTask::Complete, &[text], give_up).await.map(|(response, _)| response)
@@ -398,6 +429,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn errors_never_repeat_the_key() {
+        let (url, server) =
+            serve(&[(401, r#"{"error":{"message":"made-up/key or made-up\/key is wrong"}}"#)]);
+        let model = ModelServer { key: Some("made-up/key".to_owned()), ..model(&url, 1) };
+        assert_eq!(ask(&model, "Hello").await.unwrap_err().why, "status 401: [key] or [key] is wrong");
+        server.join().unwrap();
+    }
+
+    #[tokio::test]
     async fn concurrent_requests_are_limited() {
         let (url, server) = serve(&[(200, ANSWER); 3]);
         let model = model(&url, 1);
@@ -409,7 +449,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_request_after_the_time_is_up() {
-        let keys = Keys::new(&BTreeMap::new()).unwrap();
+        let keys = Keys::new(&BTreeMap::new(), Callers::ThisMachine).unwrap();
         let model = model("http://127.0.0.1:1/v1", 1);
         let error = model.ask(&keys, &ModelTask::Complete, &["a"], Instant::now()).await.unwrap_err();
         assert_eq!(error.why, "it is slower than the rows arrive");

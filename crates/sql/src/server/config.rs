@@ -33,7 +33,8 @@ pub struct ServerConfig {
     pub memory: u64,
     /// `ottla.sql.model.…`: limits for `AI_COMPLETE` and `AI_EMBEDDING`, and a server for models without a statement.
     pub models: ModelConfig,
-    /// `config.providers…`: which references the keys of models may be. Without these keys, they may be all variables and files.
+    /// `config.providers…`: which references the keys of models may be. Without these keys, they may be all variables and
+    /// files on loopback, and none on other addresses.
     pub config_providers: BTreeMap<String, String>,
     /// Defaults for properties of statements, such as `auto.offset.reset`.
     pub properties: BTreeMap<String, String>,
@@ -56,6 +57,11 @@ pub(super) const STATEMENT_PROPERTIES: &[&str] = &[
     "ksql.persistence.default.format.key",
     "ksql.persistence.default.format.value",
 ];
+
+/// Whether a property affects statements.
+pub(super) fn is_statement_property(name: &str) -> bool {
+    STATEMENT_PROPERTIES.contains(&name.strip_prefix("ksql.streams.").unwrap_or(name))
+}
 
 /// The default of `commit.interval.ms`.
 const COMMIT_INTERVAL: Duration = Duration::from_millis(100);

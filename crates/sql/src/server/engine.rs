@@ -16,7 +16,7 @@ use super::config::ServerConfig;
 use super::error::ApiError;
 use super::inserts::new_producer;
 use super::{inference, start};
-use crate::models::{AuditTopic, Definition, Keys, Models};
+use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
 use crate::parser::ast::Statement;
 use crate::parser::parse;
 use crate::plan::{Catalogue, PersistentQuery, Plan, Source, alter, create_source};
@@ -96,7 +96,7 @@ impl Engine {
             config.internal_replicas,
             admin.clone(),
         );
-        let keys = Keys::new(&config.config_providers)?;
+        let keys = Keys::new(&config.config_providers, Callers::of(&config.listener))?;
         Ok(Self {
             admin,
             directory: Arc::new(StateDirectory::new(config.state_dir.join(&process), budget.state_bytes())),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_client::admin::DescribeClusterOptions;
 use serde_json::{Map, Value, json};
 
-use super::config::STATEMENT_PROPERTIES;
+use super::config::{STATEMENT_PROPERTIES, is_statement_property};
 use super::engine::Engine;
 use super::error::ApiError;
 use super::statements::{self, Request};
@@ -67,8 +67,7 @@ pub(super) async fn cluster_status(engine: &Engine) -> Value {
 
 /// `/is_valid_property/…`: whether a property affects statements.
 pub(super) fn is_valid_property(name: &str) -> Result<Value, ApiError> {
-    let own = name.strip_prefix("ksql.streams.").unwrap_or(name);
-    if STATEMENT_PROPERTIES.contains(&own) {
+    if is_statement_property(name) {
         return Ok(true.into());
     }
     let known = STATEMENT_PROPERTIES.join(", ");

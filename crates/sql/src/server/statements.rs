@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::asserts::{self, AssertError};
 use super::commands::{Command, Writer, create_topic};
-use super::config::ServerConfig;
+use super::config::{ServerConfig, is_statement_property};
 use super::engine::Engine;
 use super::entities;
 use super::error::ApiError;
@@ -101,7 +101,10 @@ async fn run_statement(
             return Ok(None);
         }
         statement => {
-            let command = Command { statement: text, properties: request.properties.clone(), columns: None };
+            // Other properties have no effect, and may be keys or passwords, which the command topic would keep for ever.
+            let mut properties = request.properties.clone();
+            properties.retain(|name, _| is_statement_property(name));
+            let command = Command { statement: text, properties, columns: None };
             run_command(engine, &statement, command, invalid).await?
         }
     }))

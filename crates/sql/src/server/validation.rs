@@ -59,7 +59,7 @@ pub(super) fn validate(
             validate_create_type(&catalogue, name, sql_type, *if_not_exists)
         }
         Statement::DropType { name, if_exists } => validate_drop_type(&catalogue, name, *if_exists),
-        Statement::CreateModel(create) => validate_create_model(&catalogue, create),
+        Statement::CreateModel(create) => validate_create_model(engine, &catalogue, create),
         Statement::DropModel { name, if_exists } => validate_drop_model(engine, &catalogue, name, *if_exists),
         Statement::Drop { kind, name, if_exists, delete_topic } => {
             if *if_exists && !catalogue.sources.contains_key(&name.text) {
@@ -142,9 +142,14 @@ fn validate_drop_type(catalogue: &Catalogue, name: &str, if_exists: bool) -> Res
     }
 }
 
-fn validate_create_model(catalogue: &Catalogue, create: &CreateModel) -> Result<Option<ValidStatement>> {
+fn validate_create_model(
+    engine: &Engine,
+    catalogue: &Catalogue,
+    create: &CreateModel,
+) -> Result<Option<ValidStatement>> {
     let CreateModel { name, if_taken, properties } = create;
-    Definition::read(name, properties)?;
+    let definition = Definition::read(name, properties)?;
+    engine.models.check_key(&definition).map_err(|message| StatementError::new(name.at, message))?;
     match (catalogue.models.contains_key(&name.text), if_taken) {
         (true, IfTaken::Keep) => Ok(None),
         (true, IfTaken::Refuse) => {
