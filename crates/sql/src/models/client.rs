@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::apis;
 use super::audit::{AuditTopic, Outcomes};
@@ -44,6 +44,8 @@ pub(crate) struct Models {
     capacity_of_others: Arc<Capacity>,
     /// Whether models may be asked.
     is_open: watch::Sender<bool>,
+    /// Notified by `RESUME`, and when a model is replaced.
+    resumed: Notify,
 }
 
 /// Questions that are sent in one request, by their indexes and hashes.
@@ -65,6 +67,7 @@ impl Models {
             created: Mutex::default(),
             others: Mutex::default(),
             is_open: watch::Sender::new(false),
+            resumed: Notify::new(),
         }
     }
 
@@ -81,6 +84,7 @@ impl Models {
         let name = definition.name.clone();
         let server = ModelServer::new(definition, None, limits, capacity);
         self.created.lock().insert(name, Arc::new(server));
+        self.resumed.notify_waiters();
     }
 
     pub(crate) fn remove(&self, name: &str) {
@@ -91,6 +95,7 @@ impl Models {
     pub(crate) fn resume(&self) {
         let (created, others) = (self.created.lock(), self.others.lock());
         created.values().chain(others.values()).for_each(|server| server.resume());
+        self.resumed.notify_waiters();
     }
 
     /// The created model that a name in a statement means. Names in statements are in upper case unless quoted.
@@ -114,14 +119,8 @@ impl Models {
     pub(crate) fn check(&self, call: &ModelCall) -> Result<(), String> {
         let server = call.model.as_deref().and_then(|name| self.created(name));
         match (server, &call.model, &self.config.url) {
-            (Some(server), ..) if apis::request(&server.definition, &call.task, &[""]).is_none() => {
-                let Definition { name, provider, .. } = &*server.definition;
-                Err(format!(
-                    "{name} has no embeddings, since {} has none: use another model",
-                    provider.name()
-                ))
-            }
-            (Some(_), ..) | (None, _, Some(_)) => Ok(()),
+            (Some(server), ..) => apis::check(&server.definition, &call.task),
+            (None, _, Some(_)) => Ok(()),
             (None, Some(name), None) => Err(no_model(name)),
             (None, None, None) => {
                 Err("write the name of the model in quotes, as in AI_COMPLETE('sums', text)".to_owned())
@@ -135,7 +134,7 @@ impl Models {
         }
         let Some(url) = &self.config.url else {
             let until = Instant::now() + Duration::from_secs(60);
-            return Err(Unanswered { model: name.to_owned(), why: no_model(name), until });
+            return Err(Unanswered::new(name, no_model(name), until));
         };
         let mut others = self.others.lock();
         if !others.contains_key(name) && others.len() >= NAMES_MAX {
@@ -185,10 +184,9 @@ impl Models {
         });
         // All of them are awaited, so that no answer is lost.
         for answered in join_all(asked).await {
-            let answered = answered.map_err(|error| Unanswered {
-                model: questions.first().map(|question| question.model.clone()).unwrap_or_default(),
-                why: format!("the request has ended: {error}"),
-                until: Instant::now(),
+            let answered = answered.map_err(|error| {
+                let model = questions.first().map_or("", |question| &question.model);
+                Unanswered::new(model, format!("the request has ended: {error}"), Instant::now())
             })?;
             for (index, outcome) in answered? {
                 outcomes[index] = Some(outcome);
@@ -252,11 +250,8 @@ impl Models {
         let Definition { name, tokens_per_day: Some(tokens), .. } = &*server.definition else {
             return Ok(());
         };
-        let used = self.audit.tokens_today(name).await.map_err(|why| Unanswered {
-            model: name.clone(),
-            why,
-            until: Instant::now() + Duration::from_secs(1),
-        })?;
+        let used = self.audit.tokens_today(name).await;
+        let used = used.map_err(|why| Unanswered::new(name, why, Instant::now() + Duration::from_secs(1)))?;
         if used < *tokens {
             return Ok(());
         }
@@ -279,6 +274,10 @@ impl Models {
 
     /// Waits until it makes sense to ask again.
     pub(crate) async fn until_open(&self, unanswered: &Unanswered) {
+        if unanswered.is_of_statement {
+            let _ = tokio::time::timeout_at(unanswered.until.into(), self.resumed.notified()).await;
+            return;
+        }
         loop {
             tokio::time::sleep(Duration::from_secs(1)).await;
             let is_open =

@@ -34,6 +34,12 @@ const FAILING_FOR: Duration = Duration::from_secs(900);
 /// After this many failures, several texts are asked in parts, so that one of them does not hold up the others.
 const FAILURES_TOGETHER: u32 = 2;
 
+/// A text that every model takes. If its request is invalid, too, no row is at fault.
+const PROBE: &str = "Hello";
+
+/// How long a query waits whose statement the model refuses.
+const STATEMENT_PAUSE: Duration = Duration::from_secs(60);
+
 /// Shorter keys, such as `none`, are for servers that need none. Hiding them would garble messages.
 const SECRET_BYTES_MIN: usize = 8;
 
@@ -71,6 +77,8 @@ pub(crate) struct ModelServer {
     capacity: Arc<Capacity>,
     pauses: Mutex<Pauses>,
     last_answer: Mutex<Option<Instant>>,
+    /// The tasks that the model has answered: if a request for one of them is invalid, its text is the cause.
+    known_tasks: Mutex<Vec<ModelTask>>,
     /// Requests that have failed without a reason, by their hash: how often, and since when.
     failing: Mutex<BTreeMap<String, (u32, Instant)>>,
     /// Dropped when a pause begins, so that a new key in a file is found.
@@ -108,10 +116,21 @@ pub(crate) struct Unanswered {
     pub(crate) why: String,
     /// When to ask again, unless a person acts earlier.
     pub(crate) until: Instant,
+    /// Whether the model refuses only the requests of this statement, and is not paused for others.
+    pub(crate) is_of_statement: bool,
+}
+
+impl Unanswered {
+    pub(crate) fn new(model: &str, why: String, until: Instant) -> Self {
+        Self { model: model.to_owned(), why, until, is_of_statement: false }
+    }
 }
 
 /// The answer to a request, or why its texts cannot be answered, with the tokens that this has cost.
 pub(crate) type Response = Result<Reply, (String, u64)>;
+
+/// The error of a request that may be invalid because of its text, or of its statement.
+struct InvalidRequest(String);
 
 impl ModelServer {
     pub(crate) fn new(
@@ -127,6 +146,7 @@ impl ModelServer {
             capacity,
             pauses: Mutex::default(),
             last_answer: Mutex::default(),
+            known_tasks: Mutex::default(),
             failing: Mutex::default(),
             client: Mutex::default(),
         }
@@ -145,6 +165,24 @@ impl ModelServer {
         texts: &[&str],
         give_up: Instant,
     ) -> Result<(Response, Duration), Unanswered> {
+        let (why, took) = match self.ask_until_response(keys, task, texts, give_up).await? {
+            (Ok(response), took) => return Ok((response, took)),
+            (Err(InvalidRequest(why)), took) => (why, took),
+        };
+        let is_known = self.known_tasks.lock().contains(task);
+        if !is_known && self.ask_until_response(keys, task, &[PROBE], give_up).await?.0.is_err() {
+            return Err(self.refuse_statement(task, &why));
+        }
+        Ok((Err((why, 0)), took))
+    }
+
+    async fn ask_until_response(
+        &self,
+        keys: &Keys,
+        task: &ModelTask,
+        texts: &[&str],
+        give_up: Instant,
+    ) -> Result<(Result<Response, InvalidRequest>, Duration), Unanswered> {
         let Some(request) = apis::request(&self.definition, task, texts) else {
             return Err(self.pause(format!("{} has no embeddings", self.definition.provider.name())));
         };
@@ -157,11 +195,23 @@ impl ModelServer {
             match result {
                 Ok(reply) => {
                     self.answered(&hash, now);
-                    return Ok((Ok(reply), now - started));
+                    let mut known_tasks = self.known_tasks.lock();
+                    if !known_tasks.contains(task) {
+                        known_tasks.push(task.clone());
+                    }
+                    return Ok((Ok(Ok(reply)), now - started));
                 }
                 Err(Refusal::Row { why, tokens }) => {
                     self.answered(&hash, now);
-                    return Ok((Err((why, tokens)), now - started));
+                    return Ok((Ok(Err((why, tokens))), now - started));
+                }
+                Err(Refusal::Invalid { why }) => {
+                    self.answered(&hash, now);
+                    return Ok((Err(InvalidRequest(why)), now - started));
+                }
+                Err(Refusal::Statement { why }) => {
+                    self.answered(&hash, now);
+                    return Err(self.refuse_statement(task, &why));
                 }
                 Err(Refusal::Paused { why }) => return Err(self.pause(why)),
                 Err(Refusal::SlowDown { why }) => self.capacity.pace.lock().slow_down(now, started, why),
@@ -170,7 +220,7 @@ impl ModelServer {
                 }
                 Err(Refusal::Failed { why }) => {
                     if self.is_at_fault(&hash, texts.len(), now) {
-                        return Ok((Err((why, 0)), now - started));
+                        return Ok((Ok(Err((why, 0))), now - started));
                     }
                     self.capacity.pace.lock().busy(now, started, None, jitter(&hash), why);
                 }
@@ -311,7 +361,19 @@ impl ModelServer {
     }
 
     fn unanswered(&self, why: &str, until: Instant) -> Unanswered {
-        Unanswered { model: self.definition.name.clone(), why: why.to_owned(), until }
+        Unanswered::new(&self.definition.name, why.to_owned(), until)
+    }
+
+    /// Lets the query of a statement wait, whose requests the model refuses.
+    fn refuse_statement(&self, task: &ModelTask, why: &str) -> Unanswered {
+        let remedy = match task {
+            ModelTask::Extract(_) => {
+                "a typed answer needs a model that takes its JSON Schema: choose another model or a simpler type"
+            }
+            _ => "it refuses any text: check the properties of the model",
+        };
+        let unanswered = self.unanswered(&format!("{why}; {remedy}"), Instant::now() + STATEMENT_PAUSE);
+        Unanswered { is_of_statement: true, ..unanswered }
     }
 
     /// Why the model gets no requests at the moment.
@@ -408,9 +470,27 @@ mod tests {
 
     #[tokio::test]
     async fn wrong_text_is_asked_once() {
-        let (url, server) = serve(&[(400, r#"{"error":{"message":"too long"}}"#)]);
-        assert_eq!(ask(&model(&url, 1), "Hello").await, Ok(Err(("status 400: too long".to_owned(), 0))));
-        assert_eq!(server.join().unwrap().len(), 1);
+        const TOO_LONG: (u16, &str) = (400, r#"{"error":{"message":"too long"}}"#);
+        let (url, server) = serve(&[TOO_LONG, (200, ANSWER), TOO_LONG]);
+        let model = model(&url, 1);
+        for text in ["first", "second"] {
+            assert_eq!(ask(&model, text).await, Ok(Err(("status 400: too long".to_owned(), 0))));
+        }
+        let asked = server.join().unwrap();
+        assert!(
+            asked[0].contains("first") && asked[1].contains(PROBE) && asked[2].contains("second"),
+            "{asked:?}"
+        );
+    }
+
+    #[tokio::test]
+    async fn refusal_of_any_text_is_of_the_statement() {
+        let (url, server) = serve(&[(400, r#"{"error":{"message":"too many unions"}}"#); 2]);
+        let model = model(&url, 1);
+        let error = ask(&model, "first").await.unwrap_err();
+        assert!(error.is_of_statement && error.why.starts_with("status 400: too many unions; "), "{error:?}");
+        assert_eq!(model.obstacle(), None, "other statements may ask");
+        server.join().unwrap();
     }
 
     #[tokio::test]

@@ -8,6 +8,9 @@ use crate::models::definition::{Definition, Provider};
 /// The version of the API. It refuses settings such as `temperature`.
 pub(super) const VERSION: &str = "2026-10-21";
 
+/// The most unions in a schema. Each field is one, since it may be null.
+pub(super) const UNIONS_MAX: usize = 16;
+
 /// The API needs a limit in each request.
 const MAX_TOKENS: u32 = 4096;
 

@@ -43,6 +43,10 @@ pub(crate) enum Refusal {
     SlowDown { why: String },
     /// No row is at fault, and asking again is useless until a person has acted: money, the key, the name of the model.
     Paused { why: String },
+    /// The model takes no request of this kind, whatever the text. Other queries may still ask it.
+    Statement { why: String },
+    /// The request is invalid, and the error does not tell whether the text or the statement is the cause.
+    Invalid { why: String },
     /// The text cannot be answered. A refused or cut answer costs tokens, too.
     Row { why: String, tokens: u64 },
 }
@@ -59,6 +63,26 @@ pub(crate) fn request(definition: &Definition, task: &ModelTask, texts: &[&str])
         (Provider::Google, _) => google::completion(definition, texts.first()?, schema),
     };
     Some(Request { path, body: body.to_string() })
+}
+
+/// Refuses a task that the provider is known not to take.
+pub(crate) fn check(definition: &Definition, task: &ModelTask) -> Result<(), String> {
+    let name = &definition.name;
+    match (definition.provider, task) {
+        (Provider::Anthropic, ModelTask::Embed) => {
+            Err(format!("{name} has no embeddings, since anthropic has none: use another model"))
+        }
+        (Provider::Anthropic, ModelTask::Extract(answer))
+            if schema::fields(answer) > anthropic::UNIONS_MAX =>
+        {
+            Err(format!(
+                "{name} takes types with up to {} fields, nested ones included, and this one has {}: divide it among several calls of AI_COMPLETE",
+                anthropic::UNIONS_MAX,
+                schema::fields(answer)
+            ))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The headers of all requests, besides the one of the key.
@@ -234,6 +258,23 @@ mod tests {
         ] {
             let (_, sent) = body(&format!("PROVIDER='{provider}', MODEL='m'"), &task, &["a"]);
             assert_eq!(sent, expected.replace("SCHEMA", schema), "{provider}");
+        }
+    }
+
+    #[test]
+    fn anthropic_takes_16_fields() {
+        let flat =
+            |count| SqlType::Struct((0..count).map(|field| (format!("F{field}"), SqlType::Double)).collect());
+        let nested = SqlType::Struct(vec![("ITEMS".to_owned(), SqlType::Array(Box::new(flat(16))))]);
+        let check = |provider: &str, answer| {
+            check(
+                &definition(&format!("PROVIDER='{provider}', MODEL='m'")).unwrap(),
+                &ModelTask::Extract(answer),
+            )
+        };
+        assert_eq!((check("anthropic", flat(16)), check("openai", flat(17))), (Ok(()), Ok(())));
+        for answer in [flat(17), nested] {
+            assert!(check("anthropic", answer).unwrap_err().contains("this one has 17"));
         }
     }
 

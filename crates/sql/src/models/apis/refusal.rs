@@ -29,6 +29,13 @@ const MONEY_MESSAGES: [&str; 2] = ["You have reached your specified", "credit ba
 /// Settings that a statement has, and no row.
 const SETTINGS: [&str; 5] = ["max_tokens", "max_completion_tokens", "system", "model", "anthropic-version"];
 
+/// The parameters with the JSON Schema of a typed answer.
+const SCHEMA: [&str; 2] = ["response_format", "output_config"];
+
+/// Codes of errors that blame the text.
+const TEXT: [&str; 4] =
+    ["context_length_exceeded", "string_above_max_length", "content_filter", "content_policy_violation"];
+
 /// Reads a response without an answer.
 pub(super) fn read(status: u16, body: &Json) -> Refusal {
     let error = &body["error"];
@@ -57,15 +64,18 @@ pub(super) fn read(status: u16, body: &Json) -> Refusal {
         // llama.cpp takes a text that is too long for a failure of its own.
         500 if message.contains("too large to process") => Refusal::Row { why, tokens: 0 },
         500.. => Refusal::Failed { why },
-        400 | 413 | 422 if !is_of_settings(error, message) => Refusal::Row { why, tokens: 0 },
+        400 | 413 | 422 if is_of(&SETTINGS, error, message) => Refusal::Paused { why },
+        400 | 422 if is_of(&SCHEMA, error, message) => Refusal::Statement { why },
+        400 | 422 if !codes.iter().any(|code| TEXT.contains(code)) => Refusal::Invalid { why },
+        400 | 413 | 422 => Refusal::Row { why, tokens: 0 },
         _ => Refusal::Paused { why },
     }
 }
 
-/// Whether an invalid request is the fault of the model's settings, and so of no row.
-fn is_of_settings(error: &Json, message: &str) -> bool {
+/// Whether an invalid request is the fault of one of these parameters, or of a part of one.
+fn is_of(parameters: &[&str], error: &Json, message: &str) -> bool {
     let parameter = error["param"].as_str().or_else(|| Some(message.split_once(": ")?.0));
-    parameter.is_some_and(|parameter| SETTINGS.contains(&parameter))
+    parameter.is_some_and(|parameter| parameters.contains(&parameter.split('.').next().unwrap_or(parameter)))
 }
 
 /// Google's `34.5s`.
@@ -93,6 +103,8 @@ mod tests {
             Refusal::Failed { .. } => "failed".to_owned(),
             Refusal::SlowDown { .. } => "slow down".to_owned(),
             Refusal::Paused { .. } => "paused".to_owned(),
+            Refusal::Statement { .. } => "statement".to_owned(),
+            Refusal::Invalid { .. } => "invalid".to_owned(),
             Refusal::Row { .. } => "row".to_owned(),
         }
     }
@@ -124,10 +136,11 @@ mod tests {
                 "row",
             ),
             (400, r#"{"error":{"message":"Unsupported parameter","param":"max_tokens"}}"#, "paused"),
+            (400, r#"{"error":{"message":"Not supported","param":"response_format"}}"#, "statement"),
             (500, r#"{"error":{"message":"The server had an error"}}"#, "failed"),
             // Other servers with the same API.
             (404, r#"{"error":"model 'x' not found"}"#, "paused"),
-            (422, r#"{"detail":[{"msg":"wrong"}]}"#, "row"),
+            (422, r#"{"detail":[{"msg":"wrong"}]}"#, "invalid"),
             (
                 500,
                 r#"{"error":{"code":500,"message":"input (4502 tokens) is too large to process.","type":"server_error"}}"#,
@@ -165,7 +178,8 @@ mod tests {
                 "paused",
             ),
             (402, error("billing_error", "Your credit balance is too low", ""), "paused"),
-            (400, error("invalid_request_error", "messages.0.content: wrong", ""), "row"),
+            (400, error("invalid_request_error", "messages.0.content: wrong", ""), "invalid"),
+            (400, error("invalid_request_error", "output_config.format.schema: wrong", ""), "statement"),
             (400, error("invalid_request_error", "max_tokens: 1000000 > 64000", ""), "paused"),
             (413, error("request_too_large", "Request exceeds the maximum size", ""), "row"),
             (401, error("authentication_error", "invalid x-api-key", ""), "paused"),
@@ -197,7 +211,7 @@ mod tests {
             (
                 400,
                 r#"{"error":{"code":400,"message":"The input is too long","status":"INVALID_ARGUMENT"}}"#,
-                "row",
+                "invalid",
             ),
             (403, r#"{"error":{"code":403,"message":"denied","status":"PERMISSION_DENIED"}}"#, "paused"),
             (
@@ -213,7 +227,7 @@ mod tests {
     #[test]
     fn messages_are_short() {
         let body = format!(r#"{{"error":{{"message":"{}"}}}}"#, "x".repeat(100_000));
-        let Refusal::Row { why, .. } = read(400, &serde_json::from_str(&body).unwrap()) else { panic!() };
+        let Refusal::Invalid { why } = read(400, &serde_json::from_str(&body).unwrap()) else { panic!() };
         assert_eq!(why.len(), "status 400: ".len() + MESSAGE_CHARACTERS);
     }
 }

@@ -23,3 +23,12 @@ pub(super) fn of(sql_type: &SqlType) -> Json {
         _ => json!({ "type": "string" }),
     }
 }
+
+/// The number of fields of a type, with those of nested types.
+pub(super) fn fields(sql_type: &SqlType) -> usize {
+    match sql_type {
+        SqlType::Array(item) => fields(item),
+        SqlType::Struct(members) => members.iter().map(|(_, member)| 1 + fields(member)).sum(),
+        _ => 0,
+    }
+}
