@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::table::{fit, line, table};
 
-/// The width of a column in the result of a query, whose rows are not known yet.
+/// The width of a column in the result of a query, whose rows are not known yet. Longer values are not cut.
 const COLUMN_WIDTH: usize = 24;
 
 fn cell(value: &Value) -> String {
@@ -170,9 +170,10 @@ impl Rows {
         Self { window, widths: Vec::new() }
     }
 
-    /// Formats a line of the response. Large numbers keep all digits.
+    /// Formats a line of the response. Large numbers keep all digits, and line ends in texts become `\n` and `\r`.
     pub(super) fn text(&mut self, value: &Json) -> String {
-        let cell = |value: &Json| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let one_line = |text: &str| text.replace('\n', "\\n").replace('\r', "\\r");
+        let cell = |value: &Json| value.as_str().map_or_else(|| value.to_string(), one_line);
         if let Some(names) = value.get("columnNames").and_then(Json::as_array) {
             let names: Vec<String> = names.iter().map(cell).collect();
             self.widths = names.iter().map(|name| name.chars().count().max(COLUMN_WIDTH)).collect();
@@ -190,6 +191,15 @@ mod tests {
     use ottla_registry::Comments;
 
     use super::*;
+
+    #[test]
+    fn long_values_are_whole() {
+        let mut rows = Rows::new(20);
+        let mut text = |line: &str| rows.text(&Json::parse(line, Comments::Refused).unwrap());
+        text(r#"{"columnNames":["URL","TEXT"]}"#);
+        let row = text(r#"["https://shop.example/products/1234","a\nb"]"#);
+        assert_eq!(row, "https://shop.example/products/1234  a\\nb\n");
+    }
 
     #[test]
     fn numbers_keep_all_digits() {

@@ -12,7 +12,8 @@ pub(super) fn table(rows: &[Vec<String>], window: usize) -> String {
     fit(&mut widths, window);
     let mut text = String::new();
     for (index, row) in rows.iter().enumerate() {
-        text.push_str(&line(row, &widths));
+        let cells: Vec<String> = row.iter().zip(&widths).map(|(cell, width)| cut(cell, *width)).collect();
+        text.push_str(&line(&cells, &widths));
         if index == 0 {
             let rule: Vec<String> = widths.iter().map(|width| "-".repeat(*width)).collect();
             text.push_str(&rule.join("  "));
@@ -33,18 +34,23 @@ pub(super) fn fit(widths: &mut [usize], window: usize) {
     }
 }
 
-/// Formats a row with columns of these widths.
+/// A cell in one line, cut to a width.
+fn cut(cell: &str, width: usize) -> String {
+    let cell = cell.replace('\n', " ");
+    if cell.chars().count() <= width {
+        return cell;
+    }
+    cell.chars().take(width.saturating_sub(1)).chain(['…']).collect()
+}
+
+/// Formats a row with columns of these widths. A longer cell moves the next ones to the right.
 pub(super) fn line(row: &[String], widths: &[usize]) -> String {
-    let cell = |(cell, width): (&String, &usize)| {
-        let cell = cell.replace('\n', " ");
-        if cell.chars().count() > *width {
-            let cut: String = cell.chars().take(width.saturating_sub(1)).collect();
-            return format!("{cut}…");
-        }
-        format!("{cell:width$}")
-    };
-    let cells: Vec<String> = row.iter().zip(widths).map(cell).collect();
-    format!("{}\n", cells.join("  ").trim_end())
+    let mut text = String::new();
+    for (cell, width) in row.iter().zip(widths) {
+        text.push_str(cell);
+        text.extend(std::iter::repeat_n(' ', width.saturating_sub(cell.chars().count()) + 2));
+    }
+    format!("{}\n", text.trim_end())
 }
 
 #[cfg(test)]

@@ -43,11 +43,12 @@ const EXECUTE: OptionSpec =
 const FILE: OptionSpec =
     OptionSpec::value("file", "file", "Run the statements in a file and exit.").short('f');
 
-/// The width of output whose terminal does not tell its own.
+/// The width of output whose terminal does not tell its own. A file or pipe has no limit.
 const WIDTH: usize = 120;
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let width = console.variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(WIDTH);
+    let default = if console.terminals().out { WIDTH } else { usize::MAX };
+    let width = console.variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(default);
     let mut session = Session::new(arguments.value(&SERVER)?.unwrap_or_default(), width);
     let text = match (arguments.value(&EXECUTE)?, arguments.value(&FILE)?) {
         (Some(_), Some(_)) => return Err(Stop::Usage("-e and -f exclude each other".to_owned())),
