@@ -192,6 +192,7 @@ impl ServerConfig {
         Properties {
             from_latest: !find("auto.offset.reset")
                 .is_some_and(|reset| reset.eq_ignore_ascii_case("earliest")),
+            has_offset_reset: find("auto.offset.reset").is_some(),
             commit_interval: interval.unwrap_or(COMMIT_INTERVAL),
         }
     }
@@ -241,6 +242,8 @@ fn set_model_key(models: &mut ModelConfig, key: &str, value: &str) -> Result<(),
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Properties {
     pub(super) from_latest: bool,
+    /// Whether the statement or the server has set `auto.offset.reset`.
+    pub(super) has_offset_reset: bool,
     pub(super) commit_interval: Duration,
 }
 

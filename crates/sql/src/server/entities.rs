@@ -19,17 +19,24 @@ use crate::tasks::Health;
 use crate::types::SqlType;
 
 /// The result of a command. Without an outcome, the command has not run yet.
-pub(super) fn command_status(text: &str, key: &str, offset: i64, outcome: Option<&Outcome>) -> Value {
+pub(super) fn command_status(
+    text: &str,
+    key: &str,
+    offset: i64,
+    outcome: Option<&Outcome>,
+    warnings: &[String],
+) -> Value {
     let (status, message) = match outcome.map(|outcome| &outcome.result) {
         Some(Ok(message)) => ("SUCCESS", message.as_str()),
         Some(Err(message)) => ("ERROR", message.as_str()),
         None => ("QUEUED", "Statement written to command topic"),
     };
+    let warnings: Value = warnings.iter().map(|message| json!({ "message": message })).collect();
     let query_id = outcome.and_then(|outcome| outcome.query_id.as_ref());
     json!({
         "@type": "currentStatus", "statementText": text, "commandId": key,
         "commandStatus": { "status": status, "message": message, "queryId": query_id },
-        "commandSequenceNumber": offset, "warnings": [],
+        "commandSequenceNumber": offset, "warnings": warnings,
     })
 }
 

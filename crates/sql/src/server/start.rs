@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::admin::{DescribeTopicsOptions, NewTopic, OffsetSpec, TopicSelector};
-use ottla_client::{Admin, CallOptions, ClientError, OffsetAndMetadata, Target};
+use ottla_client::{Admin, CallOptions, ClientError, OffsetAndMetadata, Target, TopicPartition};
+use ottla_record::Offset;
 use ottla_wire::ErrorCode;
 use ottla_wire::api::leave_group::{LeaveGroupRequest, MemberIdentity};
 
@@ -151,14 +152,18 @@ impl PlannedQuery {
 
     /// Commits the end offsets of the streams, unless the query reads them from the start. This happens before the
     /// response to the statement, so that the query reads all records that are written after the response.
+    ///
+    /// Returns a warning for each stream whose records are left out only by default.
     pub(super) async fn commit_starts(
         &self,
         config: &ServerConfig,
         admin: &Admin,
         properties: &BTreeMap<String, String>,
-    ) -> std::result::Result<(), ApiError> {
-        if !config.with_defaults(properties).from_latest {
-            return Ok(());
+    ) -> std::result::Result<Vec<String>, ApiError> {
+        let properties = config.with_defaults(properties);
+        let mut warnings = Vec::new();
+        if !properties.from_latest {
+            return Ok(warnings);
         }
         let failed = |error: ClientError| {
             ApiError::failed(format!("cannot commit the first offsets of the query: {error}"))
@@ -168,15 +173,39 @@ impl PlannedQuery {
         for input in inputs.filter(|input| input.source.kind == SourceKind::Stream) {
             let partitions = partitions_of(admin, &input.source.topic).await.map_err(failed)?;
             let ends = list_offsets(admin, &partitions, OffsetSpec::Latest).await.map_err(failed)?;
+            if !properties.has_offset_reset {
+                let firsts = list_offsets(admin, &partitions, OffsetSpec::Earliest).await.map_err(failed)?;
+                warnings.extend(left_out(&input.source.name, &firsts, &ends));
+            }
             starts.extend(ends.into_iter().map(|(partition, end)| (partition, OffsetAndMetadata::new(end))));
         }
+        warnings.dedup();
         if starts.is_empty() {
-            return Ok(());
+            return Ok(warnings);
         }
         let committed =
             admin.alter_group_offsets(&self.names.group().into(), &starts).await.map_err(failed)?;
-        committed.into_values().collect::<std::result::Result<(), _>>().map_err(failed)
+        committed.into_values().collect::<std::result::Result<(), _>>().map_err(failed)?;
+        Ok(warnings)
     }
+}
+
+/// The warning for a query that begins at the end offsets of a stream; `None` if the stream has no records.
+fn left_out(
+    stream: &str,
+    firsts: &BTreeMap<TopicPartition, Offset>,
+    ends: &BTreeMap<TopicPartition, Offset>,
+) -> Option<String> {
+    let sum =
+        |offsets: &BTreeMap<TopicPartition, Offset>| offsets.values().map(|offset| offset.0).sum::<i64>();
+    // Markers of transactions and compacted records have offsets, too.
+    let count = sum(ends) - sum(firsts);
+    (count > 0).then(|| {
+        format!(
+            "the query reads only new records, and leaves out those that {stream} already has (up to {count}). To include them, \
+             end the query and create it again after SET 'auto.offset.reset' = 'earliest';"
+        )
+    })
 }
 
 /// The topic for rows without an answer of a model.
@@ -305,4 +334,22 @@ pub(super) async fn leave_group(admin: &Admin, group: &str, members: &[String]) 
         tracing::debug!(%error, group, "the process was not a member of the group");
     }
     let _ = admin.delete_groups(&[group.into()]).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warning_only_for_stream_with_records() {
+        let offsets = |offsets: [i64; 2]| -> BTreeMap<_, _> {
+            (0..)
+                .zip(offsets)
+                .map(|(number, offset)| (TopicPartition::new("t", number), Offset(offset)))
+                .collect()
+        };
+        assert_eq!(left_out("VIEWS", &offsets([0, 7]), &offsets([0, 7])), None);
+        let warning = left_out("VIEWS", &offsets([0, 7]), &offsets([2, 10])).unwrap();
+        assert!(warning.contains("VIEWS already has (up to 5)"), "{warning}");
+    }
 }

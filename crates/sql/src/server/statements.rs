@@ -134,18 +134,18 @@ async fn run_command(
     let Some(ValidStatement { key, kafka_change }) = valid else {
         return Ok(entities::nothing_to_do(&command.statement));
     };
-    change_kafka(engine, kafka_change, &command.properties).await?;
+    let warnings = change_kafka(engine, kafka_change, &command.properties).await?;
     writer.write(&key, &command).await?;
     engine.wrote_command();
     if !engine.until_applied(offset + 1, COMMAND_TIMEOUT).await {
-        return Ok(entities::command_status(&command.statement, &key, offset, None));
+        return Ok(entities::command_status(&command.statement, &key, offset, None, &warnings));
     }
     let outcome = engine.outcome(offset);
     if let Some(Err(message)) = outcome.as_ref().map(|outcome| &outcome.result) {
         return Err(ApiError::new(40001, message.clone()));
     }
     engine.set_command_offset(&key, offset);
-    Ok(entities::command_status(&command.statement, &key, offset, outcome.as_ref()))
+    Ok(entities::command_status(&command.statement, &key, offset, outcome.as_ref(), &warnings))
 }
 
 /// Adds this server's default formats to the command, since other servers may have different ones.
@@ -157,12 +157,12 @@ fn add_default_formats(config: &ServerConfig, command: &mut Command) {
     }
 }
 
-/// Makes the changes in Kafka and the schema registry that a command needs.
+/// Makes the changes in Kafka and the schema registry that a command needs. Returns warnings for the user.
 async fn change_kafka(
     engine: &Engine,
     change: KafkaChange,
     properties: &BTreeMap<String, String>,
-) -> Result<(), ApiError> {
+) -> Result<Vec<String>, ApiError> {
     let (config, admin) = (engine.config(), engine.admin());
     match change {
         KafkaChange::Nothing => {}
@@ -177,7 +177,7 @@ async fn change_kafka(
             engine.schemas().with_registered_schemas(&query.sink.source).await?;
             query.create_topics(config, admin).await?;
             if !replaces_query {
-                query.commit_starts(config, admin, properties).await?;
+                return query.commit_starts(config, admin, properties).await;
             }
         }
         KafkaChange::DeleteTopic(topic) => {
@@ -185,7 +185,7 @@ async fn change_kafka(
             deleted.map_err(|error| ApiError::failed(format!("cannot delete the topic {topic}: {error}")))?;
         }
     }
-    Ok(())
+    Ok(Vec::new())
 }
 
 /// Creates the topic of a stream or table if it does not exist and the statement has `PARTITIONS`.

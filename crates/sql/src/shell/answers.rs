@@ -16,7 +16,7 @@ fn cell(value: &Value) -> String {
 pub(super) fn text(entity: &Value, width: usize) -> String {
     let list = |field: &str, columns: &[(&str, &str)]| list(&entity[field], columns, width);
     match entity["@type"].as_str().unwrap_or_default() {
-        "currentStatus" => format!("{}\n", cell(&entity["commandStatus"]["message"])),
+        "currentStatus" => command_status(entity),
         "warning_entity" => format!("{}\n", cell(&entity["message"])),
         "streams" => list("streams", SOURCES),
         "tables" => list("tables", SOURCES),
@@ -41,6 +41,14 @@ pub(super) fn text(entity: &Value, width: usize) -> String {
         "queryDescription" => format!("{}\n", cell(&entity["queryDescription"]["executionPlan"])),
         _ => format!("{entity}\n"),
     }
+}
+
+fn command_status(entity: &Value) -> String {
+    let mut text = format!("{}\n", cell(&entity["commandStatus"]["message"]));
+    for warning in entity["warnings"].as_array().into_iter().flatten() {
+        text.push_str(&format!("Warning: {}\n", cell(&warning["message"])));
+    }
+    text
 }
 
 /// A table of objects. Each column has a title and a field.
