@@ -114,6 +114,16 @@ impl Catalogue {
         self.queries.values().find(|query| query.creates_sink && query.sink == name)
     }
 
+    /// Whether a query fills the store of a `SOURCE TABLE`. It runs as long as the table exists.
+    pub(crate) fn is_of_source_table(&self, query: &PersistentQuery) -> bool {
+        self.sources.get(&query.sink).is_some_and(|source| source.is_source)
+    }
+
+    /// The queries that `TERMINATE`, `PAUSE` and `RESUME` mean by `ALL`.
+    pub(crate) fn all_queries(&self) -> impl Iterator<Item = &PersistentQuery> {
+        self.queries.values().filter(|query| !self.is_of_source_table(query))
+    }
+
     /// The queries that read a source, and those that write to it.
     pub(crate) fn users(&self, name: &str) -> (Vec<&PersistentQuery>, Vec<&PersistentQuery>) {
         let readers = self.queries.values().filter(|query| query.reads.iter().any(|read| read == name));

@@ -27,7 +27,7 @@ pub(crate) use self::names::QueryNames;
 pub(crate) use self::pull::{Pull, plan_pull};
 pub(crate) use self::records::{Record, decode, encode_key};
 pub(crate) use self::row_time::RowTime;
-pub(crate) use self::select::{Planned, plan_transient};
+pub(crate) use self::select::{Planned, plan_source_table, plan_transient};
 pub(crate) use self::with::With;
 use crate::expressions::ModelCall;
 use crate::formats::Layout;

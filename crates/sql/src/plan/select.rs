@@ -50,6 +50,21 @@ pub(crate) fn plan_transient(catalogue: &Catalogue, query: &Query) -> Result<Pla
     plan(catalogue, query, Purpose::Client)
 }
 
+/// Plans the query of a `SOURCE TABLE`, which only fills a store for pull queries.
+pub(crate) fn plan_source_table(table: &Arc<Source>) -> Planned {
+    Planned {
+        plan: source(Plan::default(), table, &table.name, true).plan,
+        kind: table.kind,
+        key: table.key.clone(),
+        value: table.value_columns(),
+        key_columns: Vec::new(),
+        window: table.window,
+        from: Arc::clone(table),
+        reads: Vec::new(),
+        limit: None,
+    }
+}
+
 /// The rows at some step of the plan.
 pub(super) struct Rows {
     pub(super) plan: Plan,

@@ -17,7 +17,7 @@ use super::error::ApiError;
 use super::inserts::new_producer;
 use super::{inference, start};
 use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
-use crate::parser::ast::Statement;
+use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::parse;
 use crate::plan::{Catalogue, PersistentQuery, Plan, Source, alter, create_source};
 use crate::state::StateDirectory;
@@ -230,9 +230,12 @@ impl Engine {
         match &statement {
             Statement::CreateSource(create) => {
                 let create = inference::complete(create, command).map_err(located)?;
-                let mut catalogue = self.catalogue.lock();
-                let (source, _) = create_source(&catalogue, &create, text).map_err(located)?;
-                catalogue.sources.insert(source.name.clone(), Arc::new(source));
+                let (source, _) = create_source(&self.catalogue.lock(), &create, text).map_err(located)?;
+                let source = Arc::new(source);
+                self.catalogue.lock().sources.insert(source.name.clone(), Arc::clone(&source));
+                if source.is_source && source.kind == SourceKind::Table {
+                    start::start_source_table(self, offset, command, &source).await?;
+                }
                 done(&format!("{} created", capitalized(create.kind.name())))
             }
             Statement::CreateType { name, sql_type, .. } => {
@@ -304,7 +307,8 @@ impl Engine {
 
     /// The given id, or the ids of all queries.
     fn one_or_all(&self, id: Option<&String>) -> Vec<String> {
-        id.map_or_else(|| self.catalogue.lock().queries.keys().cloned().collect(), |id| vec![id.clone()])
+        let all = || self.catalogue.lock().all_queries().map(|query| query.id.clone()).collect();
+        id.map_or_else(all, |id| vec![id.clone()])
     }
 
     /// Pauses or resumes a query, or all queries without an id.

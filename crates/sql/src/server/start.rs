@@ -15,7 +15,10 @@ use super::engine::{Engine, Running};
 use super::error::ApiError;
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Result, StatementError};
-use crate::plan::{Catalogue, PersistentQuery, Planned, QueryNames, Sink, plan_create_as, plan_insert};
+use crate::plan::{
+    Catalogue, PersistentQuery, Planned, QueryNames, Sink, Source, With, plan_create_as, plan_insert,
+    plan_source_table,
+};
 use crate::tasks::{Job, Pace, Runners, Status, Stores, repartition_sizes};
 use crate::topics::{list_offsets, partitions_of};
 
@@ -33,6 +36,11 @@ pub(super) struct PlannedQuery {
     creates_sink: bool,
 }
 
+/// The number in the id of a command's query: the offset before it, where the marker of the previous command is.
+fn query_number(offset: i64) -> i64 {
+    (offset - 1).max(0)
+}
+
 /// Plans the query of a statement that has, or will have, this offset in the command topic.
 pub(super) fn plan_query(
     config: &ServerConfig,
@@ -41,8 +49,7 @@ pub(super) fn plan_query(
     statement: &Statement,
     text: &str,
 ) -> Result<PlannedQuery> {
-    // The offset before the command, where the transaction marker of the previous command is.
-    let number = (offset - 1).max(0);
+    let number = query_number(offset);
     let (planned, sink, id) = match statement {
         Statement::CreateAs(create) => {
             let (planned, sink) = plan_create_as(catalogue, create, text, &config.topic_prefix)?;
@@ -86,7 +93,9 @@ impl PlannedQuery {
         let repartitions = repartition_sizes(&self.planned.plan, &inputs);
         let repartitions = repartitions.map_err(|error| ApiError::new(40001, error.to_string()))?;
         let replicas = self.sink.with.replicas.unwrap_or(replicas);
-        self.create_output_topics(admin, partitions, replicas).await?;
+        if !self.sink.source.is_source {
+            self.create_output_topics(admin, partitions, replicas).await?;
+        }
         let internal_replicas = config.internal_replicas.or(Some(replicas));
         for (name, partitions) in self.repartitions().iter().zip(&repartitions) {
             let mut topic = new_topic(name, *partitions, internal_replicas, "delete");
@@ -249,10 +258,45 @@ pub(super) async fn start(
     command: &Command,
     statement: &Statement,
 ) -> std::result::Result<String, String> {
-    let config = engine.config();
     let text = &command.statement;
-    let new_query = plan_query(config, &engine.catalogue.lock(), offset, statement, text);
-    let new_query = new_query.map_err(|error| error.with_place(text))?;
+    let new_query = plan_query(engine.config(), &engine.catalogue.lock(), offset, statement, text);
+    run(engine, command, new_query.map_err(|error| error.with_place(text))?).await
+}
+
+/// Starts the query that fills the store of a `SOURCE TABLE`.
+pub(super) async fn start_source_table(
+    engine: &Engine,
+    offset: i64,
+    command: &Command,
+    table: &Arc<Source>,
+) -> std::result::Result<String, String> {
+    let id = format!("CST_{}_{}", topic_characters(&table.name), query_number(offset));
+    let query = PlannedQuery {
+        planned: plan_source_table(table),
+        sink: Sink { source: Source::clone(table), with: With::default() },
+        names: QueryNames::new(&engine.config().service_id, &id),
+        id,
+        creates_sink: true,
+    };
+    // Not before the command is written, as for other queries, since the commands of earlier releases have no topics.
+    if let Err(error) = query.create_topics(engine.config(), engine.admin()).await {
+        tracing::warn!(%error, query = query.id, "cannot create the topics of a source table");
+    }
+    run(engine, command, query).await
+}
+
+/// A name with only those characters that the name of a topic may have.
+fn topic_characters(name: &str) -> String {
+    name.replace(|character: char| !character.is_ascii_alphanumeric() && !"-._".contains(character), "_")
+}
+
+/// Starts the threads of a query, in place of those of the query that it replaces. Returns its id.
+async fn run(
+    engine: &Engine,
+    command: &Command,
+    new_query: PlannedQuery,
+) -> std::result::Result<String, String> {
+    let (config, text) = (engine.config(), &command.statement);
     let partitions = topic_size(engine.admin(), &new_query.planned.from.topic)
         .await
         .map_or(1, |(count, _)| count as usize);

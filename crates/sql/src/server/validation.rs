@@ -93,7 +93,7 @@ fn validate_create_source(
     }
     let create = inference::complete(create, command)?;
     let replaced = catalogue.sources.get(&name.text);
-    if replaced.is_some() {
+    if replaced.is_some_and(|replaced| !replaced.is_source) {
         refuse_result_of_query(catalogue, name)?;
     }
     let (source, with) = create_source(catalogue, &create, &command.statement)?;
@@ -228,7 +228,11 @@ fn query_command(catalogue: &Catalogue, id: Option<&String>, action: &str) -> Re
         Some(id) if !catalogue.queries.contains_key(id) => {
             Err(StatementError::new(0, format!("there is no query {id}; SHOW QUERIES lists them")))
         }
-        None if catalogue.queries.is_empty() => Ok(None),
+        Some(id) if catalogue.is_of_source_table(&catalogue.queries[id]) => {
+            let message = format!("{id} runs as long as its SOURCE TABLE exists; DROP TABLE ends it");
+            Err(StatementError::new(0, message))
+        }
+        None if catalogue.all_queries().next().is_none() => Ok(None),
         _ => {
             let key = format!("{action}/{}/execute", id.map_or("all", String::as_str));
             Ok(Some(catalogue_command(key)))

@@ -19,7 +19,7 @@ const ROWS_MAX: usize = 1_000_000;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PullError {
     #[error(
-        "the table has no store, so SELECT needs EMIT CHANGES; or create a table from it with CREATE TABLE … AS SELECT *"
+        "the table has no store, so SELECT needs EMIT CHANGES; or declare its topic with CREATE SOURCE TABLE"
     )]
     NotMaterialized,
     #[error("the result has more than {ROWS_MAX} rows; use WHERE, LIMIT or EMIT CHANGES")]
@@ -49,9 +49,10 @@ pub(crate) fn pull(
     let Step::Run(operator) = &plan.nodes[*node].step else { return Err(PullError::NotMaterialized) };
     let store = operator.store().ok_or(PullError::NotMaterialized)?;
     let mut prefix = Vec::new();
-    let wanted: BTreeSet<i32> = match &query.key {
+    write_values(&mut prefix, query.key.as_deref().unwrap_or_default());
+    // Without a repartition, the producers of the source have chosen the partitions, and librdkafka's hash is not ours.
+    let wanted: BTreeSet<i32> = match query.key.as_ref().filter(|_| !plan.repartitions.is_empty()) {
         Some(key) => {
-            write_values(&mut prefix, key);
             let bytes = layout.encode(key).ok().flatten().unwrap_or_default();
             [partition_of_key(&bytes, partitions)].into()
         }
@@ -121,4 +122,55 @@ impl State for NoState {
     }
 
     fn put(&mut self, _: StoreId, _: Vec<u8>, _: Option<Stored>) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::parser::ast::Statement;
+    use crate::parser::parse;
+    use crate::plan::tests::catalogue;
+    use crate::plan::{plan_pull, plan_source_table};
+    use crate::state::Memory;
+    use crate::tasks::task::{Partition, PlanOutput, QueuedRecord, Task};
+
+    #[test]
+    fn source_table_with_key_in_any_partition() {
+        let catalogue = catalogue(&[
+            "CREATE SOURCE TABLE stock (sku VARCHAR PRIMARY KEY, qty INT) WITH (KAFKA_TOPIC='stock', VALUE_FORMAT='JSON');",
+        ]);
+        let plan = Arc::new(plan_source_table(&catalogue.sources["STOCK"]).plan);
+        let Some(Statement::Query(query)) = parse("SELECT qty FROM stock WHERE sku = 'a';").unwrap().pop()
+        else {
+            panic!()
+        };
+        let query = plan_pull(&catalogue, &query).unwrap();
+        for number in 0..3 {
+            let partition = Partition { number, count: 3 };
+            let mut task = Task::new(
+                Arc::clone(&plan),
+                PlanOutput::Nothing,
+                partition,
+                Arc::new(Memory::new(usize::MAX)),
+            );
+            for (key, value) in [("a", r#"{"qty":1}"#), ("b", r#"{"qty":2}"#), ("a", r#"{"qty":145}"#)] {
+                task.add(
+                    0,
+                    QueuedRecord {
+                        key: Some(key.into()),
+                        value: Some(value.into()),
+                        ..QueuedRecord::default()
+                    },
+                );
+            }
+            while task.step(i64::MAX).unwrap().is_some() {}
+            assert!(task.outputs.is_empty() && task.rows.is_empty(), "a source is never written to");
+            task.state.commit(0).unwrap();
+            let stores = Stores::default();
+            stores.insert(number, 0, task.committed());
+            assert_eq!(pull(&plan, &stores, &query, 3).unwrap().rows, [[Value::Integer(145)]]);
+        }
+    }
 }

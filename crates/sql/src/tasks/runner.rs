@@ -22,6 +22,7 @@ use super::partitions::CopartitionAssignor;
 use super::runner_tasks::RunnerTasks;
 use super::schemas::{SchemaError, SchemaStore};
 use super::status::{Status, Stores};
+use super::task::PlanOutput;
 use crate::models::{Models, Recent, Unanswered, rows_at_once};
 use crate::plan::{Plan, Source};
 use crate::state::{StateDirectory, StoreError};
@@ -65,6 +66,7 @@ pub(crate) struct Job {
     /// `ksql.service.id`
     pub(crate) service: String,
     pub(crate) plan: Arc<Plan>,
+    /// The result, or the `SOURCE TABLE` whose store the query fills.
     pub(crate) sink: Arc<Source>,
     pub(crate) bootstrap_servers: String,
     pub(crate) group: String,
@@ -268,14 +270,18 @@ async fn attempt(
     transaction_timeout: &mut Duration,
     orders: watch::Receiver<Order>,
 ) -> Result<(), RunError> {
-    let sink = Arc::new(job.schemas.with_registered_schemas(&job.sink).await?);
+    let output = match job.sink.is_source {
+        true => PlanOutput::Nothing,
+        false => PlanOutput::Records(Arc::new(job.schemas.with_registered_schemas(&job.sink).await?)),
+    };
     let producer = new_producer(job, number, *transaction_timeout)?;
     // Aborts the open transaction of a killed process with the same name.
     producer.init_transactions().await?;
     let admin = Admin::new(ClientConfig::admin(job.client_properties())?);
     let mut consumer = new_consumer(job, number)?;
     let share = Arc::clone(share);
-    let tasks = RunnerTasks::new(Arc::clone(job), sink, number, share, admin, producer, *transaction_timeout);
+    let tasks =
+        RunnerTasks::new(Arc::clone(job), output, number, share, admin, producer, *transaction_timeout);
     let tasks = Arc::new(Mutex::new(tasks));
     consumer.set_listener(Listener { tasks: Arc::clone(&tasks) });
     consumer.subscribe(job.topics.iter().map(String::as_str)).await?;

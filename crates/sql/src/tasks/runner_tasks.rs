@@ -21,7 +21,6 @@ use super::runner::{Job, RunError};
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
 use crate::models::{Asker, rows_at_once};
 use crate::operators::{Problem, Row};
-use crate::plan::Source;
 use crate::state::KeyValues;
 use crate::topics::{list_offsets, partitions_of};
 
@@ -68,8 +67,8 @@ struct Taken {
 /// The tasks of a runner, with its producer and transaction.
 pub(super) struct RunnerTasks {
     job: Arc<Job>,
-    /// The sink of the job, with registered schemas.
-    sink: Arc<Source>,
+    /// Has the sink of the job, with registered schemas.
+    output: PlanOutput,
     /// The runner's number.
     number: usize,
     share: Arc<Share>,
@@ -103,7 +102,7 @@ pub(super) struct RunnerTasks {
 impl RunnerTasks {
     pub(super) fn new(
         job: Arc<Job>,
-        sink: Arc<Source>,
+        output: PlanOutput,
         number: usize,
         share: Arc<Share>,
         admin: Admin,
@@ -112,7 +111,7 @@ impl RunnerTasks {
     ) -> Self {
         Self {
             job,
-            sink,
+            output,
             number,
             share,
             admin,
@@ -155,10 +154,10 @@ impl RunnerTasks {
                 }
             }
         }
-        let (job, sink, admin) = (&self.job, &self.sink, &self.admin);
+        let (job, output, admin) = (&self.job, &self.output, &self.admin);
         let count = if missing.is_empty() { 0 } else { partitions_of(admin, &job.topics[0]).await?.len() };
         let restored =
-            stream::iter(missing).map(|number| open_task(job, sink, admin, Partition { number, count }));
+            stream::iter(missing).map(|number| open_task(job, output, admin, Partition { number, count }));
         let restored: Vec<(i32, Task)> = restored.buffer_unordered(RESTORED_AT_ONCE).try_collect().await?;
         for (number, task) in restored {
             self.add_task(number, task);
@@ -715,14 +714,13 @@ fn take_steps(
 /// Opens a task with its committed state.
 async fn open_task(
     job: &Job,
-    sink: &Arc<Source>,
+    output: &PlanOutput,
     admin: &Admin,
     partition: Partition,
 ) -> Result<(i32, Task), RunError> {
     let number = partition.number;
     let entries = open_entries(job, number).await?;
-    let mut task =
-        Task::new(Arc::clone(&job.plan), PlanOutput::Records(Arc::clone(sink)), partition, entries);
+    let mut task = Task::new(Arc::clone(&job.plan), output.clone(), partition, entries);
     restore(job, admin, number, &mut task).await?;
     Ok((number, task))
 }

@@ -99,6 +99,8 @@ pub(crate) enum PlanOutput {
     Records(Arc<Source>),
     /// Returns rows.
     Rows,
+    /// Drops them: the query only fills its store.
+    Nothing,
 }
 
 /// The partition of a task.
@@ -461,10 +463,10 @@ impl Task {
     }
 
     fn finish(&mut self, row: Row) {
-        if self.plan.models.is_empty() && matches!(self.plan_output, PlanOutput::Records(_)) {
-            self.write(row);
-        } else {
-            self.rows.push(row);
+        match self.plan_output {
+            PlanOutput::Nothing => {}
+            PlanOutput::Records(_) if self.plan.models.is_empty() => self.write(row),
+            PlanOutput::Records(_) | PlanOutput::Rows => self.rows.push(row),
         }
     }
 
