@@ -91,8 +91,8 @@ impl Operator for StreamJoin {
         }
         if !is_matched && self.kind.keeps_unmatched(side) {
             let stored = Stored { time: row.time, values: values.clone() };
-            // A late row is sent at once.
-            match self.grace.filter(|_| row.time.saturating_add(later) >= closed) {
+            // A late row is sent at once. Kafka Streams does so within the grace period, too, and the match may then follow.
+            match self.grace.filter(|grace| row.time.saturating_add(later) >= closed.saturating_sub(*grace)) {
                 Some(_) => {
                     let waiting = self.waiting_key(side, &row.key, row.time, row.offset);
                     context.state.put(self.unmatched, waiting, Some(stored));
@@ -109,7 +109,9 @@ impl Operator for StreamJoin {
             context.state.put(self.stores[side], LATEST.to_vec(), Some(latest));
         } else if row.time <= own_latest.min(context.channel_time()).saturating_sub(self.retention) {
             // No later row can match this one, so it is not stored.
-            context.late(row.time);
+            if !is_matched {
+                context.late(row.time);
+            }
             return Ok(());
         }
         let mut own_key = key;

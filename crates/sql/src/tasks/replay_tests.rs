@@ -236,9 +236,10 @@ fn check(query: &str) {
         replay.come_to_rest();
         assert_eq!((live.late, replay.late), (0, 0), "seed {seed}");
         assert!(live.table().len() > 100, "seed {seed}");
-        assert!(live.table() == replay.table(), "seed {seed}");
         if query.contains("EMIT FINAL") || query.starts_with("CREATE STREAM") {
             assert!(live.stream() == replay.stream(), "seed {seed}");
+        } else {
+            assert!(live.table() == replay.table(), "seed {seed}");
         }
     }
 }

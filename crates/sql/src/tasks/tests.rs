@@ -407,6 +407,27 @@ fn late_row_in_left_join() {
 }
 
 #[test]
+fn left_row_within_grace_waits_for_its_match() {
+    let source = |name: &str| {
+        format!(
+            "CREATE STREAM {name} (id VARCHAR KEY, {name} INT) WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='JSON');"
+        )
+    };
+    let query = "CREATE STREAM c AS SELECT a.id, a, b FROM a LEFT JOIN b WITHIN 1 SECOND GRACE PERIOD 1 MINUTE ON a.id = b.id;";
+    check(
+        &[&source("a"), &source("b"), query],
+        &[
+            ("a", Some("x"), Some(r#"{"a":1}"#), 100_000),
+            ("a", Some("y"), Some(r#"{"a":2}"#), 60_000),
+            ("b", Some("y"), Some(r#"{"b":3}"#), 60_000),
+        ],
+        expect![[r#"
+            y = {"A":2,"B":3} @60000
+        "#]],
+    );
+}
+
+#[test]
 fn join_with_one_side_far_ahead() {
     let source = |name: &str| {
         format!(
