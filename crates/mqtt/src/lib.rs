@@ -1,4 +1,4 @@
-//! MQTT 3.1.1 and 5 for a server whose topics are Kafka's: what arrives becomes records, and records become messages.
+//! MQTT 3.1, 3.1.1 and 5 for a server whose topics are Kafka's: what arrives becomes records, and records become messages.
 //!
 //! The crate has no IO, reads no clock and makes no random numbers: callers pass bytes, time and names in.
 //!

@@ -96,7 +96,7 @@ fn read_reason<T: PropertySet>(
     version: Version,
     reader: &mut Reader,
 ) -> Result<(Reason, T), Fault> {
-    if version == Version::V3 || reader.is_empty() {
+    if version != Version::V5 || reader.is_empty() {
         return Ok((Reason::Success, T::default()));
     }
     let reason = read_code(packet_type, reader)?;

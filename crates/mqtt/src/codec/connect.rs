@@ -16,9 +16,11 @@ use super::sink::Sink;
 use super::value::{Secret, Value};
 
 const PROTOCOL_NAME: &str = "MQTT";
+const PROTOCOL_NAME_V31: &str = "MQIsdp";
 
 /// The bit of the version by which another broker says what it is.
 const BRIDGE: u8 = 0x80;
+const BRIDGE_V31: u8 = BRIDGE | 3;
 const BRIDGE_V3: u8 = BRIDGE | 4;
 
 const CLEAN_START: u8 = 1 << 1;
@@ -33,7 +35,7 @@ const USER_NAME: u8 = 1 << 7;
 pub struct Connect {
     /// The version that both ends speak from now on.
     pub version: Version,
-    /// Whether the client is another broker, which mosquitto says by the highest bit of version 3.1.1. Its own messages must not come
+    /// Whether the client is another broker, which mosquitto says by the highest bit of versions 3.1 and 3.1.1. Its own messages must not come
     /// back to it.
     pub is_bridge: bool,
     /// Whether an earlier session of the client is forgotten.
@@ -74,9 +76,12 @@ impl Connect {
         check_flags(flags, version)?;
         let keep_alive = reader.read("keep alive")?;
         let properties = match version {
-            Version::V3 => ConnectProperties::default(),
+            Version::V31 | Version::V3 => ConnectProperties::default(),
             Version::V5 => read_properties(reader)?,
         };
+        // For the sake of version 3, version 3.1 lets the packet end before a field that its flags announce.
+        let has =
+            |flag: u8, reader: &Reader| flags & flag != 0 && !(version == Version::V31 && reader.is_empty());
         Ok(Self {
             version,
             is_bridge,
@@ -85,14 +90,18 @@ impl Connect {
             properties,
             client_id: reader.read("client identifier")?,
             will: if flags & WILL == 0 { None } else { Some(Will::read(flags, version, reader)?) },
-            user_name: if flags & USER_NAME == 0 { None } else { Some(reader.read("user name")?) },
-            password: if flags & PASSWORD == 0 { None } else { Some(reader.read("password")?) },
+            user_name: if has(USER_NAME, reader) { Some(reader.read("user name")?) } else { None },
+            password: if has(PASSWORD, reader) { Some(reader.read("password")?) } else { None },
         })
     }
 
     pub(super) fn write(&self, sink: &mut impl Sink) {
-        ByteString::from_static(PROTOCOL_NAME).write(sink);
-        let level = if self.version == Version::V3 { 4 } else { 5 };
+        let (name, level) = match self.version {
+            Version::V31 => (PROTOCOL_NAME_V31, 3),
+            Version::V3 => (PROTOCOL_NAME, 4),
+            Version::V5 => (PROTOCOL_NAME, 5),
+        };
+        ByteString::from_static(name).write(sink);
         sink.put(&[if self.is_bridge { level | BRIDGE } else { level }, self.flags()]);
         self.keep_alive.write(sink);
         if self.version == Version::V5 {
@@ -125,12 +134,14 @@ fn read_version(reader: &mut Reader) -> Result<(Version, bool), Fault> {
     let name: ByteString = reader.read("protocol name")?;
     let level = reader.byte().map_err(|fault| fault.within("protocol version"))?;
     match (&*name, level) {
+        (PROTOCOL_NAME_V31, 3) => Ok((Version::V31, false)),
+        (PROTOCOL_NAME_V31, BRIDGE_V31) => Ok((Version::V31, true)),
         (PROTOCOL_NAME, 4) => Ok((Version::V3, false)),
         (PROTOCOL_NAME, BRIDGE_V3) => Ok((Version::V3, true)),
         (PROTOCOL_NAME, 5) => Ok((Version::V5, false)),
         _ => {
             let message =
-                format!("asks for version {level} of {name:?}; 4 (3.1.1) and 5 of \"MQTT\" are supported");
+                format!("asks for version {level} of {name:?}; MQTT 3.1, 3.1.1 and 5 are supported");
             Err(Fault::new(Reason::UnsupportedVersion, message))
         }
     }
@@ -138,11 +149,13 @@ fn read_version(reader: &mut Reader) -> Result<(Version, bool), Fault> {
 
 fn check_flags(flags: u8, version: Version) -> Result<(), Fault> {
     let has_will_flags = flags & (WILL_RETAIN | 0b11 << WILL_QOS_SHIFT) != 0;
-    let complaint = if flags & 1 != 0 {
+    // Version 3.1 ignores flags that have no meaning.
+    let is_strict = version != Version::V31;
+    let complaint = if is_strict && flags & 1 != 0 {
         "the reserved flag is set"
-    } else if flags & WILL == 0 && has_will_flags {
+    } else if is_strict && flags & WILL == 0 && has_will_flags {
         "has flags for a will, but no will"
-    } else if version == Version::V3 && flags & PASSWORD != 0 && flags & USER_NAME == 0 {
+    } else if version != Version::V5 && flags & PASSWORD != 0 && flags & USER_NAME == 0 {
         "has a password, but no user name, which needs version 5"
     } else {
         return Ok(());
@@ -154,7 +167,7 @@ impl Will {
     fn read(flags: u8, version: Version, reader: &mut Reader) -> Result<Self, Fault> {
         let qos = Qos::from_bits(flags >> WILL_QOS_SHIFT).map_err(|fault| fault.within("will"))?;
         let properties = match version {
-            Version::V3 => WillProperties::default(),
+            Version::V31 | Version::V3 => WillProperties::default(),
             Version::V5 => read_properties(reader).map_err(|fault| fault.within("will"))?,
         };
         Ok(Self {
@@ -178,7 +191,7 @@ impl Will {
 /// The server's answer to CONNECT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnAck {
-    /// Whether the server remembers the client's session.
+    /// Whether the server remembers the client's session. Version 3.1 cannot say so.
     pub session_present: bool,
     /// Success, or why there is no connection. Version 3.1.1 has five failures, and the nearest is written.
     pub reason: Reason,
@@ -204,9 +217,9 @@ impl ConnAck {
     }
 
     pub(super) fn write(&self, version: Version, sink: &mut impl Sink) {
-        sink.put(&[u8::from(self.session_present)]);
+        sink.put(&[u8::from(self.session_present && version != Version::V31)]);
         match version {
-            Version::V3 => sink.put(&[self.reason.to_return_code()]),
+            Version::V31 | Version::V3 => sink.put(&[self.reason.to_return_code()]),
             Version::V5 => {
                 sink.put(&[self.reason.code()]);
                 write_properties(&self.properties, sink);

@@ -69,9 +69,13 @@ impl Decoder {
     fn packet_type(&self, first: u8) -> Result<PacketType, Fault> {
         let flags = first & 0x0f;
         let packet_type = PacketType::from_code(first >> 4)
-            .filter(|&packet| packet != PacketType::Auth || self.version != Some(Version::V3))
+            .filter(|&packet| {
+                packet != PacketType::Auth || self.version.is_none_or(|version| version == Version::V5)
+            })
             .ok_or_else(|| Fault::malformed(format!("no packet begins with {first:#04x}")))?;
-        if packet_type != PacketType::Publish && flags != packet_type.flags() {
+        // Version 3.1 sets DUP when it repeats PUBREL, SUBSCRIBE or UNSUBSCRIBE, and ignores other flags.
+        let has_fixed_flags = packet_type != PacketType::Publish && self.version != Some(Version::V31);
+        if has_fixed_flags && flags != packet_type.flags() {
             return Err(Fault::malformed(format!("{packet_type}: has the wrong flags {flags:#06b}")));
         }
         if self.version.is_none() && packet_type != PacketType::Connect {
@@ -86,7 +90,11 @@ fn requested_version(connect: &[u8]) -> Option<Version> {
     let name_length = u16::from_be_bytes([*connect.first()?, *connect.get(1)?]);
     let level = *connect.get(2 + usize::from(name_length))?;
     // Other brokers set the highest bit.
-    Some(if level & 0x7f < 5 { Version::V3 } else { Version::V5 })
+    Some(match level & 0x7f {
+        ..=3 => Version::V31,
+        4 => Version::V3,
+        5.. => Version::V5,
+    })
 }
 
 /// The length of the content, and of the length itself. None if more bytes must arrive.

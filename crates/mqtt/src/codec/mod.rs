@@ -1,4 +1,4 @@
-//! The packets of MQTT 3.1.1 and 5, from and to bytes.
+//! The packets of MQTT 3.1, 3.1.1 and 5, from and to bytes.
 
 mod ack;
 mod connect;

@@ -15,13 +15,15 @@ use super::value::{VARIABLE_MAX, Value, Variable};
 /// Versions of the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Version {
+    /// 3.1, which calls itself `MQIsdp`. It has the packets of 3.1.1, with fewer rules for their flags.
+    V31,
     /// 3.1.1, which has no properties and hardly any reasons.
     V3,
     /// 5.
     V5,
 }
 
-/// A packet of either version. What version 3.1.1 lacks is left out when it is written.
+/// A packet of any version. What an older version lacks is left out when it is written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Packet {
     /// The client's first packet.

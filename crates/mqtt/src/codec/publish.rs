@@ -73,7 +73,7 @@ impl Publish {
             topic: reader.read("topic name")?,
             packet_id: if qos == Qos::AtMostOnce { None } else { Some(reader.read("packet identifier")?) },
             properties: match version {
-                Version::V3 => PublishProperties::default(),
+                Version::V31 | Version::V3 => PublishProperties::default(),
                 Version::V5 => read_properties(reader)?,
             },
             payload: reader.rest(),

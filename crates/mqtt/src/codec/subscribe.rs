@@ -78,7 +78,7 @@ impl SubscribeOptions {
     fn read(version: Version, reader: &mut Reader) -> Result<Self, Fault> {
         let bits = reader.byte()?;
         let qos = Qos::from_bits(bits)?;
-        let reserved = if version == Version::V3 { !0b11 } else { 0b1100_0000 };
+        let reserved = if version != Version::V5 { !0b11 } else { 0b1100_0000 };
         if bits & reserved != 0 {
             return Err(Fault::malformed("a reserved bit is set"));
         }
@@ -97,7 +97,7 @@ impl SubscribeOptions {
     }
 
     fn bits(self, version: Version) -> u8 {
-        if version == Version::V3 {
+        if version != Version::V5 {
             return self.qos as u8;
         }
         let no_local = if self.no_local { NO_LOCAL } else { 0 };
@@ -113,7 +113,7 @@ impl Subscribe {
     pub(super) fn read(version: Version, reader: &mut Reader) -> Result<Self, Fault> {
         let packet_id = reader.read("packet identifier")?;
         let properties = match version {
-            Version::V3 => SubscribeProperties::default(),
+            Version::V31 | Version::V3 => SubscribeProperties::default(),
             Version::V5 => read_properties(reader)?,
         };
         let filters = read_list(reader, |reader| {
@@ -151,7 +151,7 @@ impl Unsubscribe {
     pub(super) fn read(version: Version, reader: &mut Reader) -> Result<Self, Fault> {
         let packet_id = reader.read("packet identifier")?;
         let properties = match version {
-            Version::V3 => UnsubscribeProperties::default(),
+            Version::V31 | Version::V3 => UnsubscribeProperties::default(),
             Version::V5 => read_properties(reader)?,
         };
         let filters = read_list(reader, |reader| reader.read("topic filter"))?;
@@ -203,14 +203,14 @@ impl SubAck {
     ) -> Result<Self, Fault> {
         let packet_id = reader.read("packet identifier")?;
         let properties = match version {
-            Version::V3 => AckProperties::default(),
+            Version::V31 | Version::V3 => AckProperties::default(),
             Version::V5 => read_properties(reader)?,
         };
         let has_reasons = version == Version::V5 || packet_type == PacketType::SubAck;
         let mut reasons = Vec::new();
         while has_reasons && !reader.is_empty() {
             let reason = read_code(packet_type, reader)?;
-            if version == Version::V3 && reason.is_failure() && reason != Reason::Unspecified {
+            if version != Version::V5 && reason.is_failure() && reason != Reason::Unspecified {
                 return Err(Fault::malformed(format!("has no return code {:#04x}", reason.code())));
             }
             reasons.push(reason);
@@ -225,8 +225,8 @@ impl SubAck {
                 write_properties(&self.properties, sink);
                 self.reasons.iter().for_each(|reason| sink.put(&[reason.code()]));
             }
-            Version::V3 if packet_type == PacketType::UnsubAck => {}
-            Version::V3 => {
+            Version::V31 | Version::V3 if packet_type == PacketType::UnsubAck => {}
+            Version::V31 | Version::V3 => {
                 for reason in &self.reasons {
                     sink.put(&[if reason.is_failure() { Reason::Unspecified.code() } else { reason.code() }]);
                 }

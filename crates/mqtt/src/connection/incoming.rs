@@ -62,7 +62,7 @@ impl Incoming {
         }
         let most = usize::from(self.limits.receive_maximum.get());
         // In version 5, one message of QoS 1 or 2 too many must be read, since it ends the connection.
-        self.writes.len() < if self.version == Version::V3 { most } else { 2 * most }
+        self.writes.len() < if self.version == Version::V5 { 2 * most } else { most }
     }
 
     pub(super) fn publish(
@@ -161,7 +161,7 @@ impl Incoming {
         let Some(packet_id) = write.packet_id else { return Ok(()) };
         let reason = match result {
             Ok(()) => Reason::Success,
-            Err(reason) if self.version == Version::V3 => {
+            Err(reason) if self.version != Version::V5 => {
                 // Version 3.1.1 has no such answer. The client repeats the message on its next connection.
                 return Err(Fault::new(reason, format!("PUBLISH: the message was not stored: {reason}")));
             }

@@ -40,6 +40,9 @@ impl Connection {
         check(&connect, limits)?;
         let is_assigned = connect.client_id.is_empty();
         if is_assigned {
+            if connect.version == Version::V31 {
+                return Err(Fault::new(Reason::ClientIdNotValid, "CONNECT: version 3.1 needs a client id"));
+            }
             if connect.version == Version::V3 && !connect.clean_start {
                 let message = "CONNECT: a client without a name needs a clean session";
                 return Err(Fault::new(Reason::ClientIdNotValid, message));
@@ -50,8 +53,8 @@ impl Connection {
         let client_id = ByteString::from(&*connect.client_id);
         let asked_expiry = match connect.version {
             Version::V5 => connect.properties.session_expiry_interval.unwrap_or(0),
-            Version::V3 if connect.clean_start => 0,
-            Version::V3 => u32::MAX,
+            Version::V31 | Version::V3 if connect.clean_start => 0,
+            Version::V31 | Version::V3 => u32::MAX,
         };
         let will = connect.will.as_ref().map(|will| Will {
             delay: will.properties.will_delay_interval.unwrap_or(0),
@@ -85,7 +88,7 @@ impl Connection {
         let Phase::LoggingIn(login) = std::mem::replace(&mut self.phase, Phase::Closed) else { return };
         let session_present = session.is_some();
         let properties = match login.version {
-            Version::V3 => ConnAckProperties::default(),
+            Version::V31 | Version::V3 => ConnAckProperties::default(),
             Version::V5 => login.answer(&self.limits),
         };
         self.actions.send(Packet::ConnAck(Box::new(ConnAck {
@@ -131,7 +134,7 @@ impl Login {
     fn keep_alive(&self, limits: &Limits) -> u16 {
         let most = limits.keep_alive_max.get();
         match (self.version, self.keep_alive) {
-            (Version::V3, seconds) => seconds,
+            (Version::V31 | Version::V3, seconds) => seconds,
             (Version::V5, 0) => most,
             (Version::V5, seconds) => seconds.min(most),
         }

@@ -288,7 +288,7 @@ impl Connection {
             Reason::MalformedPacket | Reason::ProtocolError | Reason::PacketTooLarge | Reason::QuotaExceeded
         );
         let Some(version) = self.decoder.version() else { return };
-        if version == Version::V3 && is_malformed {
+        if version != Version::V5 && is_malformed {
             return;
         }
         let reason = if reason.fits(PacketType::ConnAck) { reason } else { Reason::Unspecified };

@@ -15,7 +15,7 @@ pub(super) const TARGET: Target = Target::new("mqtt", run, seeds);
 const NOW: Duration = Duration::ZERO;
 
 fn run(input: &[u8]) {
-    for version in [Version::V3, Version::V5] {
+    for version in [Version::V31, Version::V3, Version::V5] {
         let mut buffer = BytesMut::from(input);
         let mut decoder = Decoder::with_version(version, usize::MAX);
         while let Ok(Some(packet)) = decoder.decode(&mut buffer) {
@@ -88,7 +88,8 @@ fn check_topics(input: &[u8]) {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let seeds: [&[u8]; 6] = [
+    let seeds: [&[u8]; 7] = [
+        b"\x10\x0f\0\x06MQIsdp\x03\xc2\0\x0a\0\x01c\x8a\x06\0\x01\0\x01#\x02\x34\x06\0\x01a\0\x02x\x6a\x02\0\x02\xe0\0",
         b"\x10\x0d\0\x04MQTT\x04\x02\0\x0a\0\x01c\x82\x06\0\x01\0\x01#\x02\x30\x04\0\x01ax\x34\x06\0\x01a\0\x02x\x62\x02\0\x02\xe0\0",
         b"\x10\x13\0\x04MQTT\x05\x02\0\x0a\x05\x11\0\0\0\x0a\0\x01c\x82\x09\0\x01\x02\x0b\x01\0\x01#\x2c\x32\x0a\0\x01a\0\x02\x03\x23\0\x01x\x40\x02\0\x01",
         b"\x10\x21\0\x04MQTT\x05\xce\0\x0a\x03\x22\0\x07\0\0\x05\x18\0\0\0\x01\0\x01w\0\0\0\x01u\0\x01p\xc0\0",

@@ -62,7 +62,7 @@ impl Client {
             }
         };
         let keeps_session = match connect.version {
-            Version::V3 => !connect.clean_start,
+            Version::V31 | Version::V3 => !connect.clean_start,
             Version::V5 => connect.properties.session_expiry_interval.unwrap_or(0) > 0,
         };
         self.will_topic = will.as_ref().map(|(kafka_topic, _)| kafka_topic.clone());

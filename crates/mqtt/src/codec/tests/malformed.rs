@@ -29,8 +29,8 @@ fn outer_form() {
 #[test]
 fn connect() {
     check(V5, b"\x10\x06\0\x04MQTT", MalformedPacket, "CONNECT: protocol version: ends after 0 of 1 bytes");
-    let message = "CONNECT: asks for version 3 of \"MQIsdp\"; 4 (3.1.1) and 5 of \"MQTT\" are supported";
-    check(V3, b"\x10\x0e\0\x06MQIsdp\x03\x02\0\0\0\0", UnsupportedVersion, message);
+    let message = "CONNECT: asks for version 2 of \"MQIsdp\"; MQTT 3.1, 3.1.1 and 5 are supported";
+    check(V3, b"\x10\x0e\0\x06MQIsdp\x02\x02\0\0\0\0", UnsupportedVersion, message);
     check(V3, b"\x10\x0c\0\x04MQTT\x04\x03\0\0\0\0", MalformedPacket, "CONNECT: the reserved flag is set");
     let message = "CONNECT: has flags for a will, but no will";
     check(V3, b"\x10\x0c\0\x04MQTT\x04\x0a\0\0\0\0", MalformedPacket, message);

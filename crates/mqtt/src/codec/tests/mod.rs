@@ -63,7 +63,7 @@ fn version_is_that_of_connect() {
     let connects = [
         (&b"\x10\x0c\0\x04MQTT\x04\x02\0\0\0\0"[..], Some(Version::V3)),
         (b"\x10\x0d\0\x04MQTT\x05\x02\0\0\0\0\0", Some(Version::V5)),
-        (b"\x10\x0e\0\x06MQIsdp\x03\x02\0\0\0\0", Some(Version::V3)),
+        (b"\x10\x0e\0\x06MQIsdp\x03\x02\0\0\0\0", Some(Version::V31)),
         (b"\x10\x0c\0\x04MQTT\x07\x02\0\0\0\0", Some(Version::V5)),
         (b"\x10\x02\0\x04", None),
     ];
@@ -73,4 +73,22 @@ fn version_is_that_of_connect() {
         let _ = decoder.decode(&mut BytesMut::from(bytes));
         assert_eq!(decoder.version(), version, "{bytes:?}");
     }
+}
+
+#[test]
+fn version_3_1_has_fewer_rules() {
+    let same: [(&[u8], &[u8]); 4] = [
+        // SUBSCRIBE and PUBREL with DUP.
+        (b"\x8a\x06\0\x01\0\x01a\x01", b"\x82\x06\0\x01\0\x01a\x01"),
+        (b"\x6a\x02\0\x01", b"\x62\x02\0\x01"),
+        // Flags for a user, a password and the QoS of a will, which are all missing.
+        (b"\x10\x0f\0\x06MQIsdp\x03\xca\0\0\0\x01c", b"\x10\x0f\0\x06MQIsdp\x03\x02\0\0\0\x01c"),
+        // CONNACK says nothing about the session.
+        (b"\x20\x02\x01\0", b"\x20\x02\0\0"),
+    ];
+    for (loose, strict) in same {
+        let packet = decode(Version::V31, loose).expect("it is valid").expect("it is complete");
+        assert_eq!(encode(Version::V31, &packet), strict);
+    }
+    assert!(decode(Version::V3, same[0].0).is_err());
 }

@@ -68,6 +68,12 @@ pub(super) fn samples() -> Vec<Sample> {
     );
     let bridge = Connect { is_bridge: true, will: None, user_name: None, password: None, ..connect.clone() };
     add(
+        "connect of a bridge in 3.1",
+        Version::V31,
+        Packet::Connect(Box::new(Connect { version: Version::V31, ..bridge.clone() })),
+        &[b"\x10\x0f\0\x06MQIsdp\x83\x02\0\x0a\0\x01c"],
+    );
+    add(
         "connect of a bridge",
         V3,
         Packet::Connect(Box::new(bridge)),

@@ -215,3 +215,11 @@ fn server_ends_the_connection() {
     let Some(Action::Send(packet)) = client.connection.poll_action() else { panic!("it must say why") };
     assert_eq!(packet.size(Version::V5), Ok(3), "without words, which would be too long");
 }
+
+#[test]
+fn version_3_1_needs_a_client_id() {
+    let mut client = Client::new(Version::V31, Limits::default());
+    let nameless = Connect { client_id: "".into(), ..connect(Version::V31) };
+    let expected = ["CONNACK client identifier not valid", "close: CONNECT: version 3.1 needs a client id"];
+    assert_eq!(client.send(Packet::Connect(Box::new(nameless))), expected);
+}

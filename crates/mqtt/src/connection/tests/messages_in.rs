@@ -15,7 +15,7 @@ fn limits(receive_maximum: u16) -> Limits {
 
 #[test]
 fn qos_1_is_acknowledged_once_the_message_is_written() {
-    for version in [Version::V3, Version::V5] {
+    for version in [Version::V31, Version::V3, Version::V5] {
         let mut client = Client::online(version);
         assert_eq!(client.publish(publish("a", Qos::AtLeastOnce, 7)), ["write a QoS 1"]);
         assert_eq!(client.publish(publish("b", Qos::AtMostOnce, 0)), ["write b QoS 0"]);
