@@ -1,6 +1,7 @@
 //! Which Kafka topic holds the messages of an MQTT topic.
 
 use std::str::FromStr;
+use std::sync::Arc;
 
 use super::filter::Filter;
 use super::name::check_name;
@@ -8,21 +9,24 @@ use super::name::check_name;
 /// Rules such as `devices/%u/telemetry/#:telemetry;commands/%u/#:commands;#:mqtt`: an MQTT filter and a Kafka topic each.
 /// The first filter that matches names the Kafka topic.
 ///
-/// `%u` stands for the caller's user, and `%c` for its client id. Both match the caller only, so that
-/// `devices/%u/#` keeps devices apart. Clients choose their id, so `%c` does so only for clients that others trust.
+/// `%u` stands for the caller's user, and `%c` for its client id. A name that fits such a rule for another caller is closed to this
+/// one, whatever later rules say, so that `devices/%u/#` keeps devices apart. Clients choose their id, so `%c` does so only for clients
+/// that others trust.
 ///
 /// Wildcards at the beginning also select topics with `$`, unlike those of subscriptions.
 ///
 /// Whether the topics have names that Kafka allows is the caller's to check: see [`TopicMap::kafka_topics`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicMap {
-    rules: Vec<Rule>,
+    rules: Vec<Arc<Rule>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Rule {
     /// The filter with its placeholders.
     pattern: String,
+    /// The filter with `+` for each level that has a placeholder.
+    general: Filter,
     kafka_topic: String,
 }
 
@@ -37,7 +41,7 @@ pub struct MapError {
 /// All messages go to the Kafka topic `mqtt`.
 impl Default for TopicMap {
     fn default() -> Self {
-        Self { rules: vec![Rule { pattern: "#".to_owned(), kafka_topic: "mqtt".to_owned() }] }
+        Self { rules: Rule::parse("#:mqtt").map(Arc::new).into_iter().collect() }
     }
 }
 
@@ -46,7 +50,8 @@ impl FromStr for TopicMap {
 
     fn from_str(text: &str) -> Result<Self, MapError> {
         let rules = text.split(';').map(str::trim).filter(|rule| !rule.is_empty());
-        let rules: Vec<Rule> = rules.map(Rule::parse).collect::<Result<_, _>>()?;
+        let rules: Vec<Arc<Rule>> =
+            rules.map(|rule| Rule::parse(rule).map(Arc::new)).collect::<Result<_, _>>()?;
         if rules.is_empty() {
             return Err(MapError { rule: text.to_owned(), complaint: "is empty".to_owned() });
         }
@@ -71,7 +76,34 @@ impl Rule {
         if pattern.split('/').any(|level| level.matches("%u").count() + level.matches("%c").count() > 1) {
             return Err(error("has more than one of `%u` and `%c` in a level".to_owned()));
         }
-        Ok(Self { pattern: pattern.to_owned(), kafka_topic: kafka_topic.to_owned() })
+        let levels =
+            pattern.split('/').map(|level| if around_placeholder(level).is_some() { "+" } else { level });
+        let general = Filter::parse(&levels.collect::<Vec<_>>().join("/"));
+        let general = general.map_err(|invalid| error(format!("is wrong: {invalid}")))?;
+        Ok(Self { pattern: pattern.to_owned(), general, kafka_topic: kafka_topic.to_owned() })
+    }
+
+    fn has_placeholder(&self) -> bool {
+        self.pattern != self.general.as_str()
+    }
+
+    /// Whether the levels of a name or filter have the text that stands around the placeholders, as in `id-%c`.
+    fn fits_around_placeholders(&self, text: &str) -> bool {
+        self.pattern.split('/').zip(text.split('/')).all(|(pattern, level)| {
+            around_placeholder(pattern).is_none_or(|(before, after)| {
+                level.strip_prefix(before).is_some_and(|rest| rest.ends_with(after))
+            })
+        })
+    }
+
+    /// Whether the rule holds for a name, for any caller.
+    fn matches(&self, name: &str) -> bool {
+        self.general.matches(name) && self.fits_around_placeholders(name)
+    }
+
+    /// Whether the rule holds for all names of a filter, each for any caller.
+    fn covers(&self, filter: &Filter) -> bool {
+        self.general.covers(filter) && self.fits_around_placeholders(filter.topics())
     }
 
     /// The filter for one caller. None if it matches nothing, since the caller has no name that can be a level.
@@ -94,29 +126,51 @@ impl TopicMap {
         self.rules.iter().map(|rule| &*rule.kafka_topic)
     }
 
-    /// The rules as they hold for a caller. A user without a name has an empty one. A rule with `%u` or `%c` does not
-    /// hold for names that are empty or contain `/`, `+` or `#`.
+    /// The rules as they hold for a caller. A user without a name has an empty one. A rule with `%u` or `%c` gives
+    /// nothing to a caller whose name is empty or contains `/`, `+` or `#`.
     #[must_use]
     pub fn for_caller(&self, user: &str, client_id: &str) -> CallerTopics {
-        let rule = |rule: &Rule| Some((rule.for_caller(user, client_id)?, rule.kafka_topic.clone()));
-        CallerTopics { rules: self.rules.iter().filter_map(rule).collect() }
+        let rule = |rule: &Arc<Rule>| (Arc::clone(rule), rule.for_caller(user, client_id));
+        CallerTopics { rules: self.rules.iter().map(rule).collect() }
     }
 }
 
 /// The rules of a [`TopicMap`] for one caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallerTopics {
-    rules: Vec<(Filter, String)>,
+    /// Each rule with its filter for the caller.
+    rules: Vec<(Arc<Rule>, Option<Filter>)>,
+}
+
+/// Where a rule puts messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Route<'a> {
+    /// The Kafka topic.
+    pub kafka_topic: &'a str,
+    /// The rule's filter with the caller's name in it. None if the rule is the same for all callers.
+    pub personal: Option<&'a Filter>,
+}
+
+impl<'a> Route<'a> {
+    fn new(rule: &'a Rule, own: &'a Filter) -> Self {
+        Self { kafka_topic: &rule.kafka_topic, personal: rule.has_placeholder().then_some(own) }
+    }
 }
 
 impl CallerTopics {
-    /// The Kafka topic for messages to this MQTT topic. None if no rule matches.
+    /// Where messages to this MQTT topic go. None if no rule matches, or the name is another caller's.
+    #[must_use]
+    pub fn route(&self, name: &str) -> Option<Route<'_>> {
+        let names = || std::iter::once(name).chain(without_dollar(name));
+        let (rule, own) = self.rules.iter().find(|(rule, _)| names().any(|name| rule.matches(name)))?;
+        let own = own.as_ref().filter(|own| names().any(|name| own.matches(name)))?;
+        Some(Route::new(rule, own))
+    }
+
+    /// The Kafka topic of [`Self::route`].
     #[must_use]
     pub fn kafka_topic(&self, name: &str) -> Option<&str> {
-        let plain = without_dollar(name);
-        let is_selected =
-            |filter: &Filter| filter.matches(name) || plain.is_some_and(|name| filter.matches(name));
-        self.rules.iter().find(|(filter, _)| is_selected(filter)).map(|(_, topic)| &**topic)
+        self.route(name).map(|route| route.kafka_topic)
     }
 
     /// The MQTT topic of a record with this key in this Kafka topic. None if the record is no message for the caller.
@@ -127,24 +181,38 @@ impl CallerTopics {
         (self.kafka_topic(name)? == kafka_topic).then_some(name)
     }
 
-    /// The Kafka topics that may hold messages for a subscription, each once.
+    /// The routes that may have messages for a subscription.
+    #[must_use]
+    pub fn routes(&self, subscription: &Filter) -> Vec<Route<'_>> {
+        let plain = without_dollar(subscription.topics()).and_then(|filter| Filter::parse(filter).ok());
+        let filters = || std::iter::once(subscription).chain(&plain);
+        let mut routes = Vec::new();
+        for (rule, own) in &self.rules {
+            let own = own.as_ref().filter(|own| filters().any(|filter| own.overlaps(filter)));
+            routes.extend(own.map(|own| Route::new(rule, own)));
+            if filters().any(|filter| rule.covers(filter)) {
+                break;
+            }
+        }
+        routes
+    }
+
+    /// The Kafka topics of [`Self::routes`], each once.
     #[must_use]
     pub fn kafka_topics(&self, subscription: &Filter) -> Vec<&str> {
-        let plain = without_dollar(subscription.topics()).and_then(|filter| Filter::parse(filter).ok());
         let mut topics = Vec::new();
-        for (filter, topic) in &self.rules {
-            let is_either = |relation: fn(&Filter, &Filter) -> bool| {
-                relation(filter, subscription) || plain.as_ref().is_some_and(|plain| relation(filter, plain))
-            };
-            if is_either(Filter::overlaps) && !topics.contains(&&**topic) {
-                topics.push(&**topic);
-            }
-            if is_either(Filter::covers) {
-                break;
+        for route in self.routes(subscription) {
+            if !topics.contains(&route.kafka_topic) {
+                topics.push(route.kafka_topic);
             }
         }
         topics
     }
+}
+
+/// The text before and behind the placeholder of a level, if it has one.
+fn around_placeholder(level: &str) -> Option<(&str, &str)> {
+    level.split_once("%u").or_else(|| level.split_once("%c"))
 }
 
 /// A name or filter that begins with `$`, as rules with a wildcard at the beginning see it.
@@ -169,7 +237,7 @@ mod tests {
         let cases = [
             ("devices/pump7/telemetry", Some("telemetry")),
             ("devices/pump7/telemetry/heat", Some("telemetry")),
-            ("devices/pump8/telemetry/heat", Some("mqtt")),
+            ("devices/pump8/telemetry/heat", None),
             ("devices/pump7/state", Some("mqtt")),
             ("$SYS/x", Some("mqtt")),
         ];
@@ -191,16 +259,42 @@ mod tests {
     #[test]
     fn kafka_topics_of_a_subscription() {
         let pump = topics(RULES, "pump7", "x");
-        let cases: [(&str, &[&str]); 5] = [
+        let cases: [(&str, &[&str]); 6] = [
             ("#", &["telemetry", "commands", "mqtt"]),
             ("commands/pump7/#", &["commands"]),
-            ("commands/+/stop", &["commands", "mqtt"]),
+            ("commands/+/stop", &["commands"]),
+            ("commands/pump8/#", &[]),
             ("$share/workers/devices/pump7/telemetry/heat", &["telemetry"]),
             ("$SYS/#", &["mqtt"]),
         ];
         for (filter, expected) in cases {
             assert_eq!(pump.kafka_topics(&Filter::parse(filter).expect(filter)), expected, "{filter}");
         }
+    }
+
+    #[test]
+    fn names_of_other_callers_do_not_fall_through() {
+        let rules = "commands/%u/#:commands;clients/id-%c.x:own;#:mqtt";
+        for user in ["ann", "", "a/b"] {
+            let caller = topics(rules, user, "7");
+            for foreign in ["commands/bob/config", "commands/bob", "$commands/bob/x", "clients/id-8.x"] {
+                assert_eq!(caller.kafka_topic(foreign), None, "{user} {foreign}");
+                assert_eq!(caller.mqtt_topic("mqtt", foreign.as_bytes()), None, "{user} {foreign}");
+            }
+            for common in ["commands", "clients/8.x", "clients/id-8"] {
+                assert_eq!(caller.kafka_topic(common), Some("mqtt"), "{user} {common}");
+            }
+            assert_eq!(caller.kafka_topics(&Filter::parse("clients/+").unwrap()), ["own", "mqtt"]);
+        }
+    }
+
+    #[test]
+    fn routes_name_the_callers_own_filters() {
+        let pump = topics(RULES, "pump7", "x");
+        let routes = pump.routes(&Filter::parse("$share/g/+/pump7/stop").unwrap());
+        let personal: Vec<_> = routes.iter().map(|route| route.personal.map(Filter::as_str)).collect();
+        assert_eq!(personal, [Some("commands/pump7/#"), None]);
+        assert_eq!(pump.route("commands/pump7/stop"), Some(routes[0]));
     }
 
     /// Names are text, not wildcards, and never reach into the levels of others.

@@ -6,6 +6,6 @@ mod name;
 mod trie;
 
 pub use filter::Filter;
-pub use map::{CallerTopics, MapError, TopicMap};
+pub use map::{CallerTopics, MapError, Route, TopicMap};
 pub use name::{InvalidTopic, check_name};
 pub use trie::Trie;
