@@ -161,12 +161,11 @@ impl Incoming {
         let Some(packet_id) = write.packet_id else { return Ok(()) };
         let reason = match result {
             Ok(()) => Reason::Success,
-            Err(reason) if self.version != Version::V5 => {
-                // Version 3.1.1 has no such answer. The client repeats the message on its next connection.
+            Err(reason) if self.version == Version::V5 && reason.fits(PacketType::PubAck) => reason,
+            // The client repeats the message on its next connection.
+            Err(reason) => {
                 return Err(Fault::new(reason, format!("PUBLISH: the message was not stored: {reason}")));
             }
-            Err(reason) if reason.fits(PacketType::PubAck) => reason,
-            Err(_) => Reason::Unspecified,
         };
         let ack = Ack::new(packet_id, reason);
         if write.qos == Qos::AtLeastOnce {

@@ -202,6 +202,9 @@ impl Connection {
     }
 
     /// The message has been written to all in-sync replicas, or has been refused.
+    ///
+    /// A refusal in PUBACK or PUBREC is final: the client discards the message (MQTT-4.4.0-2). For a failure that passes, give a reason
+    /// that these packets cannot carry, such as [`Reason::ServerBusy`]. It ends the connection, as all failures do before version 5.
     pub fn handle_written(&mut self, id: WriteId, result: Result<(), Reason>, now: Duration) {
         let Phase::Open(open) = &mut self.phase else { return };
         open.excuse_silence(now);

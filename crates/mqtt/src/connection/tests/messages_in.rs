@@ -82,6 +82,16 @@ fn refused_messages() {
 }
 
 #[test]
+fn passing_failure_ends_the_connection_without_an_answer() {
+    for qos in [Qos::AtLeastOnce, Qos::ExactlyOnce] {
+        let mut client = Client::online(Version::V5);
+        client.publish(publish("a", qos, 7));
+        let expected = ["DISCONNECT server busy", "close: PUBLISH: the message was not stored: server busy"];
+        assert_eq!(client.written(Err(Reason::ServerBusy)), expected);
+    }
+}
+
+#[test]
 fn more_messages_than_the_receive_maximum() {
     let mut client = Client::online_with(connect(Version::V5), limits(2), None);
     client.publish(publish("a", Qos::AtLeastOnce, 1));
