@@ -15,6 +15,7 @@ mod message;
 mod metadata;
 mod mirror;
 mod mqtt;
+mod mqtt_websocket;
 mod names;
 mod node;
 mod producer_snapshot;
@@ -48,6 +49,7 @@ pub const TARGETS: &[Target] = &[
     metadata::TARGET,
     mirror::TARGET,
     mqtt::TARGET,
+    mqtt_websocket::TARGET,
     names::TARGET,
     node::TARGET,
     producer_snapshot::TARGET,

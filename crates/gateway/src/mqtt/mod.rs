@@ -6,12 +6,14 @@ mod partition_numbers;
 mod retained;
 mod session_table;
 mod stored_session;
+mod transport;
 
 pub use message_record::{message_from_json, message_to_json, read_record};
 pub use partition_numbers::PartitionNumbers;
 pub use retained::{Retained, RetainedMessages, TOPIC_HEADER as RETAINED_TOPIC_HEADER};
 pub use session_table::{Claim, ClaimedWill, NewClaim, SessionKey, SessionTable};
 pub use stored_session::{StoredMessage, StoredSession};
+pub use transport::{Access, Origins, Transport};
 
 /// The compacted topic with the sessions of all clients.
 pub const SESSIONS_TOPIC: &str = "_ottla_mqtt_sessions";
