@@ -20,26 +20,42 @@ pub struct Audience {
 
 #[derive(Debug, Default)]
 struct Member {
-    filters: BTreeMap<Filter, Qos>,
+    filters: BTreeMap<Filter, Subscribed>,
     is_live: bool,
     /// Where it goes on. The shared reader may still be on the way there.
     from: Positions,
 }
 
+#[derive(Debug)]
+struct Subscribed {
+    qos: Qos,
+    /// Earlier records are older than the subscription. That matters while the subscriber reads by itself.
+    start: Positions,
+}
+
 impl Audience {
-    /// Adds a filter for a subscriber. A new one is live.
+    /// Adds a filter for the records from now on. A new subscriber is live.
     pub fn subscribe(&mut self, subscriber: u64, filter: &Filter, qos: Qos) {
+        let start = self.position_of(subscriber);
         let member =
             self.members.entry(subscriber).or_insert_with(|| Member { is_live: true, ..Member::default() });
-        member.filters.insert(filter.clone(), qos);
+        let start = if member.is_live { Positions::default() } else { start };
+        member.filters.entry(filter.clone()).or_insert(Subscribed { qos, start }).qos = qos;
         if member.is_live {
             self.live.insert(filter.topics(), subscriber, qos);
         }
     }
 
-    /// Adds a subscriber that reads by itself at first. Its filters follow.
-    pub fn join_behind(&mut self, subscriber: u64) {
-        self.members.entry(subscriber).or_default();
+    /// Adds a filter of a subscriber that was away, and reads by itself at first.
+    pub fn resume(&mut self, subscriber: u64, filter: &Filter, qos: Qos, start: Positions) {
+        self.members.entry(subscriber).or_default().filters.insert(filter.clone(), Subscribed { qos, start });
+    }
+
+    /// The filters of a subscriber that begin behind these positions, and where.
+    pub fn later_starts(&self, subscriber: u64, positions: &Positions) -> Vec<(Filter, Positions)> {
+        let filters = self.members.get(&subscriber).into_iter().flat_map(|member| &member.filters);
+        let later = filters.filter(|(_, subscribed)| !positions.has_reached(&subscribed.start));
+        later.map(|(filter, subscribed)| (filter.clone(), subscribed.start.clone())).collect()
     }
 
     /// Takes a filter away from a subscriber, and the subscriber with its last one.
@@ -78,10 +94,15 @@ impl Audience {
         found
     }
 
-    /// Whether a filter of the subscriber matches this name.
-    pub fn wants(&self, subscriber: u64, name: &str) -> bool {
-        let member = self.members.get(&subscriber);
-        member.is_some_and(|member| member.filters.keys().any(|filter| filter.matches(name)))
+    /// Whether a subscriber that reads by itself gets the record with this name.
+    pub fn wants(&self, subscriber: u64, partition: i32, offset: i64, name: &str) -> bool {
+        let Some(member) = self.members.get(&subscriber).filter(|member| !member.is_live) else {
+            return false;
+        };
+        member
+            .filters
+            .iter()
+            .any(|(filter, subscribed)| subscribed.start.of(partition) <= offset && filter.matches(name))
     }
 
     /// How far the shared reader has read.
@@ -98,8 +119,11 @@ impl Audience {
     pub fn go_back(&mut self, partition: i32, next: i64) {
         self.positions.set(partition, next);
         for member in self.members.values_mut() {
-            if member.from.of(partition) > next {
-                member.from.set(partition, next);
+            let starts = member.filters.values_mut().map(|subscribed| &mut subscribed.start);
+            for positions in
+                starts.chain([&mut member.from]).filter(|positions| positions.of(partition) > next)
+            {
+                positions.set(partition, next);
             }
         }
     }
@@ -125,8 +149,8 @@ impl Audience {
         if !member.is_live && positions.has_reached(&self.positions) {
             member.is_live = true;
             member.from = positions.clone();
-            for (filter, qos) in &member.filters {
-                self.live.insert(filter.topics(), subscriber, *qos);
+            for (filter, subscribed) in &member.filters {
+                self.live.insert(filter.topics(), subscriber, subscribed.qos);
             }
         }
         member.is_live
@@ -195,13 +219,29 @@ mod tests {
     #[test]
     fn subscriber_that_was_away() {
         let mut audience = Audience::default();
-        audience.join_behind(1);
-        audience.subscribe(1, &Filter::parse("a").unwrap(), Qos::AtLeastOnce);
+        audience.resume(1, &Filter::parse("a").unwrap(), Qos::AtLeastOnce, Positions::default());
         audience.advance(0, 1);
         assert_eq!(audience.recipients(0, 1, "a"), []);
-        assert!(audience.wants(1, "a") && !audience.wants(1, "b"));
+        assert!(audience.wants(1, 0, 0, "a") && !audience.wants(1, 0, 0, "b"));
         assert!(audience.catch_up(1, &Positions::from_iter([(0, 1)])));
         assert_eq!(audience.recipients(0, 1, "a"), [(1, Qos::AtLeastOnce)]);
+    }
+
+    #[test]
+    fn new_filter_gets_no_earlier_records() {
+        let [old, new] = ["a", "b"].map(|filter| Filter::parse(filter).unwrap());
+        let mut audience = Audience::default();
+        audience.resume(1, &old, Qos::AtLeastOnce, Positions::default());
+        audience.advance(0, 9);
+        audience.subscribe(1, &new, Qos::AtLeastOnce);
+        // Clients repeat their subscriptions after each CONNACK.
+        audience.subscribe(1, &old, Qos::AtLeastOnce);
+        assert!(
+            audience.wants(1, 0, 8, "a") && !audience.wants(1, 0, 8, "b") && audience.wants(1, 0, 9, "b")
+        );
+        let at = |offset| Positions::from_iter([(0, offset)]);
+        assert_eq!(audience.later_starts(1, &at(8)), [(new, at(9))]);
+        assert_eq!(audience.later_starts(1, &at(9)), []);
     }
 
     #[test]

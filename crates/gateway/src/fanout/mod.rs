@@ -1,7 +1,9 @@
 //! Many readers of a topic that share one: what each of them has read, and whether the shared reader's records follow on from it.
 
 mod audience;
+mod backlog;
 mod positions;
 
 pub use audience::Audience;
+pub use backlog::Backlog;
 pub use positions::{Next, ParsePositionsError, Positions};

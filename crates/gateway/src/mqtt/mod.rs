@@ -1,6 +1,7 @@
 //! Everything about the MQTT listener that needs no IO and is not part of MQTT itself: what Kafka's topics say about sessions and
-//! retained messages, and in which form.
+//! retained messages, and in which form; and WebSocket.
 
+mod claim;
 mod message_record;
 mod partition_numbers;
 mod retained;
@@ -8,10 +9,11 @@ mod session_table;
 mod stored_session;
 mod transport;
 
+pub use claim::{Claim, ClaimState, ClaimedWill};
 pub use message_record::{message_from_json, message_to_json, read_record};
 pub use partition_numbers::PartitionNumbers;
 pub use retained::{Retained, RetainedMessages, TOPIC_HEADER as RETAINED_TOPIC_HEADER};
-pub use session_table::{Claim, ClaimedWill, NewClaim, SessionKey, SessionTable};
+pub use session_table::{OpenClaim, SessionKey, SessionTable};
 pub use stored_session::{StoredMessage, StoredSession};
 pub use transport::{Access, Origins, Transport};
 

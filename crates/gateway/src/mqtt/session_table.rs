@@ -3,21 +3,25 @@
 //! A new connection claims its client by a record, whose offset is the claim's number. All nodes read all claims in the same order, so
 //! they agree on the newest, and the node of an older one closes that connection. Sessions are stored under the number of their
 //! connection: what an old connection writes late does not replace what the new one has written.
+//!
+//! Each claim has a key of its own, whose tombstone is the connection's last record. So the next connection knows when session and will
+//! are written, and a late tombstone removes no later claim.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::num::NonZeroU16;
 
-use ottla_mqtt::Message;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::message_record::{message_from_json, message_to_json};
+use super::claim::{Claim, ClaimState};
 use super::stored_session::StoredSession;
 
 /// What a record of the topic is about: its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SessionKey {
-    /// `claim:CLIENT`: a connection of the client.
+    /// `connection:NAME:CLIENT`: the claim of a connection. No other connection has this name.
+    Connection(String, String),
+    /// `claim:CLIENT`: the same, as earlier versions wrote it.
     Claim(String),
     /// `session:NUMBER:CLIENT`: what stays of this connection.
     Session(i64, String),
@@ -28,6 +32,7 @@ pub enum SessionKey {
 impl fmt::Display for SessionKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Connection(name, client) => write!(f, "connection:{name}:{client}"),
             Self::Claim(client) => write!(f, "claim:{client}"),
             Self::Session(number, client) => write!(f, "session:{number}:{client}"),
             Self::Received(packet_id, client) => write!(f, "received:{packet_id}:{client}"),
@@ -40,6 +45,10 @@ impl SessionKey {
     pub fn read(key: &[u8]) -> Option<Self> {
         let (kind, rest) = str::from_utf8(key).ok()?.split_once(':')?;
         match kind {
+            "connection" => {
+                let (name, client) = rest.split_once(':')?;
+                Some(Self::Connection(name.to_owned(), client.to_owned()))
+            }
             "claim" => Some(Self::Claim(rest.to_owned())),
             "session" => {
                 let (number, client) = rest.split_once(':')?;
@@ -54,81 +63,28 @@ impl SessionKey {
     }
 }
 
-/// A connection of a client.
+/// A claim whose tombstone has not been read.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Claim {
-    /// The node that has the connection.
-    pub node: i32,
-    /// Names one run of the node. The connections of earlier runs are gone.
-    pub run: String,
-    /// Whether something stays of the client after the connection.
-    pub keeps_session: bool,
-    /// What to publish if the node loses the connection.
-    pub will: Option<ClaimedWill>,
-}
-
-/// A message that is published after the end of a connection.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ClaimedWill {
-    /// Seconds between the end of the connection and the message.
-    pub delay: u32,
-    /// The Kafka topic that it goes to.
-    pub kafka_topic: String,
-    /// The message.
-    pub message: Message,
-}
-
-impl ClaimedWill {
-    fn to_json(&self) -> Value {
-        json!({"delay": self.delay, "kafka_topic": self.kafka_topic, "message": message_to_json(&self.message)})
-    }
-
-    fn from_json(json: &Value) -> Option<Self> {
-        Some(Self {
-            delay: u32::try_from(json.get("delay")?.as_u64()?).ok()?,
-            kafka_topic: json.get("kafka_topic")?.as_str()?.to_owned(),
-            message: message_from_json(json.get("message")?)?,
-        })
-    }
-}
-
-impl Claim {
-    /// The value of a record.
-    pub fn to_json(&self) -> Value {
-        let will = self.will.as_ref().map(ClaimedWill::to_json);
-        json!({"node": self.node, "run": self.run, "keeps_session": self.keeps_session, "will": will})
-    }
-
-    fn from_json(json: &Value) -> Option<Self> {
-        Some(Self {
-            node: i32::try_from(json.get("node")?.as_i64()?).ok()?,
-            run: json.get("run")?.as_str()?.to_owned(),
-            keeps_session: json.get("keeps_session")?.as_bool()?,
-            will: json.get("will").and_then(ClaimedWill::from_json),
-        })
-    }
-}
-
-/// A claim that was just read. Connections of the client with a lower number must close.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewClaim {
-    /// The client.
-    pub client: String,
-    /// The claim's number.
+pub struct OpenClaim {
+    /// The key of its record.
+    pub key: SessionKey,
+    /// The offset of its record.
     pub number: i64,
+    /// What the record says.
+    pub claim: Claim,
+    state: ClaimState,
 }
 
 /// The content of the topic.
 #[derive(Debug, Default)]
 pub struct SessionTable {
+    /// The open claims of each client, oldest first.
+    claims: HashMap<String, Vec<OpenClaim>>,
     clients: HashMap<String, Client>,
 }
 
 #[derive(Debug, Default)]
 struct Client {
-    claim: Option<(i64, Claim)>,
-    /// The connection before that.
-    former: Option<(i64, Claim)>,
     /// Sessions by the numbers of their connections. The last one counts.
     sessions: BTreeMap<i64, StoredSession>,
     /// Messages of QoS 2 that the client may repeat.
@@ -136,64 +92,86 @@ struct Client {
 }
 
 impl SessionTable {
-    /// Takes the next record of the topic.
-    pub fn replay(&mut self, offset: i64, key: &[u8], value: Option<&[u8]>) -> Option<NewClaim> {
+    /// Takes the next record of the topic. Returns the client if its claims have changed.
+    pub fn replay(&mut self, offset: i64, key: &[u8], value: Option<&[u8]>) -> Option<String> {
         let json: Option<Value> = value.and_then(|value| serde_json::from_slice(value).ok());
-        match SessionKey::read(key)? {
-            SessionKey::Claim(name) => {
-                let client = self.clients.entry(name.clone()).or_default();
-                let claim = json.as_ref().and_then(Claim::from_json);
-                let is_new = claim.is_some();
-                client.former = std::mem::replace(&mut client.claim, claim.map(|claim| (offset, claim)));
-                self.forget_if_empty(&name);
-                is_new.then_some(NewClaim { client: name, number: offset })
+        let key = SessionKey::read(key)?;
+        match &key {
+            SessionKey::Connection(_, name) | SessionKey::Claim(name) => {
+                self.replay_claim(name, &key, offset, json.as_ref().and_then(Claim::from_json));
+                return Some(name.clone());
             }
             SessionKey::Session(number, name) => {
                 let client = self.clients.entry(name.clone()).or_default();
                 match json.as_ref().and_then(StoredSession::from_json) {
-                    Some(session) => client.sessions.insert(number, session),
-                    None => client.sessions.remove(&number),
+                    Some(session) => client.sessions.insert(*number, session),
+                    None => client.sessions.remove(number),
                 };
-                self.forget_if_empty(&name);
-                None
+                self.forget_if_empty(name);
             }
             SessionKey::Received(packet_id, name) => {
                 let received = &mut self.clients.entry(name.clone()).or_default().received;
                 match value {
-                    Some(_) => received.insert(packet_id),
-                    None => received.remove(&packet_id),
+                    Some(_) => received.insert(*packet_id),
+                    None => received.remove(packet_id),
                 };
-                self.forget_if_empty(&name);
-                None
+                self.forget_if_empty(name);
             }
+        }
+        None
+    }
+
+    fn replay_claim(&mut self, client: &str, key: &SessionKey, number: i64, claim: Option<Claim>) {
+        let claims = self.claims.entry(client.to_owned()).or_default();
+        claims.retain(|open| open.key != *key);
+        if let Some(claim) = claim {
+            for former in claims.iter_mut().filter(|former| former.state == ClaimState::Newest) {
+                former.state = if claim.clean_start { ClaimState::Discarded } else { ClaimState::Resumed };
+            }
+            // Nearly all clients have one claim.
+            claims.reserve_exact(1);
+            claims.push(OpenClaim { key: key.clone(), number, claim, state: ClaimState::Newest });
+        } else if claims.is_empty() {
+            self.claims.remove(client);
         }
     }
 
     fn forget_if_empty(&mut self, name: &str) {
-        let is_empty = |client: &Client| {
-            client.claim.is_none() && client.sessions.is_empty() && client.received.is_empty()
-        };
-        if self.clients.get(name).is_some_and(is_empty) {
+        if self
+            .clients
+            .get(name)
+            .is_some_and(|client| client.sessions.is_empty() && client.received.is_empty())
+        {
             self.clients.remove(name);
         }
     }
 
-    /// Whether no later connection has claimed the client.
-    pub fn is_newest(&self, client: &str, number: i64) -> bool {
-        let claim = self.clients.get(client).and_then(|client| client.claim.as_ref());
-        claim.is_none_or(|(newest, _)| *newest <= number)
+    fn claims(&self, client: &str) -> &[OpenClaim] {
+        self.claims.get(client).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether the connection before this claim may still write its session: another connection with a session, neither of an earlier
-    /// run of this node nor ended.
-    pub fn awaits_former(&self, client: &str, number: i64, node: i32, run: &str) -> bool {
-        let Some(client) = self.clients.get(client) else { return false };
-        let Some((former, claim)) = client.former.as_ref().filter(|(former, _)| *former < number) else {
-            return false;
-        };
-        let is_gone = claim.node == node && claim.run != run;
-        let has_ended = client.sessions.get(former).is_some_and(|session| session.ended_at_ms.is_some());
-        claim.keeps_session && !is_gone && !has_ended
+    /// What has become of a claim that has been read.
+    pub fn state(&self, client: &str, number: i64) -> ClaimState {
+        let open = self.claims(client).iter().find(|open| open.number == number);
+        open.map_or(ClaimState::Ended, |open| open.state)
+    }
+
+    /// The open claims of a client before this one.
+    pub fn former_claims(&self, client: &str, number: i64) -> impl Iterator<Item = &OpenClaim> {
+        self.claims(client).iter().filter(move |open| open.number < number)
+    }
+
+    /// The open claims of all clients.
+    pub fn all_claims(&self) -> impl Iterator<Item = (&str, &OpenClaim)> {
+        self.claims.iter().flat_map(|(client, claims)| claims.iter().map(move |open| (client.as_str(), open)))
+    }
+
+    /// The user that has a connection or a session with this client id.
+    pub fn owner(&self, client: &str, now_ms: i64) -> Option<&str> {
+        match self.claims(client).last() {
+            Some(open) if open.claim.owner.is_some() => open.claim.owner.as_deref(),
+            _ => self.sessions(client).0.filter(|session| !session.has_expired(now_ms))?.owner.as_deref(),
+        }
     }
 
     /// The client's newest session, and the numbers of all that are stored.
@@ -202,38 +180,37 @@ impl SessionTable {
         (client.sessions.values().next_back(), client.sessions.keys().copied().collect())
     }
 
+    /// The newest session of each client.
+    pub fn all_sessions(&self) -> impl Iterator<Item = (&str, &StoredSession)> {
+        self.clients
+            .iter()
+            .filter_map(|(name, client)| Some((name.as_str(), client.sessions.values().next_back()?)))
+    }
+
     /// The messages of QoS 2 that the client may repeat.
     pub fn received(&self, client: &str) -> Vec<NonZeroU16> {
         self.clients.get(client).into_iter().flat_map(|client| &client.received).copied().collect()
     }
 
-    /// The connections that earlier runs of this node have left behind.
-    pub fn lost_claims(&self, node: i32, run: &str) -> Vec<(String, i64, Claim)> {
-        let lost = self.clients.iter().filter_map(|(name, client)| {
-            let (number, claim) = client.claim.as_ref()?;
-            (claim.node == node && claim.run != run).then(|| (name.clone(), *number, claim.clone()))
-        });
-        lost.collect()
-    }
-
-    /// The sessions that have expired, by client and number.
-    pub fn expired(&self, now_ms: i64) -> Vec<(String, i64)> {
-        let expired = |(name, client): (&String, &Client)| {
-            let sessions = client.sessions.iter().filter(|(_, session)| session.has_expired(now_ms));
-            sessions.map(|(number, _)| (name.clone(), *number)).collect::<Vec<_>>()
-        };
-        self.clients.iter().flat_map(expired).collect()
+    /// The clients without a connection whose newest session has expired.
+    pub fn expired(&self, now_ms: i64) -> Vec<String> {
+        let expired = self.all_sessions().filter(|(_, session)| session.has_expired(now_ms));
+        expired
+            .filter(|(name, _)| !self.claims.contains_key(*name))
+            .map(|(name, _)| name.to_owned())
+            .collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
-    const RUN: &str = "r1";
-
-    fn claim(node: i32, run: &str) -> Claim {
-        Claim { node, run: run.to_owned(), keeps_session: true, will: None }
+    fn claim(owner: Option<&str>, clean_start: bool) -> Option<Value> {
+        let (run, owner) = ("r1".to_owned(), owner.map(str::to_owned));
+        Some(Claim { node: 1, run, owner, clean_start, keeps_session: true, will: None }.to_json())
     }
 
     fn table(records: &[(&str, Option<Value>)]) -> SessionTable {
@@ -253,6 +230,7 @@ mod tests {
     fn keys_with_colons_in_names() {
         let id = NonZeroU16::new(9).unwrap();
         for key in [
+            SessionKey::Connection("r1-7".to_owned(), "a:b".to_owned()),
             SessionKey::Claim("a:b".to_owned()),
             SessionKey::Session(7, ":".to_owned()),
             SessionKey::Received(id, "c:1".to_owned()),
@@ -263,47 +241,59 @@ mod tests {
     }
 
     #[test]
-    fn late_record_of_an_old_connection() {
-        let claims =
-            [("claim:c", Some(claim(1, RUN).to_json())), ("claim:c", Some(claim(2, "r2").to_json()))];
-        let records = [
-            claims.to_vec(),
-            vec![("session:1:c", session(20, None)), ("session:0:c", session(10, Some(5)))],
-        ];
-        let table = table(&records.concat());
+    fn late_records_of_an_old_connection() {
+        let table = table(&[
+            ("connection:a:c", claim(None, false)),
+            ("connection:b:c", claim(None, false)),
+            ("session:1:c", session(20, None)),
+            ("session:0:c", session(10, Some(5))),
+            ("connection:a:c", None),
+        ]);
         let (newest, numbers) = table.sessions("c");
         assert_eq!((newest.unwrap().last_packet_id, numbers), (20, vec![0, 1]));
-        assert!(!table.is_newest("c", 0));
-        assert!(table.is_newest("c", 1));
+        assert_eq!([table.state("c", 0), table.state("c", 1)], [ClaimState::Ended, ClaimState::Newest]);
     }
 
     #[test]
-    fn new_connection_waits_for_the_session_of_the_former() {
-        let of = |former: Claim, rest: &[(&str, Option<Value>)]| {
-            let claims =
-                vec![("claim:c", Some(former.to_json())), ("claim:c", Some(claim(1, RUN).to_json()))];
-            table(&[claims, rest.to_vec()].concat()).awaits_former("c", 1, 1, RUN)
-        };
-        assert!(of(claim(2, "r2"), &[]));
-        assert!(of(claim(1, RUN), &[("session:0:c", session(1, None))]));
-        assert!(!of(claim(2, "r2"), &[("session:0:c", session(1, Some(5)))]), "it has ended");
-        assert!(!of(claim(1, "r0"), &[]), "an earlier run of this node");
-        assert!(!of(Claim { keeps_session: false, ..claim(2, "r2") }, &[]));
+    fn claim_stays_replaced_after_the_later_one_has_ended() {
+        for (clean_start, expected) in [(false, ClaimState::Resumed), (true, ClaimState::Discarded)] {
+            let table = table(&[
+                ("connection:a:c", claim(None, false)),
+                ("connection:b:c", claim(None, clean_start)),
+                ("connection:b:c", None),
+                ("connection:d:c", claim(None, !clean_start)),
+            ]);
+            assert_eq!(table.state("c", 0), expected);
+        }
     }
 
     #[test]
-    fn claims_of_an_earlier_run() {
-        let message = message_from_json(&json!({"topic": "gone", "payload": "", "headers": []})).unwrap();
-        let lost = Claim {
-            will: Some(ClaimedWill { delay: 5, kafka_topic: "mqtt".to_owned(), message }),
-            ..claim(1, "r0")
-        };
-        let table = table(&[
-            ("claim:a", Some(lost.to_json())),
-            ("claim:b", Some(claim(1, RUN).to_json())),
-            ("claim:c", Some(claim(2, "r0").to_json())),
+    fn former_claims_of_both_forms() {
+        let mut table = table(&[
+            ("claim:c", claim(None, false)),
+            ("claim:c", claim(None, false)),
+            ("connection:a:c", claim(None, false)),
+            ("connection:b:c", claim(None, false)),
         ]);
-        assert_eq!(table.lost_claims(1, RUN), [("a".to_owned(), 0, lost)]);
+        let former =
+            |table: &SessionTable| table.former_claims("c", 3).map(|open| open.number).collect::<Vec<_>>();
+        assert_eq!(former(&table), [1, 2]);
+        assert_eq!(table.replay(4, b"claim:c", None).as_deref(), Some("c"));
+        assert_eq!(former(&table), [2]);
+    }
+
+    #[test]
+    fn client_id_belongs_to_a_user_until_the_session_expires() {
+        let owner = Some("ann".to_owned());
+        let owned =
+            StoredSession { owner, ended_at_ms: Some(0), expires_after: 1, ..StoredSession::default() };
+        let table = table(&[
+            ("session:0:away", Some(owned.to_json())),
+            ("connection:a:connected", claim(Some("bob"), true)),
+            ("session:0:unowned", session(1, None)),
+        ]);
+        assert_eq!([table.owner("away", 999), table.owner("away", 1000)], [Some("ann"), None]);
+        assert_eq!([table.owner("connected", 0), table.owner("unowned", 0)], [Some("bob"), None]);
     }
 
     #[test]
@@ -317,10 +307,11 @@ mod tests {
     #[test]
     fn ended_clients_leave_nothing() {
         let mut table =
-            table(&[("claim:c", Some(claim(1, RUN).to_json())), ("session:0:c", session(1, Some(5)))]);
-        assert_eq!(table.expired(5), [("c".to_owned(), 0)]);
-        assert_eq!(table.replay(2, b"claim:c", None), None);
+            table(&[("connection:a:c", claim(None, false)), ("session:0:c", session(1, Some(5)))]);
+        assert!(table.expired(5).is_empty(), "the client is connected");
+        table.replay(2, b"connection:a:c", None);
+        assert_eq!(table.expired(5), ["c"]);
         table.replay(3, b"session:0:c", None);
-        assert!(table.clients.is_empty());
+        assert!(table.clients.is_empty() && table.claims.is_empty());
     }
 }

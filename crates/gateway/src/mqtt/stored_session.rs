@@ -13,10 +13,17 @@ use crate::fanout::Positions;
 /// A session in the topic of sessions.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct StoredSession {
+    /// The user that the session belongs to. None if it was stored without a login, or by an earlier version: then the next user that
+    /// connects with the client id gets it.
+    pub owner: Option<String>,
     /// The client's filters.
     pub subscriptions: Vec<(Filter, Subscription)>,
     /// How far the client has been given the records of each Kafka topic.
     pub positions: BTreeMap<String, Positions>,
+    /// Where filters begin that the client has added while it was behind, by Kafka topic and filter.
+    pub starts: BTreeMap<(String, Filter), Positions>,
+    /// The share groups of its shared subscriptions. Earlier versions have not stored them.
+    pub share_groups: Vec<String>,
     /// Messages that the client has not acknowledged.
     pub sent: Vec<StoredMessage>,
     /// Messages of QoS 2 that the client has, but whose identifier it still remembers.
@@ -50,6 +57,13 @@ impl StoredSession {
         self.ended_at_ms.is_some_and(|ended| now_ms >= ended + i64::from(self.expires_after) * 1000)
     }
 
+    /// Whether the session keeps the messages of a shared subscription in this group waiting.
+    pub fn holds_share(&self, filter: &Filter, group: &str, now_ms: i64) -> bool {
+        !self.has_expired(now_ms)
+            && self.subscriptions.iter().any(|(own, _)| own == filter)
+            && (self.share_groups.is_empty() || self.share_groups.iter().any(|own| own == group))
+    }
+
     /// The value of a record.
     pub fn to_json(&self) -> Value {
         let subscriptions: Vec<Value> = self.subscriptions.iter().map(subscription_to_json).collect();
@@ -59,6 +73,8 @@ impl StoredSession {
             let StoredMessage { packet_id, topic, partition, offset, qos } = message;
             json!([packet_id, topic, partition, offset, *qos as u8])
         };
+        let starts =
+            self.starts.iter().map(|((topic, filter), at)| json!([topic, filter.as_str(), at.to_string()]));
         json!({
             "subscriptions": subscriptions,
             "positions": positions,
@@ -67,6 +83,9 @@ impl StoredSession {
             "last_packet_id": self.last_packet_id,
             "expires_after": self.expires_after,
             "ended_at_ms": self.ended_at_ms,
+            "owner": self.owner,
+            "starts": starts.collect::<Vec<_>>(),
+            "share_groups": self.share_groups,
         })
     }
 
@@ -78,7 +97,11 @@ impl StoredSession {
             // An empty text is a topic without a position.
             Some((topic.clone(), at.as_str()?.parse().unwrap_or_default()))
         };
+        let text = |value: &Value| value.as_str().map(str::to_owned);
         Some(Self {
+            owner: text(&json["owner"]),
+            starts: list("starts").into_iter().flatten().filter_map(start_from_json).collect(),
+            share_groups: list("share_groups").into_iter().flatten().filter_map(text).collect(),
             subscriptions: list("subscriptions")?.iter().filter_map(subscription_from_json).collect(),
             positions: json.get("positions")?.as_object()?.iter().filter_map(position).collect(),
             sent: list("sent")?.iter().filter_map(sent_from_json).collect(),
@@ -96,6 +119,11 @@ fn packet_id(value: &Value) -> Option<NonZeroU16> {
 
 fn qos(value: &Value) -> Option<Qos> {
     [Qos::AtMostOnce, Qos::AtLeastOnce, Qos::ExactlyOnce].into_iter().find(|qos| value == *qos as u8)
+}
+
+fn start_from_json(start: &Value) -> Option<((String, Filter), Positions)> {
+    let (topic, filter) = (start.get(0)?.as_str()?, Filter::parse(start.get(1)?.as_str()?).ok()?);
+    Some(((topic.to_owned(), filter), start.get(2)?.as_str()?.parse().ok()?))
 }
 
 fn sent_from_json(message: &Value) -> Option<StoredMessage> {
@@ -161,19 +189,38 @@ mod tests {
             last_packet_id: 9,
             expires_after: 60,
             ended_at_ms: Some(1_000),
+            ..StoredSession::default()
         }
     }
 
     #[test]
-    fn session_as_json() {
-        let text = session().to_json().to_string();
-        assert_eq!(
-            text,
-            "{\"subscriptions\":[{\"filter\":\"a/\\\"b\\\"/#\",\"qos\":2,\"no_local\":true,\"retain_as_published\":false,\
+    fn session_of_an_earlier_version() {
+        let text = "{\"subscriptions\":[{\"filter\":\"a/\\\"b\\\"/#\",\"qos\":2,\"no_local\":true,\"retain_as_published\":false,\
              \"retain_handling\":1,\"id\":7}],\"positions\":{\"mqtt\":\"0:42,1:0\"},\"sent\":[[65535,\"mqtt\",1,41,1]],\
-             \"released\":[1],\"last_packet_id\":9,\"expires_after\":60,\"ended_at_ms\":1000}"
-        );
-        assert_eq!(StoredSession::from_json(&serde_json::from_str(&text).unwrap()), Some(session()));
+             \"released\":[1],\"last_packet_id\":9,\"expires_after\":60,\"ended_at_ms\":1000}";
+        assert_eq!(StoredSession::from_json(&serde_json::from_str(text).unwrap()), Some(session()));
+    }
+
+    #[test]
+    fn share_is_held_until_the_session_expires() {
+        let filter = session().subscriptions.remove(0).0;
+        let named = StoredSession { share_groups: vec!["g".to_owned()], ..session() };
+        assert!(named.holds_share(&filter, "g", 0) && session().holds_share(&filter, "h", 0));
+        assert!(!named.holds_share(&filter, "h", 0), "the group of another user");
+        assert!(!named.holds_share(&filter, "g", 61_000));
+        assert!(!session().holds_share(&Filter::parse("b").unwrap(), "g", 0));
+    }
+
+    #[test]
+    fn session_as_json() {
+        let full = StoredSession {
+            owner: Some("ann".to_owned()),
+            starts: [(("mqtt".to_owned(), Filter::parse("b/#").unwrap()), Positions::from_iter([(0, 50)]))]
+                .into(),
+            share_groups: vec!["mqtt-g-0a".to_owned()],
+            ..session()
+        };
+        assert_eq!(StoredSession::from_json(&full.to_json()), Some(full));
         let fresh = StoredSession::default();
         assert_eq!(StoredSession::from_json(&fresh.to_json()), Some(fresh));
     }

@@ -36,6 +36,7 @@ fn open_at(node: &Node, config: &ServerConfig, address: &str, stores: &Stores) -
         node_id: config.node_id,
         topics,
         needs_login,
+        allowed_origins: keys.ottla_rest_allow_origins.clone().unwrap_or_default(),
         connections_max: usize::try_from(keys.ottla_mqtt_connections).unwrap_or_default(),
         offline_bytes_max: usize::try_from(keys.ottla_mqtt_offline_bytes).unwrap_or(usize::MAX),
         tls,

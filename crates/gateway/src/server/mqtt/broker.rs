@@ -1,5 +1,6 @@
 //! What all connections share.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -16,7 +17,7 @@ use super::hub::Hubs;
 use super::retention::Retention;
 use super::sessions::Sessions;
 use crate::HostNode;
-use crate::mqtt::PartitionNumbers;
+use crate::mqtt::{Access, Origins, PartitionNumbers};
 use crate::server::clients::Clients;
 use crate::server::log_limit::LogLimit;
 use crate::server::now_ms;
@@ -33,6 +34,7 @@ pub(super) struct Broker {
     pub(super) clients: Clients,
     pub(super) topics: TopicMap,
     pub(super) passwords: Option<Passwords>,
+    pub(super) origins: Origins,
     pub(super) offline_bytes_max: usize,
     pub(super) hubs: Hubs,
     pub(super) sessions: Sessions,
@@ -67,8 +69,21 @@ impl Drop for Counted {
 }
 
 impl Broker {
-    pub(super) fn new(config: MqttConfig, clients: Clients, stopped: watch::Receiver<bool>) -> Self {
-        Self {
+    /// Creates the topics of the configuration, and begins to follow sessions and retained messages.
+    pub(super) fn start(
+        config: MqttConfig,
+        address: IpAddr,
+        clients: Clients,
+        stopped: watch::Receiver<bool>,
+    ) -> Arc<Self> {
+        let (exactly_once, writer) = ExactlyOnce::new(config.node_id);
+        let access = match (config.needs_login, address.is_loopback()) {
+            (true, _) => Access::Login,
+            (false, true) => Access::ThisMachine,
+            (false, false) => Access::Network,
+        };
+        let broker = Arc::new(Self {
+            origins: Origins::new(&config.allowed_origins, access),
             passwords: config.needs_login.then(|| Passwords::new(Arc::clone(&config.node))),
             node: config.node,
             clients,
@@ -76,7 +91,7 @@ impl Broker {
             offline_bytes_max: config.offline_bytes_max,
             hubs: Hubs::default(),
             sessions: Sessions::new(config.node_id),
-            exactly_once: ExactlyOnce::new(config.node_id),
+            exactly_once,
             retention: Retention::default(),
             catch_ups: Semaphore::new(CATCH_UPS_MAX),
             has_topics: watch::Sender::new(false),
@@ -87,14 +102,12 @@ impl Broker {
             is_idle: Notify::new(),
             next_subscriber: AtomicU64::new(0),
             log_limit: Mutex::default(),
-        }
-    }
-
-    /// Creates the topics of the configuration, and begins to follow sessions and retained messages.
-    pub(super) fn start(self: &Arc<Self>) {
-        tokio::spawn(Arc::clone(self).create_topics());
-        tokio::spawn(Arc::clone(self).follow_sessions());
-        tokio::spawn(Arc::clone(self).follow_retained());
+        });
+        tokio::spawn(Arc::clone(&broker).create_topics());
+        tokio::spawn(Arc::clone(&broker).follow_sessions());
+        tokio::spawn(Arc::clone(&broker).follow_retained());
+        tokio::spawn(writer.run(Arc::clone(&broker)));
+        broker
     }
 
     async fn create_topics(self: Arc<Self>) {
@@ -147,12 +160,7 @@ impl Broker {
     }
 
     /// Logs what a client did wrong, at most once a second.
-    pub(super) fn complain(
-        &self,
-        client_id: &str,
-        address: std::net::IpAddr,
-        problem: &dyn std::fmt::Display,
-    ) {
+    pub(super) fn complain(&self, client_id: &str, address: IpAddr, problem: &dyn std::fmt::Display) {
         if let Some(left_out) = self.log_limit.lock().next_line(now_ms()) {
             tracing::warn!(client_id, %address, left_out, "MQTT: {problem}");
         }

@@ -1,21 +1,16 @@
 //! The connection of one client: its socket, and what the state machine of MQTT asks for.
 
-use std::collections::HashMap;
-use std::future::{pending, poll_fn};
-use std::io;
-use std::mem::MaybeUninit;
+use std::collections::BTreeMap;
+use std::future::pending;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Poll, ready};
 use std::time::Duration;
 
-use bytes::BytesMut;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use ottla_link::http_server::{Connection as Socket, PlaceKey};
+use ottla_link::http_server::{self, PlaceKey};
 use ottla_mqtt::Message;
 use ottla_mqtt::codec::{Qos, Reason};
 use ottla_mqtt::connection::{
@@ -23,7 +18,6 @@ use ottla_mqtt::connection::{
 };
 use ottla_mqtt::topic::Filter;
 use ottla_security::{AclOperation, QuotaKind};
-use tokio::io::{AsyncRead as _, AsyncWriteExt as _, ReadBuf, ReadHalf, WriteHalf};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -32,22 +26,19 @@ use super::broker::{Broker, Counted};
 use super::device::Device;
 use super::hub::Hub;
 use super::offers::{Next, Offer, Offers};
+use super::publishing::TRY_AGAIN;
+use super::sessions::ClaimId;
 use super::share::Share;
+use super::socket::{Event, Socket};
 use crate::mqtt::{ClaimedWill, StoredMessage, StoredSession};
 use crate::server::{now_ms, random_text};
-
-/// Bytes that wait for the client's socket, above which nothing more is made for it.
-const OUTPUT_MAX: usize = 64 << 10;
-
-/// Bytes that are read at a time.
-const READ_BYTES: usize = 8 << 10;
 
 /// How soon a session that has changed is stored, and how often one whose positions move on.
 const STORE_SOON: Duration = Duration::from_secs(1);
 const STORE_LATER: Duration = Duration::from_secs(60);
 
-/// How long a client may take to read the last packet and close.
-const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a connection that has ended waits for the messages that it has begun to write.
+const WORK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the client waits for.
 type Work = BoxFuture<'static, Done>;
@@ -55,6 +46,7 @@ type Work = BoxFuture<'static, Done>;
 enum Done {
     Written(WriteId, Result<(), Reason>),
     Released(NonZeroU16),
+    NotReleased,
 }
 
 pub(super) struct Client {
@@ -70,8 +62,8 @@ pub(super) struct Client {
     pub(super) device: Option<Device>,
     /// The Kafka topic of its will.
     pub(super) will_topic: Option<String>,
-    /// The number of the connection, if the client has a name of its own.
-    pub(super) number: Option<i64>,
+    /// The claim of the connection, if the client has a name of its own.
+    pub(super) claim: Option<ClaimId>,
     /// Ends when another connection has the client.
     pub(super) kept: Option<oneshot::Receiver<()>>,
     pub(super) keeps_session: bool,
@@ -79,34 +71,29 @@ pub(super) struct Client {
     pub(super) former: Vec<i64>,
     pub(super) offers: Offers,
     pub(super) hubs: Vec<Arc<Hub>>,
-    pub(super) shares: HashMap<Filter, Share>,
-    /// Messages of shared subscriptions that the client has not acknowledged.
-    shared: HashMap<Position, Filter>,
+    pub(super) shares: BTreeMap<Filter, Share>,
+    /// Messages of shared subscriptions that the client has not acknowledged. Two subscriptions may bring the same one.
+    shared: Vec<(Position, Filter)>,
     /// Whether the session must be stored soon.
     pub(super) is_changed: bool,
     store_at: Instant,
     stored: Option<Box<StoredSession>>,
     work: FuturesUnordered<Work>,
-    /// The client's quota: nothing is read until then.
-    paused_until: Option<Instant>,
-    input: BytesMut,
-    output: BytesMut,
-    needs_flush: bool,
+    /// The user's quotas: until then nothing is read from the client, and no message is sent to it.
+    produce_paused_until: Option<Instant>,
+    fetch_paused_until: Option<Instant>,
     /// Becomes true when the node stops.
     stopped: watch::Receiver<bool>,
 }
 
 impl Client {
     /// Runs a connection until it is closed.
-    pub(super) async fn serve(broker: Arc<Broker>, socket: Socket, address: SocketAddr) {
-        let place = socket.place();
-        let (mut reader, mut writer) = tokio::io::split(socket);
-        let mut client = Box::new(Self::new(broker, address.ip(), place));
-        let end = client.run(&mut reader, &mut writer).await;
-        if let Some(end) = end {
-            client.say_goodbye(&mut reader, &mut writer).await;
-            client.end(*end).await;
-        }
+    pub(super) async fn serve(broker: Arc<Broker>, connection: http_server::Connection, address: SocketAddr) {
+        let mut client = Box::new(Self::new(broker, address.ip(), connection.place()));
+        let mut socket = Socket::new(connection);
+        let end = client.run(&mut socket).await;
+        // The client's next connection waits for the end of this one, which must not wait for a peer that is gone.
+        Box::pin(async { tokio::join!(socket.close(), client.end(*end)) }).await;
     }
 
     fn new(broker: Arc<Broker>, address: IpAddr, place: Option<PlaceKey>) -> Self {
@@ -121,22 +108,20 @@ impl Client {
             fresh_client_id,
             device: None,
             will_topic: None,
-            number: None,
+            claim: None,
             kept: None,
             keeps_session: false,
             former: Vec::new(),
             offers: Offers::new(&broker),
             hubs: Vec::new(),
-            shares: HashMap::new(),
-            shared: HashMap::new(),
+            shares: BTreeMap::new(),
+            shared: Vec::new(),
             is_changed: false,
             store_at: started + STORE_LATER,
             stored: None,
             work: FuturesUnordered::new(),
-            paused_until: None,
-            input: BytesMut::new(),
-            output: BytesMut::new(),
-            needs_flush: false,
+            produce_paused_until: None,
+            fetch_paused_until: None,
             stopped: broker.stopped.clone(),
             broker,
         }
@@ -146,40 +131,33 @@ impl Client {
         self.started.elapsed()
     }
 
-    async fn run(
-        &mut self,
-        reader: &mut ReadHalf<Socket>,
-        writer: &mut WriteHalf<Socket>,
-    ) -> Option<Box<End>> {
+    async fn run(&mut self, socket: &mut Socket) -> Box<End> {
         loop {
-            let length = self.input.len();
-            if self.output.len() < OUTPUT_MAX {
+            let length = socket.input.len();
+            if socket.has_room() {
                 let now = self.now();
-                self.state.handle_bytes(&mut self.input, now);
+                self.state.handle_bytes(&mut socket.input, now);
             }
-            let mut has_acted = self.input.len() < length;
+            let mut has_acted = socket.input.len() < length;
             while let Some(action) = self.state.poll_action() {
                 has_acted = true;
-                if let Action::Close(end) = action {
-                    return Some(end);
+                match action {
+                    Action::Close(end) => return end,
+                    Action::Send(packet) => socket.send(&packet, self.state.version()),
+                    action => Box::pin(self.act(action)).await,
                 }
-                Box::pin(self.act(action)).await;
             }
-            if self.output.len() < OUTPUT_MAX {
+            if socket.has_room() && self.fetch_paused_until.is_none() {
                 has_acted |= self.offer();
             }
             if !has_acted {
-                self.wait(reader, writer).await;
+                self.wait(socket).await;
             }
         }
     }
 
     async fn act(&mut self, action: Action) {
         match action {
-            Action::Send(packet) => {
-                // A packet that cannot be written has a text that the client could not read either.
-                let _ = packet.encode(self.state.version(), &mut self.output);
-            }
             Action::LogIn(connect) => {
                 let result = self.log_in(&connect).await;
                 match &result {
@@ -197,16 +175,18 @@ impl Client {
                 if let Err(reason) = result {
                     self.written(id, Err(reason));
                 }
-                self.charge(QuotaKind::Produce, bytes);
+                self.produce_paused_until =
+                    self.charge(QuotaKind::Produce, bytes).or(self.produce_paused_until);
             }
             Action::Release(packet_id) => match &self.device {
                 Some(device) if self.keeps_session => {
                     let forgotten = self.broker.forget_message(&device.client_id, packet_id).await;
                     self.work.push(Box::pin(async move {
-                        // A failure is logged. The client may then lose the next message with this identifier, but only if the node is killed
-                        // as well.
-                        let _ = forgotten.await;
-                        Done::Released(packet_id)
+                        if forgotten.await.unwrap_or(false) {
+                            Done::Released(packet_id)
+                        } else {
+                            Done::NotReleased
+                        }
                     }));
                 }
                 _ => {
@@ -218,13 +198,14 @@ impl Client {
             Action::Unsubscribe(filters) => self.unsubscribe(&filters),
             Action::Acknowledged(position) => {
                 self.is_changed = true;
-                if let Some(share) = self.shared.remove(&position).and_then(|filter| self.shares.get(&filter))
+                if let Some(index) = self.shared.iter().position(|(shared, _)| *shared == position)
+                    && let Some(share) = self.shares.get(&self.shared.remove(index).1)
                 {
                     share.acknowledge(position);
                 }
             }
-            // The loop returns it.
-            Action::Close(_) => {}
+            // The loop handles them.
+            Action::Send(_) | Action::Close(_) => {}
         }
     }
 
@@ -251,22 +232,24 @@ impl Client {
 
     fn written(&mut self, id: WriteId, result: Result<(), Reason>) {
         if let (Err(reason), Some(device)) = (result, &self.device) {
-            self.broker.complain(
-                &device.client_id,
-                self.address,
-                &format!("a message was refused: {reason}"),
-            );
+            let problem = match reason {
+                TRY_AGAIN => "a message cannot be stored at the moment".to_owned(),
+                Reason::NotAuthorized => {
+                    "a message was refused: an ACL or ottla.mqtt.topics closes its topic to this client"
+                        .to_owned()
+                }
+                reason => format!("a message was refused: {reason}"),
+            };
+            self.broker.complain(&device.client_id, self.address, &problem);
         }
         let now = self.now();
         self.state.handle_written(id, result, now);
     }
 
-    fn charge(&mut self, kind: QuotaKind, bytes: usize) {
-        let Some(device) = &self.device else { return };
-        let pause = self.broker.node.charge(&device.caller, kind, bytes);
-        if !pause.is_zero() {
-            self.paused_until = Some(Instant::now() + pause);
-        }
+    /// Charges the user's quota. Returns the end of the pause, if the client must make one.
+    fn charge(&self, kind: QuotaKind, bytes: usize) -> Option<Instant> {
+        let pause = self.broker.node.charge(&self.device.as_ref()?.caller, kind, bytes);
+        (!pause.is_zero()).then(|| Instant::now() + pause)
     }
 
     /// Offers the next message to the client. Returns whether there was one that it could take.
@@ -291,18 +274,23 @@ impl Client {
         } else {
             Delivery::Done
         };
+        let bytes = message.message.topic.len() + message.message.payload.len();
         match delivery {
             Delivery::Full => {
                 self.offers.hold(offer);
                 return false;
             }
             Delivery::UnderWay => {
-                self.is_changed = true;
                 if let Source::Shared(filter) = offer.source {
-                    self.shared.insert(position, filter);
+                    self.shared.push((position, filter));
                 }
             }
             Delivery::Done => self.finish(&offer),
+        }
+        if is_meant {
+            // Also with QoS 0: a message before the stored position is not repeated after a kill.
+            self.is_changed = true;
+            self.fetch_paused_until = self.charge(QuotaKind::Fetch, bytes);
         }
         true
     }
@@ -317,17 +305,26 @@ impl Client {
     }
 
     /// Waits until something happens.
-    async fn wait(&mut self, reader: &mut ReadHalf<Socket>, writer: &mut WriteHalf<Socket>) {
+    async fn wait(&mut self, socket: &mut Socket) {
         self.store_if_due().await;
         let now = Instant::now();
-        self.paused_until = self.paused_until.filter(|until| now < *until);
-        let silence_ends = self.state.next_deadline().map(|deadline| self.started + deadline);
-        let times = [silence_ends, self.paused_until, self.keeps_session.then_some(self.store_at)];
+        self.produce_paused_until = self.produce_paused_until.filter(|until| now < *until);
+        if self.fetch_paused_until.take_if(|until| *until <= now).is_some() {
+            return;
+        }
+        // The client is not silent if its socket is not read.
+        let listens = self.produce_paused_until.is_none();
+        let silence_ends =
+            self.state.next_deadline().filter(|_| listens).map(|deadline| self.started + deadline);
+        let store_at = self.keeps_session.then_some(self.store_at);
+        let times = [silence_ends, self.produce_paused_until, self.fetch_paused_until, store_at];
         let next_time = times.into_iter().flatten().min();
-        let has_room = self.output.len() < OUTPUT_MAX;
-        let reads = self.state.wants_bytes() && has_room && self.paused_until.is_none();
-        let takes = has_room && !self.offers.is_held() && self.state.session().is_some();
-        let writes = !self.output.is_empty() || self.needs_flush;
+        let has_room = socket.has_room();
+        let reads = self.state.wants_bytes() && has_room && listens;
+        let takes = has_room
+            && self.fetch_paused_until.is_none()
+            && !self.offers.is_held()
+            && self.state.session().is_some();
         tokio::select! {
             // Time counts only if nothing has arrived.
             biased;
@@ -344,21 +341,30 @@ impl Client {
                     let now = self.now();
                     self.state.handle_released(packet_id, now);
                 }
+                // After PUBCOMP, the stored identifier would make the client's next message with it pass for a repeat.
+                Done::NotReleased => self.state.disconnect(TRY_AGAIN, "PUBREL: the node cannot store sessions at the moment"),
             },
-            written = write_some(writer, &mut self.output, &mut self.needs_flush), if writes => {
-                if written.is_err() {
+            event = socket.exchange(reads, &self.broker.origins) => match event {
+                Event::Progress => {}
+                // Frames without packets do not keep a connection alive.
+                Event::Overhead => {
+                    let now = self.now();
+                    self.state.handle_time(now);
+                }
+                Event::Closed(problem) => {
+                    if let Some(problem) = problem {
+                        let client_id = self.device.as_ref().map_or("", |device| &device.client_id);
+                        self.broker.complain(client_id, self.address, &problem);
+                    }
                     self.state.handle_disconnected();
                 }
-            }
-            read = read_some(reader, &mut self.input), if reads => {
-                if !matches!(read, Ok(1..)) {
-                    self.state.handle_disconnected();
-                }
-            }
+            },
             () = self.offers.changed(), if takes => {}
             () = sleep_until(next_time.unwrap_or(now)), if next_time.is_some() => {
-                let now = self.now();
-                self.state.handle_time(now);
+                if listens {
+                    let now = self.now();
+                    self.state.handle_time(now);
+                }
             }
         }
     }
@@ -396,10 +402,10 @@ impl Client {
     }
 
     /// Begins to store the session in place of earlier ones.
-    async fn store(&mut self, session: StoredSession) -> Option<JoinHandle<()>> {
-        let (device, number) = (self.device.as_ref()?, self.number?);
-        let stored = self.broker.store_session(&device.client_id, number, &session).await;
-        self.broker.forget_sessions(&device.client_id, &std::mem::take(&mut self.former)).await;
+    async fn store(&mut self, session: StoredSession) -> Option<JoinHandle<bool>> {
+        let claim = self.claim.as_ref()?;
+        let stored = self.broker.store_session(&claim.client, claim.number, &session).await;
+        self.broker.forget_sessions(&claim.client, &std::mem::take(&mut self.former)).await;
         self.stored = Some(Box::new(session));
         Some(stored)
     }
@@ -411,17 +417,30 @@ impl Client {
         expires_after: u32,
         ended_at_ms: Option<i64>,
     ) -> StoredSession {
-        let positions = self.hubs.iter().map(|hub| (hub.topic.to_string(), self.offers.position_of(hub)));
+        let (mut positions, mut starts) = (BTreeMap::new(), BTreeMap::new());
+        for hub in &self.hubs {
+            let position = self.offers.position_of(hub);
+            for (filter, start) in hub.later_starts(self.offers.subscriber, &position) {
+                starts.insert((hub.topic.to_string(), filter), start);
+            }
+            positions.insert(hub.topic.to_string(), position);
+        }
         // Other clients of a shared subscription get the messages that this one has not acknowledged.
-        let own = parts.sent.into_iter().filter(|message| !self.shared.contains_key(&message.position));
+        let own = parts
+            .sent
+            .into_iter()
+            .filter(|message| self.shared.iter().all(|(shared, _)| *shared != message.position));
         let sent = own.filter_map(|message| {
             let (topic, partition) = self.broker.partition_of(message.position)?;
             let (packet_id, offset, qos) = (message.packet_id, message.position.offset, message.qos);
             Some(StoredMessage { packet_id, topic: topic.to_string(), partition, offset, qos })
         });
         StoredSession {
+            owner: self.device.as_ref().and_then(Device::owner),
             subscriptions: parts.subscriptions,
-            positions: positions.collect(),
+            positions,
+            starts,
+            share_groups: self.shares.values().flat_map(Share::groups).collect(),
             sent: sent.collect(),
             released: parts.released,
             last_packet_id: parts.last_packet_id,
@@ -430,30 +449,18 @@ impl Client {
         }
     }
 
-    /// Sends what is left, and waits until the client has closed: a socket that is closed with unread bytes loses what was sent last.
-    async fn say_goodbye(&mut self, reader: &mut ReadHalf<Socket>, writer: &mut WriteHalf<Socket>) {
-        let goodbye = async {
-            writer.write_all_buf(&mut self.output).await?;
-            writer.shutdown().await?;
-            while read_some(reader, &mut self.input).await? > 0 {
-                self.input.clear();
-            }
-            io::Result::Ok(())
-        };
-        // The client may be gone already.
-        let _ = timeout(GOODBYE_TIMEOUT, goodbye).await;
-    }
-
     /// Keeps what stays of the client, and publishes its will.
     async fn end(&mut self, end: End) {
         let Some(device) = &self.device else { return };
         let client_id = Arc::clone(&device.client_id);
         tracing::debug!(client_id = &*client_id, reason = %end.reason, "MQTT: {}", end.message);
+        // The client's last messages come before its will, and its next connection must find the identifiers of those with QoS 2.
+        let _ = timeout(WORK_TIMEOUT, std::mem::take(&mut self.work).count()).await;
         if let Some(EndedSession { session, expires_after: expires_after @ 1.., .. }) = &end.session {
             let session = self.stored_session(session.parts(), *expires_after, Some(now_ms()));
             self.store(session).await;
-        } else if let Some(number) = self.number.filter(|_| self.keeps_session) {
-            self.broker.forget_sessions(&client_id, &[number]).await;
+        } else if let Some(claim) = self.claim.as_ref().filter(|_| self.keeps_session) {
+            self.broker.forget_sessions(&client_id, &[claim.number]).await;
             self.broker.forget_sessions(&client_id, &std::mem::take(&mut self.former)).await;
             self.broker.forget_received(&client_id).await;
         }
@@ -463,8 +470,9 @@ impl Client {
             kafka_topic,
             message: *message,
         });
-        if let Some(number) = self.number {
-            self.broker.end_claim(&client_id, number, will);
+        self.shares.clear();
+        if let Some(claim) = &self.claim {
+            self.broker.end_claim(claim, will).await;
         }
     }
 }
@@ -480,35 +488,4 @@ async fn closed(kept: &mut Option<oneshot::Receiver<()>>) {
 /// Ends once the node stops.
 async fn stops(stopped: &mut watch::Receiver<bool>) {
     let _ = stopped.wait_for(|stopped| *stopped).await;
-}
-
-/// Appends what has arrived. While nothing does, an idle connection needs no memory for it.
-async fn read_some(reader: &mut ReadHalf<Socket>, input: &mut BytesMut) -> io::Result<usize> {
-    poll_fn(|context| {
-        let mut bytes = [MaybeUninit::uninit(); READ_BYTES];
-        let mut buffer = ReadBuf::uninit(&mut bytes);
-        ready!(Pin::new(&mut *reader).poll_read(context, &mut buffer))?;
-        input.extend_from_slice(buffer.filled());
-        Poll::Ready(Ok(buffer.filled().len()))
-    })
-    .await
-}
-
-/// Writes as much as the socket takes. If this is dropped before it ends, another call goes on.
-async fn write_some(
-    writer: &mut WriteHalf<Socket>,
-    output: &mut BytesMut,
-    needs_flush: &mut bool,
-) -> io::Result<()> {
-    if !output.is_empty() {
-        writer.write_buf(output).await?;
-        *needs_flush = true;
-    }
-    if output.is_empty() {
-        // Gives the memory back.
-        *output = BytesMut::new();
-        writer.flush().await?;
-        *needs_flush = false;
-    }
-    Ok(())
 }

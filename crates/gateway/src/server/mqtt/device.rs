@@ -3,11 +3,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ottla_mqtt::codec::{Fault, Reason};
 use ottla_mqtt::topic::CallerTopics;
 use ottla_security::{AclOperation, Principal};
 
 use super::broker::Broker;
 use crate::Caller;
+use crate::mqtt::SESSIONS_TOPIC;
 use crate::server::now_ms;
 
 /// How long an answer about a right counts.
@@ -46,6 +48,25 @@ impl Device {
             topics: broker.topics.for_caller(user, client_id),
             rights: Vec::new(),
         }
+    }
+
+    /// The user that owns the client's session. None without a login.
+    pub(super) fn owner(&self) -> Option<String> {
+        let principal = &self.caller.principal;
+        (*principal != Principal::anonymous()).then(|| principal.to_string())
+    }
+
+    /// Checks that no other user has a connection or a session with this client id. A user that may delete all sessions may end this one.
+    pub(super) fn check_client_id(&self, broker: &Broker, clean_start: bool) -> Result<(), Fault> {
+        let Some(own) = self.owner() else { return Ok(()) };
+        let is_free =
+            broker.sessions.table.lock().owner(&self.client_id, now_ms()).is_none_or(|owner| owner == own);
+        if is_free || clean_start && broker.node.allows(&self.caller, AclOperation::Delete, SESSIONS_TOPIC) {
+            return Ok(());
+        }
+        let message = "CONNECT: another user has a session with this client id; choose another id, or end that session by connecting \
+                       with a clean session as its user or as a super user";
+        Err(Fault { reason: Reason::ClientIdNotValid, message: message.to_owned() })
     }
 
     /// Whether the client may do this to a Kafka topic. An answer may be a second old.

@@ -4,17 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::producer::{ProduceError, Producer, ProducerRecord, TransactionError};
+use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord, TransactionError};
 use ottla_mqtt::MessageRecord;
 use ottla_mqtt::codec::Reason;
-use ottla_record::Header;
-use ottla_wire::ErrorCode;
-use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::broker::Broker;
-use super::publishing::reason;
+use super::publishing::{self, TRY_AGAIN, reason, reason_of_code};
+use super::retention::retain;
 use crate::mqtt::{SESSIONS_TOPIC, SessionKey};
 
 /// The most messages of a transaction. Those that arrive while one is committed are in the next.
@@ -30,174 +28,201 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct OnceRecord {
     pub(super) kafka_topic: String,
     pub(super) record: MessageRecord,
+    pub(super) is_retained: bool,
     pub(super) marker: SessionKey,
 }
 
+/// The outcome for a message, with its record in the topic of retained messages if it has one.
+type Stored = Result<Option<Delivery>, Reason>;
+
 struct Request {
     record: OnceRecord,
-    stored: oneshot::Sender<Result<(), Reason>>,
+    stored: oneshot::Sender<Stored>,
 }
 
+/// The way to the [`Writer`].
 pub(super) struct ExactlyOnce {
-    transactional_id: String,
-    /// The writer, which starts with the first message.
-    requests: Mutex<Option<mpsc::Sender<Request>>>,
+    requests: mpsc::Sender<Request>,
 }
 
 impl ExactlyOnce {
-    pub(super) fn new(node: i32) -> Self {
-        Self { transactional_id: format!("mqtt-{node}"), requests: Mutex::default() }
+    pub(super) fn new(node: i32) -> (Self, Writer) {
+        let (sender, requests) = mpsc::channel(WAITING_MAX);
+        (
+            Self { requests: sender },
+            Writer { transactional_id: format!("mqtt-{node}"), requests, producer: None },
+        )
+    }
+
+    /// Has a message stored, and returns what gets the result.
+    pub(super) async fn store(&self, record: OnceRecord) -> oneshot::Receiver<Stored> {
+        let (stored, result) = oneshot::channel();
+        // If the writer has ended, the result says so.
+        let _ = self.requests.send(Request { record, stored }).await;
+        result
     }
 }
 
 /// Why messages were not stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Failure {
     /// The transaction was aborted.
-    Aborted(ErrorCode),
-    /// The transaction may still be committed.
+    Aborted(Reason),
+    /// The transaction was aborted because a connection has ended. Its client repeats the message, perhaps to another node.
+    Abandoned,
+    /// The transaction may still be committed. The client's next connection finds the identifier if it was.
     Unknown,
 }
 
-impl Broker {
-    /// Has a message stored, and returns what gets the result.
-    pub(super) async fn store_once(
-        self: &Arc<Self>,
-        record: OnceRecord,
-    ) -> oneshot::Receiver<Result<(), Reason>> {
-        let (stored, result) = oneshot::channel();
-        // If the writer has ended, the result says so.
-        let _ = self.writer().send(Request { record, stored }).await;
+impl Failure {
+    fn reason(self) -> Reason {
+        match self {
+            Self::Aborted(reason) => reason,
+            Self::Abandoned | Self::Unknown => TRY_AGAIN,
+        }
+    }
+}
+
+impl From<ProduceError> for Failure {
+    fn from(error: ProduceError) -> Self {
+        Self::Aborted(reason(error))
+    }
+}
+
+/// The only user of the node's transactional id: a second producer with it would fence the first.
+pub(super) struct Writer {
+    transactional_id: String,
+    requests: mpsc::Receiver<Request>,
+    producer: Option<Producer>,
+}
+
+impl Writer {
+    /// Writes messages as long as the server runs.
+    pub(super) async fn run(mut self, broker: Arc<Broker>) {
+        self.abort_open_transaction(&broker).await;
+        let mut batch = Vec::new();
+        while self.requests.recv_many(&mut batch, BATCH_MAX).await > 0 {
+            self.write(&broker, std::mem::take(&mut batch)).await;
+        }
+    }
+
+    /// Aborts what the last run of the node may have left open, since no session behind it can be read.
+    async fn abort_open_transaction(&mut self, broker: &Broker) {
+        // Once the node knows one topic, it knows all.
+        while broker.clients.partition_count(SESSIONS_TOPIC).await.is_err() {
+            sleep(PAUSE).await;
+        }
+        let has_transactions = broker.clients.partition_count("__transaction_state").await.is_ok();
+        // The producer of the first message aborts it as well.
+        while has_transactions && self.requests.is_empty() && !self.open(broker).await {
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn write(&mut self, broker: &Broker, mut batch: Vec<Request>) {
+        let failure = loop {
+            batch.retain(|request| !request.stored.is_closed());
+            match self.store(broker, &batch).await {
+                Ok(retained) => {
+                    for (request, retained) in batch.into_iter().zip(retained) {
+                        // The client may be gone; so too below.
+                        let _ = request.stored.send(Ok(retained));
+                    }
+                    return;
+                }
+                Err(Failure::Abandoned) => {}
+                Err(failure) => break failure,
+            }
+        };
+        // If a record is refused, none of the batch is stored. Then they are stored one by one, each with its own result.
+        let tries_alone = batch.len() > 1 && failure.reason() != TRY_AGAIN;
+        for request in batch {
+            let own = if tries_alone {
+                self.store(broker, std::slice::from_ref(&request)).await
+            } else {
+                Err(failure)
+            };
+            let _ = request
+                .stored
+                .send(own.map(|mut retained| retained.pop().flatten()).map_err(Failure::reason));
+        }
+    }
+
+    /// Opens a producer unless there is one. That ends the transaction of the one before.
+    async fn open(&mut self, broker: &Broker) -> bool {
+        if self.producer.is_some() {
+            return true;
+        }
+        match broker.clients.transactional_producer(&self.transactional_id) {
+            Ok(producer) => match producer.init_transactions().await {
+                Ok(()) => self.producer = Some(producer),
+                Err(error) => tracing::warn!(%error, "messages of QoS 2 cannot be stored at the moment"),
+            },
+            Err(error) => tracing::error!(%error, "there are no messages of QoS 2"),
+        }
+        self.producer.is_some()
+    }
+
+    /// Stores messages in one transaction.
+    async fn store(&mut self, broker: &Broker, batch: &[Request]) -> Result<Vec<Option<Delivery>>, Failure> {
+        if batch.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.open(broker).await;
+        let Some(producer) = &self.producer else { return Err(Failure::Unknown) };
+        let result = store_with(producer, batch).await;
+        if matches!(result, Err(Failure::Unknown)) {
+            // The next producer ends the transaction.
+            self.producer = None;
+        }
         result
     }
-
-    /// Aborts what the last run of the node may have left open. Without this topic there are no transactions.
-    pub(super) async fn abort_open_transaction(&self) {
-        // Once the node knows one topic, it knows all.
-        while self.clients.partition_count(SESSIONS_TOPIC).await.is_err() {
-            sleep(PAUSE).await;
-        }
-        let has_transactions = self.clients.partition_count("__transaction_state").await.is_ok();
-        while has_transactions && open(self).await.is_none() {
-            sleep(PAUSE).await;
-        }
-    }
-
-    fn writer(self: &Arc<Self>) -> mpsc::Sender<Request> {
-        let mut requests = self.exactly_once.requests.lock();
-        let sender = requests.get_or_insert_with(|| {
-            let (sender, receiver) = mpsc::channel(WAITING_MAX);
-            tokio::spawn(write(Arc::clone(self), receiver));
-            sender
-        });
-        sender.clone()
-    }
 }
 
-/// Writes messages as long as the server runs.
-async fn write(broker: Arc<Broker>, mut requests: mpsc::Receiver<Request>) {
-    let mut producer = open(&broker).await;
-    while let Some(first) = requests.recv().await {
-        let mut batch = vec![first];
-        while batch.len() < BATCH_MAX
-            && let Ok(request) = requests.try_recv()
-        {
-            batch.push(request);
-        }
-        let result = store(&broker, &mut producer, &batch).await;
-        // If a record is refused, none of the batch is stored. The others are stored one by one.
-        let is_refused = batch.len() > 1 && matches!(result, Err(Failure::Aborted(_)));
-        for request in batch {
-            let own = if is_refused {
-                let alone = std::slice::from_ref(&request);
-                answer(&store(&broker, &mut producer, alone).await)
-            } else {
-                answer(&result)
-            };
-            // The client may be gone.
-            let _ = request.stored.send(own);
-        }
-    }
-}
-
-/// What the client is told.
-fn answer(result: &Result<(), Failure>) -> Result<(), Reason> {
-    match result {
-        Ok(()) => Ok(()),
-        Err(Failure::Aborted(code)) => Err(reason(*code)),
-        Err(Failure::Unknown) => Err(Reason::QuotaExceeded),
-    }
-}
-
-/// A producer, whose earlier transaction is aborted.
-async fn open(broker: &Broker) -> Option<Producer> {
-    let opened = broker.clients.transactional_producer(&broker.exactly_once.transactional_id);
-    let producer =
-        opened.inspect_err(|error| tracing::error!(%error, "there are no messages of QoS 2")).ok()?;
-    match producer.init_transactions().await {
-        Ok(()) => Some(producer),
-        Err(error) => {
-            tracing::warn!(%error, "messages of QoS 2 cannot be stored at the moment");
-            None
-        }
-    }
-}
-
-/// Stores messages in one transaction.
-async fn store(broker: &Broker, producer: &mut Option<Producer>, batch: &[Request]) -> Result<(), Failure> {
-    if producer.is_none() {
-        *producer = open(broker).await;
-    }
-    let Some(opened) = producer else { return Err(Failure::Unknown) };
-    let result = store_with(opened, batch).await;
-    if matches!(result, Err(Failure::Unknown)) {
-        // The next producer ends the transaction.
-        *producer = None;
-    }
-    result
-}
-
-async fn store_with(producer: &Producer, batch: &[Request]) -> Result<(), Failure> {
+async fn store_with(producer: &Producer, batch: &[Request]) -> Result<Vec<Option<Delivery>>, Failure> {
     let unknown = |error: TransactionError| {
         tracing::warn!(%error, "messages of QoS 2 are not stored");
         Failure::Unknown
     };
     producer.begin_transaction().map_err(unknown)?;
-    let mut sent = Ok(());
-    for Request { record, .. } in batch {
-        sent = send(producer, record).await.map_err(|error| error.code());
-        if sent.is_err() {
-            break;
-        }
-    }
-    let code = match sent {
-        Err(code) => code,
-        Ok(()) => match producer.commit_transaction().await {
-            Ok(()) => return Ok(()),
-            Err(error) if error.is_abortable() => error.code(),
+    let failure = match send(producer, batch).await {
+        Err(failure) => failure,
+        Ok(retained) => match producer.commit_transaction().await {
+            Ok(()) => return Ok(retained),
+            Err(error) if error.is_abortable() => Failure::Aborted(reason_of_code(error.code())),
             Err(error) => return Err(unknown(error)),
         },
     };
     producer.abort_transaction().await.map_err(unknown)?;
-    Err(Failure::Aborted(code))
+    Err(failure)
 }
 
-async fn send(producer: &Producer, record: &OnceRecord) -> Result<(), ProduceError> {
-    let OnceRecord { kafka_topic, record, marker } = record;
-    let headers: Vec<Header<'_>> = record
-        .headers
-        .iter()
-        .map(|(name, value)| Header { key: name.as_bytes(), value: Some(value) })
-        .collect();
-    let message = ProducerRecord {
-        topic: kafka_topic,
-        key: Some(record.key.as_bytes()),
-        value: Some(&record.value),
-        headers: &headers,
-        ..ProducerRecord::default()
-    };
-    producer.send(&message).await?;
-    let key = marker.to_string();
-    let marker =
-        ProducerRecord { partition: Some(0), ..ProducerRecord::keyed(SESSIONS_TOPIC, key.as_bytes(), b"{}") };
-    producer.send(&marker).await.map(drop)
+/// Writes the records of a batch. Returns for each message its record in the topic of retained messages.
+async fn send(producer: &Producer, batch: &[Request]) -> Result<Vec<Option<Delivery>>, Failure> {
+    // The messages go first. No node reads sessions behind an open transaction, so it must not reach their topic and then wait for a
+    // partition that is unavailable.
+    let mut messages = Vec::with_capacity(batch.len());
+    for Request { record, .. } in batch {
+        messages.push(publishing::send(producer, &record.kafka_topic, &record.record).await?);
+    }
+    let mut failures = Vec::new();
+    for message in messages {
+        failures.extend(message.done().await.err().map(Failure::from));
+    }
+    // A refused record makes others fail, too. The refusal is the cause.
+    if let Some(failure) = failures.into_iter().min_by_key(|failure| failure.reason() == TRY_AGAIN) {
+        return Err(failure);
+    }
+    if batch.iter().any(|request| request.stored.is_closed()) {
+        return Err(Failure::Abandoned);
+    }
+    let mut retained = Vec::with_capacity(batch.len());
+    for request in batch {
+        let OnceRecord { kafka_topic, record, is_retained, marker } = &request.record;
+        let key = marker.to_string();
+        let marker = ProducerRecord::keyed(SESSIONS_TOPIC, key.as_bytes(), b"{}");
+        producer.send(&ProducerRecord { partition: Some(0), ..marker }).await?;
+        retained.push(if *is_retained { Some(retain(producer, kafka_topic, record).await?) } else { None });
+    }
+    Ok(retained)
 }

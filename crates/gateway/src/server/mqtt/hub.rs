@@ -53,13 +53,14 @@ struct Subscribers {
 }
 
 impl Broker {
-    /// Subscribes a client to the messages of a Kafka topic that match a filter. One that was away reads the earlier ones by itself first.
+    /// Subscribes a client to the messages of a Kafka topic that match a filter. One that was away gives the filter's `start`, and reads
+    /// the earlier messages by itself first.
     pub(super) fn subscribe(
         self: &Arc<Self>,
         topic: &str,
         (subscriber, inbox): (u64, &Arc<Inbox>),
         (filter, qos): (&Filter, Qos),
-        was_away: bool,
+        start: Option<Positions>,
     ) -> Arc<Hub> {
         let mut hubs = self.hubs.0.lock();
         let hub = hubs.get(topic).cloned().unwrap_or_else(|| {
@@ -75,10 +76,10 @@ impl Broker {
         });
         // With the table locked, the hub cannot end meanwhile.
         let mut subscribers = hub.subscribers.lock();
-        if was_away {
-            subscribers.audience.join_behind(subscriber);
+        match start {
+            Some(start) => subscribers.audience.resume(subscriber, filter, qos, start),
+            None => subscribers.audience.subscribe(subscriber, filter, qos),
         }
-        subscribers.audience.subscribe(subscriber, filter, qos);
         subscribers.inboxes.insert(subscriber, Arc::clone(inbox));
         drop(subscribers);
         hub
@@ -130,9 +131,15 @@ impl Hub {
         self.subscribers.lock().audience.catch_up(subscriber, positions)
     }
 
-    /// Whether a filter of the subscriber matches this name.
-    pub(super) fn wants(&self, subscriber: u64, name: &str) -> bool {
-        self.subscribers.lock().audience.wants(subscriber, name)
+    /// Whether a subscriber that reads by itself gets this record.
+    pub(super) fn wants(&self, subscriber: u64, record: &ConsumerRecord<'_>) -> bool {
+        let Some(name) = record.key().and_then(|key| str::from_utf8(key).ok()) else { return false };
+        self.subscribers.lock().audience.wants(subscriber, record.partition(), record.offset().0, name)
+    }
+
+    /// The filters of a subscriber that begin behind these positions, and where.
+    pub(super) fn later_starts(&self, subscriber: u64, positions: &Positions) -> Vec<(Filter, Positions)> {
+        self.subscribers.lock().audience.later_starts(subscriber, positions)
     }
 
     /// How far the shared reader has read.
@@ -153,6 +160,9 @@ impl Hub {
         let (partition, offset) = (record.partition(), record.offset().0);
         let name = record.key().and_then(|key| str::from_utf8(key).ok());
         let mut subscribers = self.subscribers.lock();
+        if offset < subscribers.audience.positions().of(partition) {
+            subscribers.audience.go_back(partition, offset);
+        }
         let recipients = name.map(|name| subscribers.audience.recipients(partition, offset, name));
         let recipients = recipients.unwrap_or_default();
         if !recipients.is_empty()

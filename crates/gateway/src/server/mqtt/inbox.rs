@@ -12,8 +12,8 @@ use super::hub::Hub;
 use crate::fanout::Positions;
 
 /// How many messages may wait, and their bytes. One message may always wait, whatever its size.
-const MESSAGES_MAX: usize = 256;
-const BYTES_MAX: usize = 128 << 10;
+pub(super) const MESSAGES_MAX: usize = 256;
+pub(super) const BYTES_MAX: usize = 128 << 10;
 
 /// A message from Kafka, which all clients that get it share.
 pub(super) struct LogMessage {

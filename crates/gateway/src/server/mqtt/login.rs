@@ -12,11 +12,16 @@ use ottla_security::{AclOperation, Principal};
 use super::catch_up::Behind;
 use super::client::Client;
 use super::device::Device;
-use crate::mqtt::{ClaimedWill, RETAINED_TOPIC, StoredSession};
+use crate::mqtt::{Claim, ClaimedWill, RETAINED_TOPIC, StoredSession};
 use crate::server::passwords::Checked;
 
 fn fault(reason: Reason, message: &str) -> Fault {
     Fault { reason, message: format!("CONNECT: {message}") }
+}
+
+fn unavailable(problem: &str) -> Fault {
+    tracing::warn!(problem, "MQTT clients cannot log in at the moment");
+    fault(Reason::ServerUnavailable, "the node cannot store sessions at the moment")
 }
 
 impl Client {
@@ -61,28 +66,39 @@ impl Client {
                 Some((kafka_topic, will))
             }
         };
-        let keeps_session = match connect.version {
-            Version::V31 | Version::V3 => !connect.clean_start,
-            Version::V5 => connect.properties.session_expiry_interval.unwrap_or(0) > 0,
+        let session_expiry = match connect.version {
+            Version::V31 | Version::V3 if connect.clean_start => 0,
+            Version::V31 | Version::V3 => u32::MAX,
+            Version::V5 => connect.properties.session_expiry_interval.unwrap_or(0),
         };
+        let keeps_session = session_expiry > 0;
         self.will_topic = will.as_ref().map(|(kafka_topic, _)| kafka_topic.clone());
-        self.device = Some(device);
         // No other client has a name that this node has just made up.
         if *connect.client_id == *self.fresh_client_id && !keeps_session && will.is_none() {
+            self.device = Some(device);
             return Ok(None);
         }
         let will = will.map(|(kafka_topic, will)| ClaimedWill {
-            delay: will.properties.will_delay_interval.unwrap_or(0),
+            // The will is published when the session ends, if that is earlier.
+            delay: will.properties.will_delay_interval.unwrap_or(0).min(session_expiry),
             kafka_topic,
             message: Message::from_will(will, &connect.client_id),
         });
-        let claimed = self.broker.claim(&connect.client_id, keeps_session, will).await.map_err(|error| {
-            tracing::warn!(%error, "MQTT clients cannot log in at the moment");
-            fault(Reason::ServerUnavailable, "the node cannot store sessions at the moment")
-        })?;
-        self.number = Some(claimed.number);
-        self.kept = Some(claimed.kept);
+        let sessions = &self.broker.sessions;
+        if !sessions.topic.is_loaded().await {
+            return Err(unavailable("the sessions are not read yet"));
+        }
+        device.check_client_id(&self.broker, connect.clean_start)?;
+        let (node, run, owner) = (sessions.node, sessions.run.clone(), device.owner());
+        let claim = Claim { node, run, owner, clean_start: connect.clean_start, keeps_session, will };
+        let claimed =
+            self.broker.claim(&connect.client_id, &claim).await.map_err(|problem| unavailable(&problem))?;
+        self.device = Some(device);
+        self.kept = Some(sessions.watch(&claimed.id));
+        self.claim = Some(claimed.id);
         self.keeps_session = keeps_session;
+        // The stored session names its owner, and no longer says that it has ended.
+        self.is_changed = true;
         let session = claimed.session.filter(|_| !connect.clean_start);
         // The new session replaces the former ones once it is stored.
         if keeps_session {
@@ -102,7 +118,7 @@ impl Client {
         let mut sent = Vec::new();
         let mut repeats: Vec<(String, BTreeSet<(i32, i64)>)> =
             stored.positions.keys().map(|topic| (topic.clone(), BTreeSet::new())).collect();
-        for message in stored.sent {
+        for message in &stored.sent {
             let topic: Arc<str> = message.topic.as_str().into();
             let position = self.broker.position(&topic, message.partition, message.offset);
             let is_found = if message.topic == RETAINED_TOPIC {
@@ -120,7 +136,7 @@ impl Client {
         }
         for (filter, subscription) in &stored.subscriptions {
             // A client that has lost the right gets nothing, and keeps the subscription.
-            let _ = self.subscribe(filter, subscription.options.qos, true).await;
+            let _ = self.subscribe(filter, subscription.options.qos, Some(&stored)).await;
         }
         for hub in self.hubs.clone() {
             let repeats = repeats.iter_mut().find(|(topic, _)| **topic == *hub.topic);
@@ -134,7 +150,8 @@ impl Client {
                     hub.positions()
                 }
             };
-            self.offers.add_behind(Behind { hub, from, repeats });
+            let returned_at = Some(hub.positions());
+            self.offers.add_behind(Behind { hub, from, repeats, returned_at });
         }
         Session::from(SessionParts {
             subscriptions: stored.subscriptions,

@@ -16,8 +16,11 @@ mod publishing;
 mod retention;
 mod sessions;
 mod share;
+mod share_group;
+mod socket;
 mod subscribing;
 mod table_topic;
+mod wills;
 
 use std::sync::Arc;
 
@@ -47,6 +50,8 @@ pub struct MqttConfig {
     pub topics: TopicMap,
     /// Whether clients must log in.
     pub needs_login: bool,
+    /// The web pages that may connect by WebSocket, by their origins and separated by commas.
+    pub allowed_origins: String,
     /// Connections at the same time. Further clients are refused.
     pub connections_max: usize,
     /// Bytes that a client that was away reads of each Kafka topic at most.
@@ -76,8 +81,7 @@ impl Service for MqttConfig {
                 return;
             }
         };
-        let broker = Arc::new(Broker::new(self, clients, stopped.clone()));
-        broker.start();
+        let broker = Broker::start(self, listener.address().ip(), clients, stopped.clone());
         let serve = |socket, address| Client::serve(Arc::clone(&broker), socket, address);
         if let Err(error) = listener.serve_each(serve, stopped.clone()).await {
             tracing::error!(%error, "the listener for MQTT has stopped");

@@ -113,12 +113,7 @@ impl Offers {
             }
             if let Some(behind) = self.behind.pop_front() {
                 let (hub, positions) = (Arc::clone(&behind.hub), behind.from.clone());
-                let batch = Batch {
-                    messages: VecDeque::new(),
-                    next: positions.clone(),
-                    gone: Vec::new(),
-                    is_last: false,
-                };
+                let batch = Batch { next: positions.clone(), ..Batch::default() };
                 let batches = catch_up::start(&self.broker, self.subscriber, behind);
                 self.catching_up = Some(CatchingUp { hub, batches, batch, positions });
                 return Next::Nothing;
@@ -128,7 +123,12 @@ impl Offers {
                     return Next::Offer(Offer { message, source: Source::Live });
                 }
                 Some(Entry::Behind(hub, from)) => {
-                    self.behind.push_back(Behind { hub, from, repeats: Default::default() });
+                    self.behind.push_back(Behind {
+                        hub,
+                        from,
+                        repeats: Default::default(),
+                        returned_at: None,
+                    });
                 }
                 None => break,
             }

@@ -2,9 +2,8 @@
 
 use std::num::NonZeroU16;
 use std::sync::Arc;
-use std::time::Duration;
 
-use ottla_client::producer::{ProduceError, ProducerRecord};
+use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
 use ottla_mqtt::codec::Reason;
 use ottla_mqtt::{Message, MessageRecord};
 use ottla_record::Header;
@@ -12,8 +11,12 @@ use ottla_wire::ErrorCode;
 
 use super::broker::Broker;
 use super::exactly_once::OnceRecord;
-use crate::mqtt::{ClaimedWill, SessionKey};
+use super::retention::retain;
+use crate::mqtt::SessionKey;
 use crate::server::now_ms;
+
+/// The reason for a failure that passes. It closes the connection, so that the client repeats its message.
+pub(super) const TRY_AGAIN: Reason = Reason::ServerBusy;
 
 impl Broker {
     /// Begins to write a message. What it returns completes once all in-sync replicas have it, and later subscribers get it if it is
@@ -23,22 +26,19 @@ impl Broker {
         kafka_topic: &str,
         message: &Message,
     ) -> Result<impl Future<Output = Result<(), Reason>> + Send + use<>, Reason> {
-        if message.retain && !self.can_retain(message).await {
-            return Err(Reason::QuotaExceeded);
-        }
-        let record = message.to_record(now_ms());
-        let sent = self.send(kafka_topic, &record).await.map_err(|error| reason(error.code()))?;
+        self.check_retention(message).await?;
+        let (producer, record) = (&self.clients.producer, message.to_record(now_ms()));
+        let sent = send(producer, kafka_topic, &record).await.map_err(reason)?;
         // Both are on their way now, even if the client is gone before they are stored.
         let retained = if message.retain {
-            let retained = self.retain(&record, kafka_topic).await.map_err(|error| reason(error.code()))?;
-            Some((Arc::clone(self), retained))
+            Some((Arc::clone(self), retain(producer, kafka_topic, &record).await.map_err(reason)?))
         } else {
             None
         };
         Ok(async move {
-            sent.done().await.map_err(|error| reason(error.code()))?;
+            sent.done().await.map_err(reason)?;
             if let Some((broker, retained)) = retained {
-                broker.until_retained(&retained).await.map_err(|error| reason(error.code()))?;
+                broker.until_retained(&retained).await.map_err(reason)?;
             }
             Ok(())
         })
@@ -52,76 +52,85 @@ impl Broker {
         client: &str,
         packet_id: NonZeroU16,
     ) -> Result<impl Future<Output = Result<(), Reason>> + Send + use<>, Reason> {
-        if message.retain && !self.can_retain(message).await {
-            return Err(Reason::QuotaExceeded);
-        }
-        let record = message.to_record(now_ms());
-        let marker = SessionKey::Received(packet_id, client.to_owned());
-        let stored = self
-            .store_once(OnceRecord { kafka_topic: kafka_topic.to_owned(), record: record.clone(), marker })
-            .await;
-        let (broker, kafka_topic, is_retained) = (Arc::clone(self), kafka_topic.to_owned(), message.retain);
+        self.check_retention(message).await?;
+        let record = OnceRecord {
+            kafka_topic: kafka_topic.to_owned(),
+            record: message.to_record(now_ms()),
+            is_retained: message.retain,
+            marker: SessionKey::Received(packet_id, client.to_owned()),
+        };
+        let stored = self.exactly_once.store(record).await;
+        let broker = Arc::clone(self);
         Ok(async move {
-            stored.await.unwrap_or(Err(Reason::Unspecified))?;
-            if is_retained {
-                let retained =
-                    broker.retain(&record, &kafka_topic).await.map_err(|error| reason(error.code()))?;
-                broker.until_retained(&retained).await.map_err(|error| reason(error.code()))?;
+            if let Some(retained) = stored.await.unwrap_or(Err(TRY_AGAIN))? {
+                broker.until_retained(&retained).await.map_err(reason)?;
             }
             Ok(())
         })
     }
+}
 
-    async fn send(
-        &self,
-        topic: &str,
-        record: &MessageRecord,
-    ) -> Result<ottla_client::producer::Delivery, ProduceError> {
-        let headers: Vec<Header<'_>> = record
-            .headers
-            .iter()
-            .map(|(name, value)| Header { key: name.as_bytes(), value: Some(value) })
-            .collect();
-        let record = ProducerRecord {
-            topic,
-            key: Some(record.key.as_bytes()),
-            value: Some(&record.value),
-            headers: &headers,
-            ..ProducerRecord::default()
-        };
-        self.clients.producer.send(&record).await
-    }
+/// Begins to write the record of a message.
+pub(super) async fn send(
+    producer: &Producer,
+    topic: &str,
+    record: &MessageRecord,
+) -> Result<Delivery, ProduceError> {
+    let record = ProducerRecord {
+        topic,
+        key: Some(record.key.as_bytes()),
+        value: Some(&record.value),
+        headers: &headers(record),
+        ..ProducerRecord::default()
+    };
+    producer.send(&record).await
+}
 
-    /// Publishes the will of a connection that has ended, unless the client comes back before that, and gives the client free.
-    pub(super) fn end_claim(self: &Arc<Self>, client: &str, number: i64, will: Option<ClaimedWill>) {
-        let (broker, client) = (Arc::clone(self), client.to_owned());
-        tokio::spawn(async move {
-            if let Some(ClaimedWill { delay, kafka_topic, message }) = will {
-                tokio::time::sleep(Duration::from_secs(delay.into())).await;
-                if delay == 0 || broker.is_newest(&client, number) {
-                    let published = match broker.publish(&kafka_topic, &message).await {
-                        Ok(written) => written.await,
-                        Err(reason) => Err(reason),
-                    };
-                    if let Err(reason) = published {
-                        tracing::warn!(
-                            client_id = client,
-                            "MQTT: the will of a client was not stored: {reason}"
-                        );
-                    }
-                }
-            }
-            broker.release(&client, number).await;
-        });
+/// The headers of a message's record.
+pub(super) fn headers(record: &MessageRecord) -> Vec<Header<'_>> {
+    record.headers.iter().map(|(name, value)| Header { key: name.as_bytes(), value: Some(value) }).collect()
+}
+
+/// What a client is told about a record that was not stored.
+pub(super) fn reason(error: ProduceError) -> Reason {
+    match error {
+        ProduceError::InBadCompany => TRY_AGAIN,
+        error => reason_of_code(error.code()),
     }
 }
 
-/// What a client is told.
-pub(super) fn reason(code: ErrorCode) -> Reason {
+/// A client discards a message that is refused, so only errors that would come again for the same message are refusals.
+pub(super) fn reason_of_code(code: ErrorCode) -> Reason {
     match code {
         ErrorCode::TopicAuthorizationFailed => Reason::NotAuthorized,
-        ErrorCode::InvalidTopicException | ErrorCode::UnknownTopicOrPartition => Reason::TopicNameInvalid,
-        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => Reason::ImplementationSpecific,
-        _ => Reason::QuotaExceeded,
+        ErrorCode::InvalidTopicException => Reason::TopicNameInvalid,
+        ErrorCode::MessageTooLarge
+        | ErrorCode::RecordListTooLarge
+        | ErrorCode::InvalidRecord
+        | ErrorCode::PolicyViolation => Reason::ImplementationSpecific,
+        _ => TRY_AGAIN,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_mqtt::codec::PacketType;
+
+    use super::*;
+
+    #[test]
+    fn only_lasting_errors_refuse_a_message() {
+        let is_refusal = |code| reason_of_code(code).fits(PacketType::PubAck);
+        for passing in [
+            ErrorCode::RequestTimedOut,
+            ErrorCode::NotEnoughReplicas,
+            ErrorCode::UnknownTopicOrPartition,
+            ErrorCode::ProducerFenced,
+            ErrorCode::UnknownServerError,
+        ] {
+            assert!(!is_refusal(passing), "{passing:?}");
+        }
+        assert!(is_refusal(ErrorCode::MessageTooLarge) && is_refusal(ErrorCode::TopicAuthorizationFailed));
+        assert_eq!(reason(ProduceError::InBadCompany), TRY_AGAIN);
     }
 }

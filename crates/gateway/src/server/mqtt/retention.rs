@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ottla_client::producer::{Delivery, ProduceError};
+use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
+use ottla_mqtt::codec::Reason;
 use ottla_mqtt::topic::Filter;
 use ottla_mqtt::{Message, MessageRecord};
 use ottla_record::Header;
@@ -11,6 +12,7 @@ use parking_lot::RwLock;
 use super::broker::Broker;
 use super::device::Device;
 use super::inbox::LogMessage;
+use super::publishing::{TRY_AGAIN, headers};
 use super::table_topic::TableTopic;
 use crate::mqtt::{RETAINED_TOPIC, RETAINED_TOPIC_HEADER, Retained, RetainedMessages, read_record};
 use crate::server::now_ms;
@@ -37,26 +39,16 @@ impl Broker {
         self.retention.topic.follow(&self.clients, apply).await;
     }
 
-    /// Whether there is room for another retained message.
-    pub(super) async fn can_retain(&self, message: &Message) -> bool {
-        self.retention.topic.is_loaded().await
-            && self.retention.messages.read().has_room(&message.topic, message.payload.len())
-    }
-
-    /// Begins to keep a message for later subscribers, or to end that if it has no payload.
-    pub(super) async fn retain(
-        &self,
-        record: &MessageRecord,
-        kafka_topic: &str,
-    ) -> Result<Delivery, ProduceError> {
-        let mut headers: Vec<Header<'_>> = record
-            .headers
-            .iter()
-            .map(|(name, value)| Header { key: name.as_bytes(), value: Some(value) })
-            .collect();
-        headers.push(Header { key: RETAINED_TOPIC_HEADER.as_bytes(), value: Some(kafka_topic.as_bytes()) });
-        let value = (!record.value.is_empty()).then_some(&*record.value);
-        self.retention.topic.begin(&self.clients, record.key.as_bytes(), value, &headers).await
+    /// Checks that there is room for a message, if it is to be retained.
+    pub(super) async fn check_retention(&self, message: &Message) -> Result<(), Reason> {
+        if !message.retain {
+            return Ok(());
+        }
+        if !self.retention.topic.is_loaded().await {
+            return Err(TRY_AGAIN);
+        }
+        let has_room = self.retention.messages.read().has_room(&message.topic, message.payload.len());
+        if has_room { Ok(()) } else { Err(Reason::QuotaExceeded) }
     }
 
     /// Waits until the message is retained, and this node has it.
@@ -100,4 +92,23 @@ impl Broker {
         let position = self.position(&topic, 0, retained.offset);
         Some(Arc::new(LogMessage { topic, partition: 0, position, message }))
     }
+}
+
+/// Begins to keep a message for later subscribers, or to end that if it has no payload.
+pub(super) async fn retain(
+    producer: &Producer,
+    kafka_topic: &str,
+    record: &MessageRecord,
+) -> Result<Delivery, ProduceError> {
+    let mut headers = headers(record);
+    headers.push(Header { key: RETAINED_TOPIC_HEADER.as_bytes(), value: Some(kafka_topic.as_bytes()) });
+    let record = ProducerRecord {
+        topic: RETAINED_TOPIC,
+        partition: Some(0),
+        key: Some(record.key.as_bytes()),
+        value: (!record.value.is_empty()).then_some(&*record.value),
+        headers: &headers,
+        ..ProducerRecord::default()
+    };
+    producer.send(&record).await
 }

@@ -6,7 +6,7 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{ConsumerError, ConsumerRecord};
 use ottla_client::producer::{Delivery, ProduceError, ProducerRecord};
-use ottla_record::{Header, Offset};
+use ottla_record::Offset;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -43,14 +43,12 @@ impl TableTopic {
         clients: &Clients,
         key: &[u8],
         value: Option<&[u8]>,
-        headers: &[Header<'_>],
     ) -> Result<Delivery, ProduceError> {
         let record = ProducerRecord {
             topic: self.name,
             partition: Some(0),
             key: Some(key),
             value,
-            headers,
             ..ProducerRecord::default()
         };
         clients.producer.send(&record).await
