@@ -15,7 +15,7 @@ use crate::test_bed::TestBed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "mqtt",
-    about: "messages of paho-mqtt with each QoS, messages of Kafka's clients, and kill -9 under load",
+    about: "messages of paho-mqtt with each QoS, version and transport, wills, messages of Kafka's clients, and kill -9 under load",
     is_of_our_tools: true,
     run,
 };
@@ -33,11 +33,22 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let topics = "load/#:load;#:mqtt";
     let settings = [("ottla.mqtt.listener", &*address), ("ottla.mqtt.topics", topics)];
     let mut node = bed.fresh_with("mqtt", &settings)?;
-    for (version, name) in [("4", "3.1.1"), ("5", "5")] {
-        report.check(&format!("paho-mqtt, version {name}: each QoS, from and to Kafka's topic"), || {
-            check_version(bed, &node, port, version)
-        });
+    for (version, name, transport) in [
+        ("3", "3.1", "tcp"),
+        ("4", "3.1.1", "tcp"),
+        ("5", "5", "tcp"),
+        ("3", "3.1", "websockets"),
+        ("5", "5", "websockets"),
+    ] {
+        report.check(
+            &format!("paho-mqtt, version {name} over {transport}: each QoS, from and to Kafka's topic"),
+            || check_version(bed, &node, port, [version, transport]),
+        );
     }
+    report.check(
+        "the will of a replaced connection comes first, unless it is delayed and the session goes on",
+        || check_takeover(bed, port),
+    );
     report
         .check("kill -9 under load: each acknowledged message is stored, those of QoS 2 once, and reaches a subscriber", || {
             check_kills(bed, &mut node, port)
@@ -45,20 +56,40 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn check_version(bed: &TestBed, node: &Node<'_>, port: u16, version: &str) -> anyhow::Result<()> {
+fn check_version(
+    bed: &TestBed,
+    node: &Node<'_>,
+    port: u16,
+    [version, transport]: [&str; 2],
+) -> anyhow::Result<()> {
     let mut client = bed.python("mqtt");
-    client.args([&port.to_string(), version, &node.bootstrap()]);
+    client.args([&port.to_string(), version, transport, &node.bootstrap()]);
+    let prefix = format!("check/{version}-{transport}");
     let said = execute_ok(client, "")?.stdout;
-    let expected: String = (0..3).map(|qos| format!("check/{version}/{qos} {qos} message {qos}\n")).collect();
-    ensure!(said == format!("{expected}check/{version}/kafka 1 a record\n"), "the subscriber got {said:?}");
+    let expected: String = (0..3).map(|qos| format!("{prefix}/{qos} {qos} message {qos}\n")).collect();
+    ensure!(said == format!("{expected}{prefix}/kafka 1 a record\n"), "the subscriber got {said:?}");
     let stored = bed.committed_as("%k %s\\n", &node.bootstrap(), "mqtt")?;
     let mut stored: Vec<&str> =
-        stored.lines().filter(|line| line.starts_with(&format!("check/{version}/"))).collect();
+        stored.lines().filter(|line| line.starts_with(&format!("{prefix}/"))).collect();
     stored.sort_unstable();
-    let mut expected: Vec<String> =
-        (0..3).map(|qos| format!("check/{version}/{qos} message {qos}")).collect();
-    expected.push(format!("check/{version}/kafka a record"));
+    let mut expected: Vec<String> = (0..3).map(|qos| format!("{prefix}/{qos} message {qos}")).collect();
+    expected.push(format!("{prefix}/kafka a record"));
     ensure!(stored == expected, "the topic has {stored:?}");
+    Ok(())
+}
+
+fn check_takeover(bed: &TestBed, port: u16) -> anyhow::Result<()> {
+    let mut client = bed.python("mqtt_takeover");
+    client.arg(port.to_string());
+    let said = execute_ok(client, "")?.stdout;
+    let expected = [
+        "state/at-once offline",
+        "state/at-once online",
+        "state/resumed online",
+        "state/discarded offline",
+        "state/discarded online",
+    ];
+    ensure!(said.lines().eq(expected), "the subscriber got {said:?}");
     Ok(())
 }
 
