@@ -106,6 +106,9 @@ pub struct TopicRecord {
     pub value: Option<Bytes>,
 }
 
+/// The field that marks the partition of [`Source::notes`].
+pub const NOTES: &str = "ottla.notes";
+
 /// Reads another system for one task.
 pub trait Source: Send {
     /// The next records, about as many as have `room` in bytes. Waits some seconds for the first, and returns none if
@@ -124,6 +127,15 @@ pub trait Source: Send {
     fn idle_partition(&self) -> Option<SourceOffset> {
         None
     }
+
+    /// What else the source must know at its next start, if that has changed: a partition with the field [`NOTES`], and its
+    /// offset. It is stored together with the last batch, and is not shown among the offsets.
+    fn notes(&mut self) -> Option<(SourceOffset, SourceOffset)> {
+        None
+    }
+
+    /// The user has paused the task. The source lets go of what would hold up the other system, until [`Source::next`] is called again.
+    fn pause(&mut self) {}
 
     /// Ends reading.
     fn stop(self: Box<Self>) -> Work<'static, ()>;

@@ -42,8 +42,8 @@ pub use avro_name::avro_name;
 pub use common_keys::{COMMON_KEYS, RUNTIME, SINK_KEYS, SOURCE_KEYS};
 pub use config_key::{ConfigKey, ConfigType, DefaultValue, Importance, Validator, Width};
 pub use connector::{
-    BuiltIn, Checks, DropResources, Refused, Sink, SinkOffsets, Source, StartTask, TaskContext, TopicReader,
-    TopicRecord, Topics, Work,
+    BuiltIn, Checks, DropResources, NOTES, Refused, Sink, SinkOffsets, Source, StartTask, TaskContext,
+    TopicReader, TopicRecord, Topics, Work,
 };
 pub use connectors::{Change, ConnectorEntry, Connectors};
 pub use dead_letters::{DeadLetter, Stage};

@@ -27,12 +27,14 @@ mod protected_files;
 mod retained_logs;
 mod sink;
 mod source;
+mod source_progress;
 mod source_writer;
 mod state;
 mod task;
 mod tolerance;
 mod topic_log;
 mod topic_reader;
+mod truncates;
 mod worker;
 
 use std::sync::Arc;

@@ -2,17 +2,19 @@
 
 use std::sync::Arc;
 
-use ottla_connect_core::{Source, TaskContext, TaskError, Work};
+use ottla_connect_core::{Source, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
 use tokio::time::{Instant, sleep_until};
 
 use super::metrics::unix_millis;
 use super::offsets::read_offsets;
-use super::pipeline::{Pipeline, Refusal};
+use super::pipeline::{Pipeline, Refusal, Written};
+use super::source_progress::SourceProgress;
 use super::source_writer::SourceWriter;
 use super::task::{Order, Task};
 use super::tolerance::Tolerance;
 use super::topic_reader::ClusterTopics;
+use super::truncates::{self, Obstacle, truncated_table};
 use super::worker::kafka_error;
 
 /// So many bytes of its log a source returns at a time, unless a single record has more. Records of small rows need some
@@ -32,13 +34,15 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     let stored = stored.map_err(|error| kafka_error(error_code(&error), &error))?;
     context.offsets = stored.into_iter().map(|(key, offset)| (key.partition, offset)).collect();
     context.topics = Some(Arc::new(ClusterTopics(Arc::clone(&task.worker))));
+    let progress = SourceProgress::new(context.offsets.iter().map(|(_, offset)| offset));
+    let warnings = context.warnings.clone();
     let source = tokio::select! {
         source = start(context) => source?,
         () = task.stopped() => return Ok(()),
     };
     task.show().await;
     let partition = source.idle_partition().map(Arc::new);
-    let reading = Reading { writer, pipeline, tolerance, partition };
+    let reading = Reading { writer, pipeline, tolerance, partition, progress, warnings };
     reading.run(task, source).await
 }
 
@@ -55,6 +59,8 @@ struct Reading {
     tolerance: Tolerance,
     /// Where positions belong that come without a record.
     partition: Option<Arc<SourceOffset>>,
+    progress: SourceProgress,
+    warnings: Warnings,
 }
 
 impl Reading {
@@ -79,11 +85,12 @@ impl Reading {
     }
 
     async fn copy(&mut self, task: &mut Task, source: &mut dyn Source) -> Result<(), TaskError> {
+        let begin = Instant::now();
         loop {
             let start = Instant::now();
             let Some(batch) = self.next(task, source).await? else { return Ok(()) };
+            let took = start.elapsed();
             if !batch.is_empty() {
-                let took = start.elapsed();
                 task.meter.note(|metrics, now| metrics.handle_batch(batch.len(), took, now));
                 task.meter.note_delay(&batch);
             }
@@ -97,11 +104,20 @@ impl Reading {
             {
                 self.writer.advance(partition, &Arc::new(offset))?;
             }
+            if let Some((partition, notes)) = source.notes() {
+                self.writer.note(partition, notes)?;
+            }
+            // Users see a warning before the offset that passes its cause is stored.
+            task.show().await;
             self.writer.commit_if_due().await?;
+            let mut works = is_idle && SourceProgress::is_idle(took, begin.elapsed());
             if let Some(offset) = self.writer.take_committed() {
                 source.committed(&offset);
+                works |= self.progress.has_moved(&offset, begin.elapsed());
             }
-            task.works().await;
+            if works {
+                task.works().await;
+            }
         }
     }
 
@@ -129,8 +145,10 @@ impl Reading {
                 }
             }
         };
+        drop(next);
         // A paused task holds the records that had been on their way.
         while *task.orders.borrow() == Order::Pause {
+            source.pause();
             self.writer.commit().await?;
             task.show().await;
             let _ = task.orders.changed().await;
@@ -141,11 +159,16 @@ impl Reading {
     async fn write(&mut self, task: &Task, record: SourceRecord) -> Result<(), TaskError> {
         let SourceRecord { record, source_partition, source_offset } = record;
         let topic = record.topic.clone();
-        match self.pipeline.write(record).await {
-            Ok(Some(written)) => self.writer.send(&written, task).await?,
-            Ok(None) => {}
-            Err(Refusal::Task(error)) => return Err(error),
-            Err(Refusal::Record(failure)) => {
+        let truncated = truncated_table(&record);
+        match (self.pipeline.write(record).await, truncated) {
+            (Err(Refusal::Task(error)), _) => return Err(error),
+            (Ok(Some(written)), Some(table)) => Box::pin(self.write_truncate(task, &written, &table)).await?,
+            (Ok(None) | Err(Refusal::Record(_)), Some(table)) => {
+                Obstacle::Transform.report(&table, &self.warnings)
+            }
+            (Ok(Some(written)), None) => self.writer.send(&written, task).await?,
+            (Ok(None), None) => {}
+            (Err(Refusal::Record(failure)), None) => {
                 let place = format!("a record for the topic {topic}");
                 let left_out = self.tolerance.leave_out(&task.id, &place, &failure);
                 task.meter.note(|metrics, _| metrics.handle_error(left_out.is_ok(), false, unix_millis()));
@@ -157,5 +180,17 @@ impl Reading {
         self.writer.advance(&source_partition, &source_offset)?;
         self.partition = Some(source_partition);
         Ok(())
+    }
+
+    async fn write_truncate(&mut self, task: &Task, event: &Written, table: &str) -> Result<(), TaskError> {
+        self.writer.prepare_topic(&event.topic, task).await?;
+        let obstacle = truncates::obstacle(&task.worker, &event.topic).await?;
+        if let Some(obstacle) = obstacle {
+            obstacle.report(table, &self.warnings);
+        }
+        if obstacle == Some(Obstacle::Compaction) && event.key.is_none() {
+            return Ok(());
+        }
+        self.writer.send(event, task).await
     }
 }

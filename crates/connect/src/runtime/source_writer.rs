@@ -123,7 +123,8 @@ impl SourceWriter {
             self.memory.take(bytes);
         }
         self.begin()?;
-        let delivery = self.producer.send(&sent).await.map_err(|error| produce_error(&error))?;
+        let delivery =
+            self.producer.send(&sent).await.map_err(|error| record_error(&record.topic, &error))?;
         if let Some(open) = &mut self.open {
             open.bytes += bytes;
             open.records += 1;
@@ -149,6 +150,16 @@ impl SourceWriter {
         open.last_partition = Some((Arc::clone(partition), key.clone()));
         open.offsets.insert(key, Arc::clone(offset));
         open.last = Some(Arc::clone(offset));
+        Ok(())
+    }
+
+    /// Stores the notes of the source with the open records.
+    pub(super) fn note(&mut self, partition: SourceOffset, notes: SourceOffset) -> Result<(), TaskError> {
+        self.begin()?;
+        if let Some(open) = &mut self.open {
+            let key = OffsetKey::new(self.connector.as_str(), partition).bytes().clone();
+            open.offsets.insert(key, Arc::new(notes));
+        }
         Ok(())
     }
 
@@ -230,7 +241,7 @@ impl SourceWriter {
     }
 
     /// Creates a topic unless the connector has used it before.
-    async fn prepare_topic(&mut self, topic: &str, task: &Task) -> Result<(), TaskError> {
+    pub(super) async fn prepare_topic(&mut self, topic: &str, task: &Task) -> Result<(), TaskError> {
         if !self.worker.uses_topic(&self.connector, topic) {
             self.create_topic(topic).await?;
             self.worker.report_topic(&task.id, topic).await;
@@ -280,6 +291,17 @@ impl SourceWriter {
 pub(super) fn offsets_topic(worker: &Worker, settings: &Settings) -> String {
     let own = settings.get("offsets.storage.topic").map(|topic| topic.trim().to_owned());
     own.filter(|topic| !topic.is_empty()).unwrap_or_else(|| worker.config.offsets().name)
+}
+
+/// A large record must pass three limits. The message names all, so that one change is enough.
+fn record_error(topic: &str, error: &ProduceError) -> TaskError {
+    match error {
+        ProduceError::RecordTooLarge { size, .. } => TaskError::Stop(format!(
+            "a record for the topic {topic} is too large: {error}; max.message.bytes of the topic, and \
+             producer.override.max.request.size and producer.override.buffer.memory of the connector must all be above {size}"
+        )),
+        _ => produce_error(error),
+    }
 }
 
 fn produce_error(error: &ProduceError) -> TaskError {

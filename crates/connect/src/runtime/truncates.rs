@@ -1,0 +1,101 @@
+//! Events that say that a table was emptied. They have no key, so not every topic and transform can pass them on.
+
+use std::slice::from_ref;
+
+use ottla_client::admin::{
+    ConfigResource, ConfigResourceType, DescribeConfigsOptions, DescribeTopicsOptions, TopicSelector,
+};
+use ottla_connect_core::{TaskError, Warnings};
+use ottla_connect_data::{Record, Value};
+use ottla_wire::ErrorCode;
+
+use super::worker::{Worker, kafka_error};
+
+/// Why consumers cannot follow a truncate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    /// A transform or converter drops or refuses the event.
+    Transform,
+    /// Kafka refuses records without a key.
+    Compaction,
+    /// The event is in one partition, and has no order with the rows in the others.
+    Partitions,
+}
+
+/// The table as `SCHEMA.TABLE`, if the record is Debezium's event of a truncate.
+pub(super) fn truncated_table(record: &Record) -> Option<String> {
+    let event = record.value.value.as_struct().filter(|_| record.key.value.is_null())?;
+    if event.get("op").and_then(Value::as_str) != Some("t") {
+        return None;
+    }
+    let source = event.get("source")?.as_struct()?;
+    let schema = source.get("schema").or_else(|| source.get("db"))?.as_str()?;
+    Some(format!("{schema}.{}", source.get("table")?.as_str()?))
+}
+
+/// What keeps the consumers of this topic from following a truncate. A connector may lack the right to ask for a topic's settings.
+pub(super) async fn obstacle(worker: &Worker, topic: &str) -> Result<Option<Obstacle>, TaskError> {
+    let resource = ConfigResource::new(ConfigResourceType::Topic, topic);
+    let options = DescribeConfigsOptions::default();
+    let entries = match worker.admin.describe_configs(from_ref(&resource), &options).await.remove(&resource) {
+        Some(Ok(entries)) => entries,
+        Some(Err(error)) if error.code() != ErrorCode::TopicAuthorizationFailed => {
+            return Err(kafka_error(error.code(), &error));
+        }
+        _ => Vec::new(),
+    };
+    let policy = entries.iter().find(|entry| &*entry.name == "cleanup.policy");
+    if policy.and_then(|entry| entry.value.as_deref()).is_some_and(|policy| policy.contains("compact")) {
+        return Ok(Some(Obstacle::Compaction));
+    }
+    let selector = TopicSelector::Name(topic.into());
+    let described = worker.admin.describe_topics(&[selector], DescribeTopicsOptions::default()).await;
+    let described = described.map_err(|error| kafka_error(error.code(), &error))?;
+    let has_several = described.into_values().flatten().any(|topic| topic.partitions.len() > 1);
+    Ok(has_several.then_some(Obstacle::Partitions))
+}
+
+impl Obstacle {
+    /// Tells the user.
+    pub(super) fn report(self, table: &str, warnings: &Warnings) {
+        let cause = match self {
+            Self::Transform => "a transform drops that event, so consumers keep the old rows",
+            Self::Compaction => {
+                "its topic is compacted and takes no event without a key, so the old rows stay"
+            }
+            Self::Partitions => {
+                "its topic has several partitions, so consumers can apply that event before older rows or after newer ones"
+            }
+        };
+        let remedy = "empty the copies and read the table again with ottla connector snapshot; DELETE has no such problem";
+        warnings.incident(
+            format!("truncate:{table}"),
+            format!("{table} was emptied by TRUNCATE, but {cause}: {remedy}"),
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_data::{Field, Kind, Schema, SchemaAndValue, Struct};
+
+    use super::*;
+
+    fn structure(fields: Vec<(&'static str, Value)>) -> Value {
+        let schema =
+            Schema::of_fields(fields.iter().map(|(name, _)| Field::new(*name, Schema::new(Kind::String))));
+        Struct::new(schema.shared(), fields.into_iter().map(|(_, value)| value).collect()).into()
+    }
+
+    #[test]
+    fn truncate_names_its_table() {
+        let table = |operation: &'static str, schema_key| {
+            let source = structure(vec![(schema_key, "shop".into()), ("table", "orders".into())]);
+            let value = structure(vec![("source", source), ("op", operation.into())]);
+            truncated_table(&Record { value: SchemaAndValue { schema: None, value }, ..Record::default() })
+        };
+        assert_eq!(table("t", "schema").as_deref(), Some("shop.orders"));
+        assert_eq!(table("t", "db").as_deref(), Some("shop.orders"));
+        assert_eq!(table("c", "schema"), None);
+    }
+}
