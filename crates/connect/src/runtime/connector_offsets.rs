@@ -38,7 +38,10 @@ impl<'a> ConnectorOffsets<'a> {
         match self.kind {
             ConnectorKind::Source => {
                 let stored = self.stored().await?;
-                Ok(stored.into_iter().map(|(key, offset)| (key.partition, offset)).collect())
+                let stored = stored.into_iter().map(|(key, offset)| (key.partition, offset));
+                Ok(stored
+                    .filter(|(partition, _)| partition.get(ottla_connect_core::NOTES).is_none())
+                    .collect())
             }
             ConnectorKind::Sink => {
                 let group = group_of(self.name).into();
