@@ -107,7 +107,7 @@ const KEYS: [ConfigKey; COUNT] = [
         "The topic for signals. Without one, it is topic.prefix with -signal behind it.",
     ),
     ConfigKey::new(
-        "incremental.snapshot.watermarking.strategy",
+        "incremental.snapshot.chunk.size",
         ConfigType::Int,
         "How many rows are read at a time when tables are read again while changes go on.",
     )
@@ -174,14 +174,14 @@ const WITHOUT_EFFECT: &[&str] = &[
     "errors.max.retries",
     "executor.shutdown.timeout.ms",
     "incremental.snapshot.allow.schema.changes",
-    "incremental.snapshot.chunk.size",
+    "incremental.snapshot.watermarking.strategy",
     "max.batch.size",
     "max.queue.size",
     "max.queue.size.in.bytes",
+    "offset.mismatch.strategy",
     "poll.dispatch.interval.ms",
     "poll.interval.ms",
     "query.fetch.size",
-    "read.only",
     "retriable.restart.connector.wait.ms",
     "signal.kafka.bootstrap.servers",
     "signal.kafka.groupId",
@@ -194,6 +194,9 @@ const WITHOUT_EFFECT: &[&str] = &[
     "statistics.metrics.enabled",
     "topic.cache.size",
 ];
+
+/// The same for all keys that begin so.
+const PREFIXES_WITHOUT_EFFECT: &[&str] = &["guardrail.", "notification.", "signal.consumer."];
 
 /// Keys that need Java, unless they have this value.
 const JAVA: &[(&str, &str)] = &[
@@ -233,6 +236,26 @@ pub(crate) fn needs_java(values: &Settings, own: &[(&str, &str)]) -> Option<Stri
 
 /// The keys that are set and have no effect here. `own` are those of one connector.
 pub(crate) fn without_effect<'a>(values: &'a Settings, own: &[&str]) -> Vec<&'a str> {
-    let has_none = |key: &&str| WITHOUT_EFFECT.contains(key) || own.contains(key);
+    let has_none = |key: &&str| {
+        let has_prefix = PREFIXES_WITHOUT_EFFECT.iter().any(|prefix| key.starts_with(prefix));
+        has_prefix || WITHOUT_EFFECT.contains(key) || own.contains(key)
+    };
     values.keys().map(|key| &**key).filter(has_none).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn declared_keys_have_an_effect() {
+        assert!(KEYS.iter().all(|key| !WITHOUT_EFFECT.contains(&key.name)));
+        let keys = [
+            "incremental.snapshot.chunk.size",
+            "incremental.snapshot.watermarking.strategy",
+            "notification.enabled.channels",
+        ];
+        let values = keys.map(|key| (key.to_owned(), "1".to_owned())).into();
+        assert_eq!(without_effect(&values, &[]), keys[1..]);
+    }
 }
