@@ -162,6 +162,15 @@ impl Requests {
         }
     }
 
+    /// Adds a table that the connector itself must read, unless it waits already.
+    pub(crate) fn request(&mut self, name: &str, is_blocking: bool) {
+        let table = RequestedTable { name: name.into(), filter: None, is_blocking };
+        if !self.tables.iter().skip(1).any(|waiting| *waiting == table) {
+            self.tables.push_back(table);
+            self.render();
+        }
+    }
+
     fn remove(&mut self, is_stopped: impl Fn(&RequestedTable) -> bool) {
         if self.tables.front().is_some_and(&is_stopped) {
             self.progress = None;

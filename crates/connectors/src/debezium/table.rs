@@ -9,6 +9,9 @@ use super::disguise::Disguise;
 use super::schemas;
 use super::settings::EventSettings;
 
+/// The names of schemas whose values are labels, which disguises change like other text.
+const LABELS: [&str; 2] = ["io.debezium.data.Enum", "io.debezium.data.EnumSet"];
+
 /// What events need to know of a table.
 #[derive(Debug)]
 pub(crate) struct TableSchema {
@@ -52,6 +55,7 @@ impl ColumnSchema {
         let full_name = format!("{table}.{name}");
         let is_in_row = settings.columns.wants(&full_name);
         let disguise = settings.disguises.iter().find(|(names, _)| names.wants(&full_name));
+        let is_text = is_text || schema.name().is_some_and(|name| LABELS.contains(&name));
         Self { name, schema, is_in_row, disguise: disguise.map(|(_, disguise)| *disguise), is_text }
     }
 
@@ -98,6 +102,26 @@ impl TableSchema {
         Self { topic, columns, row, key, envelope }
     }
 
+    /// The places of the key's columns in the table.
+    pub(crate) fn key_places(&self) -> &[usize] {
+        self.key.as_ref().map_or(&[], |key| &key.places)
+    }
+
+    /// Whether events have the column at this place, in rows or in keys.
+    pub(crate) fn has_column(&self, place: usize) -> bool {
+        let is_in_row = |column: &ColumnSchema| column.is_in_row;
+        self.columns[place].as_ref().is_some_and(is_in_row) || self.key_places().contains(&place)
+    }
+
+    /// The columns that a mask or a length names, and that stay readable: they are no text, or part of the key.
+    pub(crate) fn undisguised(&self) -> impl Iterator<Item = &str> {
+        self.columns.iter().enumerate().filter_map(|(place, column)| {
+            let column = column.as_ref().filter(|column| column.disguise.is_some())?;
+            let is_readable = column.is_in_row && !column.is_text || self.key_places().contains(&place);
+            is_readable.then_some(&*column.name)
+        })
+    }
+
     /// The row as a struct. There is one value for each column of the table.
     pub(crate) fn row(&self, values: &[Value]) -> Value {
         let columns = self.columns.iter().zip(values);
@@ -130,4 +154,29 @@ fn key_places(
     }
     places.retain(|place| columns[*place].is_some());
     places
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_data::Kind;
+
+    use super::super::test_events;
+    use super::*;
+
+    #[test]
+    fn mask_hides_an_enum() {
+        let settings = test_events(&[("column.mask.with.3.chars", "public.t.*")]);
+        let column = |name: &str, schema: Schema| {
+            Some(ColumnSchema::new("public.t", name.into(), schema.shared(), false, &settings))
+        };
+        let columns = vec![
+            column("mood", Schema::new(Kind::String).named(LABELS[0])),
+            column("age", Schema::new(Kind::Int32)),
+        ];
+        let table =
+            TableSchema::new(["public", "t"], &Schema::of_fields([]).shared(), columns, &[], &settings);
+        let row = table.row(&["sad".into(), 7.into()]);
+        assert_eq!(row.as_struct().unwrap().get("mood"), Some(&"***".into()));
+        assert_eq!(table.undisguised().collect::<Vec<_>>(), ["age"]);
+    }
 }

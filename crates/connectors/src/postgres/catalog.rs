@@ -1,72 +1,60 @@
 //! What the catalogue says: statements, and what their rows mean.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use bytestring::ByteString;
 
-use super::connection::Row;
-use super::pgoutput::{Identity, Relation, RelationColumn};
-use super::table::{ColumnFacts, TableFacts};
+use super::connection::{Connection, ConnectionError, Row};
+use super::table::{ColumnFacts, KeyFlaw, TableFacts};
 use super::types::{Form, Oid, PgType, Types};
 
 /// All types: number, name, kind, base type and modifier of a domain, element of an array.
-pub(super) const TYPES: &str = "SELECT t.oid, t.typname, t.typtype, t.typbasetype, t.typtypmod, \
+const TYPES: &str = "SELECT t.oid, t.typname, t.typtype, t.typbasetype, t.typtypmod, \
     (SELECT e.oid FROM pg_catalog.pg_type e WHERE e.typarray = t.oid) FROM pg_catalog.pg_type t";
 
 /// All labels of enums, in their order.
-pub(super) const LABELS: &str =
-    "SELECT enumtypid, enumlabel FROM pg_catalog.pg_enum ORDER BY enumtypid, enumsortorder";
+const LABELS: &str = "SELECT enumtypid, enumlabel FROM pg_catalog.pg_enum ORDER BY enumtypid, enumsortorder";
 
-/// All tables of users: number, schema, name and replica identity.
-pub(super) const TABLES: &str = "SELECT c.oid, n.nspname, c.relname, c.relreplident FROM pg_catalog.pg_class c \
+/// The schemas and names of all tables of users.
+pub(super) const NAMES: &str = "SELECT n.nspname, c.relname FROM pg_catalog.pg_class c \
     JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
     WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname <> 'information_schema' \
     AND n.nspname !~ '^pg_' ORDER BY n.nspname COLLATE \"C\", c.relname COLLATE \"C\"";
 
-/// The tables in which the log cannot tell one row from another.
-pub(super) const WITHOUT_IDENTITY: &str = "SELECT c.oid::regclass FROM pg_catalog.pg_class c \
-    JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-    WHERE c.relkind = 'r' AND c.relpersistence = 'p' AND n.nspname <> 'information_schema' AND n.nspname !~ '^pg_' \
-    AND (c.relreplident = 'n' OR c.relreplident = 'd' AND NOT EXISTS \
-    (SELECT FROM pg_catalog.pg_index i WHERE i.indrelid = c.oid AND i.indisprimary))";
+/// Reads all types.
+pub(super) async fn read_types(queries: &mut Connection) -> Result<Types, ConnectionError> {
+    Ok(types(&queries.query(TYPES).await?, &queries.query(LABELS).await?))
+}
 
-/// The columns of a table: name, whether it may be null, default, type and modifier.
-pub(super) fn columns(table: Oid) -> String {
-    format!(
-        "SELECT a.attname, NOT (a.attnotnull OR t.typtype = 'd' AND t.typnotnull), \
-         CASE WHEN a.attgenerated = '' THEN pg_catalog.pg_get_expr(d.adbin, d.adrelid) END, a.atttypid, a.atttypmod \
+/// Reads the columns and keys of these tables. Those that do not exist any more are left out.
+pub(super) async fn read_facts(
+    queries: &mut Connection,
+    tables: &[Oid],
+) -> Result<BTreeMap<Oid, TableFacts>, ConnectionError> {
+    let tables = oids(tables);
+    let columns = format!(
+        "SELECT a.attrelid, a.attnum, a.attname, NOT (a.attnotnull OR t.typtype = 'd' AND t.typnotnull), \
+         CASE WHEN a.attgenerated = '' THEN pg_catalog.pg_get_expr(d.adbin, d.adrelid) END, a.atttypid, a.atttypmod, \
+         a.attgenerated <> '', a.atthasdef OR a.atthasmissing OR a.attnotnull OR t.typdefault IS NOT NULL, a.xmin, \
+         (SELECT pg_catalog.json_agg(e.enumlabel ORDER BY e.oid) FROM pg_catalog.pg_enum e \
+         WHERE e.enumtypid IN (t.oid, t.typelem, t.typbasetype)) \
          FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid \
          LEFT JOIN pg_catalog.pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum \
-         WHERE a.attrelid = {table} AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum"
-    )
+         WHERE a.attrelid = ANY ({tables}) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attrelid, a.attnum"
+    );
+    // In the order in which Debezium chooses a key.
+    let indexes = format!(
+        "SELECT i.indrelid, i.indkey, i.indnkeyatts, i.indisprimary, i.indisreplident, i.indimmediate, \
+         i.indisvalid AND i.indpred IS NULL, c.relname FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class c ON c.oid = i.indexrelid \
+         WHERE i.indrelid = ANY ({tables}) AND i.indisunique AND i.indexprs IS NULL \
+         ORDER BY i.indrelid, NOT i.indisprimary, NOT i.indisclustered, c.relname COLLATE \"C\""
+    );
+    Ok(facts(&queries.query(&columns).await?, &queries.query(&indexes).await?))
 }
 
-/// The columns of the primary key, or else of the first unique index, as Debezium chooses it: there with those that are only included.
-pub(super) fn key(table: Oid) -> String {
-    format!(
-        "SELECT a.attname FROM (SELECT i.indrelid, i.indkey, i.indnkeyatts, i.indisprimary FROM pg_catalog.pg_index i \
-         JOIN pg_catalog.pg_class c ON c.oid = i.indexrelid \
-         WHERE i.indrelid = {table} AND i.indisunique AND i.indexprs IS NULL \
-         ORDER BY NOT i.indisprimary, NOT i.indisclustered, c.relname COLLATE \"C\" LIMIT 1) k \
-         CROSS JOIN LATERAL unnest(k.indkey) WITH ORDINALITY AS u(attnum, place) \
-         JOIN pg_catalog.pg_attribute a ON a.attrelid = k.indrelid AND a.attnum = u.attnum \
-         WHERE NOT k.indisprimary OR u.place <= k.indnkeyatts ORDER BY u.place"
-    )
-}
-
-/// The columns that tell each row of a table from all others, also where the log says which row was deleted.
-pub(super) fn row_key(table: Oid) -> String {
-    format!(
-        "SELECT a.attname FROM (SELECT i.indrelid, i.indkey, i.indnkeyatts FROM pg_catalog.pg_index i \
-         JOIN pg_catalog.pg_class c ON c.oid = i.indexrelid \
-         WHERE i.indrelid = {table} AND i.indisunique AND i.indisvalid AND i.indimmediate \
-         AND i.indexprs IS NULL AND i.indpred IS NULL AND NOT EXISTS \
-         (SELECT FROM pg_catalog.pg_attribute a WHERE a.attrelid = i.indrelid AND a.attnum = ANY (i.indkey) AND NOT a.attnotnull) \
-         ORDER BY NOT i.indisreplident, NOT i.indisprimary, c.relname COLLATE \"C\" LIMIT 1) k \
-         CROSS JOIN LATERAL unnest(k.indkey) WITH ORDINALITY AS u(attnum, place) \
-         JOIN pg_catalog.pg_attribute a ON a.attrelid = k.indrelid AND a.attnum = u.attnum \
-         WHERE u.place <= k.indnkeyatts ORDER BY u.place"
-    )
+/// The numbers as an array, for use in a statement.
+pub(super) fn oids(ids: &[Oid]) -> String {
+    format!("'{{{}}}'::pg_catalog.oid[]", ids.iter().map(Oid::to_string).collect::<Vec<_>>().join(","))
 }
 
 /// The rows of [`TYPES`] and [`LABELS`].
@@ -91,40 +79,74 @@ pub(super) fn types(types: &[Row], labels: &[Row]) -> Types {
     types.iter().map(described).collect()
 }
 
-/// The rows of [`columns`] and [`key`].
-pub(super) fn facts(columns: &[Row], key: &[Row]) -> TableFacts {
-    let column = |row: &Row| ColumnFacts {
-        name: text(row, 0),
-        is_nullable: is_true(row, 1),
-        default: row.get(2).cloned().flatten(),
-    };
-    TableFacts {
-        columns: columns.iter().map(column).collect(),
-        key: key.iter().map(|row| text(row, 0)).collect(),
+fn facts(columns: &[Row], indexes: &[Row]) -> BTreeMap<Oid, TableFacts> {
+    let mut tables: BTreeMap<Oid, TableFacts> = BTreeMap::new();
+    for row in columns {
+        tables.entry(oid(row, 0)).or_default().columns.push(ColumnFacts {
+            number: text(row, 1).parse().unwrap_or_default(),
+            name: text(row, 2),
+            is_nullable: is_true(row, 3),
+            default: row.get(4).cloned().flatten(),
+            type_id: oid(row, 5),
+            type_modifier: number(row, 6),
+            is_generated: is_true(row, 7),
+            is_filled: is_true(row, 8),
+            version: oid(row, 9).0,
+            labels: serde_json::from_str(&text(row, 10)).unwrap_or_default(),
+        });
+    }
+    for rows in indexes.chunk_by(|one, other| one.first() == other.first()) {
+        if let Some(table) = tables.get_mut(&oid(&rows[0], 0)) {
+            let indexes: Vec<_> = rows.iter().map(|row| UniqueIndex::read(row, &table.columns)).collect();
+            choose_keys(table, &indexes);
+        }
+    }
+    tables
+}
+
+/// An index that tells rows apart.
+struct UniqueIndex {
+    name: ByteString,
+    key: Vec<ByteString>,
+    /// The key, and the columns that are only included.
+    columns: Vec<ByteString>,
+    is_primary: bool,
+    is_identity: bool,
+    flaw: Option<KeyFlaw>,
+}
+
+impl UniqueIndex {
+    fn read(row: &Row, columns: &[ColumnFacts]) -> Self {
+        let column = |number: &str| columns.iter().find(|column| Ok(column.number) == number.parse());
+        let columns: Vec<_> = text(row, 1).split(' ').filter_map(column).collect();
+        let key = &columns[..text(row, 2).parse().unwrap_or(0).min(columns.len())];
+        let flaw = if !is_true(row, 5) {
+            Some(KeyFlaw::Deferrable)
+        } else {
+            (!is_true(row, 6) || key.iter().any(|column| column.is_nullable)).then_some(KeyFlaw::NotUnique)
+        };
+        let names = |columns: &[&ColumnFacts]| columns.iter().map(|column| column.name.clone()).collect();
+        Self {
+            name: text(row, 7),
+            key: names(key),
+            columns: names(&columns),
+            is_primary: is_true(row, 3),
+            is_identity: is_true(row, 4),
+            flaw,
+        }
     }
 }
 
-/// A row of [`TABLES`] and its [`columns`], in the form in which the log describes a table.
-pub(super) fn relation(table: &Row, columns: &[Row]) -> Relation {
-    let column = |row: &Row| RelationColumn {
-        is_identity: false,
-        name: text(row, 0),
-        type_id: oid(row, 3),
-        type_modifier: number(row, 4),
-    };
-    let identity = match &*text(table, 3) {
-        "f" => Identity::Full,
-        "i" => Identity::Index,
-        "n" => Identity::Nothing,
-        _ => Identity::Default,
-    };
-    Relation {
-        id: oid(table, 0),
-        schema: text(table, 1),
-        name: text(table, 2),
-        identity,
-        columns: columns.iter().map(column).collect(),
+fn choose_keys(table: &mut TableFacts, indexes: &[UniqueIndex]) {
+    if let Some(first) = indexes.first() {
+        table.key = if first.is_primary { first.key.clone() } else { first.columns.clone() };
+        table.key_flaw = first.flaw;
     }
+    let key = |index: Option<&UniqueIndex>| index.map(|index| index.key.clone()).unwrap_or_default();
+    let sound = || indexes.iter().filter(|index| index.flaw.is_none());
+    table.primary_key = key(sound().find(|index| index.is_primary));
+    table.identity_index = key(sound().find(|index| index.is_identity));
+    table.row_key = key(sound().min_by_key(|index| (!index.is_identity, !index.is_primary, &index.name)));
 }
 
 /// A name in quotes, for use in a statement.
@@ -146,7 +168,7 @@ pub(crate) fn is_true(row: &Row, place: usize) -> bool {
     text(row, place) == "t"
 }
 
-fn oid(row: &Row, place: usize) -> Oid {
+pub(super) fn oid(row: &Row, place: usize) -> Oid {
     Oid(text(row, place).parse().unwrap_or_default())
 }
 
@@ -175,6 +197,22 @@ mod tests {
         assert_eq!(form(1007), Some(Form::Array(Oid(23))));
         assert_eq!(form(90), Some(Form::Enum(vec!["sad".into(), "ok".into()])));
         assert_eq!(types.root(Oid(91), -1), (Oid(1700), 655_366));
+    }
+
+    #[test]
+    fn keys_come_from_the_indexes() {
+        let column = |number, name, is_nullable| row(&["9", number, name, is_nullable]);
+        let columns = [column("1", "id", "f"), column("2", "code", "f"), column("3", "note", "t")];
+        let deferrable = row(&["9", "1", "1", "t", "f", "f", "t", "a"]);
+        let identity = row(&["9", "2 3", "1", "f", "t", "t", "t", "b"]);
+        let table = &facts(&columns, &[deferrable, identity])[&Oid(9)];
+        assert_eq!((table.key.join(","), table.key_flaw), ("id".to_owned(), Some(KeyFlaw::Deferrable)));
+        assert_eq!(
+            [&table.primary_key, &table.identity_index, &table.row_key].map(|key| key.join(",")),
+            ["", "code", "code"]
+        );
+        let table = &facts(&columns, &[row(&["9", "3", "1", "f", "f", "t", "t", "a"])])[&Oid(9)];
+        assert_eq!(table.key_flaw, Some(KeyFlaw::NotUnique));
     }
 
     #[test]

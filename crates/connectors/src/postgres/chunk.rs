@@ -16,6 +16,8 @@ use crate::debezium::window::{ChunkRow, OpenChunk, RowKey};
 pub(super) struct ChunkTable {
     pub(super) relation: Relation,
     pub(super) table: Arc<Table>,
+    /// Its rows, as they stand behind FROM.
+    source: String,
     /// Where the key's columns stand in the relation.
     key: Vec<usize>,
 }
@@ -29,20 +31,22 @@ pub(super) struct WaitingChunk {
 
 impl ChunkTable {
     /// None if the table has no key.
-    pub(super) fn new(relation: Relation, table: Arc<Table>, key: &[ByteString]) -> Option<Self> {
+    pub(super) fn new(
+        relation: Relation,
+        table: Arc<Table>,
+        source: String,
+        key: &[ByteString],
+    ) -> Option<Self> {
         let place = |name: &ByteString| relation.columns.iter().position(|column| column.name == *name);
         let key = key.iter().map(place).collect::<Option<Vec<_>>>().filter(|key| !key.is_empty())?;
-        Some(Self { relation, table, key })
+        Some(Self { relation, table, source, key })
     }
 
     /// The statement that returns the greatest key.
     pub(super) fn maximum_statement(&self, request: &RequestedTable) -> String {
         let columns = self.key_columns();
         let (columns, last) = (columns.join(", "), columns.join(" DESC, "));
-        format!(
-            "SELECT {columns} FROM {} ORDER BY {last} DESC LIMIT 1",
-            request.source(&name(&self.relation))
-        )
+        format!("SELECT {columns} FROM {} ORDER BY {last} DESC LIMIT 1", request.source(&self.source))
     }
 
     /// The statement that returns the rows of a chunk.
@@ -53,7 +57,7 @@ impl ChunkTable {
         rows: usize,
     ) -> String {
         let columns: Vec<_> = self.relation.columns.iter().map(|column| quoted(&column.name)).collect();
-        let (columns, source) = (columns.join(", "), request.source(&name(&self.relation)));
+        let (columns, source) = (columns.join(", "), request.source(&self.source));
         let key = self.key_columns().join(", ");
         let values =
             |key: &[ByteString]| key.iter().map(|value| literal(value)).collect::<Vec<_>>().join(", ");
@@ -109,7 +113,7 @@ impl WaitingChunk {
         }
         let (Some(new), Some(Some(key))) = (new, new_key) else { return };
         // An event has a placeholder for large values that an update did not touch. The chunk has them.
-        let is_whole = old.is_some() || !new.0.contains(&Datum::Unchanged);
+        let is_whole = matches!(old, Some(Old::Row(_))) || !new.0.contains(&Datum::Unchanged);
         if is_sent && is_whole {
             window.leave_out(&key);
         } else if let Some(waiting) = window.row_mut(&key) {
@@ -154,7 +158,8 @@ mod tests {
         let relation = Relation { id: Oid(1), schema, name, identity: Identity::Default, columns };
         let (types, settings) = (Types::default(), test_settings(&[]));
         let table = Table::new(&relation, &TableFacts::default(), &types, &settings);
-        ChunkTable::new(relation, Arc::new(table), &["id".into()]).unwrap()
+        let source = super::name(&relation);
+        ChunkTable::new(relation, Arc::new(table), source, &["id".into()]).unwrap()
     }
 
     fn tuple(id: &'static str, note: Datum) -> Tuple {

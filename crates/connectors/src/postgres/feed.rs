@@ -1,16 +1,16 @@
 //! The task that owns a replication connection: it answers the server while the records before are still on their way to Kafka.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 
 use super::Lsn;
-use super::connection::{Connection, ConnectionError};
-use super::replication::{ServerMessage, status_update};
-use crate::debezium::Timestamp;
+use super::connection::{Address, Connection, ConnectionError};
+use super::replication::{ServerMessage, receipt, status_update};
+use crate::debezium::clock::now;
 
 /// The messages of the log. Dropping it ends the connection.
 pub(super) struct Feed {
@@ -28,14 +28,16 @@ type Item = Result<(Lsn, Bytes, OwnedSemaphorePermit), ConnectionError>;
 const WAITING_BYTES: usize = 1024 * 1024;
 /// The server ends connections that are silent for `wal_sender_timeout`, 60 s.
 const STATUS_INTERVAL: Duration = Duration::from_secs(10);
+/// With this `SQLSTATE` the server refuses new connections while it shuts down.
+const SHUTTING_DOWN: &str = "57P03";
 
 impl Feed {
-    pub(super) fn start(connection: Connection, confirmed: Lsn) -> Self {
+    pub(super) fn start(connection: Connection, address: Address) -> Self {
         let (items, messages) = mpsc::unbounded_channel();
-        let (confirmed, to_confirm) = watch::channel(confirmed);
+        let (confirmed, to_confirm) = watch::channel(Lsn::INVALID);
         let (idle_sender, idle) = watch::channel(Lsn::INVALID);
         let room = Arc::new(Semaphore::new(WAITING_BYTES));
-        let mut pump = Pump { connection, confirmed: to_confirm, idle: idle_sender, room, items };
+        let mut pump = Pump { connection, address, confirmed: to_confirm, idle: idle_sender, room, items };
         let task = tokio::spawn(async move {
             if let Err(error) = pump.run().await {
                 // The reader may be gone.
@@ -73,10 +75,11 @@ impl Feed {
         });
     }
 
-    /// The position of a keepalive that came behind all messages, once.
-    pub(super) fn take_idle(&mut self) -> Option<Lsn> {
-        let has_changed = self.messages.is_empty() && self.idle.has_changed().unwrap_or(false);
-        has_changed.then(|| *self.idle.borrow_and_update()).filter(|lsn| *lsn != Lsn::INVALID)
+    /// The position of a keepalive that came behind all messages.
+    pub(super) fn idle(&self) -> Option<Lsn> {
+        // In this order: a keepalive that is read after the look at the messages could cover one that has arrived in between.
+        let idle = *self.idle.borrow();
+        Some(idle).filter(|idle| *idle != Lsn::INVALID && self.messages.is_empty())
     }
 }
 
@@ -88,6 +91,7 @@ impl Drop for Feed {
 
 struct Pump {
     connection: Connection,
+    address: Address,
     confirmed: watch::Receiver<Lsn>,
     idle: watch::Sender<Lsn>,
     room: Arc<Semaphore>,
@@ -112,6 +116,9 @@ impl Pump {
                     self.idle.send_replace(end);
                     if wants_reply {
                         self.report().await?;
+                        if end > *self.confirmed.borrow() {
+                            self.connection.reply(&receipt(end, now())).await?;
+                        }
                     }
                 }
                 ServerMessage::Data { start, bytes } => {
@@ -134,15 +141,21 @@ impl Pump {
         loop {
             match tokio::time::timeout(STATUS_INTERVAL, &mut room).await {
                 Ok(permit) => return permit.map_err(|_| ConnectionError::closed()),
-                Err(_) => self.report().await?,
+                Err(_) => {
+                    self.report().await?;
+                    // A server that shuts down waits until its messages are read, which they are not while Kafka is away.
+                    if let Err(error) = Box::pin(Connection::open_plain(&self.address)).await
+                        && error.has_code(SHUTTING_DOWN)
+                    {
+                        return Err(error);
+                    }
+                }
             }
         }
     }
 
     async fn report(&mut self) -> Result<(), ConnectionError> {
         let confirmed = *self.confirmed.borrow_and_update();
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = Timestamp(i64::try_from(since.as_micros()).unwrap_or(i64::MAX));
-        self.connection.reply(&status_update(confirmed, now)).await
+        self.connection.reply(&status_update(confirmed, now())).await
     }
 }

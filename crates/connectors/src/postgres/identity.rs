@@ -15,6 +15,11 @@ impl Identities {
         parts.map(read_one).collect::<Result<_, _>>().map(Self)
     }
 
+    /// The identity that a table is to have.
+    pub(super) fn wanted(&self, table: &str) -> Option<Identity> {
+        self.0.iter().find(|(tables, ..)| tables.wants(table)).map(|(_, identity, _)| *identity)
+    }
+
     /// The statement that gives the table its identity, if it has another one.
     pub(super) fn statement(&self, relation: &Relation) -> Option<String> {
         let table = relation.full_name();

@@ -4,7 +4,7 @@ use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, I
 use ottla_connect_data::topics::Settings;
 
 use super::connection::SslMode;
-use super::settings::{PublicationMode, SnapshotMode};
+use super::settings::{EventForm, PublicationMode, SnapshotMode};
 use super::value::modes::{HstoreMode, IntervalMode};
 use crate::debezium::modes::Choice;
 use crate::debezium::{TimeMode, keys};
@@ -19,7 +19,7 @@ pub(crate) const CLASS: ConnectorClass = ConnectorClass {
 };
 
 /// The settings, besides `column.mask.with.N.chars` and `column.truncate.to.N.chars`.
-const KEYS: &[ConfigKey] = &keys::with_common::<36, { 36 + keys::COUNT }>([
+const KEYS: &[ConfigKey] = &keys::with_common::<38, { 38 + keys::COUNT }>([
     ConfigKey::new("database.hostname", ConfigType::String, "The host of the database.").required(),
     ConfigKey::new("database.port", ConfigType::Int, "Its port.").with_default("5432").valid_if(Validator::AtLeast(0)).importance(Importance::High),
     ConfigKey::new("database.user", ConfigType::String, "The role that reads. It needs the right to replicate.").required(),
@@ -56,6 +56,8 @@ const KEYS: &[ConfigKey] = &keys::with_common::<36, { 36 + keys::COUNT }>([
     ConfigKey::new("money.fraction.digits", ConfigType::Short, "How many digits money has behind the point.").with_default("2").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
     ConfigKey::new("include.unknown.datatypes", ConfigType::Boolean, "Whether events have columns of unknown types, as bytes.").with_default("false").importance(Importance::Low),
     ConfigKey::new("unavailable.value.placeholder", ConfigType::String, "What stands for a large value that an update did not touch, since the log lacks it.").with_default("__debezium_unavailable_value"),
+    ConfigKey::new("read.only", ConfigType::Boolean, "Whether tables are read again without a write to the log. Changes then wait meanwhile.").with_default("false").importance(Importance::Low),
+    ConfigKey::new("ottla.events", ConfigType::String, "What counts where Debezium's events would make a wrong copy: debezium keeps them and warns, consistent corrects them.").with_default("debezium").valid_if(Validator::OneOfAnyCase(EventForm::NAMES)).importance(Importance::Low),
 ]);
 
 /// Keys that have no effect here, besides those of all connectors.
@@ -87,7 +89,16 @@ pub fn needs_java(values: &Settings) -> Option<String> {
 
 /// The keys that are set and have no effect here.
 pub fn without_effect(values: &Settings) -> Vec<&str> {
-    keys::without_effect(values, WITHOUT_EFFECT)
+    let mut found = keys::without_effect(values, WITHOUT_EFFECT);
+    // Debezium hands such keys to its driver.
+    let is_for_driver = |key: &&str| {
+        let is_known = KEYS.iter().any(|known| known.name == *key) || *key == "database.initial.statements";
+        key.starts_with("driver.") || key.starts_with("database.") && !is_known
+    };
+    found.extend(values.keys().map(|key| &**key).filter(is_for_driver));
+    found.sort_unstable();
+    found.dedup();
+    found
 }
 
 #[cfg(test)]
@@ -111,6 +122,9 @@ mod tests {
     #[test]
     fn sizes_of_queues_have_no_effect() {
         assert_eq!(without_effect(&values("max.queue.size", "9")), ["max.queue.size"]);
-        assert_eq!(without_effect(&values("topic.prefix", "shop")), [""; 0]);
+        assert_eq!(without_effect(&values("database.sslfactory", "x")), ["database.sslfactory"]);
+        for key in ["topic.prefix", "database.sslmode", "read.only"] {
+            assert_eq!(without_effect(&values(key, "x")), [""; 0]);
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! Changes of PostgreSQL's tables, as Debezium writes them.
 //!
 //! [`Connection`](connection::Connection) is the shell. All else is pure: [`pgoutput`] decodes the log's messages, and [`Stream`] makes
-//! records of them.
+//! records of them. A survey of the catalogue is checked at `validate`, at each start and every few seconds: `conditions` names what
+//! cannot be handled rightly in the tables as they are, and `memory` what DDL has done to their rows.
 //!
 //! # Where events differ from Debezium's
 //!
@@ -9,9 +10,16 @@
 //! - Timestamps beyond the range of 64 bits become its end. Debezium's wrap around.
 //! - The end of a transaction counts emitted messages as `LOGICAL_DECODING_MESSAGE`. Debezium writes a Java object's address.
 //! - With `binary.handling.mode=base64`, an unavailable value is the placeholder itself. Debezium writes null.
+//! - A large value without a placeholder is selected from the table, and arrays within arrays give their elements. Debezium writes null.
+//! - If the replica identity is an index without the primary key, it is the key. Debezium's deletes have the key 0.
+//! - Snapshots obey the publication's filters, and leave the rows of inheriting tables to their topics.
+//! - With `ottla.events=consistent`, snapshots have no generated columns and each row of a partition once, and a row with a new key has
+//!   its large values.
 
 pub(crate) mod catalog;
+mod checks;
 mod chunk;
+mod conditions;
 pub mod connection;
 mod event;
 mod feed;
@@ -19,10 +27,15 @@ mod identity;
 mod incremental;
 mod keys;
 mod lsn;
+mod memory;
 pub mod pgoutput;
 mod position;
+mod prepare;
+mod proof;
+mod publication;
 pub mod replication;
 mod reread;
+mod reselect;
 mod resume;
 mod retained_log;
 mod schemas;
@@ -31,43 +44,36 @@ pub mod snapshot;
 mod source;
 pub mod start;
 mod stream;
+mod survey;
 mod table;
 mod timestamp;
 mod types;
 pub(crate) mod value;
 mod visibility;
+mod watch;
 
-use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, TaskError, Work};
-use ottla_connect_data::{SourceOffset, SourceRecord, Value};
+use ottla_connect_core::{BuiltIn, Source, StartTask, TaskContext, Work};
+use ottla_connect_data::{SourceOffset, SourceRecord};
 
 pub use keys::{needs_java, without_effect};
 pub use lsn::{InvalidLsn, Lsn};
-pub use position::{MessageType, Position, SnapshotProgress};
+pub use position::{Anchor, MessageType, Position, SnapshotProgress};
+pub use reselect::Selected;
 pub use retained_log::RETAINED_LOG;
-pub use settings::{PublicationMode, Settings, SnapshotMode};
+pub use settings::{EventForm, PublicationMode, Settings, SnapshotMode};
 pub use source::PostgresSource;
 pub use stream::{Outcome, Stream, StreamError};
-pub use table::{ColumnError, ColumnFacts, Table, TableFacts};
+pub use table::{ColumnError, ColumnFacts, KeyFlaw, Table, TableFacts};
 pub use types::{Form, Oid, PgType, Types};
 pub use value::ValueError;
 pub use value::modes::{HstoreMode, IntervalMode, Modes};
 
 /// The connector as the runtime starts it.
 pub const BUILT_IN: BuiltIn =
-    BuiltIn { class: keys::CLASS, start: StartTask::Source(start_task), checks: Checks::NONE };
+    BuiltIn { class: keys::CLASS, start: StartTask::Source(start_task), checks: checks::CHECKS };
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Source>> {
-    Box::pin(async move {
-        let settings = Settings::read(&context.settings).map_err(|errors| {
-            let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
-            TaskError::Stop(errors.join("; "))
-        })?;
-        let server = Value::from(settings.events.prefix.clone());
-        let stored = context.offsets.iter().find(|(partition, _)| partition.get("server") == Some(&server));
-        let stored = stored.map(|(_, offset)| offset);
-        let source = PostgresSource::start(settings, &context.run_id, stored, context.topics).await?;
-        Ok(Box::new(source) as Box<dyn Source>)
-    })
+    Box::pin(async move { Ok(Box::new(PostgresSource::start(context).await?) as Box<dyn Source>) })
 }
 
 impl Source for PostgresSource {
@@ -85,6 +91,14 @@ impl Source for PostgresSource {
 
     fn idle_partition(&self) -> Option<SourceOffset> {
         Some(SourceOffset::from([("server", self.prefix())]))
+    }
+
+    fn notes(&mut self) -> Option<(SourceOffset, SourceOffset)> {
+        self.notes()
+    }
+
+    fn pause(&mut self) {
+        self.pause();
     }
 
     fn stop(self: Box<Self>) -> Work<'static, ()> {

@@ -106,9 +106,10 @@ impl Relation {
 }
 
 /// What the log says of a row before a change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Identity {
     /// The primary key.
+    #[default]
     Default,
     /// Nothing: the server refuses changes of published tables.
     Nothing,

@@ -33,8 +33,23 @@ pub struct Position {
     pub requests: Requests,
     /// `ottla.system`: the identifier of the database cluster. Debezium ignores it.
     pub system: Option<ByteString>,
+    /// `ottla.timeline`: the branch of the cluster's log, which changes with each failover.
+    pub timeline: Option<u32>,
+    /// `ottla.anchor.lsn` and `ottla.anchor.time`: the last transaction that has begun.
+    pub anchor: Option<Anchor>,
+    /// `ottla.reader`: names the connections of this connector's tasks, and of no other connector.
+    pub reader: Option<ByteString>,
     /// Whether Kafka may lack records of the last row. A row whose key changes has three, and Debezium may stop between them.
     pub is_partial: bool,
+}
+
+/// A place in the log from which the server must send the same again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Anchor {
+    /// The position of a commit, or that at which a snapshot meets the log.
+    pub lsn: Lsn,
+    /// The time of the commit; none for a snapshot.
+    pub committed: Option<Timestamp>,
 }
 
 /// A snapshot on its way.
@@ -97,13 +112,22 @@ impl Position {
             counted: Counted::read(offset),
             requests: Requests::read(offset),
             system: text("ottla.system").map(Into::into),
+            timeline: number("ottla.timeline").and_then(|timeline| timeline.try_into().ok()),
+            anchor: lsn("ottla.anchor.lsn")
+                .map(|lsn| Anchor { lsn, committed: number("ottla.anchor.time").map(Timestamp) }),
+            reader: text("ottla.reader").map(Into::into),
             is_partial: text("ottla.system").is_none(),
         }
     }
 
+    /// The furthest place in the log that this position has seen.
+    pub(super) fn reach(&self) -> Lsn {
+        self.commit.max(self.lsn).max(self.anchor.map(|anchor| anchor.lsn)).unwrap_or_default()
+    }
+
     /// The offset to store.
     pub fn write(&self) -> SourceOffset {
-        let mut fields: Vec<(ByteString, Value)> = Vec::with_capacity(10);
+        let mut fields: Vec<(ByteString, Value)> = Vec::with_capacity(14);
         let mut add = |name: &'static str, value: Value| {
             if !value.is_null() {
                 fields.push((ByteString::from_static(name), value));
@@ -124,6 +148,10 @@ impl Position {
         add("messageType", message.map(|(name, _)| *name).into());
         add("lsn_events_processed", Some(self.rows).filter(|rows| *rows > 0).into());
         add("ottla.system", self.system.clone().into());
+        add("ottla.timeline", self.timeline.map(i64::from).into());
+        add("ottla.anchor.lsn", lsn(self.anchor.map(|anchor| anchor.lsn)));
+        add("ottla.anchor.time", self.anchor.and_then(|anchor| anchor.committed).map(|time| time.0).into());
+        add("ottla.reader", self.reader.clone().into());
         self.counted.write(&mut fields);
         self.requests.write(&mut fields);
         SourceOffset(fields)

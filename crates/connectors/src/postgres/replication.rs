@@ -54,10 +54,20 @@ impl ServerMessage {
 
 /// Tells the server that it may delete its log before `confirmed`, which Kafka has for good.
 pub fn status_update(confirmed: Lsn, now: Timestamp) -> Bytes {
+    status([confirmed; 3], now)
+}
+
+/// Tells the server that all before `received` has arrived, and confirms nothing. A server that shuts down waits until the flushed
+/// position is the end of its log; without such a position the written one counts.
+pub fn receipt(received: Lsn, now: Timestamp) -> Bytes {
+    status([received, Lsn::INVALID, Lsn::INVALID], now)
+}
+
+fn status(written_flushed_applied: [Lsn; 3], now: Timestamp) -> Bytes {
     let mut bytes = BytesMut::with_capacity(34);
     bytes.put_u8(b'r');
-    for _written_flushed_applied in 0..3 {
-        bytes.put_u64(confirmed.0);
+    for position in written_flushed_applied {
+        bytes.put_u64(position.0);
     }
     bytes.put_i64(now.to_postgres());
     bytes.put_u8(0);
@@ -82,6 +92,12 @@ mod tests {
         assert_eq!(message, ServerMessage::Keepalive { end: Lsn(1), wants_reply: true });
         let error = ServerMessage::decode(Bytes::from_static(&bytes[..17])).unwrap_err();
         assert_eq!(error.to_string(), "Primary keepalive: reply at byte 17: 1 bytes expected, 0 left");
+    }
+
+    #[test]
+    fn receipt_confirms_nothing() {
+        let bytes = receipt(Lsn(7), Timestamp::from_postgres(9));
+        assert_eq!((bytes[8], &bytes[9..25]), (7, &[0; 16][..]));
     }
 
     #[test]

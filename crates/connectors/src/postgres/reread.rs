@@ -5,15 +5,17 @@ use std::sync::Arc;
 use ottla_connect_core::{TaskError, TopicRecord};
 
 use super::catalog::{self, literal, text};
-use super::chunk::{ChunkTable, WaitingChunk, name};
-use super::connection::{Connection, ConnectionError, Row, ServerError};
+use super::chunk::{ChunkTable, WaitingChunk};
+use super::connection::{Connection, ConnectionError, ServerError};
 use super::incremental::{MARK_PREFIX, MARK_SIGNAL};
 use super::pgoutput::Relation;
 use super::settings::Settings;
 use super::snapshot::{Snapshot, copy_statement};
-use super::source::{Phase, PostgresSource, Streaming, facts, types};
-use super::table::Table;
-use super::visibility::VisibleTransactions;
+use super::source::{Phase, PostgresSource, Streaming, facts};
+use super::stream::make_table;
+use super::survey::{Listed, Survey};
+use super::table::{ColumnFacts, Table};
+use super::visibility::{RecentTransactions, VisibleTransactions};
 use crate::debezium::batch::Step;
 use crate::debezium::chunk_size::ChunkSize;
 use crate::debezium::clock::now;
@@ -31,7 +33,7 @@ enum Refusal {
 pub(super) struct Rereading {
     table: Arc<ChunkTable>,
     /// What the catalogue said of its columns.
-    columns: Vec<Row>,
+    columns: Vec<ColumnFacts>,
     size: ChunkSize,
 }
 
@@ -43,12 +45,11 @@ impl PostgresSource {
             return self.copy_again().await.map(Some);
         }
         let Some(request) = streaming.stream.due().cloned() else { return Ok(None) };
-        let visible = self.queries.query("SELECT pg_catalog.txid_current_snapshot()").await?;
-        let visible = visible.first().and_then(|row| VisibleTransactions::read(&text(row, 0)));
-        if !visible.is_some_and(|visible| streaming.stream.recent.are_visible(&visible)) {
+        if !are_visible(&mut self.queries, &streaming.stream.recent).await? {
             return Ok(None);
         }
-        let read = if request.is_blocking {
+        // Each chunk needs a mark in the log.
+        let read = if request.is_blocking || self.settings.is_read_only || self.server.is_standby {
             self.begin_copy(&request).await
         } else {
             self.read_chunk(&request).await
@@ -57,7 +58,10 @@ impl PostgresSource {
             Ok(bytes) => Ok(Some((bytes, Vec::new()))),
             Err(Refusal::Task(error)) => Err(error),
             Err(Refusal::Table(problem)) => {
-                tracing::warn!(table = %request.name, "the table is not read again: {problem}");
+                let name = &request.name;
+                self.settings
+                    .warnings
+                    .incident(format!("unread:{name}"), format!("{name} is not read again: {problem}"));
                 self.rereading = None;
                 if let Phase::Streaming(streaming) = &mut self.phase {
                     streaming.stream.give_up_table();
@@ -78,7 +82,7 @@ impl PostgresSource {
                 requests.handle(&signal, &captured);
             }
             requests.handled_signals(record.offset + 1);
-            streaming.has_signal = true;
+            self.must_store = true;
         }
         Ok(())
     }
@@ -99,8 +103,8 @@ impl PostgresSource {
         Ok(bytes)
     }
 
-    async fn columns(&mut self, table: &ChunkTable) -> Result<Vec<Row>, ConnectionError> {
-        self.queries.query(&catalog::columns(table.relation.id)).await
+    async fn columns(&mut self, table: &ChunkTable) -> Result<Vec<ColumnFacts>, ConnectionError> {
+        Ok(facts(&mut self.queries, &table.relation).await?.columns)
     }
 
     async fn read_rows(
@@ -140,28 +144,22 @@ impl PostgresSource {
     }
 
     /// What the catalogue says of a table.
-    async fn described(&mut self, request: &RequestedTable) -> Result<(Relation, Arc<Table>), Refusal> {
+    async fn described(
+        &mut self,
+        request: &RequestedTable,
+    ) -> Result<(Listed, Relation, Arc<Table>), Refusal> {
         let gone = || Refusal::Table("it does not exist any more".to_owned());
-        let tables = self.queries.query(catalog::TABLES).await?;
-        let named = |row: &&Row| format!("{}.{}", text(row, 1), text(row, 2)) == *request.name;
-        let row = tables.iter().find(named).ok_or_else(gone)?;
-        let columns = self.queries.query(&catalog::columns(catalog::relation(row, &[]).id)).await?;
-        let relation = catalog::relation(row, &columns);
-        let facts = facts(&mut self.queries, &relation).await?;
-        let types = types(&mut self.queries).await?;
-        let Phase::Streaming(streaming) = &mut self.phase else { return Err(gone()) };
-        if !streaming.stream.knows_types(&relation) {
-            streaming.stream.learn_types(types).map_err(TaskError::from)?;
-        }
-        let table = streaming.stream.make_table(&relation, &facts).map_err(TaskError::from)?;
-        Ok((relation, table.ok_or_else(gone)?))
+        let survey = Survey::read(&mut self.queries, &self.settings, self.server.version).await?;
+        let listed = survey.captured().find(|table| table.full_name() == *request.name).ok_or_else(gone)?;
+        let relation = survey.relation(listed, &self.settings);
+        let types = catalog::read_types(&mut self.queries).await?;
+        let table = make_table(&relation, &listed.facts, &types, &self.settings).map_err(TaskError::from)?;
+        Ok((listed.clone(), relation, table.ok_or_else(gone)?))
     }
 
     async fn chunk_table(&mut self, request: &RequestedTable) -> Result<ChunkTable, Refusal> {
-        let (relation, table) = self.described(request).await?;
-        let key = self.queries.query(&catalog::row_key(relation.id)).await?;
-        let key: Vec<_> = key.iter().map(|row| text(row, 0)).collect();
-        ChunkTable::new(relation, table, &key).ok_or_else(|| {
+        let (listed, relation, table) = self.described(request).await?;
+        ChunkTable::new(relation, table, listed.source(), &listed.facts.row_key).ok_or_else(|| {
             let problem = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
             Refusal::Table(problem.to_owned())
         })
@@ -169,8 +167,8 @@ impl PostgresSource {
 
     /// Begins a blocking snapshot of a table.
     async fn begin_copy(&mut self, request: &RequestedTable) -> Result<usize, Refusal> {
-        let (relation, table) = self.described(request).await?;
-        let source = request.source(&name(&relation));
+        let (listed, relation, table) = self.described(request).await?;
+        let source = request.source(&listed.source());
         self.queries.copy_out(&copy_statement(&relation, &source)).await?;
         if let Phase::Streaming(streaming) = &mut self.phase {
             let mut position = streaming.stream.position().clone();
@@ -197,13 +195,23 @@ impl PostgresSource {
     }
 }
 
+/// Whether a query sees the transactions that have come from the log.
+pub(super) async fn are_visible(
+    queries: &mut Connection,
+    recent: &RecentTransactions,
+) -> Result<bool, ConnectionError> {
+    let visible = queries.query("SELECT pg_catalog.txid_current_snapshot()").await?;
+    let visible = visible.first().and_then(|row| VisibleTransactions::read(&text(row, 0)));
+    Ok(visible.is_some_and(|visible| recent.are_visible(&visible)))
+}
+
 /// The names of all tables whose changes have events.
 pub(super) async fn captured(
     queries: &mut Connection,
     settings: &Settings,
 ) -> Result<Vec<String>, TaskError> {
-    let rows = queries.query(catalog::TABLES).await?;
-    let tables = rows.iter().map(|row| (text(row, 1), text(row, 2)));
+    let rows = queries.query(catalog::NAMES).await?;
+    let tables = rows.iter().map(|row| (text(row, 0), text(row, 1)));
     let wanted = tables.filter(|(schema, name)| settings.wants_table(schema, name));
     Ok(wanted.map(|(schema, name)| format!("{schema}.{name}")).collect())
 }

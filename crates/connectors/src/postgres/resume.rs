@@ -68,6 +68,11 @@ impl Resume {
         matches!(self.skips, Skips::Until(..))
     }
 
+    /// Whether all of the transaction at hand is done.
+    pub(super) fn is_done(&self) -> bool {
+        self.skips == Skips::All
+    }
+
     /// The transaction ends. Returns whether all of it was done before.
     pub(super) fn end(&mut self) -> bool {
         std::mem::take(&mut self.skips) == Skips::All

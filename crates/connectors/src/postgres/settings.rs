@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_connect_core::{TaskContext, TaskError, Warnings};
 use ottla_connect_data::topics::Settings as Configuration;
 
 use super::connection::{Address, TlsFiles};
 use super::identity::Identities;
+use super::publication::SHARED;
 use super::value::modes::Modes;
 use crate::debezium::filter::Patterns;
 use crate::debezium::modes::{Choice, choices};
@@ -48,6 +50,26 @@ pub struct Settings {
     pub(super) wanted: Wanted,
     /// `replica.identity.autoset.values`
     pub(super) identities: Identities,
+    /// `ottla.events`
+    pub form: EventForm,
+    /// `read.only`: the connector writes nothing to the log when it reads tables again.
+    pub is_read_only: bool,
+    /// Whether a transform makes rows of the changes. Their consumers replace whole rows, and know no placeholder.
+    pub is_flattened: bool,
+    /// The name of the connector, for the commands that warnings name.
+    pub connector: String,
+    /// Where the task names what it cannot handle rightly.
+    pub warnings: Warnings,
+}
+
+choices! {
+    /// `ottla.events`: what counts where Debezium's events make a wrong copy.
+    EventForm {
+        /// They stay as they are, and a warning names the table.
+        "debezium" => Debezium,
+        /// The topics agree with the tables.
+        "consistent" => Consistent,
+    }
 }
 
 /// The include and exclude lists.
@@ -102,6 +124,29 @@ impl Settings {
         SettingsReader::run(values, settings)
     }
 
+    /// The settings of a task.
+    pub(super) fn of_task(context: &TaskContext) -> Result<Self, TaskError> {
+        let settings = Self::read(&context.settings).map_err(|errors| {
+            let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
+            TaskError::Stop(errors.join("; "))
+        })?;
+        Ok(Self { connector: context.connector.clone(), warnings: context.warnings.clone(), ..settings })
+    }
+
+    pub(super) fn is_consistent(&self) -> bool {
+        self.form == EventForm::Consistent
+    }
+
+    /// Whether the connector reads changes at all.
+    pub(super) fn streams(&self) -> bool {
+        self.snapshot != SnapshotMode::InitialOnly
+    }
+
+    /// Whether the user wants the rows that exist already.
+    pub(super) const fn takes_snapshots(&self) -> bool {
+        !matches!(self.snapshot, SnapshotMode::NoData | SnapshotMode::Never)
+    }
+
     /// Whether the lists include a table.
     pub(super) fn wants_table(&self, schema: &str, table: &str) -> bool {
         self.wanted.schemas.wants(schema) && self.wanted.tables.wants(&format!("{schema}.{table}"))
@@ -109,6 +154,9 @@ impl Settings {
 }
 
 fn settings(keys: &mut SettingsReader<'_>) -> Settings {
+    let is_flattened = keys
+        .below("transforms.")
+        .any(|(key, value)| key.ends_with(".type") && value.contains("ExtractNewRecordState"));
     Settings {
         address: address(keys),
         slot: slot(keys),
@@ -116,7 +164,7 @@ fn settings(keys: &mut SettingsReader<'_>) -> Settings {
         drops_slot: keys.parsed("slot.drop.on.stop", false),
         slot_retries: keys.parsed("slot.max.retries", 6),
         slot_retry_delay: keys.millis("slot.retry.delay.ms", 10_000),
-        publication: keys.text("publication.name", "dbz_publication"),
+        publication: keys.text("publication.name", SHARED),
         publication_mode: keys.choice("publication.autocreate.mode"),
         publishes_root: keys.parsed("publish.via.partition.root", false),
         snapshot: keys.choice("snapshot.mode"),
@@ -131,6 +179,11 @@ fn settings(keys: &mut SettingsReader<'_>) -> Settings {
             snapshots: keys.snapshots(),
         },
         identities: keys.list("replica.identity.autoset.values", Identities::read),
+        form: keys.choice("ottla.events"),
+        is_read_only: keys.parsed("read.only", false),
+        is_flattened,
+        connector: String::new(),
+        warnings: Warnings::default(),
     }
 }
 
@@ -159,6 +212,7 @@ fn modes(keys: &mut SettingsReader<'_>) -> Modes {
         interval: keys.choice("interval.handling.mode"),
         hstore: keys.choice("hstore.handling.mode"),
         money_digits: keys.parsed("money.fraction.digits", 2),
+        currency_digits: Modes::default().currency_digits,
         includes_unknown: keys.parsed("include.unknown.datatypes", false),
         placeholder: keys.text("unavailable.value.placeholder", "__debezium_unavailable_value").into(),
     }
@@ -173,6 +227,14 @@ fn slot(keys: &mut SettingsReader<'_>) -> String {
     }
     slot
 }
+
+/// What the short name adds.
+#[cfg(test)]
+pub(super) const CONSISTENT: &[(&str, &str)] = &[
+    ("ottla.events", "consistent"),
+    ("publication.name", "own"),
+    ("publication.autocreate.mode", "filtered"),
+];
 
 #[cfg(test)]
 pub(super) fn test_settings(more: &[(&str, &str)]) -> Settings {

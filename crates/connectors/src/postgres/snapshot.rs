@@ -6,9 +6,7 @@ use bytes::Bytes;
 use bytestring::ByteString;
 use ottla_connect_data::SourceRecord;
 
-use super::Lsn;
 use super::catalog::quoted;
-use super::chunk::name;
 use super::event::{EventWriter, Origin, Whence};
 use super::pgoutput::{Datum, Relation, Tuple};
 use super::position::{Position, SnapshotProgress};
@@ -100,14 +98,6 @@ pub fn copy_statement(relation: &Relation, source: &str) -> String {
     format!("COPY (SELECT {} FROM {source}) TO STDOUT", columns.join(", "))
 }
 
-/// The table, or what the user's own query returns of it.
-pub fn snapshot_source(relation: &Relation, settings: &Settings) -> String {
-    match settings.snapshot_queries.get(&relation.full_name()) {
-        Some(query) => format!("({}) AS chosen", query.trim().trim_end_matches(';')),
-        None => name(relation),
-    }
-}
-
 /// The values of a line: tabs separate them, `\N` is null, and a backslash precedes what would be misread.
 fn copied_row(line: &Bytes) -> Tuple {
     let text = String::from_utf8_lossy(line);
@@ -139,11 +129,6 @@ fn unescaped(field: &str) -> ByteString {
         });
     }
     text.into()
-}
-
-/// Where the log goes on after a snapshot at this position.
-pub fn start_position(lsn: Lsn, transaction: Option<i64>, time: Timestamp, system: ByteString) -> Position {
-    Position { lsn: Some(lsn), transaction, time: Some(time), system: Some(system), ..Position::default() }
 }
 
 #[cfg(test)]

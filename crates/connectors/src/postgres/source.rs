@@ -5,22 +5,28 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytestring::ByteString;
-use ottla_connect_core::{TaskError, Topics};
-use ottla_connect_data::{SourceOffset, SourceRecord};
+use ottla_connect_core::{NOTES, TaskContext, TaskError};
+use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 
 use super::Lsn;
-use super::catalog::{self, literal, quoted, text};
-use super::connection::{Connection, ConnectionError, Row};
+use super::catalog::{self, literal};
+use super::connection::{Connection, ConnectionError};
 use super::feed::Feed;
+use super::memory::Memory;
 use super::pgoutput::{Message, Relation};
 use super::position::Position;
-use super::reread::{Rereading, captured};
-use super::settings::{PublicationMode, Settings, SnapshotMode};
-use super::snapshot::{self, Snapshot};
-use super::start::{Plan, ServerFacts, questions};
-use super::stream::{Outcome, Stream, StreamError};
-use super::table::{ColumnError, Table};
-use crate::debezium::batch::{IDLE, Step, Steps, next_batch};
+use super::prepare::{again, open, passing_if_altered};
+use super::proof::Proof;
+use super::reread::{Rereading, are_visible, captured};
+use super::reselect::Selected;
+use super::settings::{Settings, SnapshotMode};
+use super::snapshot::Snapshot;
+use super::start::{ServerFacts, SlotFacts, slot_question, went_back};
+use super::stream::{OTHER_TRANSACTIONS, Outcome, Stream, StreamError};
+use super::table::{ColumnError, Table, TableFacts};
+use super::visibility::RecentTransactions;
+use super::watch::Watch;
+use crate::debezium::batch::{Step, Steps, next_batch};
 use crate::debezium::clock::now;
 use crate::debezium::signal_topic::SignalTopic;
 use crate::debezium::{DecodeError, Timestamp};
@@ -38,33 +44,54 @@ pub struct PostgresSource {
     pub(super) rereading: Option<Rereading>,
     /// How many chunks were read in this run.
     pub(super) chunks: u64,
+    pub(super) watch: Watch,
+    /// Whether the publication has its companion.
+    pub(super) has_inserts: bool,
+    /// Whether this start has created the slot.
+    pub(super) has_new_slot: bool,
+    /// Whether the position has news that no record has, such as a signal.
+    pub(super) must_store: bool,
+    /// The end of what Kafka has for good.
+    committed: Lsn,
+    /// When a position was last stored that belongs to no record.
+    stored: Instant,
 }
 
 pub(super) enum Phase {
     /// Tables are copied, the first of them now.
     Copying(Box<Copying>),
+    /// Streaming begins at this position with the next batch: after a snapshot, or after a pause.
+    Waiting(Box<Position>),
     Streaming(Box<Streaming>),
     /// `snapshot.mode=initial_only` has nothing more to do.
     Done,
 }
 
 pub(super) struct Copying {
-    snapshot: Snapshot,
-    tables: VecDeque<(Relation, Arc<Table>)>,
-    start: Position,
+    pub(super) snapshot: Snapshot,
+    /// Each with the statement that copies it.
+    pub(super) tables: VecDeque<(Arc<Table>, String)>,
+    pub(super) start: Position,
 }
 
 pub(super) struct Streaming {
     pub(super) stream: Stream,
     feed: Feed,
     heartbeat: Timestamp,
-    /// Whether a signal came since the last offset without a record.
-    pub(super) has_signal: bool,
-    /// When a position was last stored that belongs to no record.
-    stored: Instant,
+    /// The position to store after a batch without records.
+    idle: Option<SourceOffset>,
     /// A table that a signal wants to be read while changes wait.
     pub(super) copying: Option<(Snapshot, Arc<Table>)>,
 }
+
+/// The least time between two positions that belong to no record.
+const STORE_PAUSE: Duration = Duration::from_secs(1);
+
+/// How long a commit of the log may take until queries see it.
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The `SQLSTATE` of a slot that another connection reads.
+const SLOT_IN_USE: &str = "55006";
 
 /// The pause until a table can be read again.
 const REREAD_PAUSE: Duration = Duration::from_millis(20);
@@ -81,53 +108,43 @@ impl PostgresSource {
     /// # Errors
     ///
     /// The server cannot be reached or refuses something, or changes are missing.
-    pub async fn start(
-        settings: Settings,
-        run_id: &str,
-        stored: Option<&SourceOffset>,
-        topics: Option<Arc<dyn Topics>>,
-    ) -> Result<Self, TaskError> {
-        let settings = Arc::new(settings);
-        let mut queries = match Connection::open(&settings.address).await {
-            Err(error) if error.server().is_some_and(|error| error.code == "42501") => {
-                let role = quoted(&settings.address.user);
-                return Err(TaskError::Stop(format!("{error}: run ALTER ROLE {role} REPLICATION")));
-            }
-            opened => opened?,
-        };
-        let server = server_facts(&mut queries, &settings).await?;
-        let relations = relations(&mut queries, &settings).await?;
-        for relation in &relations {
-            if let Some(statement) = settings.identities.statement(relation) {
-                tracing::info!(statement, "set the replica identity");
-                queries.query(&statement).await?;
-            }
-        }
-        let stored = stored.map(Position::read);
-        let plan = server.plan(&settings, stored.as_ref(), &relations).map_err(TaskError::Stop)?;
+    pub async fn start(context: TaskContext) -> Result<Self, TaskError> {
+        let settings = Arc::new(Settings::of_task(&context)?);
+        let server = Value::from(settings.events.prefix.clone());
+        let own = || context.offsets.iter().filter(|(partition, _)| partition.get("server") == Some(&server));
+        let stored = own()
+            .find(|(partition, _)| partition.get(NOTES).is_none())
+            .map(|(_, offset)| Position::read(offset));
+        let memory = own().find_map(|(_, notes)| Memory::read(notes.get("tables")?.as_str()?));
+        let queries = open(&settings).await?;
         let mut requests = stored.as_ref().map(|stored| stored.requests.clone()).unwrap_or_default();
-        let (prefix, signals) = (&settings.events.prefix, &settings.signals);
-        let signals = SignalTopic::open(topics, signals, prefix, &mut requests).await?;
-        let position = prepare(&mut queries, &settings, &server, &plan).await?;
+        let signals = SignalTopic::open(
+            context.topics.clone(),
+            &settings.signals,
+            &settings.events.prefix,
+            &mut requests,
+        )
+        .await?;
+        let reader = stored.as_ref().and_then(|stored| stored.reader.clone());
+        let reader = reader.or_else(|| context.run_id.rsplit('-').next().map(Into::into));
         let mut source = Self {
             settings,
             queries,
             phase: Phase::Done,
-            server,
-            run_id: run_id.to_owned(),
+            server: ServerFacts::default(),
+            run_id: context.run_id.clone(),
             signals,
             rereading: None,
             chunks: 0,
+            watch: Watch::new(),
+            has_inserts: false,
+            has_new_slot: false,
+            must_store: false,
+            committed: stored.as_ref().and_then(|stored| stored.commit).unwrap_or_default(),
+            stored: Instant::now(),
         };
-        let position = Position { requests: requests.clone(), ..position };
-        match stored.filter(|_| plan.keeps_position) {
-            Some(stored) => {
-                let system = Some(source.server.system.as_str().into());
-                source.stream(Position { system, requests, ..stored }).await?;
-            }
-            None if plan.has_snapshot => source.snapshot(relations, position).await?,
-            None => source.stream(position).await?,
-        }
+        Box::pin(source.begin(Position { requests, reader, ..Position::default() }, stored, memory, None))
+            .await?;
         Ok(source)
     }
 
@@ -138,43 +155,106 @@ impl PostgresSource {
     ///
     /// As for [`start`](Self::start).
     pub async fn next(&mut self, room: usize) -> Result<Vec<SourceRecord>, TaskError> {
-        // While changes keep coming, a batch does not look for signals.
-        if matches!(self.phase, Phase::Streaming(_))
-            && let Ok(record) = tokio::time::timeout(Duration::ZERO, self.signals.next()).await
-        {
-            self.handle_record(record).await?;
+        if let Phase::Waiting(position) = &self.phase {
+            let position = Position::clone(position);
+            Box::pin(self.stream(position)).await?;
         }
-        next_batch(self, room).await
+        let batch = self.read(room).await;
+        if let Phase::Streaming(streaming) = &self.phase
+            && streaming.stream.proof == Proof::Failed
+            && self.settings.snapshot == SnapshotMode::WhenNeeded
+        {
+            let stored = streaming.stream.position().clone();
+            let start = Position {
+                requests: stored.requests.clone(),
+                reader: stored.reader.clone(),
+                ..Position::default()
+            };
+            (self.phase, self.committed) = (Phase::Done, Lsn::INVALID);
+            Box::pin(self.begin(start, Some(stored), None, Some(went_back(OTHER_TRANSACTIONS)))).await?;
+            return Ok(Vec::new());
+        }
+        batch
+    }
+
+    async fn read(&mut self, room: usize) -> Result<Vec<SourceRecord>, TaskError> {
+        if let Phase::Streaming(streaming) = &self.phase
+            && streaming.copying.is_none()
+        {
+            if Instant::now() >= self.watch.due {
+                Box::pin(self.watch()).await?;
+            }
+            // What the watch remembers is stored together with the tables that it wants to be read.
+            if !self.watch.is_stored {
+                self.must_store = true;
+                return Ok(Vec::new());
+            }
+            // While changes keep coming, a batch does not look for signals.
+            if let Ok(record) = tokio::time::timeout(Duration::ZERO, self.signals.next()).await {
+                self.handle_record(record).await?;
+            }
+        }
+        let records = next_batch(self, room).await?;
+        if let Phase::Streaming(streaming) = &mut self.phase {
+            let Streaming { stream, feed, idle, .. } = &mut **streaming;
+            if records.is_empty() && self.stored.elapsed() >= STORE_PAUSE {
+                self.stored = Instant::now();
+                *idle = feed
+                    .idle()
+                    .map(|end| stream.keepalive(end))
+                    .transpose()?
+                    .flatten()
+                    .or_else(|| stream.unsent_commit());
+            }
+        }
+        self.confirm();
+        Ok(records)
     }
 
     /// Kafka has the offset for good, so the server may delete its log before it.
     pub fn committed(&mut self, offset: &SourceOffset) {
+        self.committed = Position::read(offset).commit.unwrap_or_default();
+        self.confirm();
+    }
+
+    fn confirm(&self) {
         if let Phase::Streaming(streaming) = &self.phase
-            && let Some(commit) = Position::read(offset).commit
+            && streaming.stream.proof == Proof::Complete
         {
-            streaming.feed.confirm(commit);
+            // An offset from before a new beginning may lie ahead of the stream.
+            streaming
+                .feed
+                .confirm(self.committed.min(streaming.stream.position().commit.unwrap_or_default()));
         }
     }
 
     /// A position to store although no table changed. The server may delete its log once it is [`committed`](Self::committed).
     pub fn idle_offset(&mut self) -> Option<SourceOffset> {
+        let must_store = std::mem::take(&mut self.must_store);
         match &mut self.phase {
             Phase::Streaming(streaming) => {
-                let Streaming { stream, feed, has_signal, stored, .. } = &mut **streaming;
-                let idle = feed.take_idle().and_then(|end| stream.keepalive(end));
-                // The command that sent the signal waits for it.
-                let is_due = idle.is_some() || *has_signal && !stream.is_in_transaction;
-                *has_signal &= !is_due;
-                if is_due {
-                    return idle.or_else(|| Some(stream.position().write()));
-                }
-                if stored.elapsed() < IDLE {
-                    return None;
-                }
-                *stored = Instant::now();
-                stream.unsent_commit()
+                streaming.idle.take().or_else(|| must_store.then(|| streaming.stream.position().write()))
             }
-            _ => None,
+            Phase::Waiting(position) => Some(position.write()),
+            Phase::Copying(_) | Phase::Done => None,
+        }
+    }
+
+    /// What the connector remembers of the tables, if that has changed: the partition, and the offset.
+    pub fn notes(&mut self) -> Option<(SourceOffset, SourceOffset)> {
+        if std::mem::replace(&mut self.watch.is_stored, true) {
+            return None;
+        }
+        let partition = SourceOffset::from([("server", self.prefix()), (NOTES, "tables".into())]);
+        Some((partition, SourceOffset::from([("tables", self.watch.memory.write())])))
+    }
+
+    /// Closes the connection that reads the slot. A table that is being copied would have to begin anew, so it keeps it.
+    pub fn pause(&mut self) {
+        if let Phase::Streaming(streaming) = &self.phase
+            && streaming.copying.is_none()
+        {
+            self.phase = Phase::Waiting(Box::new(streaming.stream.position().clone()));
         }
     }
 
@@ -191,113 +271,88 @@ impl PostgresSource {
     pub async fn stop(mut self) -> Result<(), TaskError> {
         // The slot is free once its connection has ended.
         self.phase = Phase::Done;
-        if self.settings.drops_slot {
-            let slot = literal(&self.settings.slot);
-            let drop = format!("SELECT pg_catalog.pg_drop_replication_slot({slot})");
-            let mut waited = Duration::ZERO;
-            while let Err(error) = self.queries.query(&drop).await {
-                // Another process may have taken the slot, and keep it.
-                let is_busy = error.server().is_some_and(|error| error.code == "55006");
-                if !is_busy || waited >= SLOT_END_TIMEOUT {
-                    return Err(error.into());
-                }
-                tokio::time::sleep(FIRST_SLOT_WAIT).await;
-                waited += FIRST_SLOT_WAIT;
-            }
+        if self.settings.drops_slot && self.settings.streams() {
+            drop_slot(&mut self.queries, &self.settings.slot).await?;
         }
         Ok(())
     }
 
-    async fn snapshot(&mut self, relations: Vec<Relation>, start: Position) -> Result<(), TaskError> {
-        let types = types(&mut self.queries).await?;
-        let mut stream = Stream::new(Arc::clone(&self.settings), &self.run_id, types, start.clone());
-        let mut tables = VecDeque::new();
-        let wanted = &self.settings.wanted.snapshots;
-        for relation in relations {
-            if !wanted.wants(&relation.full_name()) {
-                continue;
-            }
-            let facts = facts(&mut self.queries, &relation).await?;
-            stream.learn_table(relation.clone(), facts)?;
-            if let Some(table) = stream.table(relation.id) {
-                tables.push_back((relation, table));
-            }
-        }
-        if let Some((first, _)) = tables.front() {
-            copy_table(&mut self.queries, first, &self.settings).await?;
-        }
-        let snapshot = Snapshot::new(Arc::clone(&self.settings), &self.run_id, start.clone());
-        self.phase = Phase::Copying(Box::new(Copying { snapshot, tables, start }));
-        Ok(())
-    }
-
-    /// Takes a line of the copy; after the last one, streaming begins.
+    /// Takes a line of the copy.
     async fn copy(&mut self) -> Result<Step, TaskError> {
         let Phase::Copying(copying) = &mut self.phase else { return Ok((0, Vec::new())) };
-        let Copying { snapshot, tables, start } = &mut **copying;
-        if let Some((_, table)) = tables.front() {
+        if let Some((table, _)) = copying.tables.front() {
             if let Some(line) = self.queries.copied().await? {
-                let record = snapshot.line(table, &line, now())?;
+                let record = copying.snapshot.line(table, &line, now())?;
                 return Ok((line.len(), record.into_iter().collect()));
             }
-            snapshot.end_table();
-            tables.pop_front();
-            if let Some((next, _)) = tables.front() {
-                Box::pin(copy_table(&mut self.queries, next, &self.settings)).await?;
-            }
+            copying.snapshot.end_table();
+            copying.tables.pop_front();
+            Box::pin(copying.begin_table(&mut self.queries, &self.settings)).await?;
             return Ok((0, Vec::new()));
         }
-        let last = snapshot.end(now())?;
-        let start = start.clone();
+        let last = copying.snapshot.end(now())?;
+        let start = Box::new(copying.start.clone());
         self.queries.query("COMMIT").await?;
-        self.phase = Phase::Done;
-        if self.settings.snapshot != SnapshotMode::InitialOnly {
-            Box::pin(self.stream(start)).await?;
-        }
+        self.phase = if self.settings.streams() { Phase::Waiting(start) } else { Phase::Done };
         Ok((0, last.into_iter().collect()))
     }
 
-    async fn stream(&mut self, position: Position) -> Result<(), TaskError> {
-        let types = types(&mut self.queries).await?;
-        let confirmed = position.commit.unwrap_or_default();
-        let stream = Stream::new(Arc::clone(&self.settings), &self.run_id, types, position);
-        let command = self.server.stream_command(&self.settings);
-        let limit = self.settings.slot_retry_delay * self.settings.slot_retries;
-        let (mut waited, mut wait) = (Duration::ZERO, FIRST_SLOT_WAIT);
-        let feed = loop {
-            let mut connection = Connection::open(&self.settings.address).await?;
-            match connection.start_replication(&command).await {
-                Ok(()) => break Feed::start(connection, confirmed),
-                Err(error) if error.server().is_some_and(|error| error.code == "55006") => {
-                    if waited >= limit {
-                        let problem = error.to_string();
-                        let slot = &self.settings.slot;
-                        return Err(TaskError::Stop(format!(
-                            "another process reads the slot {slot}: {problem}; stop it, or choose another slot.name"
-                        )));
-                    }
-                    if waited.is_zero() {
-                        tracing::info!(
-                            slot = self.settings.slot,
-                            "waiting for another process that reads the slot"
-                        );
-                    }
-                    tokio::time::sleep(wait).await;
-                    waited += wait;
-                    wait = (wait * 2).min(self.settings.slot_retry_delay);
-                }
-                Err(error) => return Err(error.into()),
-            }
-        };
+    pub(super) async fn stream(&mut self, position: Position) -> Result<(), TaskError> {
+        let types = catalog::read_types(&mut self.queries).await?;
+        let feed = Feed::start(Box::pin(self.take_slot(&position)).await?, self.settings.address.clone());
+        // The slot moves no more, now that this task has it.
+        let slot = self.queries.query(&slot_question(&self.settings)).await?;
+        let proof = Proof::new(
+            &position,
+            slot.first().and_then(|row| SlotFacts::read(row).confirmed).unwrap_or_default(),
+        );
+        let mut stream = Stream::new(Arc::clone(&self.settings), &self.run_id, types, position);
+        stream.proof = proof;
         self.phase = Phase::Streaming(Box::new(Streaming {
             stream,
             feed,
             heartbeat: now(),
-            has_signal: false,
-            stored: Instant::now(),
+            idle: None,
             copying: None,
         }));
         Ok(())
+    }
+
+    /// Begins to read the slot. A task of this connector that still has it was fenced, and its connection is ended.
+    async fn take_slot(&mut self, position: &Position) -> Result<Connection, TaskError> {
+        let (settings, reader) =
+            (&self.settings, format!("Ottla {}", position.reader.as_deref().unwrap_or_default()));
+        let command = self.server.stream_command(settings, position, self.has_inserts);
+        let end_fenced = format!(
+            "SELECT pg_catalog.pg_terminate_backend(a.pid) FROM pg_catalog.pg_replication_slots s \
+             JOIN pg_catalog.pg_stat_activity a ON a.pid = s.active_pid WHERE s.slot_name = {} AND a.application_name = {}",
+            literal(&settings.slot),
+            literal(&reader)
+        );
+        let (mut waited, mut wait) = (Duration::ZERO, FIRST_SLOT_WAIT);
+        loop {
+            let mut connection = Connection::open_as(&settings.address, &reader).await?;
+            let error = match connection.start_replication(&command).await {
+                Ok(()) => return Ok(connection),
+                Err(error) if error.has_code(SLOT_IN_USE) => error,
+                Err(error) => return Err(error.into()),
+            };
+            if waited >= settings.slot_retry_delay * settings.slot_retries {
+                let slot = &settings.slot;
+                return Err(again(format!(
+                    "another process reads the slot {slot}: {error}; stop it, or choose another slot.name"
+                )));
+            }
+            if let Err(error) = self.queries.query(&end_fenced).await {
+                tracing::debug!(%error, "the connection of the fenced task stays");
+            }
+            if waited.is_zero() {
+                tracing::info!(slot = settings.slot, "waiting for another process that reads the slot");
+            }
+            tokio::time::sleep(wait).await;
+            waited += wait;
+            wait = (wait * 2).min(settings.slot_retry_delay);
+        }
     }
 
     /// Takes a message of the log, or a signal; none if none comes in time.
@@ -309,16 +364,17 @@ impl PostgresSource {
         {
             *heartbeat = now();
             if let Some(query) = &self.settings.events.heartbeat_query {
-                Box::pin(self.queries.query(query)).await?;
+                Box::pin(self.queries.query(&format!("SET LOCAL row_security = on; {query}"))).await?;
             }
             return Ok(Some((0, vec![stream.heartbeat(now())])));
         }
         let pause = self.settings.events.heartbeat.unwrap_or(wait).min(wait);
         let pause = if stream.due().is_some() { pause.min(REREAD_PAUSE) } else { pause };
-        let message = match feed.ready()? {
+        let pause = pause.min(self.watch.due.saturating_duration_since(Instant::now()));
+        let message = match feed.ready().map_err(feed_error)? {
             Some(message) => Some(message),
             None => tokio::select! {
-                message = feed.next() => Some(message?),
+                message = feed.next() => Some(message.map_err(feed_error)?),
                 record = self.signals.next() => {
                     Box::pin(self.handle_record(record)).await?;
                     return Ok(None);
@@ -336,10 +392,16 @@ impl PostgresSource {
                     let names = Box::pin(captured(&mut self.queries, &self.settings)).await?;
                     stream.learn_names(names);
                 }
-                Outcome::NeedsTypes => stream.learn_types(Box::pin(types(&mut self.queries)).await?)?,
+                Outcome::NeedsTypes => {
+                    stream.learn_types(Box::pin(catalog::read_types(&mut self.queries)).await?)?
+                }
+                Outcome::NeedsValues(query) => {
+                    let selected = Box::pin(select(&mut self.queries, &query, &stream.recent)).await?;
+                    stream.learn_values(selected);
+                }
                 Outcome::NeedsTable(relation) => {
                     if !stream.knows_types(&relation) {
-                        stream.learn_types(Box::pin(types(&mut self.queries)).await?)?;
+                        stream.learn_types(Box::pin(catalog::read_types(&mut self.queries)).await?)?;
                     }
                     let facts = Box::pin(facts(&mut self.queries, &relation)).await?;
                     stream.learn_table(relation, facts)?;
@@ -362,6 +424,7 @@ impl Steps for PostgresSource {
                 }
                 self.change(wait).await
             }
+            Phase::Waiting(_) => Ok(None),
             Phase::Done => {
                 tokio::time::sleep(wait).await;
                 Ok(None)
@@ -370,136 +433,83 @@ impl Steps for PostgresSource {
     }
 }
 
-async fn server_facts(queries: &mut Connection, settings: &Settings) -> Result<ServerFacts, TaskError> {
-    let [system, server, slot, publication] = questions(settings);
-    let answers = [
-        queries.query(&system).await?,
-        queries.query(&server).await?,
-        queries.query(&slot).await?,
-        queries.query(&publication).await?,
-    ];
-    Ok(ServerFacts::read(&answers))
-}
-
-/// The tables that the lists include, and the one for signals, as the catalogue describes them.
-async fn relations(queries: &mut Connection, settings: &Settings) -> Result<Vec<Relation>, TaskError> {
-    let mut relations = Vec::new();
-    for table in queries.query(catalog::TABLES).await? {
-        let (schema, name) = (text(&table, 1), text(&table, 2));
-        let is_signals =
-            settings.signals.table.as_ref().is_some_and(|table| *table == format!("{schema}.{name}"));
-        if settings.wants_table(&schema, &name) || is_signals {
-            let plain = catalog::relation(&table, &[]);
-            let columns = queries.query(&catalog::columns(plain.id)).await?;
-            relations.push(catalog::relation(&table, &columns));
-        }
+impl Copying {
+    /// Begins to copy the first of the tables.
+    pub(super) async fn begin_table(
+        &self,
+        queries: &mut Connection,
+        settings: &Settings,
+    ) -> Result<(), TaskError> {
+        let Some((table, statement)) = self.tables.front() else { return Ok(()) };
+        let name = format!("{}.{}", table.schema, table.name);
+        queries.copy_out(statement).await.map_err(|error| match error {
+            _ if error.has_code("42501") => TaskError::Stop(format!(
+                "{name} cannot be read: {error}: give the role {} the right to select all of it, or name the table in table.exclude.list",
+                settings.address.user
+            )),
+            _ if settings.snapshot_queries.contains_key(&name) => error.into(),
+            _ => passing_if_altered(error),
+        })
     }
-    relations.sort_by_key(|relation| settings.wanted.tables.place(&relation.full_name()));
-    Ok(relations)
 }
 
-pub(super) async fn types(queries: &mut Connection) -> Result<super::Types, TaskError> {
-    let types = queries.query(catalog::TYPES).await?;
-    let labels = queries.query(catalog::LABELS).await?;
-    Ok(catalog::types(&types, &labels))
-}
-
+/// What the catalogue says of a table; nothing if it was dropped.
 pub(super) async fn facts(
     queries: &mut Connection,
     relation: &Relation,
-) -> Result<super::TableFacts, TaskError> {
-    let columns = queries.query(&catalog::columns(relation.id)).await?;
-    let key = queries.query(&catalog::key(relation.id)).await?;
-    Ok(catalog::facts(&columns, &key))
+) -> Result<TableFacts, ConnectionError> {
+    Ok(catalog::read_facts(queries, &[relation.id]).await?.remove(&relation.id).unwrap_or_default())
 }
 
-/// Makes the publication and the slot, and opens the snapshot. Returns where the log goes on.
-async fn prepare(
+/// Runs the query for the values that an update lacks, once queries see that update.
+async fn select(
     queries: &mut Connection,
-    settings: &Settings,
-    server: &ServerFacts,
-    plan: &Plan,
-) -> Result<Position, TaskError> {
-    if let Some(statement) = &plan.publication {
-        if settings.publication_mode == PublicationMode::AllTables {
-            warn_of_refused_changes(queries).await?;
+    query: &str,
+    recent: &RecentTransactions,
+) -> Result<Selected, ConnectionError> {
+    let start = Instant::now();
+    while !are_visible(queries, recent).await? {
+        if start.elapsed() >= VISIBILITY_TIMEOUT {
+            return Ok(Selected::Refused("its commit waits for a synchronous standby".to_owned()));
         }
-        if let Err(error) = queries.query(statement).await {
-            return Err(match error.server() {
-                Some(server) if server.code == "42501" => {
-                    TaskError::Stop(format!("{error}: let the owner of the database run {statement}"))
-                }
-                _ => error.into(),
-            });
+        tokio::time::sleep(REREAD_PAUSE).await;
+    }
+    match queries.query(query).await {
+        Ok(mut rows) => Ok(rows.pop().map_or(Selected::Gone, Selected::Values)),
+        // The table may have been altered since, so that the key's text no longer fits.
+        Err(ConnectionError::Server(error))
+            if error.is_refusal() || error.code.starts_with("22") || error.code == "3F000" =>
+        {
+            Ok(Selected::Refused(error.to_string()))
         }
-    }
-    if plan.drops_slot {
-        let slot = literal(&settings.slot);
-        queries.query(&format!("SELECT pg_catalog.pg_drop_replication_slot({slot})")).await?;
-    }
-    let mut made = None;
-    // The exported snapshot lives until this connection gets another command.
-    let mut maker = Connection::open(&settings.address).await?;
-    if let Some(command) = &plan.slot {
-        made = maker.query(command).await?.pop();
-    }
-    let mut lsn = made.as_ref().and_then(|row| text(row, 1).parse::<Lsn>().ok());
-    let mut transaction = None;
-    if plan.has_snapshot {
-        queries.query("BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
-        if let Some(row) = &made {
-            queries.query(&format!("SET TRANSACTION SNAPSHOT {}", literal(&text(row, 2)))).await?;
-        }
-        let row = first(queries.query(snapshot_question(server)).await?);
-        transaction = text(&row, 1).parse().ok();
-        lsn = lsn.or_else(|| text(&row, 0).parse().ok());
-    }
-    let lsn = lsn.or_else(|| server.slot.as_ref()?.confirmed).unwrap_or_default();
-    Ok(snapshot::start_position(lsn, transaction, now(), ByteString::from(server.system.as_str())))
-}
-
-/// Begins to copy a table for the snapshot.
-async fn copy_table(
-    queries: &mut Connection,
-    relation: &Relation,
-    settings: &Settings,
-) -> Result<(), TaskError> {
-    let statement = snapshot::copy_statement(relation, &snapshot::snapshot_source(relation, settings));
-    queries.copy_out(&statement).await.map_err(|error| match error.server() {
-        Some(server) if server.code == "42501" => {
-            let (schema, name) = (quoted(&relation.schema), quoted(&relation.name));
-            let role = quoted(&settings.address.user);
-            TaskError::Stop(format!(
-                "{error}: run GRANT SELECT ON {schema}.{name} TO {role}, or name the table in table.exclude.list"
-            ))
-        }
-        _ => error.into(),
-    })
-}
-
-/// Once a table is published, the server refuses to change rows that it cannot identify.
-async fn warn_of_refused_changes(queries: &mut Connection) -> Result<(), TaskError> {
-    for row in queries.query(catalog::WITHOUT_IDENTITY).await? {
-        let table = text(&row, 0);
-        tracing::warn!(
-            %table,
-            "the table has no primary key, so PostgreSQL refuses UPDATE and DELETE from now on: run ALTER TABLE {table} REPLICA IDENTITY FULL"
-        );
-    }
-    Ok(())
-}
-
-/// The position and the transaction of a snapshot.
-const fn snapshot_question(server: &ServerFacts) -> &'static str {
-    if server.is_standby {
-        "SELECT pg_catalog.pg_last_wal_replay_lsn(), NULL"
-    } else {
-        "SELECT pg_catalog.pg_current_wal_lsn(), pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())"
+        Err(error) => Err(error),
     }
 }
 
-fn first(mut rows: Vec<Row>) -> Row {
-    if rows.is_empty() { Row::new() } else { rows.swap_remove(0) }
+/// Drops a slot, which is free a moment after its connection has ended.
+pub(super) async fn drop_slot(queries: &mut Connection, slot: &str) -> Result<(), ConnectionError> {
+    let statement = format!("SELECT pg_catalog.pg_drop_replication_slot({})", literal(slot));
+    let start = Instant::now();
+    loop {
+        match queries.query(&statement).await {
+            // Another process may have taken the slot, and keep it.
+            Err(error) if error.has_code(SLOT_IN_USE) && start.elapsed() < SLOT_END_TIMEOUT => {
+                tokio::time::sleep(FIRST_SLOT_WAIT).await
+            }
+            dropped => return dropped.map(drop),
+        }
+    }
+}
+
+/// The server reads each change with the catalogue of its time, so no new publication helps against this error.
+fn feed_error(error: ConnectionError) -> TaskError {
+    if error.has_code("42704") {
+        return TaskError::Stop(format!(
+            "{error}: the slot has changes from a time without the publication, which are lost; stop the connector, reset its \
+             offsets and resume it, to read the tables again"
+        ));
+    }
+    error.into()
 }
 
 impl From<ConnectionError> for TaskError {

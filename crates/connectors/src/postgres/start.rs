@@ -3,11 +3,11 @@
 use super::Lsn;
 use super::catalog::{is_true, literal, quoted, text};
 use super::connection::Row;
-use super::pgoutput::Relation;
 use super::position::Position;
-use super::settings::{PublicationMode, Settings, SnapshotMode};
+use super::publication;
+use super::settings::{Settings, SnapshotMode};
 
-/// What the server says of itself, our role, the slot and the publication.
+/// What the server says of itself, our role and the slot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerFacts {
     /// `server_version_num`
@@ -20,8 +20,16 @@ pub struct ServerFacts {
     pub system: String,
     /// The slot, if it exists.
     pub slot: Option<SlotFacts>,
-    /// The tables of the publication, if it exists; `None` inside for all tables.
-    pub publication: Option<Option<Vec<String>>>,
+    /// The branch of its log.
+    pub timeline: u32,
+    /// The earlier timelines, each with the position at which the log has left it; none if they are unknown.
+    pub forks: Option<Vec<(u32, Lsn)>>,
+    /// Where its log ends.
+    pub end: Option<Lsn>,
+    /// Whether our role may create publications.
+    pub may_create: bool,
+    /// How many digits its money has behind the point.
+    pub currency_digits: u16,
 }
 
 /// What the server says of the slot.
@@ -40,8 +48,8 @@ pub struct SlotFacts {
 /// What the shell is to do, in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The statement that makes or changes the publication.
-    pub publication: Option<String>,
+    /// Why the stored position is given up, if it is.
+    pub loss: Option<String>,
     /// A slot without its log, to be dropped first.
     pub drops_slot: bool,
     /// The command that makes the slot.
@@ -53,45 +61,79 @@ pub struct Plan {
 }
 
 /// The statements whose rows [`ServerFacts::read`] takes, in this order.
-pub fn questions(settings: &Settings) -> [String; 4] {
-    let (slot, publication) = (literal(&settings.slot), literal(&settings.publication));
+pub fn questions(settings: &Settings) -> [String; 3] {
     [
         "IDENTIFY_SYSTEM".to_owned(),
-        "SELECT current_setting('server_version_num'), current_setting('wal_level'), pg_catalog.pg_is_in_recovery()"
+        "SELECT current_setting('server_version_num'), current_setting('wal_level'), pg_catalog.pg_is_in_recovery(), \
+         pg_catalog.has_database_privilege(pg_catalog.current_database(), 'CREATE'), pg_catalog.scale(1::money::numeric)"
             .to_owned(),
-        format!(
-            "SELECT plugin, database, pg_catalog.to_jsonb(s) ->> 'wal_status', confirmed_flush_lsn \
-             FROM pg_catalog.pg_replication_slots s WHERE slot_name = {slot}"
-        ),
-        format!(
-            "SELECT p.puballtables, t.schemaname || '.' || t.tablename FROM pg_catalog.pg_publication p \
-             LEFT JOIN pg_catalog.pg_publication_tables t ON t.pubname = p.pubname WHERE p.pubname = {publication}"
-        ),
+        slot_question(settings),
     ]
+}
+
+/// The statement whose row [`SlotFacts::read`] takes.
+pub(super) fn slot_question(settings: &Settings) -> String {
+    format!(
+        "SELECT plugin, database, pg_catalog.to_jsonb(s) ->> 'wal_status', confirmed_flush_lsn \
+         FROM pg_catalog.pg_replication_slots s WHERE slot_name = {}",
+        literal(&settings.slot)
+    )
+}
+
+/// Reads the file of `TIMELINE_HISTORY`: each line has a timeline, the position at which it ended, and the reason.
+pub(super) fn forks(history: &str) -> Vec<(u32, Lsn)> {
+    let fork = |line: &str| {
+        let mut words = line.split_whitespace();
+        Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?))
+    };
+    history.lines().filter_map(fork).collect()
+}
+
+/// The sentence for a task that stops, since changes are gone for good.
+pub(super) fn with_remedy(loss: &str) -> String {
+    format!(
+        "{loss}: set snapshot.mode=when_needed to read the tables again, or reset the connector's offsets"
+    )
+}
+
+/// The loss of a server whose log is no longer the one that was read.
+pub(super) fn went_back(how: &str) -> String {
+    format!(
+        "PostgreSQL's log went back behind the stored position, as after a restore or a failover to a standby that lagged, so \
+         topics may have changes that it has lost ({how})"
+    )
+}
+
+impl SlotFacts {
+    pub(super) fn read(row: &Row) -> Self {
+        Self {
+            plugin: text(row, 0).to_string(),
+            database: text(row, 1).to_string(),
+            status: text(row, 2).to_string(),
+            confirmed: text(row, 3).parse().ok(),
+        }
+    }
 }
 
 impl ServerFacts {
     /// Reads the answers to the [`questions`].
-    pub fn read([system, server, slot, publication]: &[Vec<Row>; 4]) -> Self {
-        let server = server.first().cloned().unwrap_or_default();
-        let all_tables = publication.first().map(|row| is_true(row, 0));
-        let named = publication.iter().map(|row| text(row, 1).to_string()).filter(|name| !name.is_empty());
+    pub fn read([system, server, slot]: &[Vec<Row>; 3]) -> Self {
+        let [system, server] = [system, server].map(|rows| rows.first().cloned().unwrap_or_default());
         Self {
             version: text(&server, 0).parse().unwrap_or_default(),
             wal_level: text(&server, 1).to_string(),
             is_standby: is_true(&server, 2),
-            system: system.first().map(|row| text(row, 0).to_string()).unwrap_or_default(),
-            slot: slot.first().map(|row| SlotFacts {
-                plugin: text(row, 0).to_string(),
-                database: text(row, 1).to_string(),
-                status: text(row, 2).to_string(),
-                confirmed: text(row, 3).parse().ok(),
-            }),
-            publication: all_tables.map(|all| (!all).then(|| named.collect())),
+            may_create: is_true(&server, 3),
+            currency_digits: text(&server, 4).parse().unwrap_or(2),
+            system: text(&system, 0).to_string(),
+            timeline: text(&system, 1).parse().unwrap_or_default(),
+            end: text(&system, 2).parse().ok(),
+            forks: None,
+            slot: slot.first().map(SlotFacts::read),
         }
     }
 
-    /// Decides how to start. `tables` are those that the lists include.
+    /// Decides how to start. `loss` is one that streaming has found.
     ///
     /// # Errors
     ///
@@ -100,18 +142,20 @@ impl ServerFacts {
         &self,
         settings: &Settings,
         stored: Option<&Position>,
-        tables: &[Relation],
+        loss: Option<String>,
     ) -> Result<Plan, String> {
+        let is_new = stored.is_none_or(|stored| stored.snapshot.is_some());
+        if !settings.streams() {
+            return Ok(Plan { has_snapshot: is_new, keeps_position: !is_new, ..Plan::default() });
+        }
         self.check_server(settings)?;
-        let publication = self.publication(settings, tables)?;
-        let loss = stored.and_then(|stored| self.loss(settings, stored));
+        let loss = loss.or_else(|| self.loss(settings, stored?));
         if let Some(loss) = &loss
+            && !is_new
             && !matches!(settings.snapshot, SnapshotMode::WhenNeeded | SnapshotMode::Always)
         {
-            return Err(loss.clone());
+            return Err(with_remedy(loss));
         }
-        let is_broken_off = stored.is_some_and(|stored| stored.snapshot.is_some());
-        let is_new = stored.is_none() || is_broken_off;
         let has_snapshot = match settings.snapshot {
             SnapshotMode::Always => true,
             SnapshotMode::NoData | SnapshotMode::Never => false,
@@ -121,7 +165,7 @@ impl ServerFacts {
         let drops_slot = self.slot.as_ref().is_some_and(|slot| slot.status == "lost");
         let needs_slot = self.slot.is_none() || drops_slot;
         Ok(Plan {
-            publication,
+            loss,
             drops_slot,
             slot: needs_slot.then(|| self.slot_command(settings)),
             has_snapshot,
@@ -157,16 +201,15 @@ impl ServerFacts {
 
     /// Which changes are gone for good, if any.
     fn loss(&self, settings: &Settings, stored: &Position) -> Option<String> {
-        if stored.snapshot.is_some() {
-            return None;
-        }
-        let remedy =
-            "set snapshot.mode=when_needed to read the tables again, or reset the connector's offsets";
         if stored.system.as_deref().is_some_and(|system| system != self.system) {
+            let address = &settings.address;
             return Some(format!(
-                "{}:{} is another database cluster than the one that was read before: check database.hostname, or {remedy}",
-                settings.address.host, settings.address.port
+                "{}:{} is another database cluster than the one that was read before, unless database.hostname is wrong",
+                address.host, address.port
             ));
+        }
+        if let Some(how) = self.divergence(stored) {
+            return Some(went_back(&how));
         }
         let position = stored.commit.or(stored.lsn).unwrap_or_default();
         let what = match &self.slot {
@@ -179,58 +222,38 @@ impl ServerFacts {
             }
             Some(_) => return None,
         };
-        Some(format!(
-            "changes since {position} are missing, because the slot {} {what}: {remedy}",
-            settings.slot
-        ))
+        Some(format!("changes since {position} are missing, because the slot {} {what}", settings.slot))
     }
 
-    fn publication(&self, settings: &Settings, tables: &[Relation]) -> Result<Option<String>, String> {
-        let name = quoted(&settings.publication);
-        let names: Vec<_> =
-            tables.iter().map(|table| format!("{}.{}", quoted(&table.schema), quoted(&table.name))).collect();
-        let names = names.join(", ");
-        let statement = match (&self.publication, settings.publication_mode) {
-            (Some(Some(published)), PublicationMode::Filtered) => {
-                let mut wanted: Vec<_> = tables.iter().map(Relation::full_name).collect();
-                let mut published = published.clone();
-                wanted.sort_unstable();
-                published.sort_unstable();
-                if wanted == published || tables.is_empty() {
-                    return Ok(None);
+    /// How the server shows that its log is not the one that was read. A position means something only on its timeline.
+    fn divergence(&self, stored: &Position) -> Option<String> {
+        let position = stored.reach();
+        if let Some(timeline) = stored.timeline.filter(|timeline| *timeline != self.timeline) {
+            match self.forks.iter().flatten().find(|(earlier, _)| *earlier == timeline) {
+                Some((_, fork)) if position > *fork => {
+                    return Some(format!(
+                        "timeline {timeline} was read up to {position}, and the server has left it at {fork}"
+                    ));
                 }
-                return Ok(Some(format!("ALTER PUBLICATION {name} SET TABLE {names}")));
+                None if self.forks.is_some() || timeline > self.timeline => {
+                    return Some(format!(
+                        "timeline {timeline} was read, from which the server's timeline {} does not descend",
+                        self.timeline
+                    ));
+                }
+                _ => {}
             }
-            (Some(Some(published)), PublicationMode::AllTables | PublicationMode::Disabled)
-                if !tables.is_empty()
-                    && !tables.iter().any(|table| published.contains(&table.full_name())) =>
-            {
-                return Err(format!(
-                    "the publication {name} has none of the tables to read: run ALTER PUBLICATION {name} ADD TABLE {names}"
-                ));
-            }
-            (Some(_), _) => return Ok(None),
-            (None, PublicationMode::Disabled) => {
-                return Err(format!(
-                    "the publication {name} is missing and publication.autocreate.mode=disabled: run CREATE PUBLICATION {name} FOR ALL TABLES"
-                ));
-            }
-            (None, PublicationMode::AllTables) => format!("CREATE PUBLICATION {name} FOR ALL TABLES"),
-            (None, PublicationMode::Filtered) if tables.is_empty() => {
-                return Err(
-                    "no table matches the include and exclude lists; check table.include.list".to_owned()
-                );
-            }
-            (None, PublicationMode::Filtered) => format!("CREATE PUBLICATION {name} FOR TABLE {names}"),
-            (None, PublicationMode::NoTables) => format!("CREATE PUBLICATION {name}"),
-        };
-        let options = if settings.publishes_root { " WITH (publish_via_partition_root = true)" } else { "" };
-        if self.is_standby {
-            return Err(format!(
-                "the server is a standby and cannot create a publication: run {statement}{options} on its primary"
-            ));
         }
-        Ok(Some(statement + options))
+        self.end
+            .filter(|end| position > *end)
+            .map(|end| format!("it was read up to {position}, and ends at {end}"))
+    }
+
+    /// The command that makes a slot for one snapshot, which ends with its connection.
+    pub(super) fn temporary_slot_command(&self, run_id: &str) -> String {
+        let name: String = run_id.chars().filter(char::is_ascii_alphanumeric).collect();
+        let options = if self.version >= 150_000 { "(SNAPSHOT 'export')" } else { "EXPORT_SNAPSHOT" };
+        format!("CREATE_REPLICATION_SLOT ottla_{name} TEMPORARY LOGICAL pgoutput {options}")
     }
 
     fn slot_command(&self, settings: &Settings) -> String {
@@ -244,12 +267,15 @@ impl ServerFacts {
         format!("CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput {options}")
     }
 
-    /// The command that begins streaming. The server goes on where the slot says, and sends whole transactions.
-    pub fn stream_command(&self, settings: &Settings) -> String {
-        let publication = literal(&quoted(&settings.publication));
+    /// The command that begins streaming. The server sends whole transactions, from the anchor on unless its slot is further.
+    pub fn stream_command(&self, settings: &Settings, position: &Position, has_inserts: bool) -> String {
+        let (names, start) = (
+            publication::names(settings, has_inserts),
+            position.anchor.map_or(Lsn::INVALID, |anchor| anchor.lsn),
+        );
         let messages = if self.version >= 140_000 { ", messages 'true'" } else { "" };
         format!(
-            "START_REPLICATION SLOT {} LOGICAL 0/0 (proto_version '1', publication_names {publication}{messages})",
+            "START_REPLICATION SLOT {} LOGICAL {start} (proto_version '1', publication_names {names}{messages})",
             quoted(&settings.slot)
         )
     }
@@ -257,8 +283,6 @@ impl ServerFacts {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Oid;
-    use super::super::pgoutput::Identity;
     use super::super::settings::test_settings;
     use super::*;
 
@@ -282,22 +306,21 @@ mod tests {
 
     #[track_caller]
     fn stops(facts: &ServerFacts, stored: Option<&Position>, sentence: &str) {
-        let error = facts.plan(&test_settings(&[]), stored, &[]).unwrap_err();
+        let error = facts.plan(&test_settings(&[]), stored, None).unwrap_err();
         assert!(error.contains(sentence), "{error}");
     }
 
     #[test]
-    fn first_start_makes_publication_slot_and_snapshot() {
-        let plan = server().plan(&test_settings(&[]), None, &[]).unwrap();
-        assert_eq!(plan.publication.unwrap(), "CREATE PUBLICATION \"dbz_publication\" FOR ALL TABLES");
+    fn first_start_makes_slot_and_snapshot() {
+        let plan = server().plan(&test_settings(&[]), None, None).unwrap();
         let command = "CREATE_REPLICATION_SLOT \"debezium\" LOGICAL pgoutput (SNAPSHOT 'export')";
         assert_eq!((plan.slot.as_deref(), plan.has_snapshot), (Some(command), true));
     }
 
     #[test]
     fn later_start_goes_on() {
-        let facts = ServerFacts { slot: slot(5), publication: Some(None), ..server() };
-        let plan = facts.plan(&test_settings(&[]), Some(&stored(5)), &[]).unwrap();
+        let facts = ServerFacts { slot: slot(5), ..server() };
+        let plan = facts.plan(&test_settings(&[]), Some(&stored(5)), None).unwrap();
         assert_eq!(plan, Plan { keeps_position: true, ..Plan::default() });
     }
 
@@ -307,19 +330,25 @@ mod tests {
     }
 
     #[test]
-    fn publication_without_the_tables_stops() {
-        let (schema, name) = ("public".into(), "orders".into());
-        let (id, identity) = (Oid(1), Identity::Default);
-        let orders = Relation { id, schema, name, identity, columns: Vec::new() };
-        let publish =
-            |table: &str| ServerFacts { publication: Some(Some(vec![table.to_owned()])), ..server() };
-        let plan = |table| publish(table).plan(&test_settings(&[]), None, std::slice::from_ref(&orders));
-        assert!(plan("public.orders").is_ok());
-        let error = plan("public.other").unwrap_err();
-        assert!(
-            error.contains("ALTER PUBLICATION \"dbz_publication\" ADD TABLE \"public\".\"orders\""),
-            "{error}"
-        );
+    fn log_that_went_back_stops() {
+        let restored = ServerFacts { slot: slot(3), timeline: 1, end: Some(Lsn(4)), ..server() };
+        stops(&restored, Some(&stored(5)), "it was read up to 0/5, and ends at 0/4");
+        let forks = Some(forks("1\t0/5\tno recovery target specified\n\n"));
+        let promoted = ServerFacts { timeline: 2, forks, end: Some(Lsn(9)), ..restored };
+        let on = |timeline, commit| Position { timeline, ..stored(commit) };
+        stops(&promoted, Some(&on(Some(1), 6)), "the server has left it at 0/5");
+        stops(&promoted, Some(&on(Some(3), 4)), "does not descend");
+        for fine in [on(Some(1), 5), on(Some(2), 8), on(None, 8)] {
+            assert!(promoted.plan(&test_settings(&[]), Some(&fine), None).unwrap().keeps_position);
+        }
+    }
+
+    #[test]
+    fn initial_only_needs_no_slot() {
+        let settings = test_settings(&[("snapshot.mode", "initial_only")]);
+        let plan = |stored| ServerFacts::default().plan(&settings, stored, None).unwrap();
+        assert_eq!(plan(None), Plan { has_snapshot: true, ..Plan::default() });
+        assert_eq!(plan(Some(&stored(5))), Plan { keeps_position: true, ..Plan::default() });
     }
 
     #[test]
@@ -334,7 +363,7 @@ mod tests {
     #[test]
     fn missing_changes_are_read_again_when_needed() {
         let settings = test_settings(&[("snapshot.mode", "when_needed")]);
-        let plan = server().plan(&settings, Some(&stored(5)), &[]).unwrap();
+        let plan = server().plan(&settings, Some(&stored(5)), None).unwrap();
         assert!(plan.has_snapshot && plan.slot.is_some() && !plan.keeps_position);
     }
 }

@@ -11,9 +11,12 @@ use super::chunk::WaitingChunk;
 use super::event::{EventWriter, MESSAGES, Origin, Whence, table_id};
 use super::incremental::MARK_PREFIX;
 use super::pgoutput::{Datum, Message, Old, Relation, Tuple};
-use super::position::{MessageType, Position};
+use super::position::{Anchor, MessageType, Position};
+use super::proof::Proof;
+use super::reselect::{Lacking, Selected};
 use super::resume::{Progress, Resume};
 use super::settings::Settings;
+use super::start::{went_back, with_remedy};
 use super::table::{ColumnError, Table, TableFacts};
 use super::types::{Form, Oid, Types};
 use super::value::message_content;
@@ -41,11 +44,18 @@ pub struct Stream {
     pub(super) captured: Option<Vec<String>>,
     /// Whether the open transaction has events, or rows of skipped operations alone.
     rows: Rows,
-    /// The end of the last transaction, as long as no record follows it or comes from it.
+    /// The end of the last transaction, as long as no record follows it.
     unsent_commit: Option<Lsn>,
     /// Whether the types were just read for the message at hand.
     has_new_types: bool,
+    /// What the table says of the row at hand, if it was just asked.
+    selected: Option<Selected>,
+    /// Whether the log is the one of the stored position.
+    pub(super) proof: Proof,
 }
+
+/// How streaming finds that the log went back.
+pub(super) const OTHER_TRANSACTIONS: &str = "it has other transactions where the connector has read before";
 
 #[derive(Debug)]
 struct Known {
@@ -66,6 +76,8 @@ pub enum Outcome {
     NeedsTypes,
     /// The shell reads the names of all tables, calls [`Stream::learn_names`] and passes the message again.
     NeedsNames,
+    /// The shell runs this query, calls [`Stream::learn_values`] and passes the message again.
+    NeedsValues(String),
 }
 
 /// Why the task must stop.
@@ -85,6 +97,9 @@ pub enum StreamError {
     /// A row without its table.
     #[error("the server sent a row of table {0} before its columns")]
     UnknownTable(Oid),
+    /// The log is not the one of the stored position.
+    #[error("{}", with_remedy(&went_back(OTHER_TRANSACTIONS)))]
+    OtherLog,
 }
 
 impl Stream {
@@ -107,6 +122,8 @@ impl Stream {
             rows: Rows::None,
             unsent_commit: None,
             has_new_types: false,
+            selected: None,
+            proof: Proof::Complete,
         }
     }
 
@@ -124,8 +141,15 @@ impl Stream {
         let records = match message {
             Message::Relation(relation) => return Ok(Outcome::NeedsTable(relation.clone())),
             Message::Type { .. } => Vec::new(),
-            Message::Begin { final_lsn, committed, xid } => self.begin(start, *final_lsn, *committed, *xid),
-            Message::Commit { committed, .. } => self.commit(start, *committed),
+            Message::Begin { final_lsn, committed, xid } => {
+                self.proof.begin(Anchor { lsn: *final_lsn, committed: Some(*committed) });
+                self.check_proof()?;
+                self.begin(start, *final_lsn, *committed, *xid)
+            }
+            Message::Commit { committed, .. } => {
+                self.proof.pass(start);
+                self.commit(start, *committed)
+            }
             Message::Origin { lsn, name } => {
                 self.origin = Origin { name: Some(name.clone()), lsn: Some(*lsn) };
                 Vec::new()
@@ -155,14 +179,18 @@ impl Stream {
     /// # Errors
     ///
     /// Two columns differ in capitals only.
-    pub fn learn_table(&mut self, relation: Relation, facts: TableFacts) -> Result<(), StreamError> {
+    pub fn learn_table(&mut self, relation: Relation, mut facts: TableFacts) -> Result<(), StreamError> {
+        // The catalogue has forgotten a table that was dropped since.
+        if let Some(known) = self.tables.get(&relation.id).filter(|_| facts.columns.is_empty()) {
+            facts = known.facts.clone();
+        }
         // The table may have other columns now.
         if let Some(waiting) =
             self.chunk.as_mut().filter(|waiting| waiting.chunk.table.relation.id == relation.id)
         {
             waiting.chunk.window.spoil();
         }
-        let table = self.make_table(&relation, &facts)?;
+        let table = make_table(&relation, &facts, &self.types, &self.settings)?;
         self.tables.insert(relation.id, Known { relation, facts, table });
         Ok(())
     }
@@ -186,6 +214,11 @@ impl Stream {
         self.captured = Some(names);
     }
 
+    /// Takes the answer to the query for the values that an update lacks.
+    pub fn learn_values(&mut self, selected: Selected) {
+        self.selected = Some(selected);
+    }
+
     /// A table whose changes become events.
     pub fn table(&self, id: Oid) -> Option<Arc<Table>> {
         self.tables.get(&id)?.table.clone()
@@ -198,19 +231,31 @@ impl Stream {
 
     /// A keepalive's position covers other databases, idle tables and rows that are left out. Once all before it is handled, it can be
     /// stored and then confirmed, so that the server may delete its log.
-    pub fn keepalive(&mut self, end: Lsn) -> Option<SourceOffset> {
-        if self.is_in_transaction || self.position.commit.is_some_and(|commit| end <= commit) {
-            return None;
+    ///
+    /// # Errors
+    ///
+    /// The log is not the one of the stored position.
+    pub fn keepalive(&mut self, end: Lsn) -> Result<Option<SourceOffset>, StreamError> {
+        self.proof.pass(end);
+        self.check_proof()?;
+        let passed = self.position.commit.max(self.position.anchor.map(|anchor| anchor.lsn));
+        if self.is_in_transaction || passed.is_some_and(|passed| end <= passed) {
+            return Ok(None);
         }
         let named = self.position.last_commit;
         self.done_until(end);
+        self.unsent_commit = None;
         // Events name the last real commit, as Debezium's do.
         self.position.last_commit = named;
         self.position.message = Some(MessageType::Commit);
-        Some(self.position.write())
+        Ok(Some(self.position.write()))
     }
 
-    /// The end of the last transaction, if it had no records and none came since. Busy tables that are left out can fill the log, so
+    const fn check_proof(&self) -> Result<(), StreamError> {
+        if matches!(self.proof, Proof::Failed) { Err(StreamError::OtherLog) } else { Ok(()) }
+    }
+
+    /// The end of the last transaction, if no record came since: those of the transaction itself lie before its end. Busy tables that are left out can fill the log, so
     /// that no keepalive is found between two transactions.
     pub fn unsent_commit(&mut self) -> Option<SourceOffset> {
         let end = self.unsent_commit.take();
@@ -224,31 +269,6 @@ impl Stream {
         self.writer.heartbeat(&self.position, now)
     }
 
-    pub(super) fn make_table(
-        &self,
-        relation: &Relation,
-        facts: &TableFacts,
-    ) -> Result<Option<Arc<Table>>, StreamError> {
-        let name = relation.full_name();
-        if !self.settings.wants_table(&relation.schema, &relation.name) {
-            return Ok(None);
-        }
-        let mut names: Vec<_> = relation.columns.iter().map(|column| column.name.to_lowercase()).collect();
-        names.sort_unstable();
-        if let Some([column, _]) = names.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(StreamError::SameColumns { table: name, column: column.as_str().into() });
-        }
-        let table = Table::new(relation, facts, &self.types, &self.settings);
-        for column in table.left_out(relation) {
-            tracing::warn!(
-                table = name,
-                column,
-                "events lack this column: Debezium's format has no place for its type"
-            );
-        }
-        Ok(Some(Arc::new(table)))
-    }
-
     fn begin(&mut self, start: Lsn, final_lsn: Lsn, committed: Timestamp, xid: u32) -> Vec<SourceRecord> {
         self.is_in_transaction = true;
         self.rows = Rows::None;
@@ -257,6 +277,7 @@ impl Stream {
         if self.resume.begin(final_lsn, xid.into()) {
             return Vec::new();
         }
+        self.position.anchor = Some(Anchor { lsn: final_lsn, committed: Some(committed) });
         if self.resume.is_cut() {
             // The stored position counts until a new row comes.
             self.position.time = Some(committed);
@@ -294,7 +315,6 @@ impl Stream {
                 record.source_offset = Arc::new(self.position.write());
             }
         }
-        self.unsent_commit = Some(start).filter(|_| self.rows != Rows::Sent);
         records
     }
 
@@ -315,6 +335,10 @@ impl Stream {
             return Vec::new();
         }
         let transaction = self.position.transaction.filter(|_| is_transactional);
+        if is_transactional {
+            // The row behind it can have the same position.
+            self.count_row(start);
+        }
         self.at(start, transaction, None, MessageType::Message);
         self.rows = Rows::Sent;
         if !is_transactional {
@@ -340,6 +364,22 @@ impl Stream {
             return Ok(Outcome::NeedsTypes);
         }
         self.has_new_types = false;
+        self.allow_nulls(relation, row)?;
+        let known = self.tables.get(&relation).ok_or(StreamError::UnknownTable(relation))?;
+        let filled;
+        let mut row = row;
+        if let (Row::Update(old, new), Some(table)) = (row, &known.table)
+            && !self.resume.is_done()
+            && !self.settings.events.skipped.contains('u')
+            && let Some(lacking) = Lacking::of(&known.relation, table, (row.before(), new), &self.settings)
+        {
+            let selected = self.selected.take();
+            if let Some(statement) = lacking.statement().filter(|_| selected.is_none()) {
+                return Ok(Outcome::NeedsValues(statement));
+            }
+            filled = lacking.filled(selected, &self.settings);
+            row = Row::Update(old, &filled);
+        }
         let signal = if let Row::Insert(new) = row { self.signal(&known.relation, new) } else { None };
         if signal.is_some() && self.captured.is_none() {
             return Ok(Outcome::NeedsNames);
@@ -383,6 +423,22 @@ impl Stream {
         Ok(Outcome::Records(records))
     }
 
+    /// The catalogue is newer than the row, whose nulls must not become defaults.
+    fn allow_nulls(&mut self, relation: Oid, row: Row<'_>) -> Result<(), StreamError> {
+        let (Some(Known { relation, facts, table: Some(table) }), Some(new)) =
+            (self.tables.get(&relation), row.after())
+        else {
+            return Ok(());
+        };
+        let nulls: Vec<_> = table.unexpected_nulls(new).collect();
+        if nulls.is_empty() {
+            return Ok(());
+        }
+        let mut facts = facts.clone();
+        facts.columns.iter_mut().for_each(|column| column.is_nullable |= nulls.contains(&&column.name));
+        self.learn_table(relation.clone(), facts)
+    }
+
     fn skip(&mut self) {
         if self.rows == Rows::None {
             self.rows = Rows::Skipped;
@@ -424,6 +480,15 @@ impl Stream {
     fn changes(&self, table: &Table, row: Row<'_>) -> Result<Vec<Change>, StreamError> {
         let settings = &self.settings;
         let (old, new) = (row.before(), row.after());
+        if !table.has_logged_key && matches!(row.old(), Some(Old::Key(_))) {
+            let name = table_id(table);
+            let text = format!(
+                "{name}: a delete was sent without its row's key, which the replica identity lacks: set that to FULL, empty the \
+                 copies, and run ottla connector snapshot {} {name}",
+                settings.connector
+            );
+            settings.warnings.incident(format!("unlogged-key:{name}"), text);
+        }
         let before = old.map(|old| table.values(old, None, settings)).transpose()?;
         let after = new.map(|new| table.values(new, old, settings)).transpose()?;
         let (before, after) = (before.as_deref(), after.as_deref());
@@ -465,6 +530,17 @@ impl Stream {
         }
         let skipped = &self.settings.events.skipped;
         if skipped.contains('t') {
+            let known =
+                relations.iter().filter_map(|id| self.tables.get(id)).filter(|known| known.table.is_some());
+            for Known { relation, .. } in known.filter(|_| !self.resume.is_done()) {
+                let table = relation.full_name();
+                let text = format!(
+                    "{table} was emptied by TRUNCATE, which skipped.operations leaves out, so topic and copies keep the old rows: \
+                     empty the copies, run ottla connector snapshot {} {table}, and set skipped.operations=none",
+                    self.settings.connector
+                );
+                self.settings.warnings.incident(format!("truncate:{table}"), text);
+            }
             // Debezium names the commits of skipped truncates, but only if no other operation is skipped.
             if skipped != "t" {
                 self.skip();
@@ -512,6 +588,7 @@ impl Stream {
         self.position.commit = Some(lsn);
         self.position.last_commit = Some(lsn);
         self.position.rows = 0;
+        self.unsent_commit = Some(lsn);
     }
 
     /// Counts rows at one position: a COPY writes many there.
@@ -519,6 +596,24 @@ impl Stream {
         let is_same = self.position.rows > 0 && self.position.lsn == Some(lsn);
         self.position.rows = if is_same { self.position.rows + 1 } else { 1 };
     }
+}
+
+/// A table with these columns; none if the lists leave it out.
+pub(super) fn make_table(
+    relation: &Relation,
+    facts: &TableFacts,
+    types: &Types,
+    settings: &Settings,
+) -> Result<Option<Arc<Table>>, StreamError> {
+    if !settings.wants_table(&relation.schema, &relation.name) {
+        return Ok(None);
+    }
+    let mut names: Vec<_> = relation.columns.iter().map(|column| column.name.to_lowercase()).collect();
+    names.sort_unstable();
+    if let Some([column, _]) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+        return Err(StreamError::SameColumns { table: relation.full_name(), column: column.as_str().into() });
+    }
+    Ok(Some(Arc::new(Table::new(relation, facts, types, settings))))
 }
 
 /// What became of the rows of a transaction.
@@ -613,8 +708,8 @@ mod tests {
     }
 
     fn facts() -> TableFacts {
-        let id = ColumnFacts { name: "id".into(), is_nullable: false, default: None };
-        TableFacts { columns: vec![id], key: vec!["id".into()] }
+        let id = ColumnFacts { name: "id".into(), ..ColumnFacts::default() };
+        TableFacts { columns: vec![id], key: vec!["id".into()], ..TableFacts::default() }
     }
 
     fn stream(more: &[(&str, &str)], position: Position) -> Stream {
@@ -764,11 +859,11 @@ mod tests {
     fn keepalive_moves_the_position_between_transactions_only() {
         let mut stream = stream(&[], Position::default());
         handle(&mut stream, &[(10, begin(20, 7)), (10, insert("1"))]);
-        assert_eq!(stream.keepalive(Lsn(50)), None);
+        assert_eq!(stream.keepalive(Lsn(50)), Ok(None));
         handle(&mut stream, &[(21, commit(20))]);
-        let offset = stream.keepalive(Lsn(50)).unwrap();
+        let offset = stream.keepalive(Lsn(50)).unwrap().unwrap();
         assert_eq!(offset.get("lsn_commit"), Some(&Value::Int64(50)));
-        assert_eq!(stream.keepalive(Lsn(50)), None);
+        assert_eq!(stream.keepalive(Lsn(50)), Ok(None));
     }
 
     #[test]
@@ -791,7 +886,7 @@ mod tests {
         handle(&mut stream, &[(41, commit(40)), (50, begin(60, 9)), (50, insert("1"))]);
         assert_eq!(stream.unsent_commit(), None);
         handle(&mut stream, &[(61, commit(60)), (70, begin(80, 10))]);
-        assert_eq!(stream.unsent_commit(), None);
+        assert_eq!(Position::read(&stream.unsent_commit().unwrap()).commit, Some(Lsn(61)));
     }
 
     #[test]
@@ -815,13 +910,15 @@ mod tests {
     /// A stream with a signal table, and two rows of another table that wait for the mark `m`.
     fn waiting() -> Stream {
         let mut stream = stream(&[("signal.data.collection", "public.signals")], Position::default());
-        let signals = Relation { id: SIGNALS, name: "signals".into(), ..relation() };
+        let mut signals = Relation { id: SIGNALS, name: "signals".into(), ..relation() };
+        signals.columns[0].type_id = Oid(25);
         stream.learn_table(signals, TableFacts::default()).unwrap();
         let data = r#"{"data-collections": ["public.orders"]}"#.to_owned();
         let signal = RawSignal { id: "1".into(), kind: "execute-snapshot".into(), data };
         stream.position.requests.handle(&signal, &["public.orders".to_owned()]);
         stream.position.requests.begin_table(vec!["2".into()]);
-        let table = ChunkTable::new(relation(), stream.table(ORDERS).unwrap(), &["id".into()]).unwrap();
+        let table = ChunkTable::new(relation(), stream.table(ORDERS).unwrap(), String::new(), &["id".into()])
+            .unwrap();
         let rows = ["1", "2"].map(|id| table.row(vec![Some(id.into()), None]));
         let before = stream.position.requests.progress().cloned().unwrap();
         let chunk =
@@ -855,6 +952,98 @@ mod tests {
         let mark = Message::Insert { relation: SIGNALS, new: mark };
         let seen = handle(&mut stream, &[(10, begin(20, 7)), (10, mark), (21, commit(20))]);
         assert_eq!(seen, ["r 1", "r 2", "c 0"]);
+    }
+
+    /// The key and the new row of the last record that a message makes.
+    fn last(stream: &mut Stream, message: &Message) -> (Vec<Value>, Vec<Value>) {
+        let Outcome::Records(mut records) = stream.handle(Lsn(1), message, Timestamp(9)).unwrap() else {
+            panic!("needs the catalogue");
+        };
+        let record = records.pop().unwrap().record;
+        let values = |value: Option<&Value>| {
+            value.and_then(Value::as_struct).map(|row| row.values().to_vec()).unwrap_or_default()
+        };
+        (
+            values(Some(&record.key.value)),
+            values(record.value.value.as_struct().and_then(|event| event.get("after"))),
+        )
+    }
+
+    #[test]
+    fn key_is_the_replica_identity_of_its_time() {
+        let mut stream = stream(&[], Position::default());
+        let mut indexed = Relation { identity: Identity::Index, ..relation() };
+        indexed.columns.iter_mut().for_each(|column| column.is_identity = !column.is_identity);
+        stream.learn_table(indexed, facts()).unwrap();
+        let old = Old::Key(Tuple(vec![Datum::Null, Datum::Text("b".into())]));
+        assert_eq!(last(&mut stream, &Message::Delete { relation: ORDERS, old }).0, ["b".into()]);
+        stream.learn_table(relation(), TableFacts { key: vec!["renamed".into()], ..facts() }).unwrap();
+        assert_eq!(last(&mut stream, &insert("5")).0, [5.into()]);
+    }
+
+    #[test]
+    fn null_stays_in_a_column_that_forbids_it_by_now() {
+        let mut stream = stream(&[], Position::default());
+        let mut facts = facts();
+        facts.columns.push(ColumnFacts { name: "note".into(), ..ColumnFacts::default() });
+        stream.learn_table(relation(), facts).unwrap();
+        assert_eq!(last(&mut stream, &insert("5")).1, [5.into(), Value::Null]);
+    }
+
+    #[test]
+    fn large_value_of_a_new_key_is_selected_or_named() {
+        let old = Some(Old::Key(tuple("1", Datum::Null)));
+        let update = Message::Update { relation: ORDERS, old, new: tuple("2", Datum::Unchanged) };
+        let mut consistent = stream(&[("ottla.events", "consistent")], Position::default());
+        let query =
+            r#"SELECT "note" FROM "public"."orders" WHERE "id" = '2' ORDER BY tableoid <> 100 LIMIT 1"#;
+        assert_eq!(
+            consistent.handle(Lsn(1), &update, Timestamp(9)),
+            Ok(Outcome::NeedsValues(query.to_owned()))
+        );
+        consistent.learn_values(Selected::Values(vec![Some("long".into())]));
+        assert_eq!(last(&mut consistent, &update).1, [2.into(), "long".into()]);
+        assert_eq!(consistent.settings.warnings.texts(), [""; 0]);
+        let mut plain = stream(&[], Position::default());
+        last(&mut plain, &update);
+        assert!(plain.settings.warnings.texts()[0].starts_with("public.orders.note: "));
+    }
+
+    #[test]
+    fn large_value_without_placeholder_is_selected_or_named() {
+        let mut stream = stream(&[], Position::default());
+        let mut relation = relation();
+        relation.columns[1].type_id = Oid(1700);
+        stream.learn_table(relation, facts()).unwrap();
+        let update = Message::Update { relation: ORDERS, old: None, new: tuple("2", Datum::Unchanged) };
+        assert!(matches!(stream.handle(Lsn(1), &update, Timestamp(9)), Ok(Outcome::NeedsValues(_))));
+        stream.learn_values(Selected::Gone);
+        last(&mut stream, &update);
+        assert!(stream.settings.warnings.texts()[0].starts_with("public.orders.note: an event has null"));
+    }
+
+    #[test]
+    fn skipped_truncate_is_an_incident() {
+        let mut stream = stream(&[], Position::default());
+        handle(&mut stream, &[(10, begin(20, 7)), (10, Message::Truncate { relations: vec![ORDERS] })]);
+        assert!(stream.settings.warnings.texts()[0].starts_with("public.orders was emptied by TRUNCATE"));
+    }
+
+    #[test]
+    fn row_behind_a_message_at_its_position_comes_once() {
+        let message = Message::Emitted {
+            is_transactional: true,
+            lsn: Lsn(12),
+            prefix: "p".into(),
+            content: Default::default(),
+        };
+        let transaction = [(10, begin(20, 7)), (12, message), (12, insert("1")), (21, commit(20))];
+        let mut first = stream(&[], Position { system: Some("7".into()), ..Position::default() });
+        handle(&mut first, &transaction[..3]);
+        assert_eq!(
+            handle(&mut stream(&[], Position::read(&first.position().write())), &transaction),
+            [""; 0]
+        );
     }
 
     #[test]

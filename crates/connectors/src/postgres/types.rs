@@ -6,7 +6,7 @@ use std::fmt;
 use bytestring::ByteString;
 
 /// The number of a type or table in the catalogue.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Oid(pub u32);
 
 impl fmt::Display for Oid {

@@ -53,6 +53,11 @@ impl ConnectionError {
         Self::Protocol(format!("a message '{}' has no place here", tag.escape_ascii()))
     }
 
+    /// Whether the server reported this `SQLSTATE`.
+    pub fn has_code(&self, code: &str) -> bool {
+        self.server().is_some_and(|error| error.code == code)
+    }
+
     /// The error that the server reported, if it did.
     pub const fn server(&self) -> Option<&ServerError> {
         match self {

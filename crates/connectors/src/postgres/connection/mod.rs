@@ -63,17 +63,21 @@ pub(crate) type Message = (u8, Bytes);
 
 /// How long opening and logging in may take.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
-/// The settings that make a server print the same text everywhere, and let it replicate.
-const SESSION: [(&str, &str); 8] = [
+/// The settings that make a server print the same text everywhere.
+const SESSION: [(&str, &str); 6] = [
     ("client_encoding", "UTF8"),
     ("DateStyle", "ISO"),
     ("IntervalStyle", "postgres"),
     ("TimeZone", "UTC"),
     ("bytea_output", "hex"),
     ("extra_float_digits", "3"),
-    ("application_name", "Ottla"),
-    ("replication", "database"),
 ];
+/// A snapshot goes at Kafka's pace, so no limit of the role or database may end it. It must fail rather than miss the rows that a
+/// policy hides. Older servers lack some of the limits.
+const WITHOUT_LIMITS: &str = "SET statement_timeout = 0; SET row_security = off; \
+    SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings \
+    WHERE name IN ('lock_timeout', 'idle_in_transaction_session_timeout', 'idle_session_timeout', 'transaction_timeout')";
+const APPLICATION: &str = "Ottla";
 const READ_BYTES: usize = 64 * 1024;
 
 impl Connection {
@@ -83,7 +87,24 @@ impl Connection {
     ///
     /// The server cannot be reached, its certificate is not trusted, or it refuses the login.
     pub async fn open(address: &Address) -> Result<Self, ConnectionError> {
-        Self::open_session(address, &SESSION).await
+        Self::open_as(address, APPLICATION).await
+    }
+
+    /// The same with the name under which the server lists the connection.
+    pub(super) async fn open_as(address: &Address, application: &str) -> Result<Self, ConnectionError> {
+        Self::open_for_source(address, &[("application_name", application), ("replication", "database")])
+            .await
+    }
+
+    /// The same without replication, which any role may open.
+    pub(super) async fn open_plain(address: &Address) -> Result<Self, ConnectionError> {
+        Self::open_for_source(address, &[("application_name", APPLICATION)]).await
+    }
+
+    async fn open_for_source(address: &Address, more: &[(&str, &str)]) -> Result<Self, ConnectionError> {
+        let mut connection = Self::open_session(address, &[&SESSION, more].concat()).await?;
+        connection.query(WITHOUT_LIMITS).await?;
+        Ok(connection)
     }
 
     /// Opens a connection with settings of its own, and logs in. Without `replication` among them, any role may do so, and

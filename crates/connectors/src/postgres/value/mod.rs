@@ -40,7 +40,7 @@ pub enum ValueError {
     NullElement,
     /// An update left a large value as it was, and its type has no text to say so.
     #[error(
-        "the log lacks large values that an update did not touch; ALTER TABLE … REPLICA IDENTITY FULL adds them"
+        "the log lacks large values that an update did not touch, and the row could not be selected; ALTER TABLE … REPLICA IDENTITY FULL adds them"
     )]
     Unavailable,
 }
@@ -62,6 +62,24 @@ impl Kind {
             Self::Timestamp(digits) => timestamp(text, *digits, modes.time),
             Self::Array { element, .. } => array(text, element, schema, modes),
             _ => self.parsed(text, schema, modes).ok_or(ValueError::Form),
+        }
+    }
+
+    /// What the value for this text loses, with the remedy.
+    pub(crate) fn loss(&self, text: &str, modes: &Modes) -> Option<&'static str> {
+        match self {
+            Self::Array { .. } if text.starts_with("{{") || text.starts_with('[') => Some(
+                "an array with several dimensions or with bounds was sent as a plain list of its elements: store such values as jsonb",
+            ),
+            Self::Interval
+                if modes.interval == IntervalMode::Numeric
+                    && (text.contains("mon") || text.contains("year")) =>
+            {
+                Some(
+                    "an interval was sent in microseconds, with months of average length: set interval.handling.mode=string",
+                )
+            }
+            _ => None,
         }
     }
 
@@ -160,10 +178,17 @@ fn variable_decimal(text: &str, schema: &Arc<Schema>, mode: DecimalMode) -> Resu
     Ok(structure(schema, vec![scale.into(), number.unscaled().into()]))
 }
 
-/// `lc_monetary` puts a currency and separators of thousands around the digits.
+/// `lc_monetary` chooses the currency, the separators and the place of the sign. All digits behind the point are printed.
 fn money(text: &str, modes: &Modes) -> Result<Value, ValueError> {
-    let sign = if text.starts_with(['-', '(']) { "-" } else { "" };
-    let digits: String = text.chars().filter(|c| c.is_ascii_digit() || *c == '.').collect();
+    let sign = if text.contains(['-', '(', '−']) { "-" } else { "" };
+    let mut digits: String = text.chars().filter(char::is_ascii_digit).collect();
+    if let Some(point) = digits
+        .len()
+        .checked_sub(modes.currency_digits.into())
+        .filter(|point| (1..digits.len()).contains(point))
+    {
+        digits.insert(point, '.');
+    }
     match modes.decimal {
         DecimalMode::Precise => {
             let rounded = rounded(&digits, modes.money_digits.into()).ok_or(ValueError::Form)?;
@@ -282,15 +307,34 @@ fn sparse_vector(text: &str, schema: &Arc<Schema>) -> Option<Value> {
     Some(structure(schema, vec![dimensions.trim().parse::<i16>().ok()?.into(), Value::Map(values)]))
 }
 
-/// Arrays within the array have no place in Debezium's schema and become null.
+/// Debezium's schema has one dimension, so the elements of arrays within the array follow each other.
 fn array(text: &str, element: &Kind, schema: &Arc<Schema>, modes: &Modes) -> Result<Value, ValueError> {
     let Type::Array(element_schema) = schema.kind() else { return Err(ValueError::Form) };
     let separator = if *element == Kind::Shape(Shape::Box) { ';' } else { ',' };
     let elements = text::array(text, separator).ok_or(ValueError::Form)?;
     let value = |element_text: &Element| match element_text {
         Element::Text(text) => element.value(text, element_schema, modes),
-        Element::Null | Element::Nested if element_schema.is_optional() => Ok(Value::Null),
-        Element::Null | Element::Nested => Err(ValueError::NullElement),
+        Element::Null if element_schema.is_optional() => Ok(Value::Null),
+        Element::Null => Err(ValueError::NullElement),
     };
     elements.iter().map(value).collect::<Result<Vec<_>, _>>().map(Value::Array)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn money_is_read_in_each_locale() {
+        for (text, currency_digits, expected) in [
+            ("$1,234.56", 2, "1234.56"),
+            ("-1.234,56 €", 2, "-1234.56"),
+            ("kr. 0,05-", 2, "-0.05"),
+            ("(¥1,234)", 0, "-1234"),
+            ("1.234 KD", 3, "1.234"),
+        ] {
+            let modes = Modes { decimal: DecimalMode::String, currency_digits, ..Modes::default() };
+            assert_eq!(money(text, &modes), Ok(expected.into()));
+        }
+    }
 }

@@ -19,6 +19,8 @@ pub struct Modes {
     pub hstore: HstoreMode,
     /// `money.fraction.digits`
     pub money_digits: u16,
+    /// How many digits the server's `lc_monetary` has behind the point.
+    pub currency_digits: u16,
     /// `include.unknown.datatypes`
     pub includes_unknown: bool,
     /// `unavailable.value.placeholder`
@@ -45,6 +47,13 @@ choices! {
     }
 }
 
+impl Modes {
+    /// Whether events have fewer digits of money than the server.
+    pub(crate) fn rounds_money(&self) -> bool {
+        self.decimal == DecimalMode::Precise && self.money_digits < self.currency_digits
+    }
+}
+
 impl Default for Modes {
     fn default() -> Self {
         Self {
@@ -54,6 +63,7 @@ impl Default for Modes {
             interval: IntervalMode::default(),
             hstore: HstoreMode::default(),
             money_digits: 2,
+            currency_digits: 2,
             includes_unknown: false,
             placeholder: ByteString::from_static("__debezium_unavailable_value"),
         }

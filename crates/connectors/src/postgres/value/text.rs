@@ -7,18 +7,18 @@ use bytestring::ByteString;
 pub(crate) enum Element {
     Null,
     Text(ByteString),
-    /// An array within the array.
-    Nested,
 }
 
-/// Reads `{1,NULL,"x y"}`, also with bounds such as `[0:1]={1,2}`. None if the text is no array.
+/// Reads `{1,NULL,"x y"}`, also with bounds such as `[0:1]={1,2}`. Arrays within it give their elements. None if the text is no array.
 pub(crate) fn array(text: &str, separator: char) -> Option<Vec<Element>> {
     let body = if text.starts_with('[') { text.split_once('=')?.1 } else { text };
     let body = body.strip_prefix('{')?.strip_suffix('}')?;
     let mut elements = Vec::new();
     let mut scanner = Scanner(body);
     while !scanner.0.is_empty() {
+        scanner.0 = scanner.0.trim_start_matches('{');
         elements.push(scanner.element(separator)?);
+        scanner.0 = scanner.0.trim_start_matches('}');
         scanner.skip(separator);
     }
     Some(elements)
@@ -52,10 +52,7 @@ impl Scanner<'_> {
         if self.0.starts_with('"') {
             return self.quoted().map(|text| Element::Text(text.into()));
         }
-        if self.0.starts_with('{') {
-            return self.nested().then_some(Element::Nested);
-        }
-        let end = self.0.find(separator).unwrap_or(self.0.len());
+        let end = self.0.find([separator, '}']).unwrap_or(self.0.len());
         let (text, rest) = self.0.split_at(end);
         self.0 = rest;
         Some(if text == "NULL" { Element::Null } else { Element::Text(text.into()) })
@@ -85,26 +82,6 @@ impl Scanner<'_> {
         }
         None
     }
-
-    /// Skips an array within the array; false if it does not end.
-    fn nested(&mut self) -> bool {
-        let (mut depth, mut is_quoted, mut is_escaped) = (0, false, false);
-        for (at, c) in self.0.char_indices() {
-            match c {
-                _ if is_escaped => is_escaped = false,
-                '\\' => is_escaped = true,
-                '"' => is_quoted = !is_quoted,
-                '{' if !is_quoted => depth += 1,
-                '}' if !is_quoted => depth -= 1,
-                _ => {}
-            }
-            if depth == 0 {
-                self.0 = &self.0[at + 1..];
-                return true;
-            }
-        }
-        false
-    }
 }
 
 #[cfg(test)]
@@ -128,8 +105,8 @@ mod tests {
     }
 
     #[test]
-    fn nested_arrays_are_skipped() {
-        assert_eq!(array(r#"{{1,"}"},{3,4}}"#, ',').unwrap(), [Element::Nested, Element::Nested]);
+    fn nested_arrays_give_their_elements() {
+        assert_eq!(array(r#"{{1,"}"},{3,4}}"#, ',').unwrap(), [text("1"), text("}"), text("3"), text("4")]);
     }
 
     #[test]

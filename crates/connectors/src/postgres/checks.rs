@@ -1,0 +1,91 @@
+//! What the connector does when a user validates, creates or deletes it.
+
+use ottla_connect_core::{Checks, TaskContext, TaskError, Work};
+
+use super::catalog::{self, literal, quoted, text};
+use super::conditions::conditions;
+use super::connection::Connection;
+use super::keys::without_effect;
+use super::pgoutput::Identity;
+use super::prepare::{examine, open, refuse_unreadable};
+use super::publication::{self, Publication, inserts_name};
+use super::settings::Settings;
+use super::source::drop_slot;
+
+pub(super) const CHECKS: Checks = Checks {
+    without_effect: |values| without_effect(values).into_iter().map(str::to_owned).collect(),
+    inspect: Some(inspect),
+    drop_resources: Some(drop_resources),
+};
+
+/// Finds what a start would find, and changes nothing.
+fn inspect(context: TaskContext) -> Work<'static, ()> {
+    Box::pin(async move {
+        let mut settings = Settings::of_task(&context)?;
+        let mut queries = open(&settings).await?;
+        let (server, mut survey) = Box::pin(examine(&mut queries, &mut settings)).await?;
+        let plan = server.plan(&settings, None, None).map_err(TaskError::Stop)?;
+        for table in survey.tables.values_mut().filter(|table| table.is_wanted) {
+            if let Some(identity) =
+                settings.identities.wanted(&table.full_name()).filter(|wanted| *wanted != table.identity)
+            {
+                table.has_identity = match identity {
+                    Identity::Default => !table.facts.primary_key.is_empty(),
+                    other => other != Identity::Nothing,
+                };
+                table.identity = identity;
+            }
+        }
+        // A connector whose slot exists has most likely read its tables already.
+        if plan.has_snapshot && server.slot.is_none() {
+            refuse_unreadable(&survey, &settings)?;
+        }
+        if settings.streams() {
+            (_, survey) = publication::prepare(&survey, &settings, &server).map_err(TaskError::Stop)?;
+        }
+        let types = catalog::read_types(&mut queries).await?;
+        for (key, text) in conditions(&survey, &types, &settings) {
+            settings.warnings.condition(key, text);
+        }
+        Ok(())
+    })
+}
+
+/// Drops the slot, and the publications that the connector has created as its own.
+fn drop_resources(context: TaskContext) -> Work<'static, Vec<String>> {
+    Box::pin(async move {
+        let settings = Settings::of_task(&context)?;
+        let mut queries = Connection::open_plain(&settings.address).await?;
+        let (slot, mut said) = (&settings.slot, Vec::new());
+        let question = format!(
+            "SELECT database FROM pg_catalog.pg_replication_slots WHERE slot_name = {}",
+            literal(slot)
+        );
+        match queries.query(&question).await?.first().map(|row| text(row, 0)) {
+            None => said.push(format!("The replication slot {slot} does not exist.")),
+            Some(database) if *database != *settings.address.database => {
+                said.push(format!(
+                    "The replication slot {slot} stays, since it belongs to another database."
+                ));
+            }
+            Some(_) => {
+                drop_slot(&mut queries, slot).await?;
+                said.push(format!("The replication slot {slot} is dropped."));
+            }
+        }
+        for name in [settings.publication.clone(), inserts_name(&settings.publication)] {
+            let statement = format!("DROP PUBLICATION {}", quoted(&name));
+            match Publication::read(&mut queries, &name).await? {
+                Some(found) if found.is_own(&settings) && found.is_owned => {
+                    queries.query(&statement).await?;
+                    said.push(format!("The publication {name} is dropped."));
+                }
+                Some(_) => said.push(format!(
+                    "The publication {name} stays. Unless others read it, let its owner run: {statement};"
+                )),
+                None => {}
+            }
+        }
+        Ok(said)
+    })
+}

@@ -1,0 +1,183 @@
+//! The shell that looks at the catalogue while changes go on: it publishes new tables, and keeps the warnings true.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use ottla_connect_core::{TaskError, Warnings};
+
+use super::catalog::{self, oid};
+use super::conditions::conditions;
+use super::connection::{Connection, ConnectionError};
+use super::memory::{Gap, Harm, Memory};
+use super::publication::corrections;
+use super::settings::Settings;
+use super::source::{Phase, PostgresSource};
+use super::start::ServerFacts;
+use super::survey::{Listed, Survey};
+use super::types::Oid;
+
+/// The least and the longest time between two looks.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// In between, the pause is so many times as long as a look takes, so that a large catalogue costs the server little.
+const PAUSE_FACTOR: u32 = 30;
+
+/// Neither changes nor the application's writes wait longer for a lock that a look needs.
+const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL lock_timeout = '200ms'";
+const LOCK_TIMEOUT: &str = "55P03";
+
+/// What is known of the tables.
+#[derive(Debug)]
+pub(super) struct Watch {
+    pub(super) memory: Memory,
+    /// Whether the runtime has got this memory.
+    pub(super) is_stored: bool,
+    /// When to look next.
+    pub(super) due: Instant,
+    survey: Option<Survey>,
+    /// The keys of the conditions that are shown.
+    shown: BTreeSet<String>,
+}
+
+impl Watch {
+    pub(super) fn new() -> Self {
+        Self {
+            memory: Memory::default(),
+            is_stored: true,
+            due: Instant::now(),
+            survey: None,
+            shown: BTreeSet::new(),
+        }
+    }
+
+    /// Shows these conditions in place of the last ones.
+    pub(super) fn show(&mut self, conditions: BTreeMap<String, String>, warnings: &Warnings) {
+        for ended in self.shown.iter().filter(|key| !conditions.contains_key(*key)) {
+            warnings.end_condition(ended);
+        }
+        self.shown = conditions.keys().cloned().collect();
+        conditions.into_iter().for_each(|(key, text)| warnings.condition(key, text));
+    }
+}
+
+impl PostgresSource {
+    /// Looks at the catalogue. A look that the server refuses, as during a migration, is left out.
+    pub(super) async fn watch(&mut self) -> Result<(), TaskError> {
+        let start = Instant::now();
+        match self.look().await {
+            Ok(()) => self.settings.warnings.end_condition("catalogue"),
+            Err(ConnectionError::Server(error)) => {
+                // After a fatal error, that error is the cause.
+                if self.queries.query("ROLLBACK").await.is_err() {
+                    return Err(ConnectionError::Server(error).into());
+                }
+                if error.code != LOCK_TIMEOUT {
+                    let text = format!(
+                        "new and altered tables go unnoticed, since the catalogue cannot be read: {error}"
+                    );
+                    self.settings.warnings.condition("catalogue", text);
+                }
+            }
+            Err(error) => return Err(error.into()),
+        }
+        self.watch.due = Instant::now() + (start.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+        Ok(())
+    }
+
+    async fn look(&mut self) -> Result<(), ConnectionError> {
+        let (queries, settings) = (&mut self.queries, &*self.settings);
+        queries.query(BEGIN).await?;
+        let mut survey = Survey::read(queries, settings, self.server.version).await?;
+        queries.query("COMMIT").await?;
+        let is_corrected = correct(queries, &survey, settings, &self.server).await?;
+        if !is_corrected && self.watch.survey.as_ref() == Some(&survey) {
+            return Ok(());
+        }
+        queries.query(BEGIN).await?;
+        if is_corrected {
+            survey = Survey::read(queries, settings, self.server.version).await?;
+        }
+        let types = catalog::read_types(queries).await?;
+        let (memory, gaps) = self.watch.memory.after(&survey, settings);
+        let filled = filled_tables(queries, &survey, &gaps).await?;
+        queries.query("COMMIT").await?;
+        self.watch.show(conditions(&survey, &types, settings), &settings.warnings);
+        for gap in gaps.iter().filter(|gap| gap.harm == Harm::Surplus || filled.contains(&gap.table)) {
+            self.close_gap(gap, survey.tables.get(&gap.table));
+        }
+        self.watch.is_stored &= memory == self.watch.memory;
+        (self.watch.memory, self.watch.survey) = (memory, Some(survey));
+        Ok(())
+    }
+
+    /// Reads the table if that mends the gap and the settings allow it, and else tells the user.
+    fn close_gap(&mut self, gap: &Gap, table: Option<&Listed>) {
+        let Gap { kind, harm, cause, .. } = gap;
+        let (settings, name) = (&self.settings, table.map(Listed::full_name).unwrap_or_default());
+        let reads =
+            settings.is_consistent() && settings.takes_snapshots() && settings.wanted.snapshots.wants(&name);
+        let snapshot = format!("ottla connector snapshot {} {name}", settings.connector);
+        let text = match (harm, table, &mut self.phase) {
+            (Harm::Missing, Some(table), Phase::Streaming(streaming)) if reads => {
+                let is_blocking = table.facts.row_key.is_empty() || self.server.version < 140_000;
+                streaming.stream.position.requests.request(&name, is_blocking);
+                if !table.facts.key.is_empty() {
+                    return;
+                }
+                format!(
+                    "{name} has no key and was read while its changes came, so its topic may have rows twice: add a primary key"
+                )
+            }
+            (Harm::Surplus, ..) if *kind == "gone" => {
+                format!("{cause}: its rows stay in that topic and in copies until you delete them")
+            }
+            (Harm::Surplus, ..) => {
+                format!("{cause}: copies may have rows that are gone; empty them, and run {snapshot}")
+            }
+            _ if *kind == "key" => format!("{cause}: create the copies anew, and run {snapshot}"),
+            _ => format!("{cause}: run {snapshot}"),
+        };
+        // The cause is part of the key, so that a second migration does not replace the warning of the first.
+        settings.warnings.incident(format!("{kind}:{cause}"), text);
+    }
+}
+
+/// Makes the connector's own publication list the right tables. Returns whether it has changed.
+pub(super) async fn correct(
+    queries: &mut Connection,
+    survey: &Survey,
+    settings: &Settings,
+    server: &ServerFacts,
+) -> Result<bool, ConnectionError> {
+    let mut has_changed = false;
+    for statements in corrections(survey, settings, server) {
+        match queries.query(&format!("{BEGIN}; {statements}; COMMIT")).await {
+            Ok(_) => has_changed = true,
+            // The table has a warning until a later attempt works.
+            Err(ConnectionError::Server(error)) => {
+                tracing::debug!(%error, statements, "the publication is corrected later");
+                queries.query("ROLLBACK").await?;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(has_changed)
+}
+
+/// The tables with a gap that may have rows.
+async fn filled_tables(
+    queries: &mut Connection,
+    survey: &Survey,
+    gaps: &[Gap],
+) -> Result<BTreeSet<Oid>, ConnectionError> {
+    let tables: Vec<_> = gaps.iter().filter_map(|gap| survey.tables.get(&gap.table)).collect();
+    let leaves: Vec<_> = tables.iter().flat_map(|table| survey.leaves(table)).map(|leaf| leaf.id).collect();
+    let question = format!(
+        "SELECT id FROM pg_catalog.unnest({}) AS id WHERE pg_catalog.pg_relation_size(id) > 0",
+        catalog::oids(&leaves)
+    );
+    let filled: BTreeSet<_> = queries.query(&question).await?.iter().map(|row| oid(row, 0)).collect();
+    let is_filled = |table: &&Listed| survey.leaves(table).iter().any(|leaf| filled.contains(&leaf.id));
+    Ok(tables.into_iter().filter(is_filled).map(|table| table.id).collect())
+}
