@@ -9,6 +9,7 @@ use crate::catalog;
 use crate::file_converters::converters;
 use crate::settings::DECIMAL_FORMAT;
 use crate::short_names::mysql::EXACT_UNSIGNED;
+use crate::short_names::postgres;
 use crate::worker_variables::{KnownVariables, SERVERS};
 
 const CLASS: &str = "connector.class";
@@ -151,6 +152,7 @@ impl ConnectorConfig {
         let writes_decimals =
             known.decimal_format || text(self.settings.get(VALUE_DECIMALS)) == DECIMAL_FORMAT;
         defaults.retain(|(key, _)| writes_decimals || *key != EXACT_UNSIGNED.0);
+        defaults.retain(|(key, _)| postgres::suits(key, &self.settings));
         for (key, value) in defaults {
             self.settings.entry(key).or_insert_with(|| value.into());
         }
@@ -339,6 +341,20 @@ mod tests {
         };
         assert_eq!(switch("debezium-postgres"), Some(json!("false")));
         assert_eq!(switch("io.debezium.connector.postgresql.PostgresConnector"), None);
+    }
+
+    #[test]
+    fn publication_is_the_connectors_own_unless_the_user_chooses_one() {
+        let publication = |setting: &str| {
+            let mut config = ConnectorConfig::of_kind("shop", "debezium-postgres");
+            config.add(setting).unwrap();
+            config.complete(OURS, "");
+            ["publication.name", "publication.autocreate.mode"].map(|key| text(config.settings.get(key)))
+        };
+        assert_eq!(publication("table.include.list=a"), ["debezium_shop", "filtered"]);
+        assert_eq!(publication("publication.autocreate.mode=filtered"), ["debezium_shop", "filtered"]);
+        assert_eq!(publication("publication.name=mine"), ["mine", ""]);
+        assert_eq!(publication("publication.autocreate.mode=disabled"), ["", "disabled"]);
     }
 
     #[test]
