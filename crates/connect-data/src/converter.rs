@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 use crate::error::java_class;
-use crate::json::{JsonConverter, JsonOptions};
+use crate::json::{JsonConverter, JsonOptions, LongNumbers};
 use crate::{DataError, Kind, Schema, SchemaAndValue, Value, header_text, java_text, parse_header};
 
 /// Converts keys, values or headers.
@@ -98,11 +98,27 @@ pub fn converter<'a>(
     let class = full_class(class)?;
     let (_, plain) = CLASSES.iter().find(|(known, _)| *known == class)?;
     Some(match plain {
+        Some(PlainConverter::String) => {
+            check_encoding(setting).map(|()| Box::new(PlainConverter::String) as Box<dyn Converter>)
+        }
         Some(plain) => Ok(Box::new(*plain)),
         None => json_options(setting)
             .and_then(JsonConverter::new)
             .map(|converter| Box::new(converter) as Box<dyn Converter>),
     })
+}
+
+/// `StringConverter` has only UTF-8 here.
+fn check_encoding<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> Result<(), DataError> {
+    for key in ["converter.encoding", "serializer.encoding", "deserializer.encoding"] {
+        let is_utf8 = |name: &str| name.trim().replace('-', "").eq_ignore_ascii_case("utf8");
+        if let Some(name) = setting(key).filter(|name| !is_utf8(name)) {
+            return Err(DataError::new(format!(
+                "{key}={name} needs Java: ottla.runtime=java runs the connector there"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn json_options<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> Result<JsonOptions, DataError> {
@@ -123,7 +139,12 @@ fn json_options<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> Result<JsonOpt
         let expected = "String must be one of (case insensitive): BASE64, NUMERIC";
         value.trim().parse().map_err(|()| invalid("decimal.format", value, expected))
     });
+    let long_numbers = setting(LongNumbers::KEY).map_or(Ok(LongNumbers::Fail), |value| {
+        let expected = "String must be one of (case insensitive): fail, round, text";
+        value.trim().parse().map_err(|()| invalid(LongNumbers::KEY, value, expected))
+    });
     Ok(JsonOptions {
+        long_numbers: long_numbers?,
         schemas_enable: boolean("schemas.enable", default.schemas_enable)?,
         schemas_cache_size: cache_size?,
         schema_content: setting("schema.content").map(str::to_owned),
@@ -301,6 +322,28 @@ mod tests {
         let text = Schema::new(Kind::String).shared();
         let error = plain("ByteArray").write(Some(&text), &"a".into()).unwrap_err();
         assert_eq!(error.to_string(), "Invalid schema type for ByteArrayConverter: STRING");
+    }
+
+    #[test]
+    fn encodings_other_than_utf8() {
+        let made = |name| converter("String", |key| (key == "converter.encoding").then_some(name)).unwrap();
+        assert!(made("UTF-8").is_ok());
+        assert!(made("ISO-8859-1").err().unwrap().to_string().contains("needs Java"));
+    }
+
+    #[test]
+    fn long_numbers_without_schemas() {
+        let read = |mode: Option<&'static str>| {
+            let setting = |key: &str| match key {
+                "schemas.enable" => Some("false"),
+                _ => mode.filter(|_| key == LongNumbers::KEY),
+            };
+            let mut converter = converter("Json", setting).unwrap().unwrap();
+            converter.read(Some(&Bytes::from_static(b"1.000000000000000001"))).map(|read| read.value)
+        };
+        assert!(read(None).unwrap_err().to_string().contains("ottla.long.numbers=text"));
+        assert_eq!(read(Some("text")), Ok("1.000000000000000001".into()));
+        assert_eq!(read(Some("round")), Ok(1.0.into()));
     }
 
     #[test]

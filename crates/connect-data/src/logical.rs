@@ -40,6 +40,49 @@ impl Logical {
     }
 }
 
+/// What the numbers of a time count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeUnit {
+    /// Days.
+    Days,
+    /// Seconds.
+    Seconds,
+    /// Milliseconds.
+    Milliseconds,
+    /// Microseconds.
+    Microseconds,
+    /// Nanoseconds.
+    Nanoseconds,
+}
+
+impl TimeUnit {
+    /// The unit that the name of a schema tells, if it is one of Connect's or Debezium's.
+    pub fn of(schema: &Schema) -> Option<Self> {
+        let name = schema.name()?;
+        match name
+            .strip_prefix("io.debezium.time.")
+            .or_else(|| name.strip_prefix("org.apache.kafka.connect.data."))?
+        {
+            "Date" => Some(Self::Days),
+            "Time" | "Timestamp" => Some(Self::Milliseconds),
+            "MicroTime" | "MicroTimestamp" => Some(Self::Microseconds),
+            "NanoTime" | "NanoTimestamp" => Some(Self::Nanoseconds),
+            _ => None,
+        }
+    }
+
+    /// The word in messages and settings.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Days => "days",
+            Self::Seconds => "seconds",
+            Self::Milliseconds => "milliseconds",
+            Self::Microseconds => "microseconds",
+            Self::Nanoseconds => "nanoseconds",
+        }
+    }
+}
+
 /// Connect's schema of decimals with this number of digits behind the point.
 pub fn decimal(scale: i32) -> Schema {
     Schema::new(Kind::Bytes).named(DECIMAL).with_parameter(SCALE, scale.to_string()).versioned(1)

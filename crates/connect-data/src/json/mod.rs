@@ -5,6 +5,7 @@
 //! number that does not fit (cut off), a second value after the first (left out).
 
 pub mod json_schema;
+mod number;
 mod parse;
 mod read;
 mod write;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use self::json_schema::Dialect;
+pub use self::number::LongNumbers;
 use self::parse::{Json, SyntaxError};
 use self::read::Reader;
 use self::write::Writer;
@@ -33,6 +35,8 @@ pub struct JsonOptions {
     pub decimal_format: DecimalFormat,
     /// `replace.null.with.default`: whether the default of a schema takes the place of null.
     pub replace_null_with_default: bool,
+    /// `ottla.long.numbers`. The default here is Java's; [`converter`](crate::converter()) fails unless the setting says otherwise.
+    pub long_numbers: LongNumbers,
 }
 
 impl Default for JsonOptions {
@@ -43,6 +47,7 @@ impl Default for JsonOptions {
             schema_content: None,
             decimal_format: DecimalFormat::Base64,
             replace_null_with_default: true,
+            long_numbers: LongNumbers::Round,
         }
     }
 }
@@ -170,10 +175,20 @@ impl JsonConverter {
 
 /// The value of JSON without a schema, whose maps keep their order.
 pub fn read_in_order(bytes: &Bytes) -> Result<Value, DataError> {
+    in_order(bytes, &JsonOptions::default())
+}
+
+/// As [`read_in_order`], but a number that would lose digits is an error.
+pub fn read_exactly_in_order(bytes: &Bytes) -> Result<Value, DataError> {
+    let options = JsonOptions { long_numbers: LongNumbers::Fail, ..JsonOptions::default() };
+    // No converter is at work, so its settings are no remedy.
+    in_order(bytes, &options).map_err(|error| DataError::new(error.0.trim_end_matches(number::REMEDY)))
+}
+
+fn in_order(bytes: &Bytes, options: &JsonOptions) -> Result<Value, DataError> {
     let text = std::str::from_utf8(bytes).map_err(|error| unreadable(&error.to_string()))?;
     let json = parse::parse(text).map_err(|error| unreadable(&error.to_string()))?;
-    Reader { source: bytes, options: &JsonOptions::default(), sorts_maps: false, dialect: Dialect::Connect }
-        .value(None, &json)
+    Reader { source: bytes, options, sorts_maps: false, dialect: Dialect::Connect }.value(None, &json)
 }
 
 /// The schema that JSON describes, in memory of its own, since it outlives the record.

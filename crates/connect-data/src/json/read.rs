@@ -1,6 +1,7 @@
 //! Reading values and schemas from JSON.
 
 use std::borrow::Cow;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -10,6 +11,7 @@ use bytestring::ByteString;
 
 use super::JsonOptions;
 use super::json_schema::{Dialect, entry_of, is_union, suited};
+use super::number::{self, LongNumbers, is_integral};
 use super::parse::{Json, Member};
 use crate::hash_map::{sort_as_hash_map, with_distinct_keys};
 use crate::logical::{DAY_MS, Logical, decimal_value};
@@ -32,7 +34,10 @@ impl Reader<'_> {
         let Some(schema) = schema else { return self.schemaless(json) };
         let kind = schema.kind();
         if *json == Json::Null {
-            return match schema.default_value().filter(|_| self.options.replace_null_with_default) {
+            // Confluent's converter keeps null only where the schema allows it.
+            let takes_default = self.options.replace_null_with_default
+                || self.dialect == Dialect::JsonSchema && !schema.is_optional();
+            return match schema.default_value().filter(|_| takes_default) {
                 Some(default) => Ok(default.clone()),
                 None if schema.is_optional() => Ok(Value::Null),
                 None => Err(DataError::new(format!("Invalid null value for required {} field", kind.name()))),
@@ -51,8 +56,14 @@ impl Reader<'_> {
             (Kind::Int16, _) => integer(json).map(Value::Int16),
             (Kind::Int32, _) => integer(json).map(Value::Int32),
             (Kind::Int64, _) => integer(json).map(Value::Int64),
-            (Kind::Float32, _) => floating(json).and_then(|text| text.parse().ok()).map(Value::Float32),
-            (Kind::Float64, _) => floating(json).and_then(|text| text.parse().ok()).map(Value::Float64),
+            (Kind::Float32, _) => floating(json, f32::is_finite).map(Value::Float32),
+            (Kind::Float64, Json::Number(text)) if self.would_round(text) => {
+                let (shown, key) = (text.get(..60).unwrap_or(text), LongNumbers::KEY);
+                return Err(DataError::new(format!(
+                    "The number {shown} does not fit into 64 bits; write it as text, or set {key}=round to round it"
+                )));
+            }
+            (Kind::Float64, _) => floating(json, f64::is_finite).map(Value::Float64),
             (Kind::String, Json::String(text)) => Some(Value::String(self.text(text))),
             (Kind::Bytes, Json::String(text)) => {
                 let bytes = STANDARD.decode(&**text);
@@ -79,16 +90,18 @@ impl Reader<'_> {
         })
     }
 
+    /// JSON Schema's `number` has any number of digits, unlike Connect's `double`.
+    fn would_round(&self, text: &str) -> bool {
+        self.dialect == Dialect::JsonSchema
+            && self.options.long_numbers != LongNumbers::Round
+            && !text.parse().is_ok_and(|float| number::is_same(text, float))
+    }
+
     fn schemaless(&self, json: &Json<'_>) -> Result<Value> {
         Ok(match json {
             Json::Null => Value::Null,
             Json::Boolean(value) => Value::Boolean(*value),
-            Json::Number(number) if is_integral(number) => {
-                let out_of_range =
-                    |_| DataError::new(format!("The number {number} does not fit into 64 bits"));
-                Value::Int64(number.parse().map_err(out_of_range)?)
-            }
-            Json::Number(number) => Value::Float64(number.parse().unwrap_or(f64::NAN)),
+            Json::Number(text) => number::value(text, self.options.long_numbers)?,
             Json::String(text) => Value::String(self.text(text)),
             Json::Array(elements) => {
                 Value::Array(elements.iter().map(|json| self.schemaless(json)).collect::<Result<_>>()?)
@@ -315,10 +328,6 @@ fn text_member<'a, 'b>(members: &'a [Member<'b>], name: &str) -> Option<&'a Cow<
     }
 }
 
-fn is_integral(number: &str) -> bool {
-    !number.contains(['.', 'e', 'E'])
-}
-
 /// An integer that fits. Java would cut off what does not.
 fn integer<T: TryFrom<i64>>(json: &Json<'_>) -> Option<T> {
     let Json::Number(number) = json else { return None };
@@ -330,11 +339,11 @@ fn integer<T: TryFrom<i64>>(json: &Json<'_>) -> Option<T> {
     number.try_into().ok()
 }
 
-/// The text of a number, or the word that stands for one that JSON does not have.
-fn floating<'a>(json: &'a Json<'_>) -> Option<&'a str> {
+/// A number within its type's range, or the word that stands for one that JSON does not have.
+fn floating<T: FromStr + Copy>(json: &Json<'_>, is_finite: fn(T) -> bool) -> Option<T> {
     match json {
-        Json::Number(number) => Some(number),
-        Json::String(word) if matches!(&**word, "NaN" | "Infinity" | "-Infinity") => Some(word),
+        Json::Number(number) => number.parse().ok().filter(|number| is_finite(*number)),
+        Json::String(word) if matches!(&**word, "NaN" | "Infinity" | "-Infinity") => word.parse().ok(),
         _ => None,
     }
 }
