@@ -9,6 +9,8 @@
 //! - names of inputs, and their result: `same`, `dropped`, `true` or `false` of a predicate, an exclamation mark
 //!   with the class and the message of an error, or the parts of the record that have changed;
 //! - `schema`, and the text that `$NUMBER$` stands for.
+//!
+//! `fixtures/corrected.tsv` has the cases in which Java's result is wrong: the settings, the name of the input, and the result here.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -25,6 +27,7 @@ const NOW: i64 = 1_788_220_800_000;
 const OFFSET: i64 = 42;
 
 const CASES: &str = include_str!("fixtures/transforms.tsv");
+const CORRECTED: &str = include_str!("fixtures/corrected.tsv");
 
 /// Java's errors for what its classes do not expect. Here they are errors with a cause.
 const BUGS: [&str; 2] = ["!NullPointerException", "!ClassCastException"];
@@ -228,8 +231,10 @@ fn records_are_javas() {
                     cases += 1;
                     let found = result(chain, *is_predicate, &inputs[name]);
                     let is_bug = BUGS.iter().any(|bug| expected.starts_with(bug)) && found.starts_with('!');
-                    if found != expected && !is_bug {
-                        failures.push(format!("{current} {name}\n  here: {found}\n  Java: {expected}"));
+                    let case = format!("{current}\t{name}\t");
+                    let corrected = CORRECTED.lines().find_map(|line| line.strip_prefix(&case));
+                    if found != corrected.unwrap_or(&expected) && !is_bug {
+                        failures.push(format!("{case}{found}\n  Java: {expected}"));
                     }
                 }
             }

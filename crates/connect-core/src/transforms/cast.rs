@@ -180,53 +180,64 @@ fn cast(schema: Option<&Schema>, value: Value, to: &Kind) -> Outcome<Value> {
         },
         Value::String(text) => read(text, to)
             .ok_or_else(|| Failure::data(format!("Value ({text}) was out of range for requested data type"))),
-        Value::Boolean(is_true) => Ok(from_integer(i64::from(*is_true), to)),
-        Value::Float32(number) => Ok(from_float(f64::from(*number), *number, to)),
-        Value::Float64(number) => Ok(from_float(*number, *number as f32, to)),
-        _ => Ok(from_integer(value.as_i64().unwrap_or_default(), to)),
+        Value::Boolean(is_true) => from_integer(i64::from(*is_true), to),
+        Value::Float32(number) => from_float(f64::from(*number), *number, to),
+        Value::Float64(number) => from_float(*number, *number as f32, to),
+        _ => from_integer(value.as_i64().unwrap_or_default(), to),
     }
 }
 
-/// Higher bits are cut off, as Java does.
-const fn from_integer(number: i64, to: &Kind) -> Value {
+/// Java cuts off the higher bits of such a number.
+fn too_large(number: impl std::fmt::Display, to: &Kind) -> Failure {
+    let name = to.name().to_ascii_lowercase();
+    Failure::data(format!("the number {number} does not fit into {name}; choose a wider type, or string"))
+}
+
+fn from_integer(number: i64, to: &Kind) -> Outcome<Value> {
+    let value = match to {
+        Kind::Int8 => number.try_into().map(Value::Int8),
+        Kind::Int16 => number.try_into().map(Value::Int16),
+        Kind::Int32 => number.try_into().map(Value::Int32),
+        Kind::Float32 => Ok(Value::Float32(number as f32)),
+        Kind::Float64 => Ok(Value::Float64(number as f64)),
+        Kind::Boolean => Ok(Value::Boolean(number != 0)),
+        _ => Ok(Value::Int64(number)),
+    };
+    value.map_err(|_| too_large(number, to))
+}
+
+/// An integer is the number without its fraction.
+fn from_float(wide: f64, narrow: f32, to: &Kind) -> Outcome<Value> {
+    const LIMIT: f64 = -(i64::MIN as f64);
     match to {
-        Kind::Int8 => Value::Int8(number as i8),
-        Kind::Int16 => Value::Int16(number as i16),
-        Kind::Int32 => Value::Int32(number as i32),
-        Kind::Float32 => Value::Float32(number as f32),
-        Kind::Float64 => Value::Float64(number as f64),
-        Kind::Boolean => Value::Boolean(number != 0),
-        _ => Value::Int64(number),
+        Kind::Float32 if narrow.is_finite() == wide.is_finite() => Ok(Value::Float32(narrow)),
+        Kind::Float64 => Ok(Value::Float64(wide)),
+        Kind::Boolean if !wide.is_nan() => Ok(Value::Boolean(wide != 0.0)),
+        _ if (-LIMIT..LIMIT).contains(&wide) => from_integer(wide as i64, to),
+        _ => Err(too_large(format_args!("{wide:e}"), to)),
     }
 }
 
-/// Numbers beyond 32 or 64 bits become the nearest integer; then higher bits are cut off.
-const fn from_float(wide: f64, narrow: f32, to: &Kind) -> Value {
-    match to {
-        Kind::Float32 => Value::Float32(narrow),
-        Kind::Float64 => Value::Float64(wide),
-        Kind::Int8 | Kind::Int16 | Kind::Int32 => from_integer(wide as i32 as i64, to),
-        _ => from_integer(wide as i64, to),
-    }
-}
-
-/// The number without its fraction, of which the lowest bits count, or the nearest floating-point number.
+/// The number without its fraction, or the nearest floating-point number.
 pub(super) fn decimal_to(number: &Decimal, to: &Kind) -> Outcome<Value> {
-    let digits = number.to_string();
-    match to {
-        Kind::Float32 => Ok(digits.parse::<f32>().unwrap_or(f32::NAN).into()),
-        Kind::Float64 => Ok(digits.parse::<f64>().unwrap_or(f64::NAN).into()),
+    let text = number.to_string();
+    let unscaled = Decimal::from_unscaled(&number.unscaled(), 0)?.to_string();
+    let value = match to {
+        Kind::Float32 => text.parse().ok().filter(|float: &f32| float.is_finite()).map(Value::Float32),
+        Kind::Float64 => text.parse().ok().filter(|float: &f64| float.is_finite()).map(Value::Float64),
+        Kind::Boolean => Some(Value::Boolean(unscaled != "0")),
         _ => {
-            let digits = Decimal::from_unscaled(&number.unscaled(), 0)?.to_string();
-            let kept = digits.len().saturating_sub(usize::try_from(number.scale()).unwrap_or_default());
-            // More than 64 zeros leave none of the lowest 64 bits.
-            let zeros = if number.scale() < 0 { number.scale().unsigned_abs().min(64) } else { 0 };
-            let whole = format!("{}{}", &digits[..kept], "0".repeat(zeros as usize));
-            let bytes = whole.parse::<Decimal>().map(|whole| whole.unscaled()).unwrap_or_default();
-            let sign = if bytes.first().is_some_and(|first| *first >= 0x80) { -1 } else { 0 };
-            Ok(from_integer(bytes.iter().fold(sign, |low, byte| low << 8 | i64::from(*byte)), to))
+            let kept = unscaled.len().saturating_sub(usize::try_from(number.scale()).unwrap_or_default());
+            // With 20 zeros, each number but 0 is too large already.
+            let zeros = number.scale().clamp(-20, 0).unsigned_abs() as usize;
+            match &unscaled[..kept] {
+                "" | "-" => Some(0),
+                whole => format!("{whole}{}", "0".repeat(zeros)).parse().ok(),
+            }
+            .and_then(|whole| from_integer(whole, to).ok())
         }
-    }
+    };
+    value.ok_or_else(|| too_large(text.get(..60).unwrap_or(&text), to))
 }
 
 fn read(text: &str, to: &Kind) -> Option<Value> {
@@ -237,7 +248,12 @@ fn read(text: &str, to: &Kind) -> Option<Value> {
         Kind::Int64 => Value::Int64(text.parse().ok()?),
         Kind::Float32 => Value::Float32(float_text(text)?.parse().ok()?),
         Kind::Float64 => Value::Float64(float_text(text)?.parse().ok()?),
-        _ => Value::Boolean(text.eq_ignore_ascii_case("true")),
+        // Java takes all but "true" for false, even "1" and "yes".
+        _ => match &*text.trim().to_ascii_lowercase() {
+            "true" | "t" | "yes" | "y" | "on" | "1" => Value::Boolean(true),
+            "false" | "f" | "no" | "n" | "off" | "0" | "" => Value::Boolean(false),
+            _ => return None,
+        },
     })
 }
 

@@ -6,13 +6,17 @@ use ottla_properties::java_regex::JavaRegex;
 
 use super::failure::{Failure, Outcome, SettingError, TransformError};
 use super::options::{Options, items};
+use super::unused::unused_settings;
 use super::{PREDICATES, PredicateClass, TRANSFORMS, TransformClass};
+use crate::Warnings;
 use crate::plugins::is_name_of;
 
 /// The transforms through which all records of a connector pass.
 #[derive(Debug, Default)]
 pub struct Chain {
     links: Vec<Link>,
+    /// Settings that no transform reads, each with its warning.
+    unused: Vec<(String, String)>,
 }
 
 #[derive(Debug)]
@@ -48,6 +52,9 @@ pub(super) struct At {
 pub(super) trait Transform: std::fmt::Debug + Send + Sync {
     /// The changed record, or none if it is left out.
     fn apply(&self, record: Record, at: At) -> Outcome<Option<Record>>;
+
+    /// Takes the task's warnings, if the transform has any to give.
+    fn warn_in(&mut self, _warnings: &Warnings) {}
 }
 
 /// Changes the key or the value, and nothing else.
@@ -102,7 +109,18 @@ impl Chain {
                 Err(found) => errors.extend(found),
             }
         }
-        if errors.is_empty() { Ok(Self { links }) } else { Err(errors) }
+        if errors.is_empty() { Ok(Self { links, unused: unused_settings(settings) }) } else { Err(errors) }
+    }
+
+    /// Names the settings without effect, and from now on the records that a transform leaves out or leaves unchanged against
+    /// the user's intent.
+    pub fn warn_in(&mut self, warnings: &Warnings) {
+        for (key, text) in &self.unused {
+            warnings.condition(format!("unused:{key}"), text);
+        }
+        for link in &mut self.links {
+            link.transform.warn_in(warnings);
+        }
     }
 
     /// Passes a record through all transforms. Returns none if one of them leaves it out.
@@ -194,7 +212,7 @@ impl Predicate {
     }
 }
 
-fn names<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> {
+pub(super) fn names<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> {
     items(settings.get(key).map_or("", String::as_str)).filter(|name| !name.is_empty())
 }
 

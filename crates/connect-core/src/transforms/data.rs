@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use ottla_connect_data::logical::Logical;
 use ottla_connect_data::{
-    Field, Kind, Schema, Struct, Value, copied_capacity, java_class, sort_as_hash_map_of,
+    Field, Kind, Schema, Struct, Value, copied_capacity, java_class, sort_as_hash_map_of, with_distinct_keys,
 };
 
 use super::failure::{Failure, Outcome};
@@ -75,6 +75,24 @@ pub(super) fn checked(fields: Vec<Field>) -> Outcome<Kind> {
         }
     }
     Ok(Kind::Struct(fields))
+}
+
+/// The entries of a map whose keys were changed. Java keeps one value of two with the same key.
+pub(super) fn distinct(entries: Vec<(Value, Value)>, remedy: &str) -> Outcome<Vec<(Value, Value)>> {
+    let mut names = BTreeSet::new();
+    if let Some(name) = entries.iter().filter_map(|(key, _)| key.as_str()).find(|name| !names.insert(*name)) {
+        return Err(Failure::data(format!("two fields would have the name {name}; {remedy}")));
+    }
+    Ok(with_distinct_keys(entries))
+}
+
+/// A field of a struct or of a map.
+pub(super) fn member<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
+    match value {
+        Value::Struct(row) => row.get(name),
+        Value::Map(entries) => entry(entries, name),
+        _ => None,
+    }
 }
 
 /// The fields of a schema that must be one of structs.

@@ -1,25 +1,29 @@
 //! `Flatten`: puts the fields of nested structs or maps into the outermost one.
 
-use ottla_connect_data::{
-    ByteString, Field, Kind, Schema, SchemaAndValue, Struct, Value, with_distinct_keys,
-};
+use ottla_connect_data::{ByteString, Field, Kind, Schema, SchemaAndValue, Struct, Value, java_text};
 
 use super::chain::{Change, OnPart, Part, Transform};
-use super::data::{SchemaCache, checked, fields_of, map_for, struct_for, value_or_default, with_basics};
+use super::data::{
+    SchemaCache, checked, distinct, fields_of, map_for, struct_for, value_or_default, with_basics,
+};
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem};
+use super::options::{Options, Problem, REPLACE_NULL};
 use crate::config_key::{ConfigKey, ConfigType};
 
 const PURPOSE: &str = "flattening";
 const DELIMITER: &str = "delimiter";
 
-pub(super) const KEYS: &[ConfigKey] =
-    &[ConfigKey::new(DELIMITER, ConfigType::String, "What stands between the names of the fields.")
-        .with_default(".")];
+/// Kafka's class lacks `replace.null.with.default`, and ignores it.
+pub(super) const KEYS: &[ConfigKey] = &[
+    ConfigKey::new(DELIMITER, ConfigType::String, "What stands between the names of the fields.")
+        .with_default("."),
+    REPLACE_NULL,
+];
 
 #[derive(Debug)]
 struct Flatten {
     delimiter: String,
+    replaces_null: bool,
     schemas: SchemaCache,
 }
 
@@ -33,7 +37,8 @@ struct Parent<'a> {
 
 pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
     let delimiter = options.given(DELIMITER).to_owned();
-    Ok(Box::new(OnPart(part, Flatten { delimiter, schemas: SchemaCache::default() })))
+    let replaces_null = options.flag(REPLACE_NULL.name);
+    Ok(Box::new(OnPart(part, Flatten { delimiter, replaces_null, schemas: SchemaCache::default() })))
 }
 
 impl Change for Flatten {
@@ -44,7 +49,7 @@ impl Change for Flatten {
         let Some(source) = schema else {
             let mut flat = Vec::new();
             self.flatten_map(map_for(PURPOSE, value)?, "", &mut flat);
-            return Ok(SchemaAndValue::schemaless(with_distinct_keys(flat)));
+            return Ok(SchemaAndValue::schemaless(distinct(flat, "choose another delimiter")?));
         };
         let row = struct_for(PURPOSE, value, Some(&source))?;
         let schema = self.schemas.get(&source, || {
@@ -55,7 +60,7 @@ impl Change for Flatten {
             Ok(with_basics(&source, checked(fields)?))
         })?;
         let mut values = Vec::with_capacity(schema.fields().len());
-        flatten_values(&source, Some(&row), &mut values);
+        self.flatten_values(&source, Some(&row), &mut values);
         Ok(SchemaAndValue { value: Struct::new(schema.clone(), values).into(), schema: Some(schema) })
     }
 }
@@ -67,7 +72,7 @@ impl Flatten {
 
     fn flatten_map(&self, entries: Vec<(Value, Value)>, prefix: &str, flat: &mut Vec<(Value, Value)>) {
         for (key, value) in entries {
-            let name = self.name(prefix, key.as_str().unwrap_or_default());
+            let name = self.name(prefix, &java_text(None, &key));
             match value {
                 Value::Map(entries) => self.flatten_map(entries, &name, flat),
                 value => flat.push((ByteString::from(name).into(), value)),
@@ -101,17 +106,19 @@ impl Flatten {
         }
         Ok(())
     }
-}
 
-/// Adds one value for each field of the flat schema. The fields of a missing struct are null.
-fn flatten_values(schema: &Schema, row: Option<&Struct>, flat: &mut Vec<Value>) {
-    for (index, field) in schema.fields().iter().enumerate() {
-        let value = row.map_or(&Value::Null, |row| &row.values()[index]);
-        match field.schema.kind() {
-            Kind::Struct(_) => flatten_values(&field.schema, value.as_struct(), flat),
-            _ => {
-                let default = field.schema.default_value().filter(|_| row.is_some() && value.is_null());
-                flat.push(default.unwrap_or(value).clone());
+    /// Adds one value for each field of the flat schema. The fields of a missing struct are null.
+    fn flatten_values(&self, schema: &Schema, row: Option<&Struct>, flat: &mut Vec<Value>) {
+        for (index, field) in schema.fields().iter().enumerate() {
+            let value = row.map_or(&Value::Null, |row| &row.values()[index]);
+            match field.schema.kind() {
+                Kind::Struct(_) => self.flatten_values(&field.schema, value.as_struct(), flat),
+                _ => {
+                    let takes_default = self.replaces_null && row.is_some() && value.is_null();
+                    flat.push(
+                        field.schema.default_value().filter(|_| takes_default).unwrap_or(value).clone(),
+                    );
+                }
             }
         }
     }

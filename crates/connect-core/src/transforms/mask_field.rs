@@ -7,6 +7,7 @@ use ottla_properties::java_order::{CAPACITY, hash_code, sort_as_map};
 use super::cast::decimal_to;
 use super::chain::{Change, OnPart, Part, Transform};
 use super::data::{JavaMap, class_of, map_for, struct_for, struct_of, values_of};
+use super::debezium::check_not_columns;
 use super::failure::{Failure, Outcome};
 use super::options::{Options, Problem, REPLACE_NULL, empty_error, empty_list_error};
 use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
@@ -48,6 +49,7 @@ pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transfo
 
 impl Change for MaskField {
     fn change(&self, SchemaAndValue { schema, value }: SchemaAndValue, _: i64) -> Outcome<SchemaAndValue> {
+        check_not_columns(&value, &self.fields)?;
         let Some(schema) = schema else {
             let mut map = JavaMap::copy_of(map_for(PURPOSE, value)?);
             for field in &self.fields {

@@ -4,6 +4,8 @@
 //! [`Chain::read`] reads the settings of a connector, [`Chain::apply`] changes a record.
 //!
 //! Without a schema, Java keeps times as objects. Here they are milliseconds since 1970.
+//!
+//! Where Java's class makes a wrong value in silence, the value is right here, or the record is refused.
 
 mod cast;
 mod chain;
@@ -24,6 +26,7 @@ mod replace_field;
 mod routers;
 mod set_schema_metadata;
 mod timestamp_converter;
+mod unused;
 mod value_to_key;
 
 pub use self::chain::Chain;

@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_connect_data::{
-    ByteString, Field, Schema, SchemaAndValue, Value, sort_as_hash_map_of, with_distinct_keys,
-};
+use ottla_connect_data::{ByteString, Field, Schema, SchemaAndValue, Value, sort_as_hash_map_of};
 
 use super::chain::{Change, OnPart, Part, Transform};
-use super::data::{SchemaCache, checked, map_for, struct_for, struct_of, values_of, with_basics};
+use super::data::{SchemaCache, checked, distinct, map_for, struct_for, struct_of, values_of, with_basics};
+use super::debezium::check_not_columns;
 use super::failure::Outcome;
 use super::options::{Options, Problem, REPLACE_NULL, empty_entry_error, items};
 use crate::config_key::{ConfigKey, ConfigType, Validator};
@@ -60,6 +59,7 @@ impl Change for ReplaceField {
         if value.is_null() {
             return Ok(SchemaAndValue { schema, value });
         }
+        check_not_columns(&value, &self.exclude)?;
         let Some(source) = schema else {
             let entries = map_for(PURPOSE, value)?;
             let capacity = entries.len();
@@ -68,7 +68,7 @@ impl Change for ReplaceField {
                 Some(new) => (Value::String(new.clone()), value),
                 None => (key, value),
             });
-            let mut entries = with_distinct_keys(renamed.collect());
+            let mut entries = distinct(renamed.collect(), "exclude one of them, or rename it, too")?;
             sort_as_hash_map_of(capacity, &mut entries);
             return Ok(SchemaAndValue::schemaless(entries));
         };
@@ -82,12 +82,12 @@ impl Change for ReplaceField {
 
 impl ReplaceField {
     /// Leaves out these fields, and nothing else.
-    pub(super) fn excluding(fields: impl IntoIterator<Item = String>) -> Self {
+    pub(super) fn excluding(fields: impl IntoIterator<Item = String>, replaces_null: bool) -> Self {
         Self {
             exclude: fields.into_iter().collect(),
             include: BTreeSet::new(),
             renames: BTreeMap::new(),
-            replaces_null: true,
+            replaces_null,
             schemas: SchemaCache::default(),
         }
     }

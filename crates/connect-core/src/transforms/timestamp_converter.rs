@@ -1,6 +1,8 @@
 //! `TimestampConverter`: changes times from one form to another.
 
-use ottla_connect_data::logical::{self, Logical};
+use std::ops::Range;
+
+use ottla_connect_data::logical::{self, Logical, TimeUnit};
 use ottla_connect_data::{Field, Kind, Schema, SchemaAndValue, Value};
 use ottla_properties::SimpleDateFormat;
 
@@ -45,15 +47,6 @@ pub(super) const KEYS: &[ConfigKey] = &[
     REPLACE_NULL,
 ];
 
-/// What numbers count.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Unit {
-    Seconds,
-    Milliseconds,
-    Microseconds,
-    Nanoseconds,
-}
-
 /// How a time is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
@@ -71,7 +64,12 @@ struct TimestampConverter {
     to: Form,
     pattern: String,
     format: Option<SimpleDateFormat>,
-    unit: Unit,
+    /// The pattern for writing, in which zeros follow the milliseconds.
+    padded: Option<SimpleDateFormat>,
+    /// How many dots stand in a text before that of the second's fraction.
+    fraction: Option<usize>,
+    /// What numbers count whose schema does not tell it.
+    unit: TimeUnit,
     replaces_null: bool,
     schemas: SchemaCache,
 }
@@ -84,7 +82,9 @@ pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transfo
         "Time" => Form::Time,
         _ => Form::Timestamp,
     };
-    let format = format(options.given(FORMAT)).map_err(|error| (FORMAT, error))?;
+    let pattern = options.given(FORMAT);
+    let padded = format(&padded(pattern));
+    let format = format(pattern).map_err(|error| (FORMAT, error))?;
     if to == Form::Text && format.is_none() {
         let problem =
             "TimestampConverter requires format option to be specified when using string timestamps";
@@ -93,13 +93,15 @@ pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transfo
     let transform = TimestampConverter {
         field: options.given(FIELD).to_owned(),
         to,
-        pattern: options.given(FORMAT).to_owned(),
+        pattern: pattern.to_owned(),
         format,
+        padded: padded.map_err(|error| (FORMAT, error))?,
+        fraction: fraction_of(pattern).map(|letters| pattern[..letters.start].matches('.').count() - 1),
         unit: match options.given(PRECISION) {
-            "seconds" => Unit::Seconds,
-            "microseconds" => Unit::Microseconds,
-            "nanoseconds" => Unit::Nanoseconds,
-            _ => Unit::Milliseconds,
+            "seconds" => TimeUnit::Seconds,
+            "microseconds" => TimeUnit::Microseconds,
+            "nanoseconds" => TimeUnit::Nanoseconds,
+            _ => TimeUnit::Milliseconds,
         },
         replaces_null: options.flag(REPLACE_NULL.name),
         schemas: SchemaCache::default(),
@@ -115,6 +117,43 @@ fn format(pattern: &str) -> Result<Option<SimpleDateFormat>, String> {
         format!(
             "TimestampConverter requires a SimpleDateFormat-compatible pattern for string timestamps: {error}"
         )
+    })
+}
+
+/// The letters of a second's fraction, as in `ss.SSSSSS`. Java takes them for a number of milliseconds: it reads `.123456` as two
+/// minutes, and writes 123 milliseconds as `.000123`.
+fn fraction_of(pattern: &str) -> Option<Range<usize>> {
+    let start = pattern.find("s.SSS")? + 2;
+    let rest = pattern[start..].trim_start_matches('S');
+    let is_number_next =
+        rest.starts_with(|letter: char| letter.is_ascii_alphabetic() && !"XZza".contains(letter));
+    (!is_number_next).then(|| start..pattern.len() - rest.len())
+}
+
+/// The pattern with zeros for the digits behind the milliseconds.
+fn padded(pattern: &str) -> String {
+    let mut padded = pattern.to_owned();
+    if let Some(letters) = fraction_of(pattern) {
+        padded.replace_range(letters.start + 3..letters.end, &"0".repeat(letters.len() - 3));
+    }
+    padded
+}
+
+/// The text with three digits in the fraction, which follows so many other dots.
+fn with_milliseconds(text: &str, dots: usize) -> Option<String> {
+    let (start, rest) = text.split_at(text.match_indices('.').nth(dots)?.0 + 1);
+    let end = rest.trim_start_matches(|digit: char| digit.is_ascii_digit());
+    let digits = &rest[..rest.len() - end.len()];
+    (!digits.is_empty()).then(|| format!("{start}{digits:0<3.3}{end}"))
+}
+
+/// Java puts the largest number in the place of one that is too large.
+fn scaled(time: i64, factor: i64, unit: TimeUnit) -> Outcome<i64> {
+    time.checked_mul(factor).ok_or_else(|| {
+        Failure::data(format!(
+            "the time {time} is out of range with {PRECISION}={}; choose another",
+            unit.name()
+        ))
     })
 }
 
@@ -173,9 +212,13 @@ impl TimestampConverter {
             _ => self.read(form, Some(schema), value, now_ms)?,
         };
         Ok(match self.to {
-            Form::Date => Value::Int32(time_ms.div_euclid(DAY_MS) as i32),
+            Form::Date => {
+                Value::Int32(time_ms.div_euclid(DAY_MS).try_into().map_err(|_| {
+                    Failure::data(format!("the time is too far for a date; check {PRECISION}"))
+                })?)
+            }
             Form::Time => Value::Int32(time_ms.rem_euclid(DAY_MS) as i32),
-            _ => self.written(time_ms),
+            _ => self.written(time_ms)?,
         })
     }
 
@@ -191,23 +234,26 @@ impl TimestampConverter {
                 )));
             }
         };
-        Ok(self.written(self.read(form, None, value, now_ms)?))
+        self.written(self.read(form, None, value, now_ms)?)
     }
 
     /// The time of a text or a number.
     fn read(&self, form: Form, schema: Option<&Schema>, value: &Value, now_ms: i64) -> Outcome<i64> {
         match (form, value) {
-            (Form::Unix, Value::Int64(time)) => Ok(match self.unit {
-                Unit::Seconds => time.saturating_mul(1000),
-                Unit::Milliseconds => *time,
-                Unit::Microseconds => time / 1000,
-                Unit::Nanoseconds => time / 1_000_000,
-            }),
+            // Java takes Debezium's microseconds for milliseconds, unless the setting says otherwise.
+            (Form::Unix, Value::Int64(time)) => match schema.and_then(TimeUnit::of).unwrap_or(self.unit) {
+                unit @ TimeUnit::Days => scaled(*time, DAY_MS, unit),
+                unit @ TimeUnit::Seconds => scaled(*time, 1000, unit),
+                TimeUnit::Milliseconds => Ok(*time),
+                TimeUnit::Microseconds => Ok(time / 1000),
+                TimeUnit::Nanoseconds => Ok(time / 1_000_000),
+            },
             (Form::Text, Value::String(text)) => {
                 let format = self.format.as_ref().ok_or_else(|| {
                     Failure::data("TimestampConverter requires format option to read string timestamps")
                 })?;
-                format.parse(text, now_ms).ok_or_else(|| {
+                let cut = self.fraction.and_then(|dots| with_milliseconds(text, dots));
+                format.parse(cut.as_deref().unwrap_or(text), now_ms).ok_or_else(|| {
                     let pattern = &self.pattern;
                     Failure::data(format!(
                         "Could not parse timestamp: value ({text}) does not match pattern ({pattern})"
@@ -221,20 +267,21 @@ impl TimestampConverter {
         }
     }
 
-    fn written(&self, time_ms: i64) -> Value {
-        match self.to {
-            Form::Text => self.format.as_ref().map(|format| format.format(time_ms)).into(),
+    fn written(&self, time_ms: i64) -> Outcome<Value> {
+        Ok(match self.to {
+            Form::Text => self.padded.as_ref().map(|format| format.format(time_ms)).into(),
             Form::Unix => match self.unit {
-                Unit::Seconds => time_ms / 1000,
-                Unit::Milliseconds => time_ms,
-                Unit::Microseconds => time_ms.saturating_mul(1000),
-                Unit::Nanoseconds => time_ms.saturating_mul(1_000_000),
+                TimeUnit::Days => time_ms / DAY_MS,
+                TimeUnit::Seconds => time_ms / 1000,
+                TimeUnit::Milliseconds => time_ms,
+                TimeUnit::Microseconds => scaled(time_ms, 1000, self.unit)?,
+                TimeUnit::Nanoseconds => scaled(time_ms, 1_000_000, self.unit)?,
             }
             .into(),
             Form::Date => (time_ms.div_euclid(DAY_MS) * DAY_MS).into(),
             Form::Time => time_ms.rem_euclid(DAY_MS).into(),
             Form::Timestamp => time_ms.into(),
-        }
+        })
     }
 }
 

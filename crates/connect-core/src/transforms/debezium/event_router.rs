@@ -10,6 +10,7 @@ use super::super::failure::{Failure, Outcome};
 use super::super::options::{Options, Problem, Renaming, items, regex_error};
 use super::json_payload::{Unclear, read};
 use super::{envelope, field, text};
+use crate::Warnings;
 use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
 
 const ID: &str = "table.field.event.id";
@@ -96,6 +97,7 @@ struct EventRouter {
     refuses_updates: bool,
     /// Set if JSON becomes a struct.
     expansion: Option<Unclear>,
+    warnings: Warnings,
 }
 
 pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
@@ -119,6 +121,7 @@ pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn 
         makes_tombstones: options.flag(TOMBSTONES),
         refuses_updates: is(UPDATES, "fatal"),
         expansion: options.flag(EXPAND).then_some(unclear),
+        warnings: Warnings::default(),
     }))
 }
 
@@ -161,7 +164,14 @@ impl Transform for EventRouter {
                     cause: format!("Unexpected update message received {key}, fail."),
                 });
             }
-            Some("u") => return Ok(None),
+            Some("u") => {
+                let topic = &record.topic;
+                let text = format!(
+                    "{topic}: a row of the outbox was updated, and EventRouter left that change out; insert a new row for each event"
+                );
+                self.warnings.condition(format!("outbox-update:{topic}"), text);
+                return Ok(None);
+            }
             _ => {}
         }
         let (schema, after) = field(change, "after")?;
@@ -173,11 +183,15 @@ impl Transform for EventRouter {
         record.timestamp = self.timestamp(&row)?.or(changed_at);
         self.route(record, &row)
     }
+
+    fn warn_in(&mut self, warnings: &Warnings) {
+        self.warnings = warnings.clone();
+    }
 }
 
 impl EventRouter {
     fn route(&self, mut record: Record, row: &Struct) -> Outcome<Option<Record>> {
-        let payload = self.payload(row)?;
+        let payload = self.payload(row, &record.topic)?;
         let (id_schema, id) = field(row, &self.id)?;
         record.headers.add("id", SchemaAndValue::new(id_schema.clone(), id.clone()));
         let topic = text(row, &self.route)?.ok_or_else(|| {
@@ -205,12 +219,22 @@ impl EventRouter {
     }
 
     /// The content. JSON that cannot become a struct stays text.
-    fn payload(&self, row: &Struct) -> Outcome<SchemaAndValue> {
+    fn payload(&self, row: &Struct, topic: &str) -> Outcome<SchemaAndValue> {
         let (schema, value) = field(row, &self.payload)?;
         if let (Some(unclear), Value::String(text)) = (self.expansion, value)
-            && let Ok(expanded) = read(text.as_bytes(), Some(&self.payload), unclear)
+            && !text.trim().is_empty()
         {
-            return Ok(expanded);
+            match read(text.as_bytes(), Some(&self.payload), unclear) {
+                Ok(expanded) => return Ok(expanded),
+                Err(cause) => {
+                    let text = format!(
+                        "{topic}: EventRouter sent the column {} as text, since it cannot become a struct: {cause}; correct the \
+                         content, or set {EXPAND}=false",
+                        self.payload
+                    );
+                    self.warnings.condition(format!("outbox-text:{topic}"), text);
+                }
+            }
         }
         Ok(SchemaAndValue::new(schema.clone(), value.clone()))
     }

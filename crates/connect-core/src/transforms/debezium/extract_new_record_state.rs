@@ -11,7 +11,8 @@ use super::super::data::{
 use super::super::failure::{Failure, Outcome};
 use super::super::options::{Options, Problem, REPLACE_NULL, items};
 use super::super::replace_field::ReplaceField;
-use super::{envelope, text};
+use super::{envelope, has_parts_of_change, text};
+use crate::Warnings;
 use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
 
 const MODE: &str = "delete.tombstone.handling.mode";
@@ -101,6 +102,7 @@ struct ExtractNewRecordState {
     rewritten: SchemaCache,
     /// The new schemas by those of changes: for rows, and for deleted ones.
     extended: [SchemaCache; 2],
+    warnings: Warnings,
 }
 
 /// Columns that a header names.
@@ -135,6 +137,7 @@ pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn 
         replaces_null: options.flag(REPLACE_NULL.name),
         rewritten: SchemaCache::default(),
         extended: <[SchemaCache; 2]>::default(),
+        warnings: Warnings::default(),
     }))
 }
 
@@ -207,6 +210,9 @@ impl Transform for ExtractNewRecordState {
             return Ok(Some(record).filter(|_| self.mode == Mode::RewriteWithTombstone));
         }
         if envelope(&record.value).is_none() {
+            if has_parts_of_change(&record.value.value) {
+                self.warn_of_unknown_change(&record.topic);
+            }
             return Ok(Some(record));
         }
         let SchemaAndValue { schema, value } = std::mem::take(&mut record.value);
@@ -219,9 +225,17 @@ impl Transform for ExtractNewRecordState {
         }
         let (before, after) = (part(&change, "before")?, part(&change, "after")?);
         let is_delete = after.value.is_null();
+        let operation = change.get("op").and_then(Value::as_str);
+        if operation == Some("t") && self.mode != Mode::Drop {
+            self.warn_of_truncation(&record.topic);
+        }
         let row = match (is_delete, before.value.is_null(), self.mode) {
-            // A truncated table.
-            (true, true, _) | (true, _, Mode::Drop) => return Ok(None),
+            (true, _, Mode::Drop) => return Ok(None),
+            // Debezium takes a delete without its old row for a truncation, and leaves out the tombstone behind it, too.
+            (true, true, _) if operation == Some("d") && !record.key.value.is_null() => {
+                SchemaAndValue::null()
+            }
+            (true, true, _) => return Ok(None),
             (true, _, Mode::Tombstone) => after,
             (true, _, Mode::DeleteToTombstone) => SchemaAndValue::null(),
             (true, _, _) => self.rewritten(before, "true")?,
@@ -246,6 +260,10 @@ impl Transform for ExtractNewRecordState {
         }
         Ok(Some(record))
     }
+
+    fn warn_in(&mut self, warnings: &Warnings) {
+        self.warnings = warnings.clone();
+    }
 }
 
 /// The old or the new row.
@@ -256,6 +274,21 @@ fn part(change: &Struct, name: &str) -> Outcome<SchemaAndValue> {
 }
 
 impl ExtractNewRecordState {
+    fn warn_of_unknown_change(&self, topic: &str) {
+        let text = format!(
+            "{topic}: ExtractNewRecordState leaves change events as they are, since their schema is missing or its name does not end \
+             with .Envelope; write the topic with schemas, and read Protobuf with enhanced.protobuf.schema.support=true"
+        );
+        self.warnings.condition(format!("not-unwrapped:{topic}"), text);
+    }
+
+    fn warn_of_truncation(&self, topic: &str) {
+        let text = format!(
+            "{topic}: the table was truncated, and ExtractNewRecordState left that event out; delete the old rows in each copy"
+        );
+        self.warnings.incident(format!("truncate-left-out:{topic}"), text);
+    }
+
     /// The row with the field `__deleted`.
     fn rewritten(&self, data: SchemaAndValue, is_deleted: &str) -> Outcome<SchemaAndValue> {
         let SchemaAndValue { schema: Some(source), value: Value::Struct(row) } = data else {
@@ -313,7 +346,7 @@ impl ExtractNewRecordState {
             };
             let names: Vec<String> = names.iter().filter(is_dropped).cloned().collect();
             if !names.is_empty() {
-                *data = ReplaceField::excluding(names).change(std::mem::take(data), 0)?;
+                *data = ReplaceField::excluding(names, self.replaces_null).change(std::mem::take(data), 0)?;
             }
         }
         Ok(())

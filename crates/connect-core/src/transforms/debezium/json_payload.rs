@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_connect_data::json::read_in_order;
+use ottla_connect_data::json::read_exactly_in_order;
 use ottla_connect_data::{Bytes, Field, Kind, Schema, SchemaAndValue, Struct, Value};
 
 use super::super::data::{checked, with_basics};
@@ -21,7 +21,7 @@ pub(super) fn read(text: &[u8], name: Option<&str>, unclear: Unclear) -> Result<
     if !text.starts_with(b"{") {
         return Err("a JSON object is expected".to_owned());
     }
-    let json = read_in_order(&Bytes::copy_from_slice(text)).map_err(|error| error.to_string())?;
+    let json = read_exactly_in_order(&Bytes::copy_from_slice(text)).map_err(|error| error.to_string())?;
     let schema = unclear.schema(name, &json)?.ok_or("a JSON object is expected")?;
     let schema = Arc::new(schema);
     let value = value(&schema, json)?;
@@ -109,11 +109,25 @@ fn merged(schemas: Vec<Schema>) -> Result<Schema, String> {
     for field in schemas.flat_map(|schema| schema.fields().to_vec()) {
         match fields.iter_mut().find(|known| known.name == field.name) {
             Some(known) if *known.schema.kind() == Kind::Bytes => *known = field,
-            Some(_) => {}
+            Some(known) => known.schema = widened(&known.schema, &field.schema)?,
             None => fields.push(field),
         }
     }
     Ok(with_basics(&first, checked(fields).map_err(|failure| failure.cause)?))
+}
+
+/// A schema whose structs also have the fields that they have only in another.
+fn widened(known: &Arc<Schema>, other: &Arc<Schema>) -> Result<Arc<Schema>, String> {
+    let kind = match (known.kind(), other.kind()) {
+        _ if known == other => return Ok(known.clone()),
+        (Kind::Struct(_), Kind::Struct(_)) => {
+            merged(vec![Schema::clone(known), Schema::clone(other)])?.kind().clone()
+        }
+        (Kind::Array(element), Kind::Array(other)) => Kind::Array(widened(element, other)?),
+        _ => return Ok(known.clone()),
+    };
+    let schema = with_basics(known, kind);
+    Ok(if known.is_optional() { schema.optional() } else { schema }.shared())
 }
 
 fn value(schema: &Arc<Schema>, json: Value) -> Result<Value, String> {
@@ -122,8 +136,10 @@ fn value(schema: &Arc<Schema>, json: Value) -> Result<Value, String> {
         (Kind::Struct(fields), Value::Map(entries)) => {
             let mut values = vec![Value::Null; fields.len()];
             for (key, json) in entries {
-                if let Some((index, schema)) = schema.field(key.as_str().unwrap_or_default()) {
-                    values[index] = value(schema, json)?;
+                match schema.field(key.as_str().unwrap_or_default()) {
+                    Some((index, schema)) => values[index] = value(schema, json)?,
+                    None if json.is_null() || json == Value::Array(Vec::new()) => {}
+                    None => return Err(mixed()),
                 }
             }
             Ok(Struct::new(schema.clone(), values).into())
