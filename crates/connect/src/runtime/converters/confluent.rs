@@ -10,6 +10,7 @@ use ottla_connect_data::json::{JsonConverter, JsonOptions};
 use ottla_registry::{Referenced, Schema as ParsedSchema};
 
 use super::registry::Format;
+use super::warnings::TopicWarnings;
 
 /// The version of schemas in the registry, as the cases have it.
 const VERSION: Option<i32> = Some(1);
@@ -58,7 +59,9 @@ pub(super) fn check<F: Format>(cases: &str, count: usize) {
                 let schema = input.schema.as_ref();
                 let parsed = Arc::new(format.schema(schema.map(|schema| &**schema)).expect(name));
                 assert_eq!(parsed.canonical(), text, "{name}");
-                let writer = format.writer(Arc::clone(&parsed), &parsed, schema).expect(name);
+                let writer = format
+                    .writer(Arc::clone(&parsed), &parsed, schema, TopicWarnings::default())
+                    .expect(name);
                 let mut bytes = Vec::new();
                 format.write(&writer, schema, &input.value, &mut bytes).expect(name);
                 assert_eq!(Some(hex(&bytes)), encoded.as_deref().map(hex), "{name}");
@@ -67,7 +70,9 @@ pub(super) fn check<F: Format>(cases: &str, count: usize) {
         };
         let payload = Bytes::from(encoded.unwrap());
         let prefix = F::prefix_length(&payload).unwrap();
-        let reader = format.reader(Arc::new(parsed), &payload[..prefix], VERSION).expect(name);
+        let reader = format
+            .reader(Arc::new(parsed), &payload[..prefix], VERSION, TopicWarnings::default())
+            .expect(name);
         let read = format.read(&reader, &payload.slice(prefix..)).expect(name);
         let expected = json.read(Some(&Bytes::from(line("out").unwrap().to_owned()))).unwrap();
         assert_eq!(read, expected, "{name}");

@@ -7,18 +7,23 @@ mod json_schema;
 mod options;
 mod protobuf;
 mod registry;
+mod warnings;
 
 use std::time::Duration;
 
 use ottla_client::schema_registry::{Part, RegistryError};
 use ottla_connect_core::{ConverterClass, TaskError};
-use ottla_connect_data::{ByteString, Bytes, Converter, DataError, SchemaAndValue, converter, full_class};
+use ottla_connect_data::{
+    ByteString, Bytes, Converter, DataError, Kind, PlainConverter, SchemaAndValue, Value, converter,
+    full_class,
+};
 
 use self::avro::AvroFormat;
 pub use self::avro::AvroWriter;
 use self::json_schema::JsonSchemaFormat;
 use self::protobuf::ProtobufFormat;
 use self::registry::{Format, RegistryConverter};
+pub(super) use self::warnings::ConverterWarnings;
 
 /// The classes that only this module has.
 pub const REGISTRY_CONVERTERS: &[ConverterClass] = &[
@@ -31,9 +36,25 @@ fn java_key<'a, F: Format>(setting: &dyn Fn(&str) -> Option<&'a str>) -> Option<
     options::java_key(F::FIXED, setting)
 }
 
+/// A number that was read, as a value of Connect's type. Java cuts off the bits that do not fit.
+fn integer(number: i64, kind: &Kind) -> Result<Value, DataError> {
+    let value = match kind {
+        Kind::Int8 => number.try_into().map(Value::Int8),
+        Kind::Int16 => number.try_into().map(Value::Int16),
+        Kind::Int32 => number.try_into().map(Value::Int32),
+        _ => Ok(Value::Int64(number)),
+    };
+    let name = kind.json_name();
+    value.map_err(|_| {
+        DataError::new(format!("the number {number} does not fit into {name}; give the schema a wider type"))
+    })
+}
+
 /// Converts keys, values or headers.
 pub(super) enum AnyConverter {
     Plain(Box<dyn Converter>),
+    /// `StringConverter`, which reads any bytes.
+    Text(ConverterWarnings),
     Avro(Box<RegistryConverter<AvroFormat>>),
     Protobuf(Box<RegistryConverter<ProtobufFormat>>),
     JsonSchema(Box<RegistryConverter<JsonSchemaFormat>>),
@@ -58,14 +79,32 @@ impl From<RegistryError> for ConverterError {
     fn from(error: RegistryError) -> Self {
         let cause = error.to_string();
         match error {
-            error if error.is_temporary() => Self::Task(TaskError::Again { cause, after: Duration::ZERO }),
             // A wrong login would make each record a dead letter.
-            RegistryError::Refused { code: 401 | 403 | 40_100..40_200 | 40_300..40_400, .. } => {
-                Self::Task(TaskError::Stop(cause))
+            RegistryError::Refused { code: 401 | 403 | 40_100..40_200 | 40_300..40_400, .. }
+            | RegistryError::Address(_)
+            | RegistryError::Tls(_) => Self::Task(TaskError::Stop(cause)),
+            RegistryError::Refused { code: 409 | 40_900..41_000, .. } => Self::Data(DataError::new(format!(
+                "{cause}; if the change is meant, set the subject's compatibility to NONE and restart the connector"
+            ))),
+            // The schema is unknown, invalid or too large.
+            RegistryError::Refused { code: 413 | 422 | 40_400..40_500 | 42_200..42_300, .. }
+                if !is_read_only(&error) =>
+            {
+                Self::Data(DataError::new(cause))
             }
-            _ => Self::Data(DataError::new(cause)),
+            // All else is about the registry or a proxy before it, such as a redirect or a page that is no JSON.
+            _ => {
+                let is_strange = !error.is_temporary() && !is_read_only(&error);
+                let remedy = if is_strange { "; check schema.registry.url" } else { "" };
+                Self::Task(TaskError::Again { cause: format!("{cause}{remedy}"), after: Duration::ZERO })
+            }
         }
     }
+}
+
+/// Whether the registry takes no new schemas at present, as during a migration.
+const fn is_read_only(error: &RegistryError) -> bool {
+    matches!(error, RegistryError::Refused { code: 42_205, .. })
 }
 
 impl AnyConverter {
@@ -100,7 +139,22 @@ impl AnyConverter {
         }
         let unknown = || format!("{class} is not built in");
         let converter = converter(class, setting).ok_or_else(unknown)?.map_err(|error| error.to_string())?;
-        Ok((full_class(class).ok_or_else(unknown)?, Self::Plain(converter)))
+        let class = full_class(class).ok_or_else(unknown)?;
+        Ok(match class.ends_with(".StringConverter") {
+            true => (class, Self::Text(ConverterWarnings::default())),
+            false => (class, Self::Plain(converter)),
+        })
+    }
+
+    /// Takes the task's warnings.
+    pub(super) fn warn_in(&mut self, warnings: ConverterWarnings) {
+        match self {
+            Self::Plain(_) => {}
+            Self::Text(own) => *own = warnings,
+            Self::Avro(converter) => converter.warn_in(warnings),
+            Self::Protobuf(converter) => converter.warn_in(warnings),
+            Self::JsonSchema(converter) => converter.warn_in(warnings),
+        }
     }
 
     /// The bytes of a value for a topic, or none for a tombstone.
@@ -112,6 +166,7 @@ impl AnyConverter {
         let SchemaAndValue { schema, value } = value;
         match self {
             Self::Plain(converter) => Ok(converter.write(schema.as_ref(), value)?),
+            Self::Text(_) => Ok(PlainConverter::String.write(schema.as_ref(), value)?),
             Self::Avro(converter) => converter.write(topic, schema.as_ref(), value).await,
             Self::Protobuf(converter) => converter.write(topic, schema.as_ref(), value).await,
             Self::JsonSchema(converter) => converter.write(topic, schema.as_ref(), value).await,
@@ -127,9 +182,47 @@ impl AnyConverter {
     ) -> Result<SchemaAndValue, ConverterError> {
         match self {
             Self::Plain(converter) => Ok(converter.read(bytes)?),
+            Self::Text(warnings) => {
+                if bytes.is_some_and(|bytes| str::from_utf8(bytes).is_err()) {
+                    warnings.of_topic(topic).add("not-text", |prefix| {
+                        format!("bytes that are not UTF-8 become U+FFFD; set {prefix} to the topic's format, or to ByteArrayConverter")
+                    });
+                }
+                Ok(PlainConverter::String.read(bytes)?)
+            }
             Self::Avro(converter) => converter.read(topic, header, bytes).await,
             Self::Protobuf(converter) => converter.read(topic, header, bytes).await,
             Self::JsonSchema(converter) => converter.read(topic, header, bytes).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_errors_about_the_schema_are_the_records() {
+        let refused = |code| ConverterError::from(RegistryError::Refused { code, message: String::new() });
+        for code in [409, 40_401, 40_403, 42_201, 42_209] {
+            assert!(matches!(refused(code), ConverterError::Data(_)), "{code}");
+        }
+        for code in [302, 400, 404, 405, 408, 429, 503, 42_205, 50_002] {
+            assert!(matches!(refused(code), ConverterError::Task(TaskError::Again { .. })), "{code}");
+        }
+        assert!(matches!(refused(40_301), ConverterError::Task(TaskError::Stop(_))));
+        let page = ConverterError::from(RegistryError::Incomplete("schema"));
+        assert!(matches!(page, ConverterError::Task(TaskError::Again { .. })));
+    }
+
+    #[tokio::test]
+    async fn bytes_that_are_no_text() {
+        let (_, mut converter) = AnyConverter::new("StringConverter", Some(Part::Key), |_| None).unwrap();
+        let warnings = ConverterWarnings { prefix: "key.converter", ..ConverterWarnings::default() };
+        converter.warn_in(warnings.clone());
+        for (bytes, count) in [(&b"a"[..], 0), (b"\xff", 1)] {
+            converter.read("t", |_| None, Some(&Bytes::from_static(bytes))).await.unwrap();
+            assert_eq!(warnings.warnings.texts().len(), count);
         }
     }
 }

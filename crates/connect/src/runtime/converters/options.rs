@@ -1,6 +1,7 @@
 //! The settings that all converters with a schema registry share.
 
 use ottla_client::schema_registry::{Part, SubjectStrategy};
+use ottla_connect_data::json::LongNumbers;
 
 /// How the id of a schema is found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,14 +44,38 @@ const FIXED: &Fixed = &[
     ("value.schema.id.serializer", "io.confluent.kafka.serializers.schema.id.PrefixSchemaIdSerializer"),
 ];
 
+/// Keys that have no effect but with this value. They do too little to need Java.
+const WITHOUT_EFFECT: &Fixed = &[
+    ("latest.cache.ttl.sec", "-1"),
+    ("allow.optional.map.keys", "false"),
+    ("avro.remove.java.properties", "false"),
+];
+
+/// The keys that are set and have no effect.
+pub(super) fn keys_without_effect<'a>(setting: &dyn Fn(&str) -> Option<&'a str>) -> Vec<&'static str> {
+    WITHOUT_EFFECT.iter().filter(|(key, value)| differs(setting(key), value)).map(|(key, _)| *key).collect()
+}
+
+fn differs(set: Option<&str>, value: &str) -> bool {
+    set.map(str::trim).is_some_and(|set| !set.is_empty() && !set.eq_ignore_ascii_case(value))
+}
+
+/// `ottla.long.numbers`, of which a language has `fail` and one other value.
+pub(super) fn long_numbers<'a>(
+    setting: &dyn Fn(&str) -> Option<&'a str>,
+    other: &str,
+) -> Result<LongNumbers, String> {
+    let value = setting(LongNumbers::KEY).map_or("fail", str::trim);
+    let is_known = |mode: &LongNumbers| *mode == LongNumbers::Fail || value.eq_ignore_ascii_case(other);
+    let wrong = || format!("{}={value} is wrong; fail or {other} would be right", LongNumbers::KEY);
+    value.parse().ok().filter(is_known).ok_or_else(wrong)
+}
+
 const STRATEGIES: [&str; 2] = ["key.subject.name.strategy", "value.subject.name.strategy"];
 
 /// The first setting that only Confluent's own class can follow. `fixed` are the keys of the language.
 pub(super) fn java_key<'a>(fixed: &Fixed, setting: &dyn Fn(&str) -> Option<&'a str>) -> Option<&'static str> {
-    let is_other = |(key, value): &&(&'static str, &str)| {
-        let set = setting(key).map(str::trim).filter(|set| !set.is_empty());
-        set.is_some_and(|set| !set.eq_ignore_ascii_case(value))
-    };
+    let is_other = |(key, value): &&(&'static str, &str)| differs(setting(key), value);
     let is_own_class = |key: &&&'static str| {
         let class = setting(key).map(str::trim).filter(|class| !class.is_empty());
         class.is_some_and(|class| SubjectStrategy::of(class).is_none())

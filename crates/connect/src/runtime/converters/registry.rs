@@ -10,7 +10,8 @@ use ottla_connect_data::{ByteString, Bytes, DataError, Recent, Schema, SchemaAnd
 use ottla_registry::{FetchError, Schema as ParsedSchema, SchemaType, Schemas, registry_of};
 
 use super::ConverterError;
-use super::options::{Fixed, Options, Registration};
+use super::options::{Fixed, Options, Registration, keys_without_effect};
+use super::warnings::{ConverterWarnings, TopicWarnings};
 
 /// One of the registry's languages: how Connect's schemas and values are written in it, without IO.
 pub(in crate::runtime) trait Format: Sized {
@@ -41,6 +42,7 @@ pub(in crate::runtime) trait Format: Sized {
         target: Arc<ParsedSchema>,
         own: &ParsedSchema,
         schema: Option<&Arc<Schema>>,
+        warnings: TopicWarnings,
     ) -> Result<Self::Writer, DataError>;
 
     /// Appends a value.
@@ -63,6 +65,7 @@ pub(in crate::runtime) trait Format: Sized {
         schema: Arc<ParsedSchema>,
         prefix: &[u8],
         version: Option<i32>,
+        warnings: TopicWarnings,
     ) -> Result<Self::Reader, DataError>;
 
     /// Reads a value.
@@ -77,6 +80,8 @@ pub(in crate::runtime) struct RegistryConverter<F: Format> {
     schemas: Schemas,
     written: Recent<Written<F::Writer>>,
     read: Recent<Read<F::Reader>>,
+    without_effect: Vec<&'static str>,
+    warnings: ConverterWarnings,
 }
 
 /// How values with a schema are written to a topic.
@@ -112,7 +117,19 @@ impl<F: Format> RegistryConverter<F> {
             schemas: Schemas::new(registry),
             written: Recent::new(options.cache_size),
             read: Recent::new(options.cache_size),
+            without_effect: keys_without_effect(&setting),
+            warnings: ConverterWarnings::default(),
         })
+    }
+
+    /// Takes the task's warnings, and names the settings without effect.
+    pub(super) fn warn_in(&mut self, warnings: ConverterWarnings) {
+        for key in &self.without_effect {
+            let key = format!("{}.{key}", warnings.prefix);
+            let text = format!("{key} has no effect: remove it, or set ottla.runtime=java");
+            warnings.warnings.condition(format!("unused:{key}"), text);
+        }
+        self.warnings = warnings;
     }
 
     /// The name of the header that may have the schema's id.
@@ -171,16 +188,17 @@ impl<F: Format> RegistryConverter<F> {
         let own = Arc::new(self.format.schema(schema.map(|schema| &**schema))?);
         let subject = self.subject(topic, &own, &[])?;
         let registry = self.schemas.registry();
+        let warnings = self.warnings.of_topic(topic);
         if self.options.registration == Registration::Latest {
             let latest = registry.version(&subject, "latest").await?;
             let target = self.schemas.read(&latest.schema).await?;
-            let writer = self.format.writer(Arc::new(target), &own, schema)?;
+            let writer = self.format.writer(Arc::new(target), &own, schema, warnings)?;
             return Ok((latest.id, Arc::new(writer)));
         }
         let text = SchemaText::new(F::TYPE.name(), own.canonical());
         let registers = self.options.registration == Registration::New;
         let id = registry.id(&subject, &text, registers, self.options.normalizes).await?;
-        Ok((id, Arc::new(self.format.writer(Arc::clone(&own), &own, schema)?)))
+        Ok((id, Arc::new(self.format.writer(Arc::clone(&own), &own, schema, warnings)?)))
     }
 
     fn subject(&self, topic: &str, schema: &ParsedSchema, prefix: &[u8]) -> Result<String, DataError> {
@@ -241,11 +259,11 @@ impl<F: Format> RegistryConverter<F> {
         let subject = self.subject(topic, &schema, prefix)?;
         let version = match registry.version_of(&subject, &*registry.schema(id).await?).await {
             Ok(registered) => Some(registered.version),
-            // The records may come from a topic of another name.
-            Err(RegistryError::Refused { code: 404 | 40_400..40_500, .. }) => None,
+            // The records may come from a topic of another name. The version is not worth a dead letter.
+            Err(RegistryError::Refused { code: 404 | 40_400..40_500 | 42_200..42_300, .. }) => None,
             Err(error) => return Err(error.into()),
         };
-        Ok(self.format.reader(schema, prefix, version)?)
+        Ok(self.format.reader(schema, prefix, version, self.warnings.of_topic(topic))?)
     }
 }
 

@@ -1,8 +1,9 @@
 //! Values without a schema: records of the type `Anything`, of which at most one field has a value.
 
-use ottla_connect_data::{DataError, Value, java_class, sort_as_hash_map_of, with_distinct_keys};
+use ottla_connect_data::{DataError, Kind, Value, java_class, sort_as_hash_map_of, with_distinct_keys};
 use ottla_registry::{put_avro_bytes, put_avro_long};
 
+use super::super::integer;
 use super::read_value::Input;
 use super::write_value::put_count;
 
@@ -114,7 +115,7 @@ pub(super) fn read_anything(input: &mut Input<'_>, depth: usize) -> Result<Value
             Place::Bytes => input.bytes()?,
             Place::Double => input.double()?,
             Place::Float => input.float()?,
-            Place::Int => (input.long()? as i32).into(),
+            Place::Int => integer(input.long()?, &Kind::Int32)?,
             Place::Long => input.long()?.into(),
             Place::String => input.text()?,
             Place::Array => {

@@ -5,6 +5,7 @@
 mod anything;
 mod defaults;
 mod file;
+mod latest;
 mod names;
 mod options;
 mod read_schema;
@@ -22,6 +23,7 @@ pub use self::file::AvroWriter;
 use self::options::AvroOptions;
 use super::options::Fixed;
 use super::registry::Format;
+use super::warnings::TopicWarnings;
 
 /// The Java class.
 pub(super) const CLASS: &str = "io.confluent.connect.avro.AvroConverter";
@@ -74,10 +76,22 @@ impl Format for AvroFormat {
     fn writer(
         &self,
         target: Arc<ParsedSchema>,
-        _own: &ParsedSchema,
-        _schema: Option<&Arc<Schema>>,
+        own: &ParsedSchema,
+        schema: Option<&Arc<Schema>>,
+        warnings: TopicWarnings,
     ) -> Result<Self::Writer, DataError> {
-        avro_of(&target)?;
+        let avro = avro_of(&target)?;
+        match schema {
+            _ if std::ptr::eq(&*target, own) => {}
+            Some(schema) => latest::check(self.options, avro, avro.root, schema, &warnings)?,
+            None if target.canonical() == own.canonical() => {}
+            None => {
+                return Err(DataError::new(
+                    "a value without a schema cannot be written with the subject's latest schema; \
+                     set use.latest.version=false, or give the value a schema",
+                ));
+            }
+        }
         Ok(target)
     }
 
@@ -96,6 +110,7 @@ impl Format for AvroFormat {
         avro: Arc<ParsedSchema>,
         _prefix: &[u8],
         version: Option<i32>,
+        _warnings: TopicWarnings,
     ) -> Result<AvroReader, DataError> {
         let schema = read_schema::connect_schema(self.options, avro_of(&avro)?, version)?;
         Ok(AvroReader { avro, schema })

@@ -9,6 +9,7 @@ use ottla_connect_data::{
 use ottla_registry::avro::{Avro, Kind as AvroKind};
 use ottla_registry::{AvroReader, InvalidData};
 
+use super::super::integer;
 use super::anything::read_anything;
 use super::names::is_union;
 
@@ -97,14 +98,7 @@ fn read(avro: &Avro, id: usize, schema: &Arc<Schema>, input: &mut Input<'_>) -> 
     Ok(match &avro.types[id].kind {
         AvroKind::Null => Value::Null,
         AvroKind::Boolean => input.boolean()?,
-        AvroKind::Int => {
-            let number = input.long()?;
-            match schema.kind() {
-                Kind::Int8 => (number as i8).into(),
-                Kind::Int16 => (number as i16).into(),
-                _ => (number as i32).into(),
-            }
-        }
+        AvroKind::Int => integer(input.long()?, schema.kind())?,
         AvroKind::Long => input.long()?.into(),
         AvroKind::Float => input.float()?,
         AvroKind::Double => input.double()?,

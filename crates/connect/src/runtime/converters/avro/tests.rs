@@ -207,3 +207,43 @@ fn wrong_values_are_errors() {
         "{error}"
     );
 }
+
+#[test]
+fn latest_schema_with_another_scale_or_unit() {
+    use ottla_connect_data::logical::{decimal, timestamp};
+    let format = AvroFormat::new(&|_| None).unwrap();
+    let prepared = |own: Option<Schema>, latest: &str| {
+        let latest =
+            format!(r#"{{"type":"record","name":"R","fields":[{{"name":"a","type":["null",{latest}]}}]}}"#);
+        let latest = Arc::new(ParsedSchema::parse(SchemaType::Avro, &latest, &[]).unwrap());
+        let row =
+            |own| Schema::of_fields([Field::new("a", own), Field::new("b", timestamp())]).named("R").shared();
+        let schema = own.map(row);
+        let own = format.schema(schema.as_deref()).unwrap();
+        let (warnings, given) = TopicWarnings::watched();
+        format
+            .writer(latest, &own, schema.as_ref(), warnings)
+            .map(|_| given.texts())
+            .map_err(|error| error.to_string())
+    };
+    let cents = r#"{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}"#;
+    assert!(prepared(Some(decimal(2)), cents).unwrap()[0].starts_with("t: the field b is left out"));
+    assert!(prepared(Some(decimal(4)), cents).unwrap_err().starts_with("a: the record has the scale 4, but"));
+    let micros = r#"{"type":"long","logicalType":"timestamp-micros"}"#;
+    assert!(prepared(Some(timestamp()), micros).unwrap_err().contains("has microseconds"));
+    assert!(
+        prepared(Some(Schema::new(ConnectKind::Int64).named("io.debezium.time.MicroTimestamp")), micros)
+            .is_ok()
+    );
+    assert!(prepared(None, micros).unwrap_err().starts_with("a value without a schema"));
+}
+
+#[test]
+fn number_beyond_its_connect_type() {
+    let format = AvroFormat::new(&|_| None).unwrap();
+    let parsed =
+        ParsedSchema::parse(SchemaType::Avro, r#"{"type":"int","connect.type":"int8"}"#, &[]).unwrap();
+    let reader = format.reader(Arc::new(parsed), &[], None, TopicWarnings::default()).unwrap();
+    let error = format.read(&reader, &unhex("d804")).unwrap_err().to_string();
+    assert!(error.starts_with("the number 300 does not fit into int8"), "{error}");
+}

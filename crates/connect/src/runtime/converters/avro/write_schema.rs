@@ -29,7 +29,10 @@ pub(super) fn avro_schema(options: AvroOptions, schema: Option<&Schema>) -> Resu
         Some(schema) => SchemaWriter { options, named: Vec::new(), unnamed: Vec::new() }.schema(schema)?,
     };
     ParsedSchema::parse(SchemaType::Avro, &json.to_string(), &[]).map_err(|error| {
-        let remedy = if options.scrubs_names { "" } else { "; scrub.invalid.names=true makes names valid" };
+        let remedy = match options.scrubs_names {
+            true => "; if two names have become the same, set field.name.adjustment.mode=avro_unicode in Debezium's source",
+            false => "; scrub.invalid.names=true makes names valid",
+        };
         DataError::new(format!("the schema cannot be written as Avro: {error}{remedy}"))
     })
 }

@@ -197,7 +197,7 @@ impl ValueWriter<'_> {
             Some((place, _)) if types.len() == 1 || types.iter().any(|id| is_null(*id)) => Some(place),
             _ => types.iter().position(|id| match value {
                 Value::Null => is_null(*id),
-                _ => self.suits(kind(*id), schema),
+                _ => suits(self.options, kind(*id), schema),
             }),
         };
         let place = place.ok_or_else(|| {
@@ -207,34 +207,34 @@ impl ValueWriter<'_> {
         put_avro_long(place as i64, out);
         self.write(types[place], schema, value, out)
     }
+}
 
-    /// Whether a type of a union is that of a schema.
-    fn suits(&self, kind: &AvroKind, schema: &Schema) -> bool {
-        let is_named = |name: Option<&str>| {
-            let found = kind.named().map(|named| &named.name);
-            match name {
-                Some(name) => found.is_some_and(|found| found.full() == self.options.full(name)),
-                None => found.is_some_and(|found| found.short.starts_with(DEFAULT_NAME)),
-            }
-        };
-        match (kind, schema.kind()) {
-            (AvroKind::Record { .. }, Kind::Struct(_)) | (AvroKind::Fixed { .. }, Kind::Bytes) => {
-                is_named(schema.name())
-            }
-            (AvroKind::Enum { .. }, Kind::String) => {
-                schema.parameter(ENUM).is_some_and(|name| is_named(Some(name)))
-            }
-            (AvroKind::Int, Kind::Int8 | Kind::Int16 | Kind::Int32)
-            | (AvroKind::Long, Kind::Int64)
-            | (AvroKind::Float, Kind::Float32)
-            | (AvroKind::Double, Kind::Float64)
-            | (AvroKind::Boolean, Kind::Boolean)
-            | (AvroKind::String, Kind::String)
-            | (AvroKind::Bytes, Kind::Bytes)
-            | (AvroKind::Array(_), Kind::Array(_) | Kind::Map(..))
-            | (AvroKind::Map(_), Kind::Map(..)) => true,
-            _ => false,
+/// Whether a type of a union is that of a schema.
+pub(super) fn suits(options: AvroOptions, kind: &AvroKind, schema: &Schema) -> bool {
+    let is_named = |name: Option<&str>| {
+        let found = kind.named().map(|named| &named.name);
+        match name {
+            Some(name) => found.is_some_and(|found| found.full() == options.full(name)),
+            None => found.is_some_and(|found| found.short.starts_with(DEFAULT_NAME)),
         }
+    };
+    match (kind, schema.kind()) {
+        (AvroKind::Record { .. }, Kind::Struct(_)) | (AvroKind::Fixed { .. }, Kind::Bytes) => {
+            is_named(schema.name())
+        }
+        (AvroKind::Enum { .. }, Kind::String) => {
+            schema.parameter(ENUM).is_some_and(|name| is_named(Some(name)))
+        }
+        (AvroKind::Int, Kind::Int8 | Kind::Int16 | Kind::Int32)
+        | (AvroKind::Long, Kind::Int64)
+        | (AvroKind::Float, Kind::Float32)
+        | (AvroKind::Double, Kind::Float64)
+        | (AvroKind::Boolean, Kind::Boolean)
+        | (AvroKind::String, Kind::String)
+        | (AvroKind::Bytes, Kind::Bytes)
+        | (AvroKind::Array(_), Kind::Array(_) | Kind::Map(..))
+        | (AvroKind::Map(_), Kind::Map(..)) => true,
+        _ => false,
     }
 }
 

@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use ottla_connect_data::json::json_schema::{read_value, write_value};
 use ottla_connect_data::json::{DecimalFormat, JsonOptions};
-use ottla_connect_data::{Bytes, DataError, Schema, SchemaAndValue, Value};
+use ottla_connect_data::{Bytes, DataError, Kind, Schema, SchemaAndValue, Value};
 use ottla_registry::json_schema::JsonSchema;
 use ottla_registry::{Policy, Schema as ParsedSchema, SchemaType, Sides};
 
-use super::options::{Fixed, is_true};
+use super::options::{Fixed, is_true, long_numbers};
 use super::registry::Format;
+use super::warnings::TopicWarnings;
 
 /// The Java class.
 pub(super) const CLASS: &str = "io.confluent.connect.json.JsonSchemaConverter";
@@ -23,8 +24,7 @@ pub(super) const CLASS: &str = "io.confluent.connect.json.JsonSchemaConverter";
 /// How Connect's data is written in JSON.
 pub(in crate::runtime) struct JsonSchemaFormat {
     options: JsonSchemaOptions,
-    written: JsonOptions,
-    read: JsonOptions,
+    values: JsonOptions,
 }
 
 /// How schemas are written and read.
@@ -67,17 +67,19 @@ impl Format for JsonSchemaFormat {
             flattens_single: is_true(setting, "flatten.singleton.unions", true)?,
             is_strict: is_true(setting, "latest.compatibility.strict", true)?,
         };
-        let read = JsonOptions { decimal_format, ..JsonOptions::default() };
-        Ok(Self {
-            options,
-            written: JsonOptions { replace_null_with_default: !keeps_nulls, ..read.clone() },
-            read,
-        })
+        let values = JsonOptions {
+            decimal_format,
+            // Confluent's converter follows the setting only when it writes.
+            replace_null_with_default: !keeps_nulls,
+            long_numbers: long_numbers(setting, "round")?,
+            ..JsonOptions::default()
+        };
+        Ok(Self { options, values })
     }
 
     fn is_tombstone(&self, schema: Option<&Schema>) -> Result<bool, DataError> {
         Ok(schema.is_none_or(|schema| {
-            let has_default = schema.default_value().is_some() && self.written.replace_null_with_default;
+            let has_default = schema.default_value().is_some() && self.values.replace_null_with_default;
             !schema.is_optional() && !has_default
         }))
     }
@@ -85,7 +87,7 @@ impl Format for JsonSchemaFormat {
     fn schema(&self, schema: Option<&Schema>) -> Result<ParsedSchema, DataError> {
         let needed =
             || DataError::new("JsonSchemaConverter needs values with a schema; JsonConverter writes others");
-        write_schema::json_schema(self.options, &self.written, schema.ok_or_else(needed)?)
+        write_schema::json_schema(self.options, &self.values, schema.ok_or_else(needed)?)
     }
 
     fn record_name(&self, schema: &ParsedSchema, _prefix: &[u8]) -> Result<String, DataError> {
@@ -99,6 +101,7 @@ impl Format for JsonSchemaFormat {
         target: Arc<ParsedSchema>,
         own: &ParsedSchema,
         _schema: Option<&Arc<Schema>>,
+        _warnings: TopicWarnings,
     ) -> Result<(), DataError> {
         if std::ptr::eq(&*target, own) || !self.options.is_strict {
             return Ok(());
@@ -121,7 +124,7 @@ impl Format for JsonSchemaFormat {
         out: &mut Vec<u8>,
     ) -> Result<(), DataError> {
         let needed = || DataError::new("JsonSchemaConverter needs values with a schema");
-        write_value(&self.written, schema.ok_or_else(needed)?, value, out)
+        write_value(&self.values, schema.ok_or_else(needed)?, value, out)
     }
 
     fn reader(
@@ -129,13 +132,32 @@ impl Format for JsonSchemaFormat {
         schema: Arc<ParsedSchema>,
         _prefix: &[u8],
         version: Option<i32>,
+        warnings: TopicWarnings,
     ) -> Result<Arc<Schema>, DataError> {
-        read_schema::connect_schema(self.options, &self.read, json_of(&schema)?, version)
+        let schema = read_schema::connect_schema(self.options, &self.values, json_of(&schema)?, version)?;
+        if let Some(name) = object_without_properties("the record", &schema) {
+            warnings.add("no-properties", |_| {
+                format!("the content of {name} is left out, since the JSON Schema names none of its properties; add them to the schema")
+            });
+        }
+        Ok(schema)
     }
 
     fn read(&self, schema: &Arc<Schema>, payload: &Bytes) -> Result<SchemaAndValue, DataError> {
-        let value = read_value(&self.read, schema, payload)?;
+        let value = read_value(&self.values, schema, payload)?;
         Ok(SchemaAndValue { schema: Some(Arc::clone(schema)), value })
+    }
+}
+
+/// The name of the first object that becomes a struct without fields, whatever it holds.
+fn object_without_properties<'a>(name: &'a str, schema: &'a Schema) -> Option<&'a str> {
+    match schema.kind() {
+        Kind::Struct(fields) if fields.is_empty() => Some(name),
+        Kind::Struct(fields) => {
+            fields.iter().find_map(|field| object_without_properties(&field.name, &field.schema))
+        }
+        Kind::Array(inner) | Kind::Map(_, inner) => object_without_properties(name, inner),
+        _ => None,
     }
 }
 

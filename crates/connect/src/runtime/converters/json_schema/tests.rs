@@ -1,4 +1,4 @@
-use ottla_connect_data::{Field, Kind};
+use ottla_connect_data::Field;
 
 use super::super::confluent;
 use super::*;
@@ -15,7 +15,7 @@ fn format(settings: &[(&str, &'static str)]) -> JsonSchemaFormat {
 
 fn read(format: &JsonSchemaFormat, schema: &str, json: &'static str) -> Result<SchemaAndValue, DataError> {
     let schema = ParsedSchema::parse(SchemaType::Json, schema, &[]).unwrap();
-    format.read(&format.reader(Arc::new(schema), &[], None)?, &Bytes::from(json))
+    format.read(&format.reader(Arc::new(schema), &[], None, TopicWarnings::default())?, &Bytes::from(json))
 }
 
 #[test]
@@ -55,8 +55,8 @@ fn latest_schema_must_accept_the_record() {
     let schema = Schema::of_fields([Field::new("id", Schema::new(Kind::Int32))]);
     let lenient = format(&[("latest.compatibility.strict", "false")]);
     let own = lenient.schema(Some(&schema)).unwrap();
-    assert_eq!(lenient.writer(Arc::clone(&latest), &own, None), Ok(()));
-    let error = format(&[]).writer(latest, &own, None).unwrap_err().to_string();
+    assert_eq!(lenient.writer(Arc::clone(&latest), &own, None, TopicWarnings::default()), Ok(()));
+    let error = format(&[]).writer(latest, &own, None, TopicWarnings::default()).unwrap_err().to_string();
     assert!(error.ends_with("latest.compatibility.strict=false writes it all the same"), "{error}");
 }
 
@@ -67,4 +67,32 @@ fn null_is_a_value_if_the_schema_allows_it() {
     assert_eq!(format.is_tombstone(None), Ok(true));
     assert_eq!(format.is_tombstone(Some(&text)), Ok(true));
     assert_eq!(format.is_tombstone(Some(&text.optional())), Ok(false));
+}
+
+#[test]
+fn null_in_a_property_with_a_default() {
+    let schema =
+        r#"{"type":"object","properties":{"a":{"oneOf":[{"type":"null"},{"type":"string","default":"x"}]}}}"#;
+    let value = |keeps| {
+        let read =
+            read(&format(&[("ignore.default.for.nullables", keeps)]), schema, r#"{"a":null}"#).unwrap();
+        read.value.as_struct().unwrap().values()[0].clone()
+    };
+    assert_eq!([value("true"), value("false")], [Value::Null, "x".into()]);
+}
+
+#[test]
+fn number_that_would_lose_digits() {
+    let (schema, long) = (r#"{"type":"number"}"#, "1.000000000000000001");
+    assert!(read(&format(&[]), schema, long).unwrap_err().to_string().contains("ottla.long.numbers=round"));
+    assert_eq!(read(&format(&[("ottla.long.numbers", "round")]), schema, long).unwrap().value, 1.0.into());
+}
+
+#[test]
+fn object_without_properties_is_named() {
+    let schema = r#"{"type":"object","properties":{"details":{"type":"object"}}}"#;
+    let schema = Arc::new(ParsedSchema::parse(SchemaType::Json, schema, &[]).unwrap());
+    let (warnings, given) = TopicWarnings::watched();
+    format(&[]).reader(schema, &[], None, warnings).unwrap();
+    assert!(given.texts()[0].starts_with("t: the content of details is left out"));
 }

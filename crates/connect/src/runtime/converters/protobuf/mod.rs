@@ -22,6 +22,7 @@ use self::write_schema::wrapper_of;
 use self::write_value::Writer;
 use super::options::Fixed;
 use super::registry::Format;
+use super::warnings::TopicWarnings;
 
 /// The Java class.
 pub(super) const CLASS: &str = "io.confluent.connect.protobuf.ProtobufConverter";
@@ -58,6 +59,7 @@ impl Format for ProtobufFormat {
         target: Arc<ParsedSchema>,
         own: &ParsedSchema,
         schema: Option<&Arc<Schema>>,
+        warnings: TopicWarnings,
     ) -> Result<Writer, DataError> {
         let schema = schema.ok_or_else(|| DataError::new("ProtobufConverter needs values with a schema"))?;
         let target = protobuf_of(&target)?;
@@ -67,7 +69,7 @@ impl Format for ProtobufFormat {
         };
         let missing = || DataError::new(format!("the schema in the registry has no message {name}"));
         let positions = target.position(&name).ok_or_else(missing)?;
-        Writer::new(self.options, target, &positions, schema)
+        Writer::new(self.options, target, &positions, schema, warnings)
     }
 
     fn write(
@@ -91,9 +93,10 @@ impl Format for ProtobufFormat {
         schema: Arc<ParsedSchema>,
         prefix: &[u8],
         version: Option<i32>,
+        warnings: TopicWarnings,
     ) -> Result<Reader, DataError> {
         let messages = protobuf_of(&schema)?.messages(&positions(prefix)).map_err(invalid)?;
-        read_schema::reader(self.options, &messages, version)
+        read_schema::reader(self.options, &messages, version, warnings)
     }
 
     fn read(&self, reader: &Reader, payload: &Bytes) -> Result<SchemaAndValue, DataError> {

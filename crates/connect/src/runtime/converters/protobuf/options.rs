@@ -1,6 +1,8 @@
 //! The settings of a `ProtobufConverter`.
 
-use super::super::options::is_true;
+use ottla_connect_data::json::LongNumbers;
+
+use super::super::options::{is_true, long_numbers};
 
 /// How Connect's data becomes Protobuf and back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub(super) struct ProtobufOptions {
     pub(super) numbers_unions: bool,
     /// `flatten.unions`: whether the fields of a oneof belong to the message.
     pub(super) flattens_unions: bool,
+    /// `ottla.long.numbers=text`: whether unsigned numbers of 64 bits are read as text.
+    pub(super) has_unsigned_text: bool,
 }
 
 impl ProtobufOptions {
@@ -34,7 +38,7 @@ impl ProtobufOptions {
     ///
     /// # Errors
     ///
-    /// One is neither true nor false.
+    /// One is wrong.
     pub(super) fn read<'a>(setting: &dyn Fn(&str) -> Option<&'a str>) -> Result<Self, String> {
         Ok(Self {
             keeps_nulls: is_true(setting, "ignore.default.for.nullables", false)?,
@@ -48,6 +52,7 @@ impl ProtobufOptions {
             fills_structs: is_true(setting, "generate.struct.for.nulls", false)?,
             numbers_unions: is_true(setting, "generate.index.for.unions", true)?,
             flattens_unions: is_true(setting, "flatten.unions", false)?,
+            has_unsigned_text: long_numbers(setting, "text")? == LongNumbers::Text,
         })
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_connect_data::{ByteString, DataError, Field, Kind, Schema, Value, logical};
 use ottla_registry::protobuf::{FieldKind, MessageField, MessageType, Messages, Scalar};
 
+use super::super::warnings::TopicWarnings;
 use super::names::{ENTRY, ENUM, PRECISION, TAG, TYPE, UNION, VARIANT, WRAPPER, map_name, short, wrapped};
 use super::options::ProtobufOptions;
 use super::read_value::{Layout, LayoutField, Place, Type, scalar_value};
@@ -21,6 +22,7 @@ pub(in crate::runtime) struct Reader {
     /// How each message is read, by its index. The first one is that of the values.
     pub(super) layouts: Vec<Layout>,
     pub(super) fills_structs: bool,
+    pub(super) warnings: TopicWarnings,
 }
 
 /// Prepares reading values of the first message. `version` is that of the schema in its subject.
@@ -28,7 +30,12 @@ pub(in crate::runtime) struct Reader {
 /// # Errors
 ///
 /// A message contains itself, which Connect's schemas cannot.
-pub(super) fn reader(options: ProtobufOptions, messages: &Messages, version: Option<i32>) -> Result<Reader> {
+pub(super) fn reader(
+    options: ProtobufOptions,
+    messages: &Messages,
+    version: Option<i32>,
+    warnings: TopicWarnings,
+) -> Result<Reader> {
     let root = &messages.messages[0];
     let fills_structs = options.fills_structs;
     let versioned = |schema: Schema| match version {
@@ -36,14 +43,14 @@ pub(super) fn reader(options: ProtobufOptions, messages: &Messages, version: Opt
         None => schema.shared(),
     };
     if let Some(scalar) = wrapped(&root.name).filter(|_| options.unwraps) {
-        let schema = versioned(Schema::new(unwrapped(scalar)));
-        return Ok(Reader { schema, wrapped: Some(scalar), layouts: Vec::new(), fills_structs });
+        let schema = versioned(Schema::new(unwrapped(options, scalar)));
+        return Ok(Reader { schema, wrapped: Some(scalar), layouts: Vec::new(), fills_structs, warnings });
     }
     let layouts = std::iter::repeat_with(Layout::default).take(messages.messages.len()).collect();
     let mut reader = SchemaReader { options, messages, known: HashMap::new(), open: Vec::new(), layouts };
     let fields = reader.fields(0)?;
     let schema = versioned(Schema::new(Kind::Struct(fields)).named(reader.name(&root.name)));
-    Ok(Reader { schema, wrapped: None, layouts: reader.layouts, fills_structs })
+    Ok(Reader { schema, wrapped: None, layouts: reader.layouts, fills_structs, warnings })
 }
 
 struct SchemaReader<'a> {
@@ -58,8 +65,9 @@ struct SchemaReader<'a> {
 }
 
 /// Connect's type of a wrapper's value.
-const fn unwrapped(scalar: Scalar) -> Kind {
+const fn unwrapped(options: ProtobufOptions, scalar: Scalar) -> Kind {
     match scalar {
+        Scalar::Uint64 | Scalar::Fixed64 if options.has_unsigned_text => Kind::String,
         Scalar::Double => Kind::Float64,
         Scalar::Float => Kind::Float32,
         Scalar::Int32 | Scalar::Sint32 | Scalar::Sfixed32 => Kind::Int32,
@@ -189,7 +197,7 @@ impl<'a> SchemaReader<'a> {
         };
         let place = match field.kind {
             FieldKind::Scalar(scalar) => {
-                let kind = match (unwrapped(scalar), parameter("connect.type")) {
+                let kind = match (unwrapped(self.options, scalar), parameter("connect.type")) {
                     (Kind::Int32, Some("int8")) => Kind::Int8,
                     (Kind::Int32, Some("int16")) => Kind::Int16,
                     (kind, _) => kind,
@@ -224,7 +232,7 @@ impl<'a> SchemaReader<'a> {
                 (Schema::of_fields([field("metadata"), field("value")]).named(VARIANT), Type::Message(place))
             }
             name => match wrapped(name).filter(|_| self.options.has_wrappers || self.options.unwraps) {
-                Some(scalar) => (Schema::new(unwrapped(scalar)), Type::Wrapper(scalar)),
+                Some(scalar) => (Schema::new(unwrapped(self.options, scalar)), Type::Wrapper(scalar)),
                 None if field.is_repeated && is_entry(message) => {
                     let [key, value] = self.entry(place, message)?;
                     (Schema::map_of(key, value).named(map_name(&self.name(name))), Type::Message(place))

@@ -9,6 +9,7 @@ use ottla_connect_data::{
 use ottla_properties::java_date::{calendar_date, calendar_day};
 use ottla_registry::protobuf::{Raw, Scalar, take, take_varint};
 
+use super::super::integer;
 use super::read_schema::Reader;
 
 type Result<T> = std::result::Result<T, DataError>;
@@ -95,14 +96,22 @@ impl Reader {
     pub(super) fn read(&self, source: &Bytes) -> Result<Value> {
         match self.wrapped {
             Some(scalar) => self.content(&Type::Wrapper(scalar), &self.schema, source, source),
-            None => self.message(0, &self.schema, source, source),
+            None => self.message(0, &self.schema, None, source, source),
         }
     }
 
-    /// The struct of a message. `source` are the bytes of the record, which texts and bytes share.
-    fn message(&self, place: usize, schema: &Arc<Schema>, source: &Bytes, mut bytes: &[u8]) -> Result<Value> {
+    /// The struct of a message. `source` are the bytes of the record, which texts and bytes share. A field may have its message
+    /// in several parts: `earlier` has the values of those before.
+    fn message(
+        &self,
+        place: usize,
+        schema: &Arc<Schema>,
+        earlier: Option<Vec<Value>>,
+        source: &Bytes,
+        mut bytes: &[u8],
+    ) -> Result<Value> {
         let layout = &self.layouts[place];
-        let mut values = layout.empty.clone();
+        let mut values = earlier.unwrap_or_else(|| layout.empty.clone());
         let mut next = 0;
         while !bytes.is_empty() {
             let (number, raw) = take(&mut bytes).ok_or_else(cut_off)?;
@@ -191,7 +200,14 @@ impl Reader {
                 })?,
                 _ => values.push(self.value(&field.ty, element, source, raw)?),
             },
-            _ => *value = self.value(&field.ty, schema, source, raw)?,
+            _ => {
+                *value = match (&field.ty, std::mem::take(value), raw) {
+                    (Type::Message(place), Value::Struct(earlier), Raw::Bytes(bytes)) => {
+                        self.message(*place, schema, Some(earlier.into_values()), source, bytes)?
+                    }
+                    _ => self.value(&field.ty, schema, source, raw)?,
+                };
+            }
         }
         Ok(())
     }
@@ -217,7 +233,7 @@ impl Reader {
     /// The value of a message.
     fn content(&self, ty: &Type, schema: &Arc<Schema>, source: &Bytes, mut bytes: &[u8]) -> Result<Value> {
         if let Type::Message(place) = ty {
-            return self.message(*place, schema, source, bytes);
+            return self.message(*place, schema, None, source, bytes);
         }
         let mut parts = [Raw::Varint(0); 4];
         let mut is_there = false;
@@ -256,7 +272,8 @@ impl Reader {
             }
             Type::Time => {
                 let (hours, minutes, seconds, nanos) = (number(0), number(1), number(2), number(3));
-                let is_time = (0..24).contains(&hours)
+                let is_end_of_day = (hours, minutes, seconds, nanos) == (24, 0, 0, 0);
+                let is_time = (is_end_of_day || (0..24).contains(&hours))
                     && (0..60).contains(&minutes)
                     && (0..60).contains(&seconds)
                     && (0..1_000_000_000).contains(&nanos);
@@ -265,15 +282,27 @@ impl Reader {
                         "{hours}:{minutes:02}:{seconds:02} is no time of a day"
                     )));
                 }
+                self.check_nanos(nanos);
                 ((((hours * 60 + minutes) * 60 + seconds) * 1000 + nanos / 1_000_000) as i32).into()
             }
             Type::Timestamp => {
+                self.check_nanos(number(1));
                 let time =
                     number(0).checked_mul(1000).and_then(|time| time.checked_add(number(1) / 1_000_000));
                 time.ok_or_else(|| DataError::new("the timestamp is out of range"))?.into()
             }
             Type::Scalar(_) | Type::Enum(..) | Type::Message(_) => return Err(unsuited()),
         })
+    }
+
+    fn check_nanos(&self, nanos: i64) {
+        if nanos % 1_000_000 != 0 {
+            self.warnings.add("finer-time", |_| {
+                "times lose the digits behind their milliseconds, which are all that Connect keeps of Protobuf's Timestamp and \
+                 TimeOfDay; write exact times as int64 or as text"
+                    .to_owned()
+            });
+        }
     }
 
     /// The value of a missing message: one without fields. There is no such date or decimal.
@@ -321,18 +350,22 @@ fn scalar_of(scalar: Scalar, raw: Raw<'_>, kind: &Kind, source: &Bytes) -> Resul
         (Scalar::Bool, Raw::Varint(bits)) => return Ok((bits != 0).into()),
         (Scalar::Int32, Raw::Varint(_)) | (Scalar::Sfixed32, Raw::Fixed32(_)) => i64::from(bits as i32),
         (Scalar::Uint32, Raw::Varint(_)) | (Scalar::Fixed32, Raw::Fixed32(_)) => i64::from(bits as u32),
-        (Scalar::Int64 | Scalar::Uint64, Raw::Varint(_))
-        | (Scalar::Fixed64 | Scalar::Sfixed64, Raw::Fixed64(_)) => bits as i64,
+        (Scalar::Int64, Raw::Varint(_)) | (Scalar::Sfixed64, Raw::Fixed64(_)) => bits as i64,
+        (Scalar::Uint64, Raw::Varint(_)) | (Scalar::Fixed64, Raw::Fixed64(_)) => {
+            if *kind == Kind::String {
+                return Ok(bits.to_string().into());
+            }
+            bits.try_into().map_err(|_| {
+                DataError::new(format!(
+                    "the number {bits} does not fit into int64; ottla.long.numbers=text reads such fields as text"
+                ))
+            })?
+        }
         (Scalar::Sint32, Raw::Varint(_)) => i64::from(signed as i32),
         (Scalar::Sint64, Raw::Varint(_)) => signed,
         _ => return Err(unsuited()),
     };
-    Ok(match kind {
-        Kind::Int8 => (whole as i8).into(),
-        Kind::Int16 => (whole as i16).into(),
-        Kind::Int32 => (whole as i32).into(),
-        _ => whole.into(),
-    })
+    integer(whole, kind)
 }
 
 /// The value of a missing scalar: its default, or zero.
@@ -345,6 +378,7 @@ pub(super) fn scalar_value(scalar: Scalar, default: Option<&str>, kind: &Kind) -
         (Scalar::Bool, _) => (default == Some("true")).into(),
         (Scalar::Double, _) => float()?.into(),
         (Scalar::Float, _) => (float()? as f32).into(),
+        (_, Kind::String) => default.unwrap_or("0").into(),
         (_, Kind::Int8) => (whole()? as i8).into(),
         (_, Kind::Int16) => (whole()? as i16).into(),
         (_, Kind::Int32) => (whole()? as i32).into(),

@@ -9,7 +9,7 @@ use ottla_registry::protobuf::Scalar;
 use ottla_registry::{Schema as ParsedSchema, SchemaType};
 
 use super::names::{
-    DEFAULT_NAME, ENUM, PRECISION, TAG, TYPE, VARIANT, WRAPPER, WRAPPERS, entry_name, is_union, short,
+    DEFAULT_NAME, ENTRY, ENUM, PRECISION, TAG, TYPE, VARIANT, WRAPPER, WRAPPERS, entry_name, is_union, short,
 };
 use super::options::ProtobufOptions;
 
@@ -73,6 +73,8 @@ struct Body {
     fields: String,
     /// Messages and enums, each with its name.
     types: Vec<(String, String)>,
+    /// The structs and maps that the message itself and those within it stand for, each with its name.
+    schemas: Vec<(String, Schema)>,
 }
 
 /// The place of a field.
@@ -127,6 +129,7 @@ impl SchemaWriter {
 
     fn message(&mut self, name: &str, schema: &Schema) -> Result<String> {
         let mut body = Body { name: self.valid(name)?, ..Body::default() };
+        body.schemas.push((body.name.clone(), schema.clone()));
         let members = schema.fields().iter().filter(|field| is_union(&field.schema));
         let members = members.flat_map(|field| field.schema.fields());
         let tagged = schema.fields().iter().chain(members);
@@ -248,6 +251,7 @@ impl SchemaWriter {
             Kind::Map(key, value) => {
                 let name = self.name_of(schema);
                 let name = self.valid(&entry_name(&self.valid(short(&name))?))?;
+                let name = body.name_for(name.strip_suffix(ENTRY).unwrap_or(&name), ENTRY, schema);
                 if !body.declares(&name) {
                     let mut entry = Body { name: name.clone(), ..Body::default() };
                     self.field("key", key, 1, Place::Entry, &mut entry)?;
@@ -263,6 +267,7 @@ impl SchemaWriter {
                     // A message and a field in the same message have different names.
                     name.push_str("Message");
                 }
+                let name = body.name_for(&name, "", schema);
                 // The name of the message around it means this message, as in Confluent's converter.
                 if name != body.name && !body.declares(&name) {
                     let message = self.message(&name, schema)?;
@@ -313,6 +318,23 @@ impl SchemaWriter {
 }
 
 impl Body {
+    /// The name of the message for a struct or a map. It gets a number if a message with other fields has it already: Confluent's
+    /// converter would use that one, and lose the fields that it lacks.
+    fn name_for(&mut self, start: &str, end: &str, schema: &Schema) -> String {
+        let mut name = format!("{start}{end}");
+        for number in 2.. {
+            match self.schemas.iter().find(|(known, _)| *known == name) {
+                Some((_, known)) if holds(known, schema) => break,
+                Some(_) => name = format!("{start}{number}{end}"),
+                None => {
+                    self.schemas.push((name.clone(), schema.clone()));
+                    break;
+                }
+            }
+        }
+        name
+    }
+
     fn declares(&self, name: &str) -> bool {
         self.types.iter().any(|(known, _)| known == name)
     }
@@ -320,6 +342,22 @@ impl Body {
     fn finish(self) -> String {
         let types: String = self.types.into_iter().map(|(_, text)| text).collect();
         format!("message {} {{\n{}{types}}}\n", self.name, self.fields)
+    }
+}
+
+/// Whether the Protobuf type of one schema can hold all values of another.
+fn holds(known: &Schema, other: &Schema) -> bool {
+    match (known.kind(), other.kind()) {
+        (Kind::Struct(_), Kind::Struct(fields)) => fields
+            .iter()
+            .all(|field| known.field(&field.name).is_some_and(|(_, known)| holds(known, &field.schema))),
+        (Kind::Array(known), Kind::Array(other)) => holds(known, other),
+        (Kind::Map(known_key, known), Kind::Map(key, other)) => holds(known_key, key) && holds(known, other),
+        (kind, other_kind) => {
+            kind == other_kind
+                && Logical::of(known) == Logical::of(other)
+                && known.parameter("scale") == other.parameter("scale")
+        }
     }
 }
 

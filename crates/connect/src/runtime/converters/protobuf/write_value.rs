@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use ottla_connect_data::logical::scale;
+use ottla_connect_data::logical::{TimeUnit, scale};
 use ottla_connect_data::{DataError, Decimal, Kind, Schema, Struct, Value, java_class};
 use ottla_properties::java_date::calendar_date;
 use ottla_registry::protobuf::{FieldKind, MessageField, Messages, Protobuf, Raw, Scalar, put, put_varint};
 
+use super::super::warnings::TopicWarnings;
 use super::names::{is_union, wrapped};
 use super::options::ProtobufOptions;
 
@@ -25,11 +26,14 @@ pub(in crate::runtime) struct Writer {
     root: Type,
     messages: Vec<Message>,
     keeps_nulls: bool,
+    warnings: TopicWarnings,
 }
 
 #[derive(Debug)]
 struct Message {
     schema: Arc<Schema>,
+    /// Not so for what Debezium itself puts into an event, such as `source`.
+    has_users_data: bool,
     /// In the order of their numbers, as Java writes them.
     fields: Vec<Field>,
 }
@@ -75,12 +79,20 @@ impl Writer {
         protobuf: &Protobuf,
         positions: &[u32],
         schema: &Arc<Schema>,
+        warnings: TopicWarnings,
     ) -> Result<Self> {
         let target = protobuf.messages(positions).map_err(|error| DataError::new(error.to_string()))?;
-        let mut planner = Planner { options, target: &target, known: Vec::new(), messages: Vec::new() };
+        let mut planner = Planner {
+            options,
+            target: &target,
+            warnings: &warnings,
+            known: Vec::new(),
+            messages: Vec::new(),
+        };
         let root = planner.ty(FieldKind::Message(0), schema)?;
         let prefix = ottla_client::schema_registry::message_index(positions);
-        Ok(Self { prefix, root, messages: planner.messages, keeps_nulls: options.keeps_nulls })
+        let messages = planner.messages;
+        Ok(Self { prefix, root, messages, keeps_nulls: options.keeps_nulls, warnings })
     }
 
     /// Appends a value, which is not null.
@@ -128,7 +140,7 @@ impl Writer {
                     ));
                 }
                 let time = i64::from(*time);
-                let hours = time / 3_600_000 % 24;
+                let hours = time / 3_600_000;
                 put_numbers(&[hours, time / 60_000 % 60, time / 1000 % 60, time % 1000 * 1_000_000]);
             }
             (Type::Timestamp, Value::Int64(time)) => {
@@ -164,15 +176,42 @@ impl Writer {
             }
             let default = schema.default_value().filter(|_| value.is_null() && !self.keeps_nulls);
             let value = default.unwrap_or(value);
+            if message.has_users_data {
+                self.check_null(&fields[field.place].name, field, value);
+            }
             self.field(field, value, out)
                 .map_err(|error| DataError::new(format!("{}: {error}", fields[field.place].name)))?;
         }
         Ok(())
     }
 
+    /// Warns of a null that will be read as something else.
+    fn check_null(&self, name: &str, field: &Field, value: &Value) {
+        let is_lost = match (&field.ty, value) {
+            (Type::List(_) | Type::Map(_), Value::Null) => true,
+            (Type::Map(types), Value::Map(entries)) => {
+                !types[1].1 && entries.iter().any(|(_, value)| value.is_null())
+            }
+            (Type::Scalar(_) | Type::Enum(_), Value::Null) if !field.has_presence => {
+                return self.warnings.add("null-zero", |prefix| {
+                    format!("null in {name} becomes 0, false or empty text in Protobuf; set {prefix}.optional.for.nullables=true")
+                });
+            }
+            _ => false,
+        };
+        if is_lost {
+            self.warnings.add("null-list", |_| {
+                format!("null in {name} becomes empty or 0, since Protobuf's lists and maps have no null; Avro and JSON keep it")
+            });
+        }
+    }
+
     fn field(&self, field: &Field, value: &Value, out: &mut Vec<u8>) -> Result<()> {
         match (&field.ty, value) {
             (_, Value::Null) => Ok(()),
+            (Type::List(_), Value::Array(values)) if values.iter().any(Value::is_null) => {
+                Err(DataError::new("a list in Protobuf cannot contain null; Avro and JSON keep it"))
+            }
             (Type::List(element), Value::Array(values)) if field.is_packed => {
                 let start = out.len();
                 for value in values {
@@ -220,7 +259,6 @@ impl Writer {
                 }
                 Ok(())
             }
-            _ if value.is_null() => Err(DataError::new("a list in Protobuf cannot contain null")),
             _ => {
                 let start = out.len();
                 self.content(ty, value, out)?;
@@ -280,14 +318,16 @@ fn raw_number(scalar: Scalar, value: &Value) -> Option<Raw<'static>> {
         (Scalar::Float, Value::Float32(number)) => Raw::Fixed32(number.to_bits()),
         (Scalar::Double, Value::Float32(number)) => Raw::Fixed64(f64::from(*number).to_bits()),
         (Scalar::Double, Value::Float64(number)) => Raw::Fixed64(number.to_bits()),
-        (Scalar::Int64 | Scalar::Uint64, _) => Raw::Varint(whole? as u64),
+        (Scalar::Int64, _) => Raw::Varint(whole? as u64),
+        (Scalar::Uint64, _) => Raw::Varint(whole?.try_into().ok()?),
         (Scalar::Int32, _) => Raw::Varint(i64::from(i32::try_from(whole?).ok()?) as u64),
         (Scalar::Uint32, _) => Raw::Varint(u32::try_from(whole?).ok()?.into()),
         (Scalar::Sint32, _) => Raw::Varint(zigzag(i32::try_from(whole?).ok()?.into())),
         (Scalar::Sint64, _) => Raw::Varint(zigzag(whole?)),
         (Scalar::Fixed32, _) => Raw::Fixed32(u32::try_from(whole?).ok()?),
         (Scalar::Sfixed32, _) => Raw::Fixed32(i32::try_from(whole?).ok()? as u32),
-        (Scalar::Fixed64 | Scalar::Sfixed64, _) => Raw::Fixed64(whole? as u64),
+        (Scalar::Fixed64, _) => Raw::Fixed64(whole?.try_into().ok()?),
+        (Scalar::Sfixed64, _) => Raw::Fixed64(whole? as u64),
         _ => return None,
     })
 }
@@ -320,6 +360,9 @@ fn unsuited(ty: &Type, value: &Value) -> DataError {
         Type::Time => "google.type.TimeOfDay",
         Type::Timestamp => "google.protobuf.Timestamp",
     };
+    if let (Type::Scalar(_), Some(number)) = (ty, value.as_i64()) {
+        return DataError::new(format!("the number {number} does not suit Protobuf's {expected}"));
+    }
     DataError::new(format!("Invalid type for Protobuf's {expected}: {}", java_class(value)))
 }
 
@@ -327,6 +370,7 @@ fn unsuited(ty: &Type, value: &Value) -> DataError {
 struct Planner<'a> {
     options: ProtobufOptions,
     target: &'a Messages,
+    warnings: &'a TopicWarnings,
     /// What was planned already, by schema and message.
     known: Vec<(Arc<Schema>, usize, usize)>,
     messages: Vec<Message>,
@@ -342,15 +386,17 @@ impl Planner<'_> {
             FieldKind::Message(place) => place,
         };
         let name = &*self.target.messages[place].name;
+        let counts = |unit| TimeUnit::of(schema).is_none_or(|own| own == unit);
         Ok(match (name, schema.kind()) {
             ("confluent.type.Decimal", Kind::Bytes) => Type::Decimal(scale(schema)?),
-            ("google.type.Date", Kind::Int32) => Type::Date,
-            ("google.type.TimeOfDay", Kind::Int32) => Type::Time,
-            ("google.protobuf.Timestamp", Kind::Int64) => Type::Timestamp,
+            ("google.type.Date", Kind::Int32) if counts(TimeUnit::Days) => Type::Date,
+            ("google.type.TimeOfDay", Kind::Int32) if counts(TimeUnit::Milliseconds) => Type::Time,
+            ("google.protobuf.Timestamp", Kind::Int64) if counts(TimeUnit::Milliseconds) => Type::Timestamp,
             (_, Kind::Struct(_)) => Type::Message(self.message(place, schema)?),
             (name, kind) => {
+                let own = schema.name().unwrap_or_else(|| kind.name());
                 let unsuited =
-                    || DataError::new(format!("a value of {} does not suit the message {name}", kind.name()));
+                    || DataError::new(format!("a value of {own} does not suit the message {name}"));
                 Type::Wrapper(wrapped(name).ok_or_else(unsuited)?)
             }
         })
@@ -374,7 +420,8 @@ impl Planner<'_> {
         }
         fields.sort_by_key(|field| field.number);
         let place = self.messages.len();
-        self.messages.push(Message { schema: Arc::clone(schema), fields });
+        let has_users_data = !schema.name().is_some_and(|name| name.starts_with("io.debezium."));
+        self.messages.push(Message { schema: Arc::clone(schema), has_users_data, fields });
         self.known.push((Arc::clone(schema), target, place));
         Ok(place)
     }
@@ -391,7 +438,10 @@ impl Planner<'_> {
         let name = self.options.name(name);
         let messages = self.target;
         let is_wanted = |field: &&MessageField| *field.name == *name;
-        let Some(found) = messages.messages[target].fields.iter().find(is_wanted) else { return Ok(None) };
+        let Some(found) = messages.messages[target].fields.iter().find(is_wanted) else {
+            self.warnings.add_left_out(&name);
+            return Ok(None);
+        };
         let at = |error: DataError| DataError::new(format!("{name}: {error}"));
         let ty = match (schema.kind(), found.kind) {
             (Kind::Array(element), kind) if found.is_repeated => {
