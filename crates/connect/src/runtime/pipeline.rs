@@ -5,11 +5,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::Part as RecordPart;
 use ottla_connect_core::transforms::Chain;
-use ottla_connect_core::{Stage, TaskError};
+use ottla_connect_core::{Stage, TaskError, Warnings};
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{ByteString, Bytes, DataError, Headers, Record, SinkRecord, TimestampType};
 
-use super::converters::{AnyConverter, ConverterError};
+use super::converters::{AnyConverter, ConverterError, ConverterWarnings};
 use super::null_check::NullCheck;
 
 /// The parts of a record with the prefixes of their settings, their default classes and their stages.
@@ -94,6 +94,15 @@ impl Pipeline {
             errors.join("; ")
         })?;
         Ok(Self { transforms, key: key?, value: value?, header: header?, null_check: NullCheck::default() })
+    }
+
+    /// Gives the task's warnings to the transforms and converters.
+    pub(super) fn warn_in(&mut self, warnings: &Warnings) {
+        self.transforms.warn_in(warnings);
+        for (part, (prefix, ..)) in [&mut self.key, &mut self.value, &mut self.header].into_iter().zip(PARTS)
+        {
+            part.converter.warn_in(ConverterWarnings { warnings: warnings.clone(), prefix });
+        }
     }
 
     fn transform(&mut self, record: Record, offset: Option<i64>) -> Result<Option<Record>, Failure> {

@@ -179,6 +179,7 @@ impl Task {
         let of_worker = self.worker.config.settings();
         let mut pipeline = Pipeline::new(settings, of_worker).map_err(TaskError::Stop)?;
         pipeline.null_check = NullCheck::new(settings, of_worker, self.warnings.clone());
+        pipeline.warn_in(&self.warnings);
         Ok(pipeline)
     }
 
