@@ -9,9 +9,15 @@ use ottla_wire::{ErrorCode, KafkaString, Versions};
 
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
 
-/// The topics in which Connect's workers keep their state.
-const OF_CONNECT: [&str; 5] =
-    ["connect-configs", "connect-offsets", "connect-status", "connect-configs-java", "connect-status-java"];
+/// The topics that Connect and SQL create for themselves.
+const OF_SERVERS: [&str; 6] = [
+    "connect-configs",
+    "connect-offsets",
+    "connect-status",
+    "connect-configs-java",
+    "connect-status-java",
+    "default_ksql_processing_log",
+];
 
 /// Sends all requests at the same time. Parts that the user may not describe are missing, and the failures say so.
 ///
@@ -111,7 +117,7 @@ fn summary(topic: &MetadataResponseTopic) -> Option<TopicSummary> {
     let mut summary = TopicSummary {
         name: name.to_owned(),
         // Schema registries and other tools use this prefix for their own topics.
-        is_internal: topic.is_internal || name.starts_with('_') || OF_CONNECT.contains(&name),
+        is_internal: topic.is_internal || name.starts_with('_') || OF_SERVERS.contains(&name),
         partitions: topic.partitions.len(),
         replicas: topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
         ..TopicSummary::default()
