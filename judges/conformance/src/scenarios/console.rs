@@ -89,6 +89,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         browser.see("The group has no members.")
     });
     report.check("a group is reset after a preview", || reset_group(&browser, count));
+    report.check("the marker of a transaction is no lag", || pass_marker(bed, &browser, &setup));
     report.check("only a running cluster is healthy", || show_health(&browser, &mut setup.node));
     report.check("a dead letter is sent back", || resend_dead_letter(bed, &browser, &setup.node));
     report.check("names, keys and values with HTML are shown as text", || show_html(bed, &setup, &browser));
@@ -208,6 +209,23 @@ fn reset_group(browser: &Browser, count: usize) -> anyhow::Result<()> {
     browser.see("New lag")?;
     browser.click("Reset")?;
     browser.see("lag 0")
+}
+
+/// Shows a group that has read the only message of a transaction, and one that has not.
+fn pass_marker(bed: &TestBed, browser: &Browser, setup: &Setup<'_>) -> anyhow::Result<()> {
+    let node = &setup.node;
+    tool(bed, node, "topics", &["--create", "--topic", "paid", "--partitions", "1"])?;
+    let mut kcat = bed.kcat.command();
+    kcat.args(["-P", "-b", &node.bootstrap(), "-t", "paid", "-X", "transactional.id=till"]);
+    execute_ok(kcat, "shoes\n")?;
+    for (offset, lag) in [("0", "lag 2"), ("1", "lag 0")] {
+        let reset =
+            ["--group", "till", "--topic", "paid", "--reset-offsets", "--to-offset", offset, "--execute"];
+        tool(bed, node, "consumer-groups", &reset)?;
+        browser.open(&format!("{}#/groups/till", setup.page))?;
+        browser.see(lag)?;
+    }
+    Ok(())
 }
 
 /// The overview calls the cluster healthy only while its node runs.
