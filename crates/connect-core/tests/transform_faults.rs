@@ -23,7 +23,7 @@ fn apply(class: &str, own: &[(&str, &str)], value: SchemaAndValue) -> (String, V
     let record = Record { topic: "t".into(), key: SchemaAndValue::schemaless(1), value, ..Record::default() };
     let options =
         JsonOptions { schemas_enable: false, replace_null_with_default: false, ..JsonOptions::default() };
-    let result = match chain.apply(record, None, 0) {
+    let result = match chain.apply(record, Some(0), 0) {
         Err(error) => error.cause,
         Ok(None) => "dropped".to_owned(),
         Ok(Some(Record { value, .. })) => {

@@ -200,7 +200,7 @@ impl Reference {
 }
 
 impl Transform for ExtractNewRecordState {
-    fn apply(&self, mut record: Record, _: At) -> Outcome<Option<Record>> {
+    fn apply(&self, mut record: Record, at: At) -> Outcome<Option<Record>> {
         if record.value.value.is_null() {
             let is_operation = |reference: &&Reference| reference.field == "op";
             for reference in self.headers.iter().filter(is_operation) {
@@ -226,7 +226,8 @@ impl Transform for ExtractNewRecordState {
         let (before, after) = (part(&change, "before")?, part(&change, "after")?);
         let is_delete = after.value.is_null();
         let operation = change.get("op").and_then(Value::as_str);
-        if operation == Some("t") && self.mode != Mode::Drop {
+        // Only records of sinks have an offset. A source's task reports each truncation that a transform drops.
+        if operation == Some("t") && at.offset.is_some() && self.mode != Mode::Drop {
             self.warn_of_truncation(&record.topic);
         }
         let row = match (is_delete, before.value.is_null(), self.mode) {
