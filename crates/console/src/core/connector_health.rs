@@ -14,11 +14,12 @@ pub(crate) struct DeadLetters {
     pub(crate) last: (i32, i64),
 }
 
-/// The warnings of all tasks in a connector's status, each once.
+/// The warnings in the status of a connector and its tasks, each once.
 pub(crate) fn warnings(status: &Value) -> Vec<&str> {
     let mut found = Vec::new();
-    for task in status["tasks"].as_array().into_iter().flatten() {
-        for text in task["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+    for part in std::iter::once(&status["connector"]).chain(status["tasks"].as_array().into_iter().flatten())
+    {
+        for text in part["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             if !found.contains(&text) {
                 found.push(text);
             }
@@ -109,6 +110,12 @@ mod tests {
             texts(&json!([task(&["a"]), task(&["b"])]), None),
             ["Connector shop has 2 warnings. The first: a"]
         );
+    }
+
+    #[test]
+    fn warnings_of_the_connector_itself() {
+        let status = json!({"connector": {"warnings": ["a"]}, "tasks": [{"warnings": ["b"]}]});
+        assert_eq!(warnings(&status), ["a", "b"]);
     }
 
     #[test]
