@@ -164,6 +164,11 @@ pub trait Sink: Send {
     /// their offsets. Comes at intervals, and when the records since the last flush fill the task's memory.
     fn flush(&mut self) -> Work<'_, SinkOffsets>;
 
+    /// The task is about to read partitions of a topic that has so many. Kafka has no order between them.
+    fn partitioned(&mut self, topic: &ByteString, count: usize) {
+        let _ = (topic, count);
+    }
+
     /// Other tasks read these partitions from now on. [`Sink::flush`] ran before.
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {
         let _ = partitions;

@@ -361,7 +361,16 @@ struct Flusher {
 
 impl RebalanceListener for Flusher {
     fn assigned<'a>(&'a mut self, _: &'a mut Consumer, partitions: &'a [TopicPartition]) -> Listening<'a> {
-        Box::pin(async move { self.writing.lock().await.recall(&self.admin, &self.group, partitions).await })
+        Box::pin(async move {
+            let (mut writing, client) = (self.writing.lock().await, self.admin.client());
+            // A sink sees by itself that it has another partition than the first.
+            for name in partitions.iter().filter(|first| first.partition == 0).map(|first| &first.topic) {
+                if let Ok(topic) = client.metadata().topic(name, client.deadline()).await {
+                    writing.sink.partitioned(&name.as_str().into(), topic.partitions.len());
+                }
+            }
+            writing.recall(&self.admin, &self.group, partitions).await;
+        })
     }
 
     fn revoked<'a>(
