@@ -181,14 +181,7 @@ pub const CONNECTORS: &[Connector] = &[
         )),
         sha256: "cad4fdc06641f9b0892b8f0785e6a896199e19764947a75237e21a26b8443047",
         licence: "Apache-2.0",
-        // It reads tables' columns from the schemas of records, and creates tables.
-        defaults: &[
-            ("key.converter", "org.apache.kafka.connect.json.JsonConverter"),
-            ("key.converter.schemas.enable", "true"),
-            ("value.converter", "org.apache.kafka.connect.json.JsonConverter"),
-            ("value.converter.schemas.enable", "true"),
-            ("schema.evolution", "basic"),
-        ],
+        defaults: short_names::jdbc::DEFAULTS,
     },
     Connector {
         name: "mongodb",

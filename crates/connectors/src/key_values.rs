@@ -5,6 +5,19 @@ use std::str::FromStr;
 use ottla_connect_core::{ConfigKey, DefaultValue, TaskError};
 use ottla_connect_data::topics::Settings;
 
+/// How the documentation of a key begins that is accepted and ignored.
+const NO_EFFECT: &str = "No effect here";
+
+/// The keys without effect that the settings give another value than their default.
+pub(crate) fn without_effect(keys: &[ConfigKey], settings: &Settings) -> Vec<String> {
+    let is_changed = |key: &&ConfigKey| match (settings.get(key.name), key.default) {
+        (Some(value), DefaultValue::Value(default)) => !value.trim().eq_ignore_ascii_case(default),
+        (value, _) => value.is_some(),
+    };
+    let ignored = keys.iter().filter(|key| key.documentation.starts_with(NO_EFFECT));
+    ignored.filter(is_changed).map(|key| key.name.to_owned()).collect()
+}
+
 /// Settings that suit their declarations.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct KeyValues<'a> {

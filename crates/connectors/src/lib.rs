@@ -15,6 +15,8 @@ pub mod jdbc;
 mod key_values;
 #[cfg(feature = "mysql")]
 pub mod mysql;
+#[cfg(any(feature = "http", feature = "postgres", feature = "redis"))]
+mod name_uuid;
 #[cfg(feature = "objects")]
 pub mod objects;
 #[cfg(feature = "postgres")]
@@ -23,6 +25,8 @@ pub mod postgres;
 mod progress;
 #[cfg(feature = "redis")]
 pub mod redis;
+#[cfg(any(feature = "http", feature = "jdbc", feature = "redis"))]
+mod unavailable;
 #[cfg(feature = "http")]
 pub mod webhook;
 

@@ -36,6 +36,8 @@ struct TableBatch<'a> {
     table: &'a Table,
     is_truncated: bool,
     entries: Vec<Entry<'a>>,
+    /// In place of entries, if the order of all changes counts.
+    ordered: Vec<&'a Row>,
     /// The entries by their keys.
     places: HashMap<(&'a [usize], Vec<Option<ByteString>>), usize>,
 }
@@ -51,7 +53,7 @@ struct Entry<'a> {
 /// The steps for these changes, in an order that has the same result.
 ///
 /// For each table, rows are deleted first. Unless the mode is `insert`, several changes of a key become the last one. Columns that it
-/// leaves out come from the one before.
+/// leaves out come from the one before. Where an upsert may find another row than that of its key, the changes keep their order.
 pub(super) fn steps(rows: &[Row], mode: InsertMode) -> Vec<Step<'_>> {
     let mut batches: Vec<TableBatch<'_>> = Vec::new();
     let mut places: HashMap<&TableName, usize> = HashMap::new();
@@ -67,13 +69,16 @@ pub(super) fn steps(rows: &[Row], mode: InsertMode) -> Vec<Step<'_>> {
 
 impl<'a> TableBatch<'a> {
     fn new(table: &'a Table) -> Self {
-        Self { table, is_truncated: false, entries: Vec::new(), places: HashMap::new() }
+        Self { table, is_truncated: false, entries: Vec::new(), ordered: Vec::new(), places: HashMap::new() }
     }
 
     fn add(&mut self, row: &'a Row, mode: InsertMode) {
         if row.action == Action::Truncate {
             *self = Self { is_truncated: true, ..Self::new(self.table) };
             return;
+        }
+        if self.table.is_ambiguous && mode == InsertMode::Upsert {
+            return self.ordered.push(row);
         }
         let entry = self.entry(row);
         match (row.action, entry.written.last_mut()) {
@@ -108,6 +113,15 @@ impl<'a> TableBatch<'a> {
         if self.is_truncated {
             let (places, columns) = (Vec::new(), Vec::new());
             steps.push(Step { table, verb: Verb::Truncate, key: &[], places, columns });
+        }
+        let places = |row: &'a Row| row.cells.iter().map(|(place, _)| *place);
+        for run in
+            self.ordered.chunk_by(|a, b| a.action == b.action && a.key == b.key && places(a).eq(places(b)))
+        {
+            let verb = if run[0].action == Action::Write { Verb::Write(mode) } else { Verb::Delete };
+            for (key, places, columns) in grouped(run.iter().map(|&row| (&*row.key, &row.cells))) {
+                steps.push(Step { table, verb, key, places, columns });
+            }
         }
         let deleted = self.entries.iter().filter_map(|entry| Some((entry.key, entry.deleted.as_ref()?)));
         for (key, places, columns) in grouped(deleted) {
@@ -228,5 +242,15 @@ mod tests {
     #[test]
     fn truncate_makes_earlier_changes_void() {
         check(InsertMode::Upsert, &["+1 x y", "!", "+2 x y"], &["truncate ", "write 2 x y"]);
+    }
+
+    #[test]
+    fn second_unique_index_keeps_the_order() {
+        let mut rows = rows(&["+3 x", "+2 c", "+3 a", "-2", "+4 c"], true);
+        for row in &mut rows {
+            Arc::make_mut(&mut row.table).is_ambiguous = true;
+        }
+        let keys = |step: &Step<'_>| step.columns[0].iter().flatten().map(|key| &**key).collect::<String>();
+        assert_eq!(steps(&rows, InsertMode::Upsert).iter().map(keys).collect::<Vec<_>>(), ["323", "2", "4"]);
     }
 }

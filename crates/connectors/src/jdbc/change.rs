@@ -1,14 +1,15 @@
 //! What a record does to which table.
 
 use std::borrow::Cow;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use bytestring::ByteString;
-use ottla_connect_data::{Kind, Record, Schema, SchemaAndValue, SinkRecord, Value};
+use ottla_connect_data::{Kind, Record, Schema, SchemaAndValue, SinkRecord, Struct, Value};
 
 use super::settings::{KeyMode, Product, Settings};
 use super::table::TableName;
 use super::text::Origin;
+use crate::unavailable::has_new_key;
 
 /// A field of a record, for a column.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,7 +23,17 @@ pub(super) struct Field<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Change<'a> {
     pub(super) table: TableName,
+    /// The table's name before it lost dots, capitals and its end; none if the settings name one table for all records.
+    pub(super) full_name: Option<String>,
     pub(super) action: Action,
+    /// Whether the settings leave out this event of a deletion or a truncate, and users are to know. It then has no fields.
+    pub(super) is_ignored: bool,
+    /// Whether the record is a row of another table, or a change of one.
+    pub(super) is_copy: bool,
+    /// Whether the table cannot have a row with this key yet.
+    pub(super) is_new: bool,
+    /// The schema of the row that is written.
+    pub(super) schema: Option<&'a Arc<Schema>>,
     /// The fields of the primary key.
     pub(super) key: Vec<Field<'a>>,
     /// The others, if a row is written.
@@ -42,9 +53,17 @@ struct Content<'a> {
     action: Action,
     /// The row, or the deleted one if the event has it.
     row: Vec<Field<'a>>,
+    schema: Option<&'a Arc<Schema>>,
     /// Where an event comes from.
     source: Option<&'a Value>,
     origin: Origin,
+}
+
+impl<'a> Change<'a> {
+    /// All fields, each with whether it belongs to the key.
+    pub(super) fn fields(&self) -> impl Iterator<Item = (&Field<'a>, bool)> {
+        self.key.iter().map(|field| (field, true)).chain(self.rest.iter().map(|field| (field, false)))
+    }
 }
 
 const KAFKA_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
@@ -74,11 +93,26 @@ pub(super) fn read<'a>(settings: &Settings, record: &'a SinkRecord) -> Result<Op
         }
         Action::Truncate => settings.truncates,
     };
-    let table = if is_wanted { table(settings, &record.topic, content.source)? } else { None };
-    let Some(table) = table else { return Ok(None) };
-    let Content { action, row, origin, .. } = content;
-    if action == Action::Truncate {
-        return Ok(Some(Change { table, action, key: Vec::new(), rest: Vec::new(), origin }));
+    let Content { action, row, schema, source, origin } = content;
+    let is_reported = origin != Origin::Plain && (action == Action::Truncate || settings.reports_deletes);
+    let names = if is_wanted || is_reported { table(settings, &record.topic, source)? } else { None };
+    let Some((table, full_name)) = names else { return Ok(None) };
+    // Debezium's transform leaves this name to the rows that it takes out of events.
+    let is_row = schema_name.is_some_and(|name| name.ends_with(".Value"));
+    let change = Change {
+        table,
+        full_name,
+        action,
+        is_ignored: !is_wanted,
+        is_copy: origin != Origin::Plain || is_row,
+        is_new: has_new_key(record),
+        schema: schema.filter(|_| action == Action::Write),
+        key: Vec::new(),
+        rest: Vec::new(),
+        origin,
+    };
+    if action == Action::Truncate || !is_wanted {
+        return Ok(Some(change));
     }
     let key = key(settings, record, *offset, &row)?;
     let is_rest = |field: &Field<'_>| {
@@ -88,7 +122,22 @@ pub(super) fn read<'a>(settings: &Settings, record: &'a SinkRecord) -> Result<Op
         Action::Write => row.into_iter().filter(is_rest).collect(),
         _ => Vec::new(),
     };
-    Ok(Some(Change { table, action, key, rest, origin }))
+    Ok(Some(Change { key, rest, ..change }))
+}
+
+/// Where a record comes from, for messages: the table of an event, or else the topic.
+pub(super) fn source_name(record: &SinkRecord) -> String {
+    let source = member(&record.record.value.value, "source");
+    let part = |name| member(source?, name)?.as_str();
+    match (part("schema").or_else(|| part("db")), part("table")) {
+        (Some(schema), Some(table)) => format!("{schema}.{table}"),
+        _ => record.original.0.to_string(),
+    }
+}
+
+/// Whether a record is an event of a change.
+pub(super) fn is_event(record: &SinkRecord) -> bool {
+    ["op", "source", "after"].iter().all(|name| member(&record.record.value.value, name).is_some())
 }
 
 fn content<'a>(settings: &Settings, value: &'a SchemaAndValue) -> Result<Content<'a>, String> {
@@ -101,7 +150,13 @@ fn content<'a>(settings: &Settings, value: &'a SchemaAndValue) -> Result<Content
         name = data.as_struct().and_then(|data| data.schema().name());
     }
     if value.is_null() {
-        return Ok(Content { action: Action::Delete, row: Vec::new(), source: None, origin: Origin::Plain });
+        return Ok(Content {
+            action: Action::Delete,
+            row: Vec::new(),
+            schema: None,
+            source: None,
+            origin: Origin::Plain,
+        });
     }
     let operation = match value {
         Value::Struct(_) if name.is_some_and(|name| !name.ends_with(".Envelope")) => None,
@@ -116,7 +171,8 @@ fn content<'a>(settings: &Settings, value: &'a SchemaAndValue) -> Result<Content
             }
             _ => fields(settings, schema, value)?,
         };
-        return Ok(Content { action: Action::Write, row, source: None, origin: Origin::Plain });
+        let schema = value.as_struct().map(Struct::schema);
+        return Ok(Content { action: Action::Write, row, schema, source: None, origin: Origin::Plain });
     };
     let (action, part) = match operation {
         "c" | "u" | "r" => (Action::Write, "after"),
@@ -135,7 +191,8 @@ fn content<'a>(settings: &Settings, value: &'a SchemaAndValue) -> Result<Content
         Some("mysql" | "mariadb") => Origin::MySqlEvent,
         _ => Origin::Event,
     };
-    Ok(Content { action, row, source, origin })
+    let schema = member(value, part).and_then(Value::as_struct).map(Struct::schema);
+    Ok(Content { action, row, schema, source, origin })
 }
 
 /// A field of a struct or a map.
@@ -239,18 +296,25 @@ fn coordinates(names: &[String], record: &Record, offset: i64) -> Vec<Field<'sta
     values.into_iter().enumerate().map(field).collect()
 }
 
-/// The table for a topic; none for a record without the source that the format names.
-fn table(
+/// The table for a topic, with its [`Change::full_name`]; none for a record without the source that the format names.
+pub(super) fn table(
     settings: &Settings,
     topic: &ByteString,
     source: Option<&Value>,
-) -> Result<Option<TableName>, String> {
+) -> Result<Option<(TableName, Option<String>)>, String> {
     let format = &settings.table_format;
-    let topic = match settings.product {
-        Product::Debezium => topic.replace('.', "_"),
-        Product::Confluent => topic.to_string(),
+    let Some(full_name) = formatted(format, topic, source)? else { return Ok(None) };
+    let name = match settings.product {
+        Product::Debezium => formatted(format, &topic.replace('.', "_"), source)?.unwrap_or_default(),
+        Product::Confluent => full_name.clone(),
     };
-    let format_of_topic = format.replace("${topic}", &topic);
+    let mut table = TableName::read(&name, settings.keeps_case)?;
+    table.name.truncate(settings.dialect.kept_name(&table.name).len());
+    Ok(Some((table, format.contains("${").then_some(full_name))))
+}
+
+fn formatted(format: &str, topic: &str, source: Option<&Value>) -> Result<Option<String>, String> {
+    let format_of_topic = format.replace("${topic}", topic);
     let mut name = String::new();
     let mut rest = &*format_of_topic;
     while let Some((before, (field, after))) =
@@ -263,16 +327,35 @@ fn table(
         name += value.ok_or_else(|| format!("the event's source has no text '{field}' for {format}"))?;
         rest = after;
     }
-    name += rest;
-    TableName::read(&name, settings.keeps_case).map(Some)
+    Ok(Some(name + rest))
+}
+
+/// An event that writes a row with this schema to `orders`. Its first field is the key.
+#[cfg(test)]
+pub(super) fn test_change(schema: &Arc<Schema>, values: Vec<Value>) -> Change<'_> {
+    let mut fields = schema.fields().iter().zip(values).map(|(field, value)| Field {
+        name: Cow::Borrowed(&*field.name),
+        schema: Some(&*field.schema),
+        value: Cow::Owned(value),
+    });
+    Change {
+        table: TableName::read("orders", true).unwrap(),
+        full_name: None,
+        action: Action::Write,
+        is_ignored: false,
+        is_copy: true,
+        is_new: false,
+        schema: Some(schema),
+        key: fields.next().into_iter().collect(),
+        rest: fields.collect(),
+        origin: Origin::Event,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
+    use ottla_connect_data::TimestampType;
     use ottla_connect_data::json::JsonConverter;
-    use ottla_connect_data::{Struct, TimestampType};
 
     use super::*;
     use crate::jdbc::settings::test_settings;
@@ -300,6 +383,7 @@ mod tests {
         match read(&test_settings(settings), record) {
             Err(problem) => problem,
             Ok(None) => "ignored".to_owned(),
+            Ok(Some(Change { is_ignored: true, .. })) => "reported".to_owned(),
             Ok(Some(Change { table, action, key, rest, .. })) => {
                 format!("{action:?} {table} [{}] {}", fields(&key), fields(&rest)).trim_end().to_owned()
             }
@@ -320,7 +404,7 @@ mod tests {
                 r#"{"before":{"id":1,"name":"a"},"after":null,"source":{},"op":"d"}"#,
                 "Delete shop_public_orders [id=1]",
             ),
-            (r#"{"before":null,"after":null,"source":{},"op":"t"}"#, "ignored"),
+            (r#"{"before":null,"after":null,"source":{},"op":"t"}"#, "reported"),
             (r#"{"after":null,"source":{},"op":"u"}"#, "the event with op=u has no after"),
             (r#"{"id":1,"op":"c"}"#, "Write shop_public_orders [id=1] op=c"),
         ] {

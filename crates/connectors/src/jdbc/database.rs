@@ -1,6 +1,7 @@
 //! What the sink asks of a database.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use super::batch::Step;
 use super::dialect::Dialect;
@@ -16,6 +17,12 @@ pub(super) type Opened = (Dialect, Box<dyn Database>);
 pub(super) trait Database: Send {
     /// The table as the catalogue has it; none if it does not exist.
     fn table<'a>(&'a mut self, name: &'a TableName) -> Answer<'a, Option<Table>>;
+
+    /// Whether the database has a column type for shapes of all kinds. PostgreSQL needs PostGIS, in this schema.
+    fn has_geometry<'a>(&'a mut self, schema: &'a str) -> Answer<'a, bool> {
+        let _ = schema;
+        Box::pin(async { Ok(true) })
+    }
 
     /// Runs a statement that returns no rows, such as one that creates a table or columns.
     fn define<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()>;
@@ -38,6 +45,18 @@ pub(super) trait Database: Send {
     fn rollback(&mut self) -> Answer<'_, ()> {
         self.define("ROLLBACK")
     }
+}
+
+/// Gives up a request after `socketTimeout`. The connection is of no use then.
+pub(super) async fn limited<T>(
+    timeout: Option<Duration>,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let Some(timeout) = timeout else { return work.await };
+    let ended = tokio::time::timeout(timeout, work).await;
+    ended.unwrap_or_else(|_| {
+        Err(Failure::other(format!("the database has not answered for {} s", timeout.as_secs_f32())))
+    })
 }
 
 /// Why a database has not done what was asked.

@@ -9,6 +9,9 @@ use super::text::Form;
 use super::{mysql, postgres};
 use crate::mysql::Product;
 
+/// The longest name in PostgreSQL, in bytes.
+const NAME_BYTES_MAX: usize = 63;
+
 /// The kind of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
@@ -45,6 +48,13 @@ impl Dialect {
         schema + &self.quoted(&name.name)
     }
 
+    /// What the server keeps of a name. PostgreSQL cuts a long one; MySQL refuses it.
+    pub(super) fn kept_name(self, name: &str) -> &str {
+        let limit = if self == Self::Postgres { NAME_BYTES_MAX.min(name.len()) } else { name.len() };
+        let end = (0..=limit).rev().find(|end| name.is_char_boundary(*end));
+        &name[..end.unwrap_or_default()]
+    }
+
     /// Whether names are in small letters unless the settings keep their capitals. MySQL keeps the case of tables, and ignores that of
     /// columns.
     pub(super) const fn folds_names(self) -> bool {
@@ -75,7 +85,7 @@ impl Dialect {
     pub(super) fn default(self, kind: &ColumnType, text: ByteString) -> Option<String> {
         match self {
             Self::Postgres => Some(postgres::literal(&text)),
-            Self::MySql(_) => mysql::default(kind, &text),
+            Self::MySql(product) => mysql::default(kind, &text, product),
         }
     }
 }

@@ -5,9 +5,11 @@ use ottla_connect_core::{
 };
 use ottla_connect_data::topics::Settings;
 
-use super::settings::{InsertMode, KeyMode};
+use super::settings::{InsertMode, KeyMode, TIME_UNITS};
 use super::url;
 use crate::debezium::modes::Choice;
+use crate::key_values;
+use crate::unavailable::PLACEHOLDER;
 
 pub(super) const DEBEZIUM: ConnectorClass = ConnectorClass {
     class: "io.debezium.connector.jdbc.JdbcSinkConnector",
@@ -42,7 +44,7 @@ pub(super) const DEBEZIUM_KEYS: &[ConfigKey] = &[
     ConfigKey::new("primary.key.fields", ConfigType::List, "The fields that form the primary key. Without a list, all fields of the key, value or headers do. A key that has no fields needs one name here."),
     ConfigKey::new("delete.enabled", ConfigType::Boolean, DELETE).with_default("false"),
     ConfigKey::new("truncate.enabled", ConfigType::Boolean, "Whether an event that empties a table empties this one.").with_default("false"),
-    ConfigKey::new("schema.evolution", ConfigType::String, "With basic, missing tables and columns are created from the schemas of records. Columns are never removed or changed.").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "validate-only", "basic"])),
+    ConfigKey::new("schema.evolution", ConfigType::String, "With basic, missing tables and columns are created from the schemas of records. Columns are widened, and lose NOT NULL, as the changes of a database need it. They are never removed.").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "validate-only", "basic"])),
     ConfigKey::new("collection.name.format", ConfigType::String, "The name of the table, or SCHEMA.TABLE. ${topic} stands for the topic, whose dots become underscores, and ${source.table} and the like for fields of an event's source.").with_default("${topic}"),
     ConfigKey::new("table.name.format", ConfigType::String, "The former name of collection.name.format.").importance(Importance::Low),
     ConfigKey::new("quote.identifiers", ConfigType::Boolean, "Whether names of tables and columns keep their capital letters in PostgreSQL. In MySQL they always do.").with_default("false").importance(Importance::Low),
@@ -51,16 +53,17 @@ pub(super) const DEBEZIUM_KEYS: &[ConfigKey] = &[
     ConfigKey::new("batch.size", ConfigType::Int, "How many records one statement writes at most.").with_default("500").valid_if(Validator::AtLeast(1)),
     ConfigKey::new("dialect.postgres.postgis.schema", ConfigType::String, "The schema of PostGIS.").with_default("public").importance(Importance::Low),
     PLACEHOLDER,
+    UNITS,
     no_effect("connection.pool.min_size", ConfigType::Int, "5"),
     no_effect("connection.pool.max_size", ConfigType::Int, "32"),
     no_effect("connection.pool.timeout", ConfigType::Long, "1800"),
     no_effect("connection.restart.on.errors", ConfigType::Boolean, "false"),
-    no_effect("dialect.postgres.unnest.insert.enabled", ConfigType::Boolean, "false"),
+    ignored("dialect.postgres.unnest.insert.enabled", ConfigType::Boolean, "false", "No effect here: rows for PostgreSQL are always sent as lists."),
     no_effect("flush.max.retries", ConfigType::Int, "5"),
     no_effect("flush.retry.delay.ms", ConfigType::Long, "1000"),
-    no_effect("keyed.message.batch.mode", ConfigType::String, "deduplication"),
-    no_effect("use.reduction.buffer", ConfigType::Boolean, "false"),
-    no_effect("use.time.zone", ConfigType::String, "UTC"),
+    ignored("keyed.message.batch.mode", ConfigType::String, "deduplication", BATCHES),
+    ignored("use.reduction.buffer", ConfigType::Boolean, "false", BATCHES),
+    ignored("use.time.zone", ConfigType::String, "UTC", TIMES),
 ];
 
 pub(super) const CONFLUENT_KEYS: &[ConfigKey] = &[
@@ -72,38 +75,55 @@ pub(super) const CONFLUENT_KEYS: &[ConfigKey] = &[
     ConfigKey::new("pk.fields", ConfigType::List, "The fields that form the primary key. Without a list, all fields of the key or value do. A key that has no fields needs one name here; with kafka, three names replace those of the columns.").with_default(""),
     ConfigKey::new("delete.enabled", ConfigType::Boolean, DELETE).with_default("false"),
     ConfigKey::new("auto.create", ConfigType::Boolean, "Whether missing tables are created from the schemas of records.").with_default("false"),
-    ConfigKey::new("auto.evolve", ConfigType::Boolean, "Whether missing columns are created from the schemas of records. Columns are never removed or changed.").with_default("false"),
+    ConfigKey::new("auto.evolve", ConfigType::Boolean, "Whether missing columns are created from the schemas of records. Columns are widened, and lose NOT NULL, as the changes of a database need it. They are never removed.").with_default("false"),
     ConfigKey::new("table.name.format", ConfigType::String, "The name of the table, or SCHEMA.TABLE. ${topic} stands for the topic.").with_default("${topic}").valid_if(Validator::NonEmpty),
     ConfigKey::new("quote.sql.identifiers", ConfigType::String, "With always, names of tables and columns keep their capital letters in PostgreSQL. In MySQL they always do.").with_default("always").valid_if(Validator::OneOfAnyCase(&["always", "never"])),
     ConfigKey::new("fields.whitelist", ConfigType::List, "The fields to write besides the key. Without a list, all are written.").with_default(""),
     ConfigKey::new("string.output.value.column.name", ConfigType::String, "The column for values that are a single text.").with_default("record_value").valid_if(Validator::NonEmpty).importance(Importance::Low),
-    ConfigKey::new("replace.null.with.default", ConfigType::Boolean, "Whether the default of a field's schema takes the place of null.").with_default("true").importance(Importance::Low),
+    ConfigKey::new("replace.null.with.default", ConfigType::Boolean, "Whether the default of a field's schema takes the place of null.").with_default("false").importance(Importance::Low),
     ConfigKey::new("batch.size", ConfigType::Int, "How many records one statement writes at most.").with_default("3000").valid_if(Validator::AtLeast(0)),
     PLACEHOLDER,
+    UNITS,
     no_effect("connection.attempts", ConfigType::Int, "3"),
     no_effect("connection.backoff.ms", ConfigType::Long, "10000"),
-    no_effect("date.calendar.system", ConfigType::String, "LEGACY"),
-    no_effect("date.timezone", ConfigType::String, "DB_TIMEZONE"),
+    ignored("date.calendar.system", ConfigType::String, "LEGACY", TIMES),
+    ignored("date.timezone", ConfigType::String, "DB_TIMEZONE", TIMES),
     no_effect("max.retries", ConfigType::Int, "10"),
-    no_effect("mssql.use.merge.holdlock", ConfigType::Boolean, "true"),
+    ignored("mssql.use.merge.holdlock", ConfigType::Boolean, "true", "No effect here: it is for SQL Server."),
     no_effect("retry.backoff.ms", ConfigType::Int, "3000"),
-    no_effect("table.types", ConfigType::List, "TABLE"),
-    no_effect("timestamp.precision.mode", ConfigType::String, "microseconds"),
+    ignored("table.types", ConfigType::List, "TABLE", "No effect here: tables of all kinds and views are written."),
+    ignored("timestamp.precision.mode", ConfigType::String, "microseconds", TIMES),
 ];
 
-/// Debezium's sources have this key, too.
-const PLACEHOLDER: ConfigKey = ConfigKey::new(
-    "unavailable.value.placeholder",
-    ConfigType::String,
-    "The text by which the source marks a large value that has not changed. Its column stays as it is.",
-)
-.with_default("__debezium_unavailable_value")
-.importance(Importance::Low);
+const UNITS: ConfigKey = ConfigKey::new(TIME_UNITS, ConfigType::List, "What numbers count in records without schemas, if their columns are for times: seconds, milliseconds, microseconds or nanoseconds, as FIELD:UNIT, or UNIT for all other fields.").importance(Importance::Low);
 
+const CONNECTIONS: &str =
+    "No effect here: each task has one connection, and opens it again for as long as it takes.";
+const BATCHES: &str =
+    "No effect here: the changes of a key within a batch become one, where the result is the same.";
+const TIMES: &str =
+    "No effect here: times are written as records have them, in UTC and by the Gregorian calendar.";
+
+/// A key about connections and their repetition.
 pub(super) const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str) -> ConfigKey {
-    let documentation = "Accepted, but without effect here: lost connections are opened again for as long as it takes, and there is one for each task.";
+    ignored(name, kind, default, CONNECTIONS)
+}
+
+pub(super) const fn ignored(
+    name: &'static str,
+    kind: ConfigType,
+    default: &'static str,
+    documentation: &'static str,
+) -> ConfigKey {
     ConfigKey { default: DefaultValue::Value(default), ..ConfigKey::new(name, kind, documentation) }
         .importance(Importance::Low)
+}
+
+/// The keys, and the parameters of the URL, that are set and have no effect.
+pub(super) fn without_effect(keys: &[ConfigKey], settings: &Settings) -> Vec<String> {
+    let parameters = url::without_effect(settings.get(URL.name).map_or("", |url| url.trim()));
+    let parameters = parameters.into_iter().map(|name| format!("{name} in {}", URL.name));
+    key_values::without_effect(keys, settings).into_iter().chain(parameters).collect()
 }
 
 /// Keys that need Java, unless they have this value, or one of these with `|` between them. A dot at the end stands for all keys that begin so.
@@ -169,5 +189,23 @@ mod tests {
         ] {
             assert_eq!(reason(class, key, value), expected, "{key}={value}");
         }
+    }
+
+    #[test]
+    fn keys_and_parameters_without_effect_are_named() {
+        let settings = [
+            (
+                "connection.url",
+                "jdbc:postgresql://a/b?sslmode=require&options=-c%20a=b&reWriteBatchedInserts=true",
+            ),
+            ("use.time.zone", "Europe/Berlin"),
+            ("flush.max.retries", "5"),
+            ("batch.size", "7"),
+        ];
+        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        assert_eq!(
+            without_effect(DEBEZIUM_KEYS, &settings),
+            ["use.time.zone", "reWriteBatchedInserts in connection.url"]
+        );
     }
 }

@@ -1,15 +1,20 @@
-//! From the fields of a change to the columns of its table, and the columns that are missing.
+//! From the fields of a change to the columns of its table, and what the table lacks for them.
 
 use std::sync::Arc;
 
 use bytestring::ByteString;
 
+use super::cell::{Cell, Filling};
 use super::change::{Action, Change, Field};
-use super::definition::{NewColumn, add_columns, create_table};
-use super::settings::{Product, Settings};
+use super::creation::{is_undecided, shared_column};
+use super::definition::Alteration;
+use super::dialect::Dialect;
+use super::evolution::Evolution;
+use super::fault::{Fault, NEW_SNAPSHOT, Note};
+use super::settings::{InsertMode, Settings};
 use super::table::Table;
-use super::text::{Origin, text};
-use super::unavailable::Placeholder;
+use super::text::Origin;
+use crate::unavailable::FULL_IDENTITY;
 
 /// Texts for columns, by their places, in this order.
 pub(super) type Cells = Vec<(usize, Option<ByteString>)>;
@@ -30,231 +35,239 @@ pub(super) enum Placed {
     Row(Row),
     /// These fields have schemas, but no columns.
     Missing(Vec<String>),
+    /// These columns must change first.
+    Unfit(Vec<Alteration>),
 }
 
-/// Finds the columns for a change. Fields without a schema and without a column are left out, and named by `left_out`.
-///
-/// # Errors
-///
-/// A value does not suit its column, or the primary key has none.
+/// A field with the place of its column.
+struct Match<'a> {
+    place: usize,
+    field: &'a Field<'a>,
+    is_key: bool,
+}
+
+/// Finds the columns for a change. Fields without a schema and without a column are left out, with a note.
 pub(super) fn place(
     settings: &Settings,
-    placeholder: &Placeholder,
     table: &Arc<Table>,
     change: &Change<'_>,
-    mut left_out: impl FnMut(&str),
-) -> Result<Placed, String> {
-    let mut missing = Vec::new();
-    let mut key = Vec::with_capacity(change.key.len());
-    let mut cells = Vec::with_capacity(change.key.len() + change.rest.len());
-    for (number, field) in change.key.iter().chain(&change.rest).enumerate() {
-        let is_key = number < change.key.len();
-        let Some(place) = table.place(&field.name, settings.keeps_case) else {
-            match field.schema {
-                Some(_) => missing.push(field.name.to_string()),
-                None if is_key => {
-                    return Err(format!(
-                        "{} has no column for '{}' of the primary key",
-                        table.name, field.name
-                    ));
-                }
-                None => left_out(&field.name),
-            }
-            continue;
-        };
-        let column = &table.columns[place];
-        if is_key {
-            key.push(place);
-        } else if column.is_generated || placeholder.is(&field.value) {
-            continue;
-        }
-        let cell = text(field.schema, &field.value, &column.form, change.origin)
-            .and_then(|text| text.map(|text| settings.dialect.cell(&column.form, text)).transpose());
-        cells.push((place, cell.map_err(|problem| format!("field '{}': {problem}", field.name))?));
-    }
+    notes: &mut Vec<Note>,
+) -> Result<Placed, Fault> {
+    let (matches, missing) = matches(settings, table, change, notes)?;
     if !missing.is_empty() {
         return Ok(Placed::Missing(missing));
     }
-    key.sort_unstable();
-    cells.sort_unstable_by_key(|(place, _)| *place);
-    if cells.windows(2).any(|pair| pair[0].0 == pair[1].0) {
-        return Err(format!("two fields are for the same column of {}", table.name));
+    let key: Vec<_> = matches.iter().filter(|found| found.is_key).map(|found| found.place).collect();
+    if change.action == Action::Write && settings.insert_mode == InsertMode::Upsert {
+        check_key(table, change, &key, notes)?;
+    }
+    let evolution = Evolution { settings, table };
+    let mut alterations = Vec::new();
+    let mut cells = Vec::with_capacity(matches.len());
+    for Match { place, field, is_key } in &matches {
+        let column = &table.columns[*place];
+        if !is_key && column.is_generated {
+            continue;
+        }
+        if !is_key && settings.placeholder.is(&field.value) {
+            if change.is_new || settings.insert_mode == InsertMode::Insert {
+                notes.push(lost_value(table, &column.name));
+            }
+            continue;
+        }
+        match (Filling { settings, table, column, change, field }).cell(notes)? {
+            Cell::Fit(text) => cells.push((*place, text)),
+            Cell::NeedsNull => alterations.push(evolution.loosen(*place, "null")?),
+            Cell::NeedsWidth(length) => {
+                alterations.push(evolution.widen(*place, field, length, *is_key, notes)?)
+            }
+        }
+    }
+    if needs_all_columns(settings, table, change) {
+        let has_field = |place: usize| matches.binary_search_by_key(&place, |found| found.place).is_ok();
+        for (place, column) in table.columns.iter().enumerate() {
+            if column.is_required && !column.is_generated && !has_field(place) {
+                alterations.push(evolution.loosen(place, "no field")?);
+            }
+        }
+    }
+    if !alterations.is_empty() {
+        return Ok(Placed::Unfit(alterations));
     }
     if cells.is_empty() && change.action == Action::Write {
-        return Err(format!("no field has a column of {}", table.name));
+        return Err(Fault::Record(format!("no field has a column of {}", table.name)));
     }
     Ok(Placed::Row(Row { table: Arc::clone(table), action: change.action, key, cells }))
 }
 
-/// The statement that makes the table of a change.
-///
-/// # Errors
-///
-/// The settings or a field without a schema do not let it.
-pub(super) fn creation(settings: &Settings, change: &Change<'_>) -> Result<String, String> {
-    let name = &change.table;
-    if !settings.creates_tables {
-        return Err(format!(
-            "the table {name} does not exist: create it, or set {}",
-            settings.creating_key()
-        ));
-    }
-    if change.key.iter().chain(&change.rest).any(|field| field.schema.is_none()) {
-        return Err(format!(
-            "the table {name} does not exist: create it, since records without schemas do not say which types its columns have"
-        ));
-    }
-    let key =
-        change.key.iter().map(|field| NewColumn { is_nullable: false, ..column(settings, field, true) });
-    let rest = change.rest.iter().map(|field| column(settings, field, false));
-    let columns: Vec<_> = key.chain(rest).collect();
-    if columns.is_empty() {
-        return Err(format!(
-            "the table {name} does not exist, and the record has no fields to create it from"
-        ));
-    }
-    Ok(create_table(settings.dialect, name, &columns, change.key.len()))
-}
-
-/// The statement that adds columns for these fields.
-///
-/// # Errors
-///
-/// The settings do not let it.
-pub(super) fn addition(
+/// The fields that have columns, in the order of those, and the names of the fields that need one.
+fn matches<'a>(
     settings: &Settings,
-    change: &Change<'_>,
-    missing: &[String],
-) -> Result<String, String> {
-    if !settings.adds_columns {
-        let (names, name) = (missing.join(", "), &change.table);
-        return Err(format!(
-            "the table {name} has no columns for {names}: add them, or set {}",
-            settings.adding_key()
-        ));
-    }
-    let is_missing = |field: &&Field<'_>| missing.contains(&field.name.to_string());
-    let fields = change.key.iter().chain(&change.rest).filter(is_missing);
-    let columns: Vec<_> = fields
-        .map(|field| {
-            let column = column(settings, field, false);
-            // The rows that exist have no value for it.
-            NewColumn { is_nullable: column.is_nullable || column.default.is_none(), ..column }
-        })
-        .collect();
-    Ok(add_columns(settings.dialect, &change.table, &columns))
-}
-
-fn column(settings: &Settings, field: &Field<'_>, is_key: bool) -> NewColumn {
-    let name = if settings.keeps_case { field.name.to_string() } else { field.name.to_lowercase() };
-    let plain = ottla_connect_data::Schema::new(ottla_connect_data::Kind::String);
-    let schema = field.schema.unwrap_or(&plain);
-    let kind = settings.dialect.column_type(schema, settings, is_key);
-    let default = schema.default_value();
-    let default = default.and_then(|value| text(Some(schema), value, &kind.form, Origin::Plain).ok()?);
-    let is_nullable = schema.is_optional();
-    let default = default.and_then(|text| settings.dialect.default(&kind, text));
-    NewColumn { name, kind, default, is_nullable }
-}
-
-impl Settings {
-    const fn creating_key(&self) -> &'static str {
-        match self.product {
-            Product::Debezium => "schema.evolution=basic",
-            Product::Confluent => "auto.create=true",
+    table: &Table,
+    change: &'a Change<'a>,
+    notes: &mut Vec<Note>,
+) -> Result<(Vec<Match<'a>>, Vec<String>), Fault> {
+    let (mut matches, mut missing) = (Vec::with_capacity(change.key.len() + change.rest.len()), Vec::new());
+    let name = &table.name;
+    for (field, is_key) in change.fields() {
+        match (table.place(settings, &field.name), field.schema) {
+            (Some(place), _) => matches.push(Match { place, field, is_key }),
+            // A new column would not tell the older rows apart.
+            (None, schema) if is_key && (schema.is_none() || settings.insert_mode != InsertMode::Insert) => {
+                let cause = format!("{name} has no column for '{}' of the primary key", field.name);
+                return Err(match schema.is_some() || change.is_copy {
+                    true => Fault::Table(cause + ": add or rename it, and make it part of the table's key"),
+                    false => Fault::Record(cause),
+                });
+            }
+            (None, Some(_)) if is_undecided(settings, field) => {
+                let text = format!(
+                    "{name} gets the column '{}' with its first value, which tells the kind of its shapes",
+                    field.name
+                );
+                notes.push(Note::condition("field", &field.name, text));
+            }
+            (None, Some(_)) => missing.push(field.name.to_string()),
+            (None, None) => {
+                let text = format!(
+                    "{name} has no column for the field '{}', which is left out: add the column, or exclude the field",
+                    field.name
+                );
+                notes.push(Note::condition("field", &field.name, text));
+            }
         }
     }
-
-    const fn adding_key(&self) -> &'static str {
-        match self.product {
-            Product::Debezium => "schema.evolution=basic",
-            Product::Confluent => "auto.evolve=true",
+    matches.sort_by_key(|found| found.place);
+    if let Some(pair) = matches.windows(2).find(|pair| pair[0].place == pair[1].place) {
+        let (first, second) = (pair[0].field, pair[1].field);
+        let cause = shared_column(settings, change, [&first.name, &second.name]);
+        let column = &table.columns[pair[0].place].name;
+        let others = [first, second].into_iter().filter(|field| field.name != *column);
+        let others: Vec<_> = others.map(|field| field.name.to_string()).collect();
+        match first.schema {
+            None => return Err(Fault::Record(cause)),
+            Some(_) if settings.keeps_case && settings.dialect == Dialect::Postgres && others.len() == 1 => {
+                missing.extend(others);
+            }
+            Some(_) => return Err(Fault::Table(cause)),
         }
     }
+    Ok((matches, missing))
+}
+
+/// Whether the server would refuse each new row that lacks a required column. Other upserts may bring parts of rows that exist.
+fn needs_all_columns(settings: &Settings, table: &Table, change: &Change<'_>) -> bool {
+    let is_whole = match settings.insert_mode {
+        InsertMode::Insert => table.follows(change) || change.schema.is_some(),
+        InsertMode::Upsert => table.follows(change),
+        InsertMode::Update => false,
+    };
+    is_whole && change.action == Action::Write && !table.has_triggers
+}
+
+/// Checks that the table tells rows apart as the key does. The catalogue has no indexes for a view, so there the server decides.
+fn check_key(table: &Table, change: &Change<'_>, key: &[usize], notes: &mut Vec<Note>) -> Result<(), Fault> {
+    let columns = || key.iter().map(|place| &table.columns[*place]);
+    if !table.unique.is_empty() && !table.unique.iter().any(|unique| unique == key) {
+        return Err(Fault::Table(format!(
+            "{} has no primary key or unique index with exactly the columns of the record's key: {}. If the source has \
+             changed its primary key, give the table the same",
+            table.name,
+            columns().map(|column| &*column.name).collect::<Vec<_>>().join(", ")
+        )));
+    }
+    for column in columns().filter(|column| column.ignores_case && change.origin == Origin::Event) {
+        let text = format!(
+            "the key column '{}' of {} ignores capitals and accents, so that rows which differ only in these replace each \
+             other: give it a binary collation",
+            column.name, table.name
+        );
+        notes.push(Note::condition("collation", &column.name, text));
+    }
+    Ok(())
+}
+
+fn lost_value(table: &Table, column: &str) -> Note {
+    let text = format!(
+        "a new row of {} lacks its value for '{column}', since the source does not send a large value that an update has \
+         not changed, also if the key has: {FULL_IDENTITY}, {NEW_SNAPSHOT}",
+        table.name
+    );
+    Note::incident("unavailable", column, text)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::borrow::Cow;
-
-    use expect_test::expect;
-    use ottla_connect_data::{Kind, Schema, Value, logical};
+    use ottla_connect_data::{Kind, Schema, Value};
 
     use super::*;
+    use crate::jdbc::change::test_change;
+    use crate::jdbc::definition::alter_columns;
     use crate::jdbc::settings::test_settings;
-    use crate::jdbc::table::{TableName, test_table};
+    use crate::jdbc::table::test_table;
     use crate::jdbc::text::Form;
 
-    fn change<'a>(key: &[(&'a str, &'a Schema)], rest: &[(&'a str, &'a Schema)]) -> Change<'a> {
-        let fields = |fields: &[(&'a str, &'a Schema)]| {
-            let field = |(name, schema): &(&'a str, &'a Schema)| Field {
-                name: Cow::Borrowed(*name),
-                schema: Some(schema),
-                value: Cow::Owned(Value::from(1)),
-            };
-            fields.iter().map(field).collect()
+    const UPSERT: [(&str, &str); 3] = [
+        ("insert.mode", "upsert"),
+        ("primary.key.mode", "record_key"),
+        ("unavailable.value.placeholder", "N/A"),
+    ];
+
+    /// What becomes of an event in a table with `id` and `note`, which are NOT NULL, and the keys of its notes.
+    fn placed(fields: &[(&'static str, Value)], evolution: &str, edit: fn(&mut Change<'_>)) -> String {
+        let mut table =
+            test_table(&[("id", "integer", Form::Number(None), true), ("note", "text", Form::Text, true)]);
+        table.unique = vec![vec![0]];
+        let table = Arc::new(table);
+        let settings = test_settings(&[&UPSERT[..], &[("schema.evolution", evolution)]].concat());
+        let field = |(name, value): &(&'static str, Value)| {
+            let kind = if value.as_i64().is_some() { Kind::Int64 } else { Kind::String };
+            ottla_connect_data::Field::new(*name, Schema::new(kind).optional())
         };
-        Change {
-            table: TableName::read("orders", true).unwrap(),
-            action: Action::Write,
-            key: fields(key),
-            rest: fields(rest),
-            origin: Origin::Plain,
-        }
-    }
-
-    #[test]
-    fn schemas_become_columns() {
-        let settings = test_settings(&[("schema.evolution", "basic")]);
-        let number = Schema::new(Kind::Int32);
-        let optional = number.clone().optional();
-        let price = logical::decimal(2).with_default(vec![4_u8, 0xe2]);
-        let change = change(&[("ID", &optional)], &[("a", &number), ("b", &optional), ("price", &price)]);
-        expect![[r#"CREATE TABLE "orders" ("id" integer NOT NULL, "a" integer NOT NULL, "b" integer, "price" numeric(38,2) DEFAULT '12.50' NOT NULL, PRIMARY KEY ("id"))"#]]
-            .assert_eq(&creation(&settings, &change).unwrap());
-        let missing = ["a".to_owned(), "price".to_owned()];
-        expect![[r#"ALTER TABLE "orders" ADD COLUMN "a" integer, ADD COLUMN "price" numeric(38,2) DEFAULT '12.50' NOT NULL"#]]
-            .assert_eq(&addition(&settings, &change, &missing).unwrap());
-    }
-
-    #[test]
-    fn missing_tables_and_columns_are_named_with_the_remedy() {
-        let settings = test_settings(&[]);
-        let number = Schema::new(Kind::Int32);
-        let change = change(&[], &[("a", &number)]);
-        assert_eq!(
-            creation(&settings, &change).unwrap_err(),
-            "the table orders does not exist: create it, or set schema.evolution=basic"
-        );
-        assert_eq!(
-            addition(&settings, &change, &["a".to_owned()]).unwrap_err(),
-            "the table orders has no columns for a: add them, or set schema.evolution=basic"
-        );
-        let bare = Field { name: "a".into(), schema: None, value: Cow::Owned(Value::Null) };
-        let change = Change { rest: vec![bare], ..change };
-        let problem = creation(&test_settings(&[("schema.evolution", "basic")]), &change).unwrap_err();
-        assert!(problem.contains("records without schemas"), "{problem}");
+        let schema = Schema::of_fields(fields.iter().map(field)).shared();
+        let mut change = test_change(&schema, fields.iter().map(|(_, value)| value.clone()).collect());
+        edit(&mut change);
+        let mut notes = Vec::new();
+        let shown = match place(&settings, &table, &change, &mut notes) {
+            Ok(Placed::Row(row)) => format!("{} cells", row.cells.len()),
+            Ok(Placed::Missing(names)) => format!("missing {}", names.join(",")),
+            Ok(Placed::Unfit(alterations)) => alter_columns(Dialect::Postgres, &table, &alterations),
+            Err(fault) => format!("{fault:?}"),
+        };
+        notes.iter().fold(shown, |shown, note| format!("{shown} {}", note.key))
     }
 
     #[test]
     fn fields_find_their_columns() {
-        let table = Arc::new(test_table(&[
-            ("id", "integer", Form::Number(None), true),
-            ("note", "text", Form::Text, false),
-        ]));
-        let placeholder = Placeholder::new("N/A");
-        let settings = test_settings(&[]);
-        let text = Schema::new(Kind::String);
-        let mut change = change(&[("ID", &text)], &[("note", &text), ("more", &text)]);
-        let mut names = Vec::new();
-        let mut placed = |change: &Change<'_>| {
-            place(&settings, &placeholder, &table, change, |name| names.push(name.to_owned()))
-        };
-        assert_eq!(placed(&change), Ok(Placed::Missing(vec!["more".to_owned()])));
-        change.rest[1].schema = None;
-        change.rest[0].value = Cow::Owned("N/A".into());
-        let Ok(Placed::Row(row)) = placed(&change) else { panic!("no row") };
-        assert_eq!((row.key, row.cells), (vec![0], vec![(0, Some("1".into()))]));
-        assert_eq!(names, ["more"]);
+        let fields = [("ID", 1_i64.into()), ("note", "N/A".into()), ("more", "x".into())];
+        assert_eq!(placed(&fields, "none", |_| {}), "missing more");
+        assert_eq!(placed(&fields, "none", |change| change.rest[1].schema = None), "1 cells field:more");
+        assert_eq!(placed(&fields[..2], "none", |change| change.is_new = true), "1 cells unavailable:note");
+    }
+
+    #[test]
+    fn table_that_refuses_each_row_is_mended_or_waited_for() {
+        let loosened = r#"ALTER TABLE "orders" ALTER COLUMN "note" DROP NOT NULL"#;
+        let id = || ("id", Value::from(1_i64));
+        assert_eq!(placed(&[id()], "basic", |_| {}), loosened);
+        assert_eq!(placed(&[id(), ("note", Value::Null)], "basic", |_| {}), loosened);
+        let large = [("id", Value::from(1_i64 << 40)), ("note", "x".into())];
+        assert_eq!(placed(&large, "basic", |_| {}), r#"ALTER TABLE "orders" ALTER COLUMN "id" TYPE bigint"#);
+        for (fields, remedy) in [
+            (&[id()][..], "drop the constraint, or set schema.evolution=basic"),
+            (&large, "give it the type bigint"),
+            (&[("note", "x".into()), id()], "give the table the same"),
+            (&[("number", 1_i64.into())], "add or rename it"),
+            (&[id(), ("note", "x".into()), ("Note", "y".into())], "quote.identifiers=true"),
+        ] {
+            let fault = placed(fields, "none", |_| {});
+            assert!(fault.starts_with("Table(") && fault.contains(remedy), "{fault}");
+        }
+    }
+
+    #[test]
+    fn constraints_of_users_stay_for_records_of_applications() {
+        let fields = [("id", Value::from(1_i64)), ("note", Value::Null)];
+        assert_eq!(placed(&fields, "basic", |change| change.is_copy = false), "2 cells");
     }
 }

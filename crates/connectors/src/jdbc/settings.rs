@@ -5,9 +5,14 @@ use ottla_connect_data::topics::Settings as Configuration;
 
 use super::dialect::Dialect;
 use super::keys::{CONFLUENT_KEYS, DEBEZIUM_KEYS};
+use super::time::Unit;
 use super::url::Target;
 use crate::debezium::modes::{Choice, choices};
 use crate::key_values::KeyValues;
+use crate::unavailable::Placeholder;
+
+/// The key for the units of numbers without a schema.
+pub(super) const TIME_UNITS: &str = "ottla.time.units";
 
 /// What a task is to do.
 #[derive(Debug, Clone)]
@@ -20,6 +25,8 @@ pub(super) struct Settings {
     pub(super) key_mode: KeyMode,
     pub(super) key_fields: Vec<String>,
     pub(super) deletes: bool,
+    /// Whether users are told of deletions that are left out: the table is to have the latest rows, and they have not chosen this.
+    pub(super) reports_deletes: bool,
     pub(super) truncates: bool,
     pub(super) creates_tables: bool,
     pub(super) adds_columns: bool,
@@ -34,7 +41,11 @@ pub(super) struct Settings {
     /// Records in one statement.
     pub(super) batch_size: usize,
     pub(super) postgis_schema: String,
-    pub(super) placeholder: String,
+    /// See [`Database::has_geometry`](super::database::Database::has_geometry).
+    pub(super) has_geometry: bool,
+    pub(super) placeholder: Placeholder,
+    /// Each with its field, or for all others.
+    pub(super) time_units: Vec<(Option<String>, Unit)>,
 }
 
 /// Whose class the connector has.
@@ -123,6 +134,7 @@ impl Settings {
             key_mode: choice(&keys, "primary.key.mode"),
             key_fields: keys.list("primary.key.fields").map(str::to_owned).collect(),
             deletes: keys.is_true("delete.enabled"),
+            reports_deletes: reports_deletes(&keys, values),
             truncates: keys.is_true("truncate.enabled"),
             creates_tables: evolves,
             adds_columns: evolves,
@@ -132,8 +144,10 @@ impl Settings {
             replaces_nulls: false,
             text_column: None,
             batch_size: keys.number::<usize>("batch.size").max(1),
+            has_geometry: true,
             postgis_schema: keys.text("dialect.postgres.postgis.schema").to_owned(),
-            placeholder: keys.raw("unavailable.value.placeholder").to_owned(),
+            placeholder: Placeholder::read(&keys),
+            time_units: time_units(&keys)?,
         };
         settings.checked("primary.key.mode")
     }
@@ -151,6 +165,7 @@ impl Settings {
             key_mode: choice(&keys, "pk.mode"),
             key_fields: keys.list("pk.fields").map(str::to_owned).collect(),
             deletes: keys.is_true("delete.enabled"),
+            reports_deletes: reports_deletes(&keys, values),
             truncates: false,
             creates_tables: keys.is_true("auto.create"),
             adds_columns: keys.is_true("auto.evolve"),
@@ -161,10 +176,18 @@ impl Settings {
             replaces_nulls: keys.is_true("replace.null.with.default"),
             text_column: Some(keys.text("string.output.value.column.name").to_owned()),
             batch_size: keys.number::<usize>("batch.size").max(1),
+            has_geometry: true,
             postgis_schema: "public".to_owned(),
-            placeholder: keys.raw("unavailable.value.placeholder").to_owned(),
+            placeholder: Placeholder::read(&keys),
+            time_units: time_units(&keys)?,
         };
         settings.checked("pk.mode")
+    }
+
+    /// What numbers without a schema count in a field for times, if the settings say it.
+    pub(super) fn time_unit(&self, field: &str) -> Option<Unit> {
+        let named = self.time_units.iter().find(|(name, _)| name.as_deref() == Some(field));
+        named.or_else(|| self.time_units.iter().find(|(name, _)| name.is_none())).map(|(_, unit)| *unit)
     }
 
     /// Refuses modes that do not go together.
@@ -192,6 +215,24 @@ impl Settings {
         };
         Err(TaskError::Stop(problem))
     }
+}
+
+fn reports_deletes(keys: &KeyValues<'_>, values: &Configuration) -> bool {
+    choice::<InsertMode>(keys, "insert.mode") != InsertMode::Insert && !values.contains_key("delete.enabled")
+}
+
+fn time_units(keys: &KeyValues<'_>) -> Result<Vec<(Option<String>, Unit)>, TaskError> {
+    let entry = |entry: &str| {
+        let (field, unit) =
+            entry.rsplit_once(':').map_or((None, entry), |(field, unit)| (Some(field.to_owned()), unit));
+        let unit = Unit::named(unit).ok_or_else(|| {
+            TaskError::Stop(format!(
+                "{TIME_UNITS}: '{unit}' is none of seconds, milliseconds, microseconds, nanoseconds"
+            ))
+        })?;
+        Ok((field, unit))
+    };
+    keys.list(TIME_UNITS).map(entry).collect()
 }
 
 fn target(keys: &KeyValues<'_>, user: &str) -> Result<Target, TaskError> {

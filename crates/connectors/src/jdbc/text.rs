@@ -37,7 +37,7 @@ pub(super) enum Form {
     Polygon,
     /// MySQL's shapes.
     Geometry,
-    /// Its lists of numbers.
+    /// Its lists of numbers, and those of pgvector.
     Vector,
     Array(Box<Self>),
     /// Any other, such as an enum.
@@ -53,6 +53,18 @@ pub(super) enum Origin {
     MySqlEvent,
     /// Another producer. Its times are in milliseconds.
     Plain,
+    /// A number for a time, whose unit is settled.
+    Counted(Unit),
+}
+
+impl Form {
+    /// The form of the elements of a list, or else this one.
+    pub(super) fn element(&self) -> &Self {
+        match self {
+            Self::Array(element) => element,
+            other => other,
+        }
+    }
 }
 
 impl Origin {
@@ -107,9 +119,10 @@ fn logical_text(
         }
         ("io.debezium.data.Json", Value::String(text)) if *form == Form::Hstore => hstore_of_json(text)
             .ok_or_else(|| format!("'{text}' is no JSON object of texts for an hstore"))?,
-        ("io.debezium.data.FloatVector" | "io.debezium.data.DoubleVector", Value::Array(numbers)) => {
-            let numbers: Vec<_> = numbers.iter().map(number_text).collect();
-            format!("[{}]", numbers.join(","))
+        ("io.debezium.data.FloatVector" | "io.debezium.data.DoubleVector", Value::Array(numbers))
+            if !matches!(form, Form::Array(_)) =>
+        {
+            vector(numbers)?
         }
         (_, Value::String(text)) if name.starts_with("io.debezium.time.") => time::iso(text).into_owned(),
         _ => match (name, number) {
@@ -149,7 +162,9 @@ fn struct_text(name: &str, row: &Struct, form: &Form) -> Result<Option<ByteStrin
         }
         _ if *form == Form::Json => return Ok(None),
         "io.debezium.data.geometry.Point" if *form == Form::Geometry => match (row.get("x"), row.get("y")) {
-            (Some(Value::Float64(x)), Some(Value::Float64(y))) => hexadecimal(&point_wkb(*x, *y)),
+            (Some(Value::Float64(x)), Some(Value::Float64(y))) => {
+                spatial(&point_wkb(*x, *y), row.get("srid").and_then(Value::as_i64)).unwrap_or_default()
+            }
             _ => return Err(format!("a {name} needs the numbers x and y")),
         },
         "io.debezium.data.geometry.Point" => point(row)?,
@@ -187,12 +202,7 @@ fn shape(wkb: &[u8], row: &Struct, form: &Form) -> Option<String> {
     }
     let mut points = points(wkb)?;
     let is_ring = points.len() > 1 && points.first() == points.last();
-    let is_closed = match row.get("extensions") {
-        Some(Value::Map(entries)) => entries
-            .iter()
-            .any(|(key, value)| key.as_str() == Some("closed") && value.as_str() == Some("true")),
-        _ => false,
-    };
+    let is_closed = extension(row, "closed") == Some("true");
     let (open, close) = match form {
         Form::Box => {
             points = vec![*points.first()?, *points.get(2)?];
@@ -211,22 +221,51 @@ fn shape(wkb: &[u8], row: &Struct, form: &Form) -> Option<String> {
     Some(format!("{open}{}{close}", points.join(",")))
 }
 
+/// The type of one of PostgreSQL's own shapes; none for other values.
+pub(super) fn shape_type(row: &Struct) -> Option<(&'static str, Form)> {
+    let name = extension(row, "type")?;
+    let types =
+        [("box", Form::Box), ("lseg", Form::Segment), ("path", Form::Path), ("polygon", Form::Polygon)];
+    types.into_iter().find(|(known, _)| *known == name)
+}
+
+fn extension<'a>(row: &'a Struct, name: &str) -> Option<&'a str> {
+    let Value::Map(entries) = row.get("extensions")? else { return None };
+    entries.iter().find(|(key, _)| key.as_str() == Some(name))?.1.as_str()
+}
+
+/// A list of numbers such as `[0.5,2]`.
+fn vector(numbers: &[Value]) -> Result<String, String> {
+    let is_number =
+        |value: &Value| matches!(value, Value::Float32(_) | Value::Float64(_)) || value.as_i64().is_some();
+    if !numbers.iter().all(is_number) {
+        return Err("a vector needs a list of numbers without null".to_owned());
+    }
+    Ok(format!("[{}]", numbers.iter().map(number_text).collect::<Vec<_>>().join(",")))
+}
+
+/// What a number without a schema most likely counts; none if the column is not one for times.
+pub(super) fn guessed_unit(form: &Form, origin: Origin) -> Option<Unit> {
+    let (Form::Time(digits) | Form::Timestamp(digits)) = form else { return None };
+    Some(match (origin, form) {
+        (Origin::Counted(unit), _) => unit,
+        (Origin::MySqlEvent, Form::Time(_)) => Unit::Micros,
+        _ if origin.is_event() && *digits > 3 => Unit::Micros,
+        _ => Unit::Millis,
+    })
+}
+
 fn point([x, y]: [f64; 2]) -> String {
     format!("({},{})", double(x), double(y))
 }
 
 /// A value without a schema, where the column's type says what it means; none if it is what it seems.
 fn bare_text(value: &Value, form: &Form, origin: Origin) -> Result<Option<ByteString>, String> {
-    let units = |digits: i32| {
-        if origin.is_event() && digits > 3 { Unit::Micros } else { Unit::Millis }
-    };
+    let unit = guessed_unit(form, origin).unwrap_or(Unit::Millis);
     let text = match (form, value) {
         (Form::Date, Value::Int64(days)) => time::date(*days),
-        (Form::Time(_), Value::Int64(count)) if origin == Origin::MySqlEvent => {
-            time::time(*count, Unit::Micros)
-        }
-        (Form::Time(digits), Value::Int64(count)) => time::time(*count, units(*digits)),
-        (Form::Timestamp(digits), Value::Int64(count)) => time::timestamp(*count, units(*digits)),
+        (Form::Time(_), Value::Int64(count)) => time::time(*count, unit),
+        (Form::Timestamp(_), Value::Int64(count)) => time::timestamp(*count, unit),
         (Form::Interval, Value::Int64(count)) if origin.is_event() => time::interval(*count),
         (Form::Date | Form::Timestamp(_), Value::String(text)) => time::iso(text).into_owned(),
         (Form::Bytes, Value::String(text)) => {
@@ -280,6 +319,7 @@ fn plain_text(
         (Value::Boolean(value), _) => value.to_string(),
         (Value::Bytes(bytes), Form::Bytes | Form::Other) => format!("\\x{}", hexadecimal(bytes)),
         (Value::Bytes(_), _) => return Err("bytes do not suit the column's type".to_owned()),
+        (Value::Array(numbers), Form::Vector) => vector(numbers)?,
         (Value::Array(values), _) => {
             let element = match form {
                 Form::Array(element) => element,
@@ -327,10 +367,7 @@ fn number_text(value: &Value) -> String {
 
 /// A list such as `{"a","b",NULL}`. Lists within it are further dimensions.
 fn array(schema: Option<&Schema>, values: &[Value], form: &Form, origin: Origin) -> Result<String, String> {
-    let element = match schema.map(Schema::kind) {
-        Some(Kind::Array(element)) => Some(&**element),
-        _ => None,
-    };
+    let element = element_schema(schema);
     let mut list = String::from("{");
     for (place, value) in values.iter().enumerate() {
         list.push_str(if place > 0 { "," } else { "" });
@@ -346,6 +383,13 @@ fn array(schema: Option<&Schema>, values: &[Value], form: &Form, origin: Origin)
     }
     list.push('}');
     Ok(list)
+}
+
+pub(super) fn element_schema(list: Option<&Schema>) -> Option<&Schema> {
+    match list?.kind() {
+        Kind::Array(element) => Some(element),
+        _ => None,
+    }
 }
 
 fn push_quoted(list: &mut String, text: &str) {
@@ -387,6 +431,7 @@ fn json_converter() -> Result<JsonConverter, String> {
         schemas_enable: false,
         schemas_cache_size: 1,
         decimal_format: DecimalFormat::Numeric,
+        replace_null_with_default: false,
         ..JsonOptions::default()
     };
     JsonConverter::new(options).map_err(|error| error.to_string())
@@ -473,6 +518,13 @@ mod tests {
         let (schema, row) = fields("io.debezium.data.geometry.Geometry", &[("wkb", wkb.into())]);
         check(schema.clone(), row.clone(), Form::Box, "(0.0,0.0),(2.0,1.0)");
         check(schema, row, Form::Polygon, "((0.0,0.0),(0.0,1.0),(2.0,1.0),(2.0,0.0))");
+    }
+
+    #[test]
+    fn list_of_numbers_is_a_vector() {
+        let numbers = Schema::array_of(Schema::new(Kind::Float64).optional());
+        check(numbers.clone(), vec![Value::from(0.5), 0.25.into()], Form::Vector, "[0.5,0.25]");
+        text(Some(&numbers), &Value::Array(vec![Value::Null]), &Form::Vector, Origin::Plain).unwrap_err();
     }
 
     #[test]

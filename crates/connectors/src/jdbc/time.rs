@@ -12,14 +12,34 @@ const ENDS: [&str; 2] = ["infinity", "-infinity"];
 /// What a number counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unit {
+    Seconds,
     Millis,
     Micros,
     Nanos,
 }
 
 impl Unit {
-    const fn per_second(self) -> i64 {
+    pub(super) fn named(name: &str) -> Option<Self> {
+        [Self::Seconds, Self::Millis, Self::Micros, Self::Nanos].into_iter().find(|unit| unit.name() == name)
+    }
+
+    pub(super) const fn name(self) -> &'static str {
         match self {
+            Self::Seconds => "seconds",
+            Self::Millis => "milliseconds",
+            Self::Micros => "microseconds",
+            Self::Nanos => "nanoseconds",
+        }
+    }
+
+    /// The counts that stand for `infinity` and `-infinity`.
+    pub(super) fn infinities(self) -> [i64; 2] {
+        if self == Self::Millis { INFINITE_MILLIS } else { [i64::MAX, i64::MIN] }
+    }
+
+    pub(super) const fn per_second(self) -> i64 {
+        match self {
+            Self::Seconds => 1,
             Self::Millis => 1000,
             Self::Micros => 1_000_000,
             Self::Nanos => 1_000_000_000,
@@ -45,8 +65,7 @@ pub(super) fn date(days: i64) -> String {
 
 /// A date and time by what has passed since 1970.
 pub(super) fn timestamp(count: i64, unit: Unit) -> String {
-    let ends = if unit == Unit::Millis { INFINITE_MILLIS } else { [i64::MAX, i64::MIN] };
-    if let Some(end) = ends.iter().position(|end| *end == count) {
+    if let Some(end) = unit.infinities().iter().position(|end| *end == count) {
         return ENDS[end].to_owned();
     }
     let seconds = count.div_euclid(unit.per_second());

@@ -20,7 +20,8 @@ pub(super) struct Target {
 pub(super) enum Place {
     Postgres {
         addresses: Vec<pg::connection::Address>,
-        schemas: Option<String>,
+        /// What the session is asked for at the login: `search_path` and `options`.
+        session: Vec<(&'static str, String)>,
     },
     MySql {
         addresses: Vec<my::connection::Address>,
@@ -69,6 +70,16 @@ pub(super) fn java_reason(url: &str) -> Option<String> {
     found.split('&').find_map(key).map(|key| format!("{protocol} with {key}"))
 }
 
+/// The names of the parameters of a URL that nothing here follows.
+pub(super) fn without_effect(url: &str) -> Vec<&str> {
+    let followed = if url.starts_with(PRODUCTS[0].0) { postgres::PARAMETERS } else { mysql::PARAMETERS };
+    let parameters = url.split_once('?').map_or("", |(_, parameters)| parameters).split('&');
+    let names = parameters.filter_map(|parameter| Some(parameter.split_once('=')?.0));
+    names
+        .filter(|name| !["user", "password", "socketTimeout"].contains(name) && !followed.contains(name))
+        .collect()
+}
+
 impl Target {
     /// Reads a URL. User and password in it count if the keys of their own are absent.
     pub(super) fn read(url: &str, user: Option<&str>, password: Option<&str>) -> Result<Self, String> {
@@ -103,7 +114,9 @@ impl Parts {
         let mut parameters: Vec<(String, String)> = parameters
             .map(|parameter| {
                 let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-                decoded(value).map(|value| (key.to_owned(), value))
+                // The spaces between the options may be written as in a form.
+                let value = if key == "options" { value.replace('+', " ") } else { value.to_owned() };
+                decoded(&value).map(|value| (key.to_owned(), value))
             })
             .collect::<Result<_, _>>()?;
         let (hosts, database) = match place.strip_prefix("//") {
@@ -218,7 +231,9 @@ mod tests {
         let url = "jdbc:postgresql://h/d?password=p%26q&sslmode=require&sslrootcert=/ca.pem&currentSchema=app&socketTimeout=30";
         let target = read(url);
         assert_eq!(target.timeout, Some(Duration::from_secs(30)));
-        assert!(matches!(target.place, Place::Postgres { schemas: Some(schemas), .. } if schemas == "app"));
+        assert!(
+            matches!(target.place, Place::Postgres { session, .. } if session == [("search_path", "app".to_owned())])
+        );
         let address = &postgres(url)[0];
         assert_eq!((&*address.password, address.ssl_mode), ("p&q", pg::connection::SslMode::Require));
         assert_eq!(address.tls_files.root_certificate.as_deref(), Some("/ca.pem"));
@@ -282,5 +297,22 @@ mod tests {
             error("jdbc:mysql://h/d?sslMode=maybe&user=a"),
             "connection.url: sslMode 'maybe' is none of preferred, disabled, required, verify_ca, verify_identity"
         );
+    }
+
+    #[test]
+    fn options_reach_the_server() {
+        let place = read("jdbc:postgresql://h/d?options=-c+role%3Da%2Bb").place;
+        assert!(
+            matches!(place, Place::Postgres { session, .. } if session == [("options", "-c role=a+b".to_owned())])
+        );
+    }
+
+    #[test]
+    fn required_channel_binding_needs_another_proof_of_the_server() {
+        let read = |more: &str| {
+            Target::read(&format!("jdbc:postgresql://h/d?channelBinding=require{more}"), Some("a"), None)
+        };
+        assert!(read("&sslmode=require").unwrap_err().contains("sslmode=verify-full"));
+        read("&sslmode=verify-full").unwrap();
     }
 }

@@ -1,11 +1,15 @@
 //! The tables of MySQL's catalogue.
 
-use std::collections::BTreeMap;
-
-use super::literal::text_literal;
+use super::literal::{quoted, text_literal};
+use crate::jdbc::capacity::Capacity;
+use crate::jdbc::dialect::Dialect;
 use crate::jdbc::table::{Column, Table, TableName};
 use crate::jdbc::text::Form;
+use crate::mysql::Product;
 use crate::mysql::connection::Row;
+
+/// Both products have the same names and types.
+const DIALECT: Dialect = Dialect::MySql(Product::MySql);
 
 /// The condition for a table's rows in `information_schema`.
 fn is_table(name: &TableName) -> String {
@@ -18,7 +22,8 @@ pub(super) fn columns_query(name: &TableName) -> String {
     format!(
         "SELECT COLUMN_NAME, DATA_TYPE, COLUMN_TYPE, NUMERIC_SCALE, DATETIME_PRECISION, \
          IS_NULLABLE = 'NO' AND COLUMN_DEFAULT IS NULL AND EXTRA NOT LIKE '%auto_increment%' \
-         AND EXTRA NOT LIKE '%DEFAULT_GENERATED%', EXTRA LIKE '%VIRTUAL%' OR EXTRA LIKE '%STORED%' \
+         AND EXTRA NOT LIKE '%DEFAULT_GENERATED%', EXTRA LIKE '%VIRTUAL%' OR EXTRA LIKE '%STORED%', \
+         IS_NULLABLE = 'YES', COLLATION_NAME \
          FROM information_schema.COLUMNS WHERE {} ORDER BY ORDINAL_POSITION",
         is_table(name)
     )
@@ -32,20 +37,33 @@ pub(super) fn indexes_query(name: &TableName) -> String {
     )
 }
 
-/// The table that both queries found; none if there are no columns.
-pub(super) fn read(name: &TableName, columns: &[Row], indexes: &[Row]) -> Option<Table> {
+/// The query for its comment, and for whether it has triggers that run before a row is written.
+pub(super) fn facts_query(name: &TableName) -> String {
+    let schema = name.schema.as_deref().map_or_else(|| "DATABASE()".to_owned(), text_literal);
+    format!(
+        "SELECT TABLE_COMMENT, EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {schema} \
+         AND EVENT_OBJECT_TABLE = {} AND ACTION_TIMING = 'BEFORE') FROM information_schema.TABLES WHERE {}",
+        text_literal(&name.name),
+        is_table(name)
+    )
+}
+
+/// The query for the whole definitions of its columns, which a statement must repeat to change one.
+pub(super) fn definition_query(name: &TableName) -> String {
+    format!("SHOW CREATE TABLE {}", DIALECT.table(name))
+}
+
+/// The table that the queries found, in their order; none if there are no columns.
+pub(super) fn read(name: &TableName, [columns, indexes, facts, definition]: [&[Row]; 4]) -> Option<Table> {
     if columns.is_empty() {
         return None;
     }
-    let mut table = Table::new(name.clone(), columns.iter().map(column).collect());
-    let mut unique: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-    for row in indexes {
-        // An index on an expression has no column.
-        let place = table.columns.iter().position(|column| column.name == text(row, 1));
-        unique.entry(text(row, 0)).or_default().extend(place);
-    }
-    table.unique = unique.into_values().collect();
-    table.unique.iter_mut().for_each(|places| places.sort_unstable());
+    let first = |rows: &[Row], place| rows.first().map(|row| text(row, place)).unwrap_or_default();
+    let definition = first(definition, 1);
+    let mut table = Table::new(name.clone(), columns.iter().map(|row| column(row, &definition)).collect());
+    table.set_unique(indexes.iter().map(|row| [text(row, 0), text(row, 1)]));
+    table.is_ambiguous = table.unique.len() > 1;
+    (table.comment, table.has_triggers) = (first(facts, 0), first(facts, 1) == "1");
     Some(table)
 }
 
@@ -54,11 +72,19 @@ fn text(row: &Row, place: usize) -> String {
     String::from_utf8_lossy(value).into_owned()
 }
 
-fn column(row: &Row) -> Column {
+/// `definition` is the table's `CREATE TABLE`, which has a line for each column.
+fn column(row: &Row, definition: &str) -> Column {
+    let start = format!("  {} {}", quoted(&text(row, 0)), text(row, 2));
+    let attributes = definition.lines().find_map(|line| line.strip_prefix(&start));
     let digits = |place| text(row, place).parse().unwrap_or(0);
     Column {
         name: text(row, 0),
         cast: String::new(),
+        kind: text(row, 2),
+        capacity: Capacity::of(DIALECT, &text(row, 2)),
+        attributes: attributes.map(|text| text.trim_end_matches(',').to_owned()),
+        is_nullable: text(row, 7) == "1",
+        ignores_case: text(row, 8).ends_with("_ci"),
         form: form(&text(row, 1).to_lowercase(), &text(row, 2).to_lowercase(), digits(3), digits(4)),
         is_required: text(row, 5) == "1",
         is_generated: text(row, 6) == "1",
@@ -106,12 +132,16 @@ mod tests {
         ];
         let indexes = [row(&["PRIMARY", "id"]), row(&["u", "price"]), row(&["u", "id"]), row(&["x", ""])];
         let name = TableName::read("orders", true).unwrap();
-        let table = read(&name, &columns, &indexes).unwrap();
+        let definition =
+            [row(&["orders", "CREATE TABLE `orders` (\n  `price` decimal(10,2) NOT NULL DEFAULT 1.00,\n)"])];
+        let table = read(&name, [&columns, &indexes, &[row(&["mine", "1"])], &definition]).unwrap();
+        assert_eq!(table.columns[1].attributes.as_deref(), Some(" NOT NULL DEFAULT 1.00"));
+        assert!(table.columns[0].attributes.is_none() && table.is_ambiguous && table.has_triggers);
         let forms: Vec<_> = table.columns.iter().map(|column| column.form.clone()).collect();
         assert_eq!(forms, [Form::Unsigned, Form::Number(Some(2)), Form::Timestamp(3), Form::Number(Some(0))]);
         assert!(table.columns[0].is_required && table.columns[3].is_generated);
         assert_eq!(table.unique, [vec![0], vec![0, 1], vec![]]);
-        assert_eq!(read(&name, &[], &[]), None);
+        assert_eq!(read(&name, [&[]; 4]), None);
     }
 
     #[test]

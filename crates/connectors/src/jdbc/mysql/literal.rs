@@ -7,8 +7,6 @@ use crate::jdbc::text::Form;
 
 pub(in crate::jdbc) use crate::mysql::{literal as text_literal, quoted};
 
-/// The ends of `timestamp`, which Debezium's class writes for `infinity` and `-infinity`.
-const ENDS: [&str; 2] = ["2038-01-19 03:14:07", "1970-01-01 00:00:01"];
 /// The server would round the digits of a second behind these.
 const SECOND_DIGITS: usize = 6;
 
@@ -37,6 +35,9 @@ pub(in crate::jdbc) fn literal(form: &Form, text: &str) -> Result<String, String
             Some(bytes) => format!("x'{}'", hexadecimal(&bytes)),
             None => return Err("the value does not suit a column of vectors".to_owned()),
         },
+        Form::Date | Form::Timestamp(_) if text.ends_with("infinity") || text.ends_with(" BC") => {
+            return Err(format!("the database has no date such as '{text}'"));
+        }
         Form::Timestamp(_) => text_literal(&timestamp(text)),
         Form::Time(_) => {
             let utc = if text.contains(['Z', '+']) { zoned_time(&text.replace('Z', "+00")) } else { None };
@@ -66,11 +67,6 @@ fn is_number(text: &str) -> bool {
 
 /// A date and time in UTC, without the offset that not all versions read.
 fn timestamp(text: &str) -> String {
-    match text {
-        "infinity" => return ENDS[0].to_owned(),
-        "-infinity" => return ENDS[1].to_owned(),
-        _ => {}
-    }
     let plain = text.replacen('T', " ", 1);
     let has_offset = plain.split_once(' ').is_some_and(|(_, time)| time.contains(['Z', '+', '-']));
     if !has_offset {
@@ -108,7 +104,6 @@ mod tests {
             (&Form::Timestamp(6), "2018-06-20 15:37:03.123456789", "'2018-06-20 15:37:03.123456'"),
             (&Form::Timestamp(6), "2018-06-20T13:37:03.5Z", "'2018-06-20 13:37:03.5'"),
             (&Form::Timestamp(6), "2018-06-20T13:37:03.123456+02:00", "'2018-06-20 11:37:03.123456'"),
-            (&Form::Timestamp(6), "infinity", "'2038-01-19 03:14:07'"),
             (&Form::Timestamp(6), "x'y", "'x''y'"),
             (&Form::Time(6), "-12:34:56.789123", "'-12:34:56.789123'"),
             (&Form::Time(6), "13:37:03.25+05:30", "'08:07:03.25'"),
@@ -128,6 +123,8 @@ mod tests {
         for (form, text) in [
             (Form::Bits, "BQ=="),
             (Form::Bits, ""),
+            (Form::Timestamp(6), "infinity"),
+            (Form::Timestamp(6), "0044-03-15 12:00:00.123456 BC"),
             (Form::Bytes, "x"),
             (Form::Bytes, r"\x0'"),
             (Form::Geometry, "(1,2)"),

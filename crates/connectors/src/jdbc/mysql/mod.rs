@@ -14,12 +14,14 @@ use crate::mysql::Product;
 use crate::mysql::connection::{Address, Connection, ConnectionError, Row};
 
 pub(super) use self::literal::{literal, quoted, text_literal};
-pub(super) use self::target::{JAVA_PARAMETERS, target};
+pub(super) use self::target::{JAVA_PARAMETERS, PARAMETERS, target};
 pub(super) use self::types::{column_type, default};
 
 /// Values that do not fit are refused, and a zero is no request for the next number.
 const SESSION: &str =
     "SET sql_mode='STRICT_ALL_TABLES,STRICT_TRANS_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION'";
+
+const OVERFLOW: u16 = 1690;
 
 /// A connection with what the server accepts.
 struct Session {
@@ -53,11 +55,21 @@ impl Session {
     async fn execute(&mut self, steps: &[Step<'_>]) -> Result<(), Failure> {
         for step in steps {
             for statement in sql::statements(step, self.length_max)? {
-                self.connection.query(&statement).await?;
+                self.connection.query(&statement).await.map_err(|error| failure(step, error))?;
             }
         }
         Ok(())
     }
+}
+
+/// Explains the overflow by which an upsert stops before a row with another key.
+fn failure(step: &Step<'_>, error: ConnectionError) -> Failure {
+    if step.table.is_ambiguous && error.is(OVERFLOW) && error.to_string().contains("<=>") {
+        let cause =
+            format!("a row of {} with another key has the same values in a unique index", step.table.name);
+        return Failure { kind: FailureKind::Row, cause };
+    }
+    error.into()
 }
 
 impl Database for Session {
@@ -65,7 +77,13 @@ impl Database for Session {
         Box::pin(async move {
             let columns = self.connection.query(&catalog::columns_query(name)).await?;
             let indexes = self.connection.query(&catalog::indexes_query(name)).await?;
-            Ok(catalog::read(name, &columns, &indexes))
+            let facts = self.connection.query(&catalog::facts_query(name)).await?;
+            let definition = match self.connection.query(&catalog::definition_query(name)).await {
+                // The table is missing, or the user may only write to it.
+                Err(error) if error.server().is_some() => Vec::new(),
+                rows => rows?,
+            };
+            Ok(catalog::read(name, [&columns, &indexes, &facts, &definition]))
         })
     }
 

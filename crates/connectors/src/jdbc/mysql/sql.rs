@@ -114,13 +114,22 @@ impl Builder<'_> {
             step.places.iter().copied().filter(|place| !step.key.contains(place)).collect();
         let changed = if rest.is_empty() { step.key } else { &rest };
         let set = |place: &usize| format!("{0}=VALUES({0})", self.name(*place));
-        let set: Vec<_> = changed.iter().map(set).collect();
+        let set: Vec<_> = self.guard().into_iter().chain(changed.iter().map(set)).collect();
         let tail = format!(" ON DUPLICATE KEY UPDATE {}", set.join(","));
         // The server checks that a new row has these before it looks for the old one.
         let is_left_out =
             |place: &usize| step.table.columns[*place].is_required && !step.places.contains(place);
         let left_out: Vec<usize> = (0..step.table.columns.len()).filter(is_left_out).collect();
         if left_out.is_empty() { self.insert(&tail) } else { self.upsert_joined(&left_out, &tail) }
+    }
+
+    /// The server changes the row that any unique index finds. This assignment changes nothing, but overflows if that row has another
+    /// key: a statement has no other way to raise an error.
+    fn guard(&self) -> Option<String> {
+        let name = self.name(*self.step.key.first().filter(|_| self.step.table.is_ambiguous)?);
+        let same: Vec<_> =
+            self.step.key.iter().map(|place| format!("{0}<=>VALUES({0})", self.name(*place))).collect();
+        Some(format!("{name}=IF(~0+(NOT({})),{name},{name})", same.join(" AND ")))
     }
 
     /// Takes the columns that are left out from the old row. They get other names there, so that none is ambiguous.
@@ -261,6 +270,18 @@ mod tests {
             &expect!["DELETE FROM `orders` WHERE `id`=1 AND `na``me`='a' OR `id`=2 AND `na``me`='b'"],
         );
         check(Verb::Truncate, &[], &[], &expect!["DELETE FROM `orders`"]);
+    }
+
+    #[test]
+    fn upsert_leaves_rows_with_other_keys_alone() {
+        let mut table = table();
+        table.is_ambiguous = true;
+        let step = step(&table, Verb::Write(InsertMode::Upsert), &[0], &[0, 1]);
+        let statement = statements(&step, LENGTH).unwrap().remove(0);
+        assert!(
+            statement.contains(" UPDATE `id`=IF(~0+(NOT(`id`<=>VALUES(`id`))),`id`,`id`),`na``me`="),
+            "{statement}"
+        );
     }
 
     #[test]

@@ -22,6 +22,24 @@ pub(in crate::jdbc) const JAVA_PARAMETERS: &[&str] = &[
     "tlsSocketType",
 ];
 
+/// Parameters that are followed here.
+pub(in crate::jdbc) const PARAMETERS: &[&str] = &[
+    "clientCertificateKeyStorePassword",
+    "clientCertificateKeyStoreUrl",
+    "keyStore",
+    "keyStorePassword",
+    "requireSSL",
+    "serverSslCert",
+    "sslMode",
+    "trustCertificateKeyStorePassword",
+    "trustCertificateKeyStoreUrl",
+    "trustStore",
+    "trustStorePassword",
+    "useSSL",
+    "useSsl",
+    "verifyServerCertificate",
+];
+
 pub(in crate::jdbc) fn target(parts: &Parts, product: Product) -> Result<Target, String> {
     let file = |names: [&str; 2]| {
         let file = names.iter().find_map(|name| parts.parameter(name))?;

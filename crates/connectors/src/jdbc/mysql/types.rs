@@ -41,12 +41,13 @@ const WITHOUT_DEFAULT: [&str; 13] = [
 ];
 
 /// The default of a new column as a literal; none if its type cannot have it.
-pub(in crate::jdbc) fn default(kind: &ColumnType, text: &str) -> Option<String> {
+pub(in crate::jdbc) fn default(kind: &ColumnType, text: &str, server: Server) -> Option<String> {
     let name = kind.sql.split('(').next().unwrap_or(&kind.sql);
     let default = literal(&kind.form, text).ok()?;
     // Debezium's sources write it for CURRENT_TIMESTAMP, but a `timestamp` begins a second later.
     let is_too_early = name == "timestamp" && default.starts_with("'1970-01-01 00:00:00");
-    (!WITHOUT_DEFAULT.contains(&name) && !is_too_early).then_some(default)
+    let is_allowed = server == Server::MariaDb && name.ends_with("text") || !WITHOUT_DEFAULT.contains(&name);
+    (is_allowed && !is_too_early).then_some(default)
 }
 
 /// The type for values with this schema.
@@ -56,10 +57,18 @@ pub(in crate::jdbc) fn column_type(
     server: Server,
     is_key: bool,
 ) -> ColumnType {
-    match product {
+    let mut kind = match product {
         Product::Debezium => debezium(schema, server, is_key),
         Product::Confluent => confluent(schema, is_key),
+    };
+    // Keys that differ in capitals, accents or spaces at the end would replace each other's rows.
+    if is_key && kind.sql.starts_with("varchar") {
+        kind.sql += match server {
+            Server::MySql => " /*!80017 collate utf8mb4_0900_bin */",
+            Server::MariaDb => " collate utf8mb4_nopad_bin",
+        };
     }
+    kind
 }
 
 fn confluent(schema: &Schema, is_key: bool) -> ColumnType {
@@ -97,13 +106,8 @@ fn logical(name: &str, schema: &Schema, server: Server) -> Option<ColumnType> {
     let timestamp =
         |kind: &str| ColumnType::new(format!("{kind}({})", second_digits(schema)), Form::Timestamp(6));
     let labels = |kind: &str| {
-        let labels: Vec<_> = schema
-            .parameter("allowed")
-            .map(labels)
-            .unwrap_or_default()
-            .iter()
-            .map(|label| text_literal(label))
-            .collect();
+        let labels = schema.parameter("allowed").map(labels).filter(|labels| are_distinct(labels));
+        let labels: Vec<_> = labels.unwrap_or_default().iter().map(|label| text_literal(label)).collect();
         (!labels.is_empty()).then(|| ColumnType::new(format!("{kind}({})", labels.join(",")), Form::Text))
     };
     Some(match name {
@@ -131,7 +135,7 @@ fn logical(name: &str, schema: &Schema, server: Server) -> Option<ColumnType> {
             let length = length_of(source(schema, "length")).map(|length| format!("({length})"));
             ColumnType::new(format!("vector{}", length.unwrap_or_default()), Form::Vector)
         }
-        "io.debezium.data.VariableScaleDecimal" => ColumnType::new("double", Form::Number(None)),
+        "io.debezium.data.VariableScaleDecimal" => number(PRECISION_MAX, SCALE_MAX),
         "io.debezium.data.geometry.Point" => ColumnType::new("point", Form::Geometry),
         "io.debezium.data.geometry.Geometry" | "io.debezium.data.geometry.Geography" => {
             ColumnType::new("geometry", Form::Geometry)
@@ -229,6 +233,14 @@ fn length_of(text: Option<&str>) -> Option<u32> {
     text?.parse().ok().filter(|length| *length > 0)
 }
 
+/// Whether the server is sure to keep labels apart and whole. It ignores capitals, accents, and spaces at the end.
+fn are_distinct(labels: &[String]) -> bool {
+    let mut seen = std::collections::HashSet::new();
+    labels
+        .iter()
+        .all(|label| label.is_ascii() && !label.ends_with(' ') && seen.insert(label.to_ascii_lowercase()))
+}
+
 /// The labels of a list such as `a,b\,c`.
 fn labels(list: &str) -> Vec<String> {
     let mut labels = vec![String::new()];
@@ -275,7 +287,7 @@ mod tests {
             (Kind::Float32, "float", "float"),
             (Kind::Float64, "double", "double"),
             (Kind::Boolean, "boolean", "boolean"),
-            (Kind::String, "longtext", "varchar(255)"),
+            (Kind::String, "longtext", "varchar(255) collate utf8mb4_nopad_bin"),
             (Kind::Bytes, "longblob", "varbinary(255)"),
         ] {
             let schema = Schema::new(kind);
@@ -303,6 +315,7 @@ mod tests {
             ),
             (named(Kind::String, "data.EnumSet").with_parameter("allowed", "x,y"), "set('x','y')"),
             (named(Kind::String, "data.Enum"), "longtext"),
+            (named(Kind::String, "data.Enum").with_parameter("allowed", "a,A"), "longtext"),
             (named(Kind::Bytes, "data.Bits").with_parameter("length", "12"), "bit(12)"),
             (named(Kind::Bytes, "data.Bits").with_parameter("length", "2147483647"), "longtext"),
             (logical::decimal(2), "decimal(38,2)"),
@@ -328,7 +341,11 @@ mod tests {
             ("timestamp(6)", Form::Timestamp(6), "1970-01-01T00:00:00Z", None),
             ("datetime(6)", Form::Timestamp(6), "1970-01-01 00:00:00", Some("'1970-01-01 00:00:00'")),
         ] {
-            assert_eq!(default(&ColumnType::new(sql, form), text).as_deref(), expected, "{sql}");
+            assert_eq!(
+                default(&ColumnType::new(sql, form), text, Server::MySql).as_deref(),
+                expected,
+                "{sql}"
+            );
         }
     }
 
@@ -354,7 +371,7 @@ mod tests {
         }
         let unicode = from(Kind::String.into(), "VARCHAR", "20");
         let unicode = unicode.with_parameter("__debezium.source.column.character_set", "utf8mb4");
-        assert_eq!(sql(&unicode, true), "varchar(20) character set utf8mb4");
+        assert_eq!(sql(&unicode, false), "varchar(20) character set utf8mb4");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The tables of PostgreSQL's catalogue.
 
 use super::literal;
+use crate::jdbc::capacity::Capacity;
 use crate::jdbc::dialect::Dialect;
 use crate::jdbc::table::{Column, Table, TableName};
 use crate::jdbc::text::Form;
@@ -12,7 +13,8 @@ pub(super) fn columns_query(name: &TableName) -> String {
         "SELECT a.attname, pg_catalog.format_type(b.oid, -1), b.typname, e.typname, \
          CASE t.typtype WHEN 'd' THEN t.typtypmod ELSE a.atttypmod END, \
          (a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND a.attidentity = '' AND t.typdefault IS NULL, \
-         a.attgenerated <> '', a.attidentity = 'a' \
+         a.attgenerated <> '', a.attidentity = 'a', NOT a.attnotnull, t.typtype = 'd', \
+         pg_catalog.format_type(b.oid, CASE t.typtype WHEN 'd' THEN t.typtypmod ELSE a.atttypmod END) \
          FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid \
          JOIN pg_catalog.pg_type b ON b.oid = CASE t.typtype WHEN 'd' THEN t.typbasetype ELSE t.oid END \
          LEFT JOIN pg_catalog.pg_type e ON e.oid = b.typelem AND b.typcategory = 'A' \
@@ -22,13 +24,41 @@ pub(super) fn columns_query(name: &TableName) -> String {
     )
 }
 
-/// The table that [`columns_query`] found; none if there are no columns.
-pub(super) fn read(name: &TableName, rows: &[Row]) -> Option<Table> {
-    (!rows.is_empty()).then(|| Table::new(name.clone(), rows.iter().map(column).collect()))
+/// The query for the unique indexes by which an upsert finds its row, with a row for each of their columns.
+pub(super) fn indexes_query(name: &TableName) -> String {
+    format!(
+        "SELECT i.indexrelid, a.attname FROM pg_catalog.pg_index i JOIN pg_catalog.pg_attribute a ON a.attrelid = i.indrelid \
+         AND a.attnum = ANY ((i.indkey::pg_catalog.int2[])[0:i.indnkeyatts - 1]) \
+         WHERE i.indrelid = pg_catalog.to_regclass({}) AND i.indisunique AND i.indpred IS NULL AND i.indexprs IS NULL",
+        literal(&Dialect::Postgres.table(name))
+    )
+}
+
+/// The query for its comment, and for whether it has triggers that run before a row is written.
+pub(super) fn facts_query(name: &TableName) -> String {
+    format!(
+        "SELECT pg_catalog.obj_description(t.oid, 'pg_class'), \
+         EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = t.oid AND tgtype & 3 = 3) \
+         FROM (SELECT pg_catalog.to_regclass({})::pg_catalog.oid AS oid) t",
+        literal(&Dialect::Postgres.table(name))
+    )
+}
+
+/// The table that the queries found; none if there are no columns.
+pub(super) fn read(name: &TableName, columns: &[Row], indexes: &[Row], facts: &[Row]) -> Option<Table> {
+    let facts = facts.first().filter(|_| !columns.is_empty())?;
+    let mut table = Table::new(name.clone(), columns.iter().map(column).collect());
+    table.set_unique(indexes.iter().map(|row| [0, 1].map(|place| text(row, place).to_owned())));
+    (table.comment, table.has_triggers) = (text(facts, 0).to_owned(), text(facts, 1) == "t");
+    Some(table)
+}
+
+fn text(row: &Row, place: usize) -> &str {
+    row.get(place).and_then(|value| value.as_deref()).unwrap_or_default()
 }
 
 fn column(row: &Row) -> Column {
-    let text = |place: usize| row.get(place).and_then(|value| value.as_deref()).unwrap_or_default();
+    let text = |place| text(row, place);
     let modifier = text(4).parse().unwrap_or(-1);
     let form = match text(3) {
         "" => form(text(2), modifier),
@@ -37,7 +67,13 @@ fn column(row: &Row) -> Column {
     Column {
         name: text(0).to_owned(),
         cast: text(1).to_owned(),
+        kind: text(10).to_owned(),
+        capacity: Capacity::of(Dialect::Postgres, text(10)),
         form,
+        // Another type would drop the checks of a domain.
+        attributes: (text(9) != "t").then(String::new),
+        is_nullable: text(8) == "t",
+        ignores_case: false,
         is_required: text(5) == "t",
         is_generated: text(6) == "t",
         is_always_identity: text(7) == "t",
@@ -61,6 +97,7 @@ fn form(name: &str, modifier: i32) -> Form {
         "interval" => Form::Interval,
         "bit" | "varbit" => Form::Bits,
         "json" | "jsonb" => Form::Json,
+        "vector" | "halfvec" => Form::Vector,
         "hstore" => Form::Hstore,
         "box" => Form::Box,
         "lseg" => Form::Segment,

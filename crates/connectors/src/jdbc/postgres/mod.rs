@@ -12,7 +12,7 @@ use super::table::{Table, TableName};
 use crate::postgres::catalog::is_true;
 use crate::postgres::connection::{Address, Connection, ConnectionError, Statement};
 
-pub(super) use self::target::{JAVA_PARAMETERS, target};
+pub(super) use self::target::{JAVA_PARAMETERS, PARAMETERS, target};
 pub(super) use self::types::column_type;
 pub(super) use crate::postgres::catalog::{literal, quoted};
 
@@ -20,11 +20,22 @@ pub(super) use crate::postgres::catalog::{literal, quoted};
 const SESSION: [(&str, &str); 4] =
     [("client_encoding", "UTF8"), ("DateStyle", "ISO"), ("TimeZone", "UTC"), ("application_name", "Ottla")];
 
-/// Connects to a server; none if it is a standby, which accepts no changes. Tables are looked for in `schemas`.
-pub(super) async fn open(address: &Address, schemas: Option<&str>) -> Result<Option<Opened>, Failure> {
-    let schemas = schemas.map(|schemas| ("search_path", schemas));
-    let session: Vec<_> = SESSION.into_iter().chain(schemas).collect();
-    let mut connection = Connection::open_session(address, &session).await?;
+/// Logs in, with what the URL asks of the session.
+pub(super) async fn connect(
+    address: &Address,
+    session: &[(&'static str, String)],
+) -> Result<Connection, Failure> {
+    let asked = session.iter().map(|(name, value)| (*name, value.as_str()));
+    let session: Vec<_> = SESSION.into_iter().chain(asked).collect();
+    Ok(Connection::open_session(address, &session).await?)
+}
+
+/// Connects to a server; none if it is a standby, which accepts no changes.
+pub(super) async fn open(
+    address: &Address,
+    session: &[(&'static str, String)],
+) -> Result<Option<Opened>, Failure> {
+    let mut connection = connect(address, session).await?;
     // Messages of triggers would fill the socket while statements are still on their way.
     connection.query("SET client_min_messages = error").await?;
     let rows = connection.query("SELECT pg_catalog.pg_is_in_recovery()").await?;
@@ -35,8 +46,22 @@ pub(super) async fn open(address: &Address, schemas: Option<&str>) -> Result<Opt
 impl Database for Connection {
     fn table<'a>(&'a mut self, name: &'a TableName) -> Answer<'a, Option<Table>> {
         Box::pin(async move {
-            let rows = self.query(&catalog::columns_query(name)).await?;
-            Ok(catalog::read(name, &rows))
+            let columns = self.query(&catalog::columns_query(name)).await?;
+            let indexes = self.query(&catalog::indexes_query(name)).await?;
+            let facts = self.query(&catalog::facts_query(name)).await?;
+            Ok(catalog::read(name, &columns, &indexes, &facts))
+        })
+    }
+
+    fn has_geometry<'a>(&'a mut self, schema: &'a str) -> Answer<'a, bool> {
+        Box::pin(async move {
+            let name = literal(&format!("{}.geometry", quoted(schema)));
+            let rows = self.query(&format!("SELECT pg_catalog.to_regtype({name}) IS NOT NULL")).await;
+            match rows {
+                // The role may not look into the schema.
+                Err(error) if error.server().is_some() => Ok(false),
+                rows => Ok(rows?.first().is_some_and(|row| is_true(row, 0))),
+            }
         })
     }
 

@@ -19,7 +19,18 @@ pub(in crate::jdbc) const JAVA_PARAMETERS: &[&str] = &[
     "xmlFactoryFactory",
 ];
 
+/// Parameters that are followed here.
+pub(in crate::jdbc) const PARAMETERS: &[&str] =
+    &["currentSchema", "options", "ssl", "sslcert", "sslkey", "sslmode", "sslpassword", "sslrootcert"];
+
 pub(in crate::jdbc) fn target(parts: Parts) -> Result<Target, String> {
+    let needs_binding =
+        parts.parameter("channelBinding").is_some_and(|value| value.eq_ignore_ascii_case("require"));
+    if needs_binding && ssl_mode(&parts)? != SslMode::VerifyFull {
+        let problem = "connection.url: channelBinding=require is not supported. Set sslmode=verify-full, so that the \
+                       server's certificate proves who it is, or ottla.runtime=java";
+        return Err(problem.to_owned());
+    }
     let plain = Address {
         host: String::new(),
         port: PORT,
@@ -34,11 +45,13 @@ pub(in crate::jdbc) fn target(parts: Parts) -> Result<Target, String> {
             password: parts.parameter("sslpassword"),
         },
     };
-    let (schemas, timeout) = (parts.parameter("currentSchema"), parts.timeout(Duration::from_secs));
+    let session = [("search_path", "currentSchema"), ("options", "options")].into_iter();
+    let session = session.filter_map(|(name, parameter)| Some((name, parts.parameter(parameter)?))).collect();
+    let timeout = parts.timeout(Duration::from_secs);
     let address =
         |(host, port): (String, Option<u16>)| Address { host, port: port.unwrap_or(PORT), ..plain.clone() };
     let addresses = parts.hosts.into_iter().map(address).collect();
-    Ok(Target { place: Place::Postgres { addresses, schemas }, timeout })
+    Ok(Target { place: Place::Postgres { addresses, session }, timeout })
 }
 
 fn ssl_mode(parts: &Parts) -> Result<SslMode, String> {

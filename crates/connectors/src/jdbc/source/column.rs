@@ -33,9 +33,14 @@ pub(super) enum ColumnForm {
         scale: i32,
     },
     Text,
+    /// As they are, as MySQL sends them.
     Bytes,
-    /// As raw bytes, highest first, or as digits.
+    /// As PostgreSQL's hexadecimal digits behind `\x`.
+    HexBytes,
+    /// As PostgreSQL's binary digits.
     Bits,
+    /// As MySQL's single byte.
+    BitsInByte,
     Date,
     /// A year as its first day.
     Year,
@@ -90,14 +95,14 @@ impl ColumnForm {
     pub(super) fn schema(self) -> Schema {
         match self {
             Self::Boolean => Kind::Boolean.into(),
-            Self::Int8 | Self::Bits => Kind::Int8.into(),
+            Self::Int8 | Self::Bits | Self::BitsInByte => Kind::Int8.into(),
             Self::Int16 => Kind::Int16.into(),
             Self::Int32 => Kind::Int32.into(),
             Self::Int64 => Kind::Int64.into(),
             Self::Float32 => Kind::Float32.into(),
             Self::Float64 => Kind::Float64.into(),
             Self::Text => Kind::String.into(),
-            Self::Bytes => Kind::Bytes.into(),
+            Self::Bytes | Self::HexBytes => Kind::Bytes.into(),
             Self::Decimal { precision, scale } => {
                 logical::decimal(scale).with_parameter("connect.decimal.precision", precision.to_string())
             }
@@ -109,17 +114,17 @@ impl ColumnForm {
 
     /// The value of a text of the server; none if the schema has no place for it.
     pub(super) fn value(self, bytes: &Bytes, zone: &TimeZone) -> Option<Value> {
-        if self == Self::Bytes {
-            return Some(match bytes.strip_prefix(b"\\x") {
-                Some(digits) => crate::debezium::values::hexadecimal(str::from_utf8(digits).ok()?)?.into(),
-                None => bytes.clone().into(),
-            });
-        }
-        if matches!(self, Self::Bits | Self::Boolean) {
-            return bits(bytes, self == Self::Boolean);
+        match (self, &**bytes) {
+            (Self::Bytes, _) => return Some(bytes.clone().into()),
+            (Self::BitsInByte, [byte]) => return Some(byte.cast_signed().into()),
+            (Self::Boolean, text) => return Some((!matches!(text, b"f" | b"0" | b"\0")).into()),
+            _ => {}
         }
         let text = str::from_utf8(bytes).ok()?;
         Some(match self {
+            Self::HexBytes => crate::debezium::values::hexadecimal(text.strip_prefix("\\x")?)?.into(),
+            Self::Bits => u8::from_str_radix(text, 2).ok()?.cast_signed().into(),
+            Self::BitsInByte => return None,
             Self::Int8 => text.parse::<i8>().ok()?.into(),
             Self::Int16 => text.parse::<i16>().ok()?.into(),
             Self::Int32 => text.parse::<i32>().ok()?.into(),
@@ -138,21 +143,6 @@ impl ColumnForm {
             _ => ByteString::from(text).into(),
         })
     }
-}
-
-fn bits(bytes: &Bytes, is_boolean: bool) -> Option<Value> {
-    let number = match &**bytes {
-        b"t" => 1,
-        b"f" => 0,
-        digits if digits.iter().all(|digit| matches!(digit, b'0' | b'1')) => {
-            digits.iter().fold(0, |number, digit| number << 1 | i64::from(digit - b'0'))
-        }
-        raw => raw.iter().fold(0, |number, byte| number << 8 | i64::from(*byte)),
-    };
-    if is_boolean {
-        return Some((number != 0).into());
-    }
-    Some(u8::try_from(number).ok()?.cast_signed().into())
 }
 
 /// Microseconds since 1970 of a date and time, which is one of a clock in this zone or else in UTC.
@@ -179,10 +169,13 @@ mod tests {
             (ColumnForm::Boolean, "t", Value::from(true)),
             (ColumnForm::Boolean, "\0", false.into()),
             (ColumnForm::Bits, "00011", 3_i8.into()),
-            (ColumnForm::Bits, "\x15", 21_i8.into()),
+            (ColumnForm::BitsInByte, "\x15", 21_i8.into()),
+            (ColumnForm::BitsInByte, "1", 49_i8.into()),
+            (ColumnForm::BitsInByte, "t", 116_i8.into()),
+            (ColumnForm::Bytes, "\\x41", b"\\x41".to_vec().into()),
             (ColumnForm::Float32, "1.1", 1.1_f32.into()),
             (ColumnForm::Decimal { precision: 5, scale: 2 }, "1.25", vec![125_u8].into()),
-            (ColumnForm::Bytes, "\\x00ff", vec![0_u8, 255].into()),
+            (ColumnForm::HexBytes, "\\x00ff", vec![0_u8, 255].into()),
             (ColumnForm::Date, "2020-02-29", 18_321.into()),
             (ColumnForm::Year, "2020", 18_262.into()),
             (ColumnForm::Time, "12:34:56.789123", 45_296_789.into()),

@@ -2,7 +2,7 @@
 
 use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
 
-use super::super::keys::{PASSWORD, URL, needs_java, no_effect};
+use super::super::keys::{PASSWORD, URL, ignored, needs_java, no_effect};
 
 pub(super) const CLASS: ConnectorClass = ConnectorClass {
     class: "io.confluent.connect.jdbc.JdbcSourceConnector",
@@ -33,7 +33,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("timestamp.columns.mapping", ConfigType::List, "Columns for timestamp.column.name by tables, as REGEX:[COLUMN|COLUMN].").with_default(""),
     ConfigKey::new("schema.pattern", ConfigType::String, "A pattern as LIKE has it, for the schemas in PostgreSQL whose tables are read.").importance(Importance::High),
     ConfigKey::new("catalog.pattern", ConfigType::String, "The same for the databases in MySQL. Without it, only the URL's database is read."),
-    ConfigKey::new("table.types", ConfigType::List, "TABLE, VIEW, or both.").with_default("TABLE").importance(Importance::Low),
+    ConfigKey::new("table.types", ConfigType::List, "The kinds to read: TABLE, VIEW, and in PostgreSQL also PARTITIONED TABLE, MATERIALIZED VIEW and FOREIGN TABLE. A partition is a TABLE.").with_default("TABLE").importance(Importance::Low),
     ConfigKey::new("query", ConfigType::String, "A query to read instead of tables. Unless the mode is bulk, a WHERE clause is added to it.").with_default(""),
     ConfigKey::new("query.suffix", ConfigType::String, "What is added to the end of each query.").with_default("").importance(Importance::Low),
     ConfigKey::new("poll.interval.ms", ConfigType::Int, "How long to wait before a table is read again.").with_default("5000").valid_if(Validator::AtLeast(0)).importance(Importance::High),
@@ -45,11 +45,11 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("validate.non.null", ConfigType::Boolean, "Whether the columns that tell new rows must be NOT NULL, since rows with null there are never read.").with_default("true").importance(Importance::Low),
     no_effect("connection.attempts", ConfigType::Int, "3"),
     no_effect("connection.backoff.ms", ConfigType::Long, "10000"),
-    no_effect("max.buffer.size", ConfigType::Int, "0"),
-    no_effect("poll.linger.ms", ConfigType::Long, "5000"),
-    no_effect("query.masked", ConfigType::Boolean, "false"),
+    ignored("max.buffer.size", ConfigType::Int, "0", "No effect here: the runtime limits the memory of tasks."),
+    ignored("poll.linger.ms", ConfigType::Long, "5000", "No effect here: rows become records as they arrive."),
+    ignored("query.masked", ConfigType::Boolean, "false", "No effect here: the query is shown with the other settings."),
     no_effect("query.retry.attempts", ConfigType::Int, "-1"),
-    no_effect("quote.sql.identifiers", ConfigType::String, "always"),
+    ignored("quote.sql.identifiers", ConfigType::String, "always", "No effect here: names are always quoted."),
 ];
 
 const JAVA: &[(&str, &str)] = &[

@@ -22,20 +22,29 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
 use tokio::time::{Instant, sleep_until};
 
 use self::column::ResultColumn;
+use self::position::Criteria;
 use self::reader::{Reader, connect};
 use self::settings::Settings;
 use self::table::{RowReader, SourceTable};
 use super::database::Failure;
 use super::dialect::Dialect;
+use super::keys::without_effect;
 
 /// The class as the runtime starts it.
-pub const SOURCE: BuiltIn =
-    BuiltIn { class: keys::CLASS, start: StartTask::Source(start), checks: Checks::NONE };
+pub const SOURCE: BuiltIn = BuiltIn {
+    class: keys::CLASS,
+    start: StartTask::Source(start),
+    checks: Checks {
+        without_effect: |settings| without_effect(keys::KEYS, settings),
+        inspect: Some(inspect),
+        ..Checks::NONE
+    },
+};
 
 /// How long a call waits for the first row.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -54,15 +63,33 @@ struct JdbcSource {
     open: Option<(usize, RowReader)>,
     /// What a row takes, about.
     row_bytes: Option<usize>,
-    /// Columns that records do not have, with their tables, so that each is reported once.
-    left_out: HashSet<(String, String)>,
+    warnings: Warnings,
 }
 
 fn start(context: TaskContext) -> Work<'static, Box<dyn Source>> {
+    Box::pin(async move { Ok(Box::new(JdbcSource::start(context).await?) as Box<dyn Source>) })
+}
+
+/// Looks at the columns of each table, and reads no row.
+fn inspect(context: TaskContext) -> Work<'static, ()> {
     Box::pin(async move {
+        let mut source = JdbcSource::start(context).await?;
+        // A query that is read as a whole may end in a LIMIT of its own.
+        let Settings { query, uses_number, uses_times, .. } = &source.settings;
+        if query.is_none() || *uses_number || *uses_times {
+            for place in 0..source.tables.len() {
+                source.criteria(place).await?;
+            }
+        }
+        Ok(())
+    })
+}
+
+impl JdbcSource {
+    async fn start(context: TaskContext) -> Result<Self, TaskError> {
         let settings = Settings::read(&context.settings)?;
         let (dialect, reader) = connect(&settings.target, &settings.view).await.map_err(again)?;
-        let mut source = JdbcSource {
+        let mut source = Self {
             dialect,
             reader,
             stored: context.offsets,
@@ -70,7 +97,7 @@ fn start(context: TaskContext) -> Work<'static, Box<dyn Source>> {
             tables_due: Instant::now(),
             open: None,
             row_bytes: None,
-            left_out: HashSet::new(),
+            warnings: context.warnings,
             settings,
         };
         if source.settings.query.is_some() {
@@ -84,11 +111,9 @@ fn start(context: TaskContext) -> Work<'static, Box<dyn Source>> {
                 table.position.micros = Some(now);
             }
         }
-        Ok(Box::new(source) as Box<dyn Source>)
-    })
-}
+        Ok(source)
+    }
 
-impl JdbcSource {
     /// Adds tables that are new, and forgets those that are gone.
     async fn find_tables(&mut self) -> Result<(), TaskError> {
         let found = self.reader.tables().await.map_err(again)?;
@@ -101,14 +126,12 @@ impl JdbcSource {
             );
             return Err(TaskError::Stop(problem));
         }
+        self.report_missing(&wanted);
         self.tables.retain(|table| table.name.as_ref().is_none_or(|name| wanted.contains(name)));
         for name in wanted {
             if !self.tables.iter().any(|table| table.name.as_ref() == Some(&name)) {
                 self.tables.push(SourceTable::new(&self.settings, Some(name), &self.stored));
             }
-        }
-        if self.tables.is_empty() {
-            tracing::warn!("the database has no table that the connector is to read");
         }
         self.tables_due = Instant::now() + self.settings.tables_interval;
         Ok(())
@@ -137,46 +160,68 @@ impl JdbcSource {
         }
     }
 
-    /// Begins to read the new rows of a table.
-    async fn select(&mut self, place: usize) -> Result<RowReader, TaskError> {
-        let Settings { query, suffix, delay, uses_number, uses_times, .. } = &self.settings;
-        let table = &self.tables[place];
-        let from = match (query, &table.name) {
+    fn report_missing(&self, found: &[(String, String)]) {
+        let missing = match self.settings.unmatched(found).join(", ") {
+            names if !names.is_empty() => names,
+            _ if found.is_empty() => "that the connector is to read".to_owned(),
+            _ => return self.warnings.end_condition("tables"),
+        };
+        let text = format!(
+            "the database has no table {missing}: check the names, the user's rights, and table.types, which must name \
+             VIEW and PARTITIONED TABLE for these to be read"
+        );
+        self.warnings.condition("tables", text);
+    }
+
+    /// The query for all rows of a table.
+    fn query(&self, place: usize) -> String {
+        match (&self.settings.query, &self.tables[place].name) {
             (Some(query), _) => query.clone(),
             (None, Some((schema, name))) => {
                 format!("SELECT * FROM {}.{}", self.dialect.quoted(schema), self.dialect.quoted(name))
             }
             (None, None) => String::new(),
-        };
-        let mut clause = String::new();
-        let mut criteria = Default::default();
-        if *uses_number || *uses_times {
-            let columns = self.reader.select(&format!("{from} LIMIT 0")).await.map_err(again)?;
-            while !self.reader.rows(1).await.map_err(again)?.is_empty() {}
-            criteria = table.criteria(&self.settings, &columns).map_err(TaskError::Stop)?;
-            let now = self.reader.now().await.map_err(again)?;
-            let end = now.saturating_sub(i64::try_from(delay.as_micros()).unwrap_or(i64::MAX));
-            clause = criteria.clause(self.dialect, table.position, end, &self.settings.zone);
         }
-        let columns = self.reader.select(&format!("{from}{clause} {suffix}")).await.map_err(again)?;
-        let name = table.name.as_ref().map(|(_, name)| name.as_str());
-        let rows = RowReader::new(name, &columns, &criteria);
-        let title = table.title();
-        self.report_left_out(&title, &columns);
-        Ok(rows)
     }
 
-    fn report_left_out(&mut self, table: &str, columns: &[ResultColumn]) {
-        for column in columns.iter().filter(|column| column.form.is_none()) {
-            if self.left_out.insert((table.to_owned(), column.name.clone())) {
-                let column = &column.name;
-                tracing::warn!(
-                    table,
-                    column,
-                    "records have no place for the type of this column, so it is left out"
-                );
-            }
+    /// The columns that tell the new rows of a table.
+    async fn criteria(&mut self, place: usize) -> Result<Criteria, TaskError> {
+        let query = self.query(place) + " LIMIT 0";
+        let columns = self.reader.select(&query).await.map_err(again)?;
+        while !self.reader.rows(1).await.map_err(again)?.is_empty() {}
+        self.report_left_out(place, &columns);
+        self.tables[place].criteria(&self.settings, &columns).map_err(TaskError::Stop)
+    }
+
+    /// Begins to read the new rows of a table.
+    async fn select(&mut self, place: usize) -> Result<RowReader, TaskError> {
+        let (mut query, mut criteria) = (self.query(place), Criteria::default());
+        if self.settings.uses_number || self.settings.uses_times {
+            criteria = self.criteria(place).await?;
+            let now = self.reader.now().await.map_err(again)?;
+            let end = now.saturating_sub(i64::try_from(self.settings.delay.as_micros()).unwrap_or(i64::MAX));
+            query += &criteria.clause(self.dialect, self.tables[place].position, end, &self.settings.zone);
         }
+        let columns =
+            self.reader.select(&format!("{query} {}", self.settings.suffix)).await.map_err(again)?;
+        self.report_left_out(place, &columns);
+        let name = self.tables[place].name.as_ref().map(|(_, name)| name.as_str());
+        Ok(RowReader::new(name, &columns, &criteria))
+    }
+
+    fn report_left_out(&self, place: usize, columns: &[ResultColumn]) {
+        let table = self.tables[place].title();
+        let names: Vec<_> =
+            columns.iter().filter(|column| column.form.is_none()).map(|column| &*column.name).collect();
+        let key = format!("columns:{table}");
+        if names.is_empty() {
+            return self.warnings.end_condition(&key);
+        }
+        let names = names.join(", ");
+        let text = format!(
+            "{table}: records have no place for the types of {names}, which are left out: cast them to text in a query"
+        );
+        self.warnings.condition(key, text);
     }
 
     /// The records of the next rows.

@@ -32,14 +32,14 @@ pub(super) async fn open(
 impl Reader for Session {
     fn tables(&mut self) -> Answer<'_, Vec<(String, String)>> {
         Box::pin(async move {
-            let views = if self.view.has_views { ", 'VIEW'" } else { "" };
+            let kinds = self.view.kinds(&[("TABLE", "'BASE TABLE', 'SYSTEM VERSIONED'"), ("VIEW", "'VIEW'")]);
             let database = match &self.view.pattern {
                 Some(pattern) => format!("LIKE {}", text_literal(pattern)),
                 None => "= DATABASE()".to_owned(),
             };
             let sql = format!(
                 "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
-                 WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED'{views}) AND TABLE_SCHEMA {database} ORDER BY 1, 2"
+                 WHERE TABLE_TYPE IN ({kinds}) AND TABLE_SCHEMA {database} ORDER BY 1, 2"
             );
             let rows = self.connection.query(&sql).await?;
             let text = |row: &Row, place: usize| {
@@ -139,7 +139,7 @@ fn form(
     decimals: u8,
     driver: Product,
 ) -> Option<ColumnForm> {
-    let single_bit = if driver == Product::MariaDb { ColumnForm::Boolean } else { ColumnForm::Bits };
+    let single_bit = if driver == Product::MariaDb { ColumnForm::Boolean } else { ColumnForm::BitsInByte };
     Some(match kind {
         0 | 246 => {
             let others = u32::from(!is_unsigned) + u32::from(decimals > 0);
@@ -161,7 +161,7 @@ fn form(
         11 => ColumnForm::Time,
         13 => ColumnForm::Year,
         16 if length == 1 => single_bit,
-        16 if length <= 8 => ColumnForm::Bits,
+        16 if length <= 8 => ColumnForm::BitsInByte,
         16 | 242 | 255 => ColumnForm::Bytes,
         245 => ColumnForm::Text,
         15 | 247..=254 if is_binary => ColumnForm::Bytes,
@@ -195,7 +195,7 @@ mod tests {
             (246, false, 7, 2, Product::MySql, ColumnForm::Decimal { precision: 5, scale: 2 }),
             (246, true, 20, 0, Product::MySql, ColumnForm::Decimal { precision: 20, scale: 0 }),
             (16, true, 1, 0, Product::MariaDb, ColumnForm::Boolean),
-            (16, true, 1, 0, Product::MySql, ColumnForm::Bits),
+            (16, true, 1, 0, Product::MySql, ColumnForm::BitsInByte),
         ] {
             assert_eq!(form(kind, is_unsigned, true, length, decimals, driver), Some(expected), "{kind}");
         }

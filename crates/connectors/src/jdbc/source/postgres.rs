@@ -9,16 +9,19 @@ use super::column::{ColumnForm, ResultColumn};
 use super::reader::{Reader, Row, View};
 use crate::debezium::reader::Reader as ByteReader;
 use crate::jdbc::database::{Answer, Failure};
-use crate::jdbc::postgres::literal;
+use crate::jdbc::postgres::{connect, literal};
 use crate::postgres::connection::{Address, Connection, ConnectionError};
 
-const SESSION: [(&str, &str); 6] = [
-    ("client_encoding", "UTF8"),
-    ("DateStyle", "ISO"),
-    ("TimeZone", "UTC"),
-    ("bytea_output", "hex"),
-    ("extra_float_digits", "3"),
-    ("application_name", "Ottla"),
+/// Poolers such as PgBouncer refuse these settings at the login, and would pass those of a whole session on to other clients.
+const BEGIN: &str = "BEGIN; SET LOCAL bytea_output = hex; SET LOCAL extra_float_digits = 3";
+
+/// The values of `table.types`, with the catalogue's letters for them.
+const KINDS: [(&str, &str); 5] = [
+    ("TABLE", "'r'"),
+    ("PARTITIONED TABLE", "'p'"),
+    ("VIEW", "'v', 'm'"),
+    ("MATERIALIZED VIEW", "'m'"),
+    ("FOREIGN TABLE", "'f'"),
 ];
 
 struct Session {
@@ -38,18 +41,16 @@ struct Description {
 
 pub(super) async fn open(
     address: &Address,
-    schemas: Option<&str>,
+    session: &[(&'static str, String)],
     view: View,
 ) -> Result<Box<dyn Reader>, Failure> {
-    let schemas = schemas.map(|schemas| ("search_path", schemas));
-    let session: Vec<_> = SESSION.into_iter().chain(schemas).collect();
-    Ok(Box::new(Session { connection: Connection::open_session(address, &session).await?, view }))
+    Ok(Box::new(Session { connection: connect(address, session).await?, view }))
 }
 
 impl Reader for Session {
     fn tables(&mut self) -> Answer<'_, Vec<(String, String)>> {
         Box::pin(async move {
-            let kinds = if self.view.has_views { "'r','v','m'" } else { "'r'" };
+            let kinds = self.view.kinds(&KINDS);
             let pattern = self.view.pattern.as_deref().unwrap_or("%");
             let sql = format!(
                 "SELECT n.nspname, c.relname FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
@@ -76,7 +77,7 @@ impl Reader for Session {
 
     fn select<'a>(&'a mut self, sql: &'a str) -> Answer<'a, Vec<ResultColumn>> {
         Box::pin(async move {
-            self.connection.query("BEGIN").await?;
+            self.connection.query(BEGIN).await?;
             self.connection.query(&format!("DECLARE ottla_rows NO SCROLL CURSOR FOR {sql}")).await?;
             let descriptions = describe(&mut self.connection).await?;
             let facts = self.facts(&descriptions).await?;
@@ -193,7 +194,7 @@ fn form(column: &Description, view: &View) -> Option<ColumnForm> {
         1560 if modifier <= 1 => ColumnForm::Boolean,
         1560 if modifier <= 8 => ColumnForm::Bits,
         18 | 19 | 25 | 114 | 142 | 1042 | 1043 | 2950 | 3802 => ColumnForm::Text,
-        17 => ColumnForm::Bytes,
+        17 => ColumnForm::HexBytes,
         1082 => ColumnForm::Date,
         1083 | 1266 => ColumnForm::Time,
         1114 => ColumnForm::Timestamp { is_local: true },
@@ -218,7 +219,7 @@ mod tests {
 
     #[test]
     fn numbers_have_their_digits() {
-        let view = View { numeric: NumericMapping::None, pattern: None, has_views: false };
+        let view = View { numeric: NumericMapping::None, pattern: None, types: Vec::new() };
         let form = |modifier| {
             let column = Description { name: String::new(), origin: (0, 0), kind: 1700, modifier };
             form(&column, &view)

@@ -70,7 +70,7 @@ impl Settings {
             view: View {
                 numeric: mapping(&keys),
                 pattern: pattern.map(str::to_owned),
-                has_views: keys.list("table.types").any(|kind| kind.eq_ignore_ascii_case("view")),
+                types: keys.list("table.types").map(str::to_uppercase).collect(),
             },
             uses_number: mode.ends_with("incrementing"),
             uses_times: mode.starts_with("timestamp"),
@@ -106,13 +106,18 @@ impl Settings {
         let whole = format!("{schema}.{table}");
         match &self.names {
             Names::Listed(names, is_included) => {
-                // Names may have the quotes of either dialect.
-                let plain = |name: &String| name.replace(['"', '`'], "");
-                let is_listed = names.iter().map(plain).any(|name| name == table || name == whole);
+                let is_listed = names.iter().any(|name| is_named(name, schema, table));
                 names.is_empty() || is_listed == *is_included
             }
             Names::Matching { included, excluded } => included.wants(&whole) && excluded.wants(&whole),
         }
+    }
+
+    /// The names in `table.whitelist` that none of these tables has.
+    pub(super) fn unmatched(&self, tables: &[(String, String)]) -> Vec<&str> {
+        let Names::Listed(names, true) = &self.names else { return Vec::new() };
+        let is_found = |name: &&String| tables.iter().any(|(schema, table)| is_named(name, schema, table));
+        names.iter().filter(|name| !is_found(name)).map(String::as_str).collect()
     }
 
     /// The incrementing column of a table; empty if it is the one that the server numbers.
@@ -134,6 +139,12 @@ impl Names {
             Self::Matching { .. } => true,
         }
     }
+}
+
+/// Names may have the quotes of either dialect.
+fn is_named(name: &str, schema: &str, table: &str) -> bool {
+    let name = name.replace(['"', '`'], "");
+    name == table || name == format!("{schema}.{table}")
 }
 
 fn names(keys: &KeyValues<'_>) -> Result<Names, String> {
@@ -258,5 +269,11 @@ mod tests {
             "timestamp.column.name: mode=timestamp needs the columns with the time of a change"
         );
         assert!(error(&[("db.timezone", "Mars/Olympus")]).starts_with("db.timezone: 'Mars/Olympus'"));
+    }
+
+    #[test]
+    fn listed_table_that_is_missing_is_named() {
+        let settings = test_settings(&[("table.whitelist", "orders,public.items")]).unwrap();
+        assert_eq!(settings.unmatched(&[("public".to_owned(), "orders".to_owned())]), ["public.items"]);
     }
 }

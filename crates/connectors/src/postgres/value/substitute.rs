@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use bytestring::ByteString;
-use md5::{Digest, Md5};
 use ottla_connect_data::{Schema, Value};
 
 use super::kind::{Kind, Shape};
@@ -12,6 +11,7 @@ use super::modes::{HstoreMode, Modes};
 use super::{ValueError, hstore, shape};
 use crate::debezium::values::{self, geometry, padded};
 use crate::debezium::{BinaryMode, DecimalMode, time};
+use crate::name_uuid::name_uuid;
 
 impl Kind {
     /// What Debezium writes where a column that is NOT NULL has no value, such as in a deleted row of which the log has the key alone.
@@ -93,23 +93,6 @@ fn unavailable_array(element: &Kind, modes: &Modes) -> Result<Value, ValueError>
         Kind::Text(_) | Kind::Enum(_) | Kind::Bytes | Kind::Hstore => vec![element.unavailable(modes)?],
         _ => return Err(ValueError::Unavailable),
     }))
-}
-
-/// Java's `UUID.nameUUIDFromBytes`: version 3, from a hash without a namespace.
-pub(crate) fn name_uuid(name: &[u8]) -> String {
-    let mut bytes: [u8; 16] = Md5::digest(name).into();
-    bytes[6] = bytes[6] & 0x0F | 0x30;
-    bytes[8] = bytes[8] & 0x3F | 0x80;
-    let number = u128::from_be_bytes(bytes);
-    let part = |from: u32, digits: u32| number >> (128 - 4 * (from + digits)) & ((1 << (4 * digits)) - 1);
-    format!(
-        "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
-        part(0, 8),
-        part(8, 4),
-        part(12, 4),
-        part(16, 4),
-        part(20, 12)
-    )
 }
 
 #[cfg(test)]

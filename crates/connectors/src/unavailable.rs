@@ -2,13 +2,27 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_connect_data::Value;
+use ottla_connect_core::{ConfigKey, ConfigType, Importance};
+use ottla_connect_data::{Record, Value};
 
-use crate::postgres::value::substitute::name_uuid;
+use crate::key_values::KeyValues;
+use crate::name_uuid::name_uuid;
+
+/// The setting of sinks. Debezium's sources have it, too.
+pub(crate) const PLACEHOLDER: ConfigKey = ConfigKey::new(
+    "unavailable.value.placeholder",
+    ConfigType::String,
+    "The text by which the source marks a large value that has not changed. The target keeps the value that it has.",
+)
+.with_default("__debezium_unavailable_value")
+.importance(Importance::Low);
+
+/// What makes PostgreSQL send all values.
+pub(crate) const FULL_IDENTITY: &str = "give the source's table REPLICA IDENTITY FULL";
 
 /// `unavailable.value.placeholder` in the forms that columns of different types give it.
-#[derive(Debug, Clone)]
-pub(super) struct Placeholder {
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Placeholder {
     text: String,
     /// In lists of UUIDs.
     uuid: String,
@@ -19,7 +33,11 @@ pub(super) struct Placeholder {
 }
 
 impl Placeholder {
-    pub(super) fn new(text: &str) -> Self {
+    pub(crate) fn read(keys: &KeyValues<'_>) -> Self {
+        Self::new(keys.raw(PLACEHOLDER.name))
+    }
+
+    pub(crate) fn new(text: &str) -> Self {
         Self {
             text: text.to_owned(),
             uuid: name_uuid(text.as_bytes()),
@@ -28,7 +46,7 @@ impl Placeholder {
         }
     }
 
-    pub(super) fn is(&self, value: &Value) -> bool {
+    pub(crate) fn is(&self, value: &Value) -> bool {
         match value {
             _ if self.text.is_empty() => false,
             Value::String(text) => {
@@ -47,6 +65,27 @@ impl Placeholder {
             _ => false,
         }
     }
+
+    /// The names of the fields of a row that have the placeholder.
+    pub(crate) fn fields<'a>(&self, row: &'a Value) -> Vec<&'a str> {
+        match row {
+            Value::Struct(row) => {
+                let fields = row.schema().fields().iter().zip(row.values());
+                fields.filter(|(_, value)| self.is(value)).map(|(field, _)| &*field.name).collect()
+            }
+            Value::Map(entries) => entries
+                .iter()
+                .filter(|(_, value)| self.is(value))
+                .filter_map(|(name, _)| name.as_str())
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// Whether an update has given the record's row another key. A target then has no value to keep under that key.
+pub(crate) fn has_new_key(record: &Record) -> bool {
+    record.headers.last("__debezium.oldkey").is_some()
 }
 
 #[cfg(test)]

@@ -1,0 +1,49 @@
+//! What can be known of a sink's tables before its first record.
+
+use std::collections::HashMap;
+
+use ottla_connect_core::{TaskContext, TaskError};
+
+use super::change;
+use super::database::limited;
+use super::fault::Fault;
+use super::feeds::{check_names, check_owner};
+use super::settings::{InsertMode, Settings};
+use super::sink::{again, connect};
+
+/// Logs in, and looks at the tables of the topics that the settings name. Transforms may choose other tables.
+pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Result<(), TaskError> {
+    let mut database = connect(&mut settings).await?;
+    let setting = |key: &str| context.settings.get(key).map_or("", |value| value.trim());
+    if !setting("transforms").is_empty() {
+        return Ok(());
+    }
+    let stop = |(Fault::Record(cause) | Fault::Table(cause) | Fault::Settings(cause))| TaskError::Stop(cause);
+    let mut names = HashMap::new();
+    for topic in setting("topics").split(',').map(str::trim).filter(|topic| !topic.is_empty()) {
+        let Some((name, full_name)) =
+            change::table(&settings, &topic.into(), None).map_err(TaskError::Stop)?
+        else {
+            continue;
+        };
+        let other = names.insert(name.clone(), full_name.clone()).flatten();
+        check_names(&name, other.as_deref(), full_name.as_deref(), "").map_err(stop)?;
+        let table = limited(settings.target.timeout, database.table(&name)).await;
+        let problem = match table.map_err(|failure| again(failure.cause))? {
+            None if settings.creates_tables => continue,
+            None => format!(
+                "does not exist, and the task waits for it: create it, or set {}",
+                settings.creating_key()
+            ),
+            Some(table) => {
+                check_owner(&table, full_name.as_deref()).map_err(stop)?;
+                if settings.insert_mode != InsertMode::Upsert || !table.unique.is_empty() {
+                    continue;
+                }
+                "has no primary key, which insert.mode=upsert needs: give it one with the columns of the record's key".to_owned()
+            }
+        };
+        context.warnings.condition(name.to_string(), format!("the table {name} {problem}"));
+    }
+    Ok(())
+}
