@@ -11,6 +11,7 @@
 //! - Values may also be bytes, which are sent as they are, and numbers and lists, as JSON.
 
 mod keys;
+pub(crate) mod masking;
 mod oauth2;
 pub(crate) mod parts;
 pub(crate) mod request;
@@ -20,9 +21,14 @@ pub(crate) mod verdict;
 
 use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work};
 
+use crate::key_values::without_effect;
+
 /// The connector as the runtime starts it.
-pub const BUILT_IN: BuiltIn =
-    BuiltIn { class: keys::CLASS, start: StartTask::Sink(start_task), checks: Checks::NONE };
+pub const BUILT_IN: BuiltIn = BuiltIn {
+    class: keys::CLASS,
+    start: StartTask::Sink(start_task),
+    checks: Checks { without_effect: |settings| without_effect(keys::KEYS, settings), ..Checks::NONE },
+};
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Sink>> {
     Box::pin(async move { Ok(Box::new(sink::HttpSink::new(&context)?) as Box<dyn Sink>) })

@@ -7,6 +7,7 @@ use ottla_connect_core::TaskError;
 use ottla_link::{Authorization, HttpClient, HttpOptions, form_encoded};
 use serde_json::Value;
 
+use super::masking::{client, server};
 use super::verdict::Verdict;
 
 /// A request for a token. Each pair is the name of a field and its value.
@@ -56,8 +57,7 @@ impl ClientForm {
 
 impl Tokens {
     pub(super) fn new(form: ClientForm, url: &str, options: HttpOptions) -> Result<Self, TaskError> {
-        let client = HttpClient::new(url, options);
-        let client = client.map_err(|error| TaskError::Stop(format!("oauth2.access.token.url: {error}")))?;
+        let client = client("oauth2.access.token.url", url, options)?;
         Ok(Self { form, client, current: None })
     }
 
@@ -81,7 +81,8 @@ impl Tokens {
         }
         let body = answer.map(|answer| answer.body).unwrap_or_default();
         let token = self.form.authorization(&body).ok_or_else(|| {
-            let cause = format!("{} answers without {}", self.client.url(), self.form.token_property);
+            let cause =
+                format!("{} answers without {}", server(&self.client.url()), self.form.token_property);
             (cause, Duration::ZERO)
         })?;
         Ok(self.current.insert(token).clone())

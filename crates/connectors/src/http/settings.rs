@@ -9,6 +9,7 @@ use ottla_link::{HttpClient, HttpOptions};
 use ottla_tls::TlsSettings;
 
 use super::keys::KEYS;
+use super::masking::client;
 use super::oauth2::{ClientForm, Tokens};
 use super::request::Framing;
 use super::verdict::Attempts;
@@ -43,11 +44,15 @@ impl HttpSettings {
             _ => None,
         };
         let options = HttpOptions { headers: headers(&values)?, ..options };
-        let client = HttpClient::new(values.text("http.url"), options)
-            .map_err(|error| stop(format!("http.url: {error}")))?;
+        let client = client("http.url", values.text("http.url"), options)?;
         let decimal_format: DecimalFormat =
             values.text("decimal.format").parse().unwrap_or(DecimalFormat::Base64);
-        let json = JsonOptions { schemas_enable: false, decimal_format, ..JsonOptions::default() };
+        let json = JsonOptions {
+            schemas_enable: false,
+            decimal_format,
+            replace_null_with_default: false,
+            ..JsonOptions::default()
+        };
         Ok(Self {
             client,
             tokens,

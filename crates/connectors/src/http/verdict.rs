@@ -6,8 +6,7 @@ use std::time::{Duration, SystemTime};
 use ottla_connect_core::TaskError;
 use ottla_link::HttpResponse;
 
-/// So much of an answer stands in messages.
-const SHOWN_CHARS: usize = 500;
+use super::masking::{server, shown};
 
 /// The outcome of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +27,8 @@ pub(crate) enum Verdict {
 impl Verdict {
     /// Judges an answer, or the lack of one.
     pub(crate) fn of(url: &str, answer: &io::Result<HttpResponse>, now: SystemTime) -> Self {
+        let shown = |body| shown(url, body);
+        let url = server(url);
         let answer = match answer {
             Ok(answer) => answer,
             Err(error) => {
@@ -42,7 +43,7 @@ impl Verdict {
         match status {
             200..300 => Self::Done,
             300..=399 => {
-                let target = location.as_deref().unwrap_or("another address");
+                let target = server(location.as_deref().unwrap_or_default());
                 again(&format!(", a redirect to {target}, which is not followed: set that address"))
             }
             401 | 407 => again(": check user, password and token"),
@@ -52,14 +53,6 @@ impl Verdict {
             _ => Self::Refused(format!("{url} refuses the record with status {status}{}", shown(body))),
         }
     }
-}
-
-/// The beginning of a body behind a colon.
-pub(crate) fn shown(body: &[u8]) -> String {
-    // A character has up to four bytes.
-    let text = String::from_utf8_lossy(&body[..body.len().min(SHOWN_CHARS * 4)]);
-    let text: String = text.trim().chars().take(SHOWN_CHARS).collect();
-    if text.is_empty() { text } else { format!(": {text}") }
 }
 
 /// Attempts that a sink makes itself, before the runtime starts its task anew.
@@ -98,9 +91,9 @@ mod tests {
                 status,
                 body: body.into(),
                 retry_after: Some(retry_after.to_owned()),
-                location: Some("https://login".to_owned()),
+                location: Some("https://login/?to=x".to_owned()),
             };
-            Verdict::of("http://x", &Ok(answer), SystemTime::UNIX_EPOCH)
+            Verdict::of("http://x/secret", &Ok(answer), SystemTime::UNIX_EPOCH)
         };
         let again = |cause: &str, seconds| Verdict::Again {
             cause: format!("http://x answers with status {cause}"),

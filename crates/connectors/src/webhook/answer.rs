@@ -6,10 +6,12 @@ use std::time::{Duration, SystemTime};
 use ottla_link::HttpResponse;
 
 use super::lanes::Outcome;
-use crate::http::verdict::shown;
+use crate::http::masking::{server, shown};
 
 /// Judges an answer, or the lack of one. A redirect is a failure: what is signed for one address must not go to another.
 pub(super) fn outcome_of(url: &str, answer: &io::Result<HttpResponse>, now: SystemTime) -> Outcome {
+    let shown = |body| shown(url, body);
+    let url = server(url);
     let answer = match answer {
         Ok(answer) => answer,
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -24,10 +26,12 @@ pub(super) fn outcome_of(url: &str, answer: &io::Result<HttpResponse>, now: Syst
     match status {
         200..300 => Outcome::Delivered,
         400 | 413 | 415 | 422 => Outcome::Refused(cause("")),
-        401 | 403 => Outcome::Closed(cause(", so it does not accept the signature or the sender")),
-        404 | 410 => Outcome::Closed(cause(", so nothing takes webhooks there")),
+        401 | 403 => Outcome::Halted(cause(", so it does not accept the signature or the sender")),
+        404 => Outcome::Halted(cause(", so nothing takes webhooks there")),
+        410 => Outcome::Closed(cause(", so it wants no more webhooks")),
+        429 | 502 | 504 => Outcome::Busy { cause: cause(""), after: answer.wait(now) },
         300..400 => {
-            let target = location.as_deref().unwrap_or("another address");
+            let target = server(location.as_deref().unwrap_or_default());
             let hint = format!(", a redirect to {target}, which is not followed");
             Outcome::Again { cause: cause(&hint), after: answer.wait(now) }
         }
@@ -46,7 +50,7 @@ mod tests {
             retry_after: Some(retry_after.to_owned()),
             location: Some("https://b".to_owned()),
         };
-        outcome_of("https://a", &Ok(answer), SystemTime::UNIX_EPOCH)
+        outcome_of("https://a/secret?x", &Ok(answer), SystemTime::UNIX_EPOCH)
     }
 
     #[test]
@@ -60,13 +64,20 @@ mod tests {
                 Outcome::Refused(format!("https://a answers with status {status}: why"))
             );
         }
-        for status in [401, 403, 404, 410] {
+        for status in [401, 403, 404] {
             assert!(
-                matches!(outcome(status, ""), Outcome::Closed(cause) if cause.ends_with(": why")),
+                matches!(outcome(status, ""), Outcome::Halted(cause) if cause.ends_with(": why")),
                 "{status}"
             );
         }
-        for status in [301, 308, 402, 405, 408, 409, 429, 500, 503, 999] {
+        assert!(matches!(outcome(410, ""), Outcome::Closed(_)));
+        for status in [429, 502, 504] {
+            assert!(
+                matches!(outcome(status, "7"), Outcome::Busy { after, .. } if after.as_secs() == 7),
+                "{status}"
+            );
+        }
+        for status in [301, 308, 402, 405, 408, 409, 500, 503, 999] {
             let is_again =
                 matches!(outcome(status, "7"), Outcome::Again { after, .. } if after.as_secs() == 7);
             assert!(is_again, "{status}");

@@ -31,8 +31,8 @@ pub(super) struct Record<T> {
     pub(super) offset: i64,
     /// When it was written.
     pub(super) written: Duration,
-    /// What to send, or why that is impossible.
-    pub(super) content: Result<T, String>,
+    /// What to send, or why that is impossible; none if there is nothing to send.
+    pub(super) content: Option<Result<T, String>>,
 }
 
 /// What came of an attempt.
@@ -48,6 +48,10 @@ pub(super) enum Outcome {
         /// How long the server asks to wait.
         after: Duration,
     },
+    /// The same, and the server has too much to do for all other records, too.
+    Busy { cause: String, after: Duration },
+    /// The server takes no records now, as while its program or its secret is replaced. None is given up.
+    Halted(String),
     /// The address is wrong, and only the user can help.
     Closed(String),
 }
@@ -75,7 +79,9 @@ pub(super) struct Lanes<T> {
     under_way: usize,
     is_held: bool,
     has_delivered: bool,
-    closed: Option<String>,
+    /// No request begins before this time.
+    busy_until: Duration,
+    closed: Option<TaskError>,
     /// Delivered records that the runtime does not know of yet.
     done: Vec<(Partition, i64)>,
 }
@@ -164,6 +170,7 @@ impl<T> Lanes<T> {
             under_way: 0,
             is_held: false,
             has_delivered: false,
+            busy_until: Duration::ZERO,
             closed: None,
             done: Vec::new(),
         }
@@ -186,10 +193,9 @@ impl<T> Lanes<T> {
         of_partition.next = Some(offset + 1);
         let index = lane_of(key, offset);
         let lane = &mut of_partition.lanes[index];
-        if offset < lane.done_to {
-            self.done.push((partition.clone(), offset));
-            return;
-        }
+        let Some(content) = content.filter(|_| offset >= lane.done_to) else {
+            return self.done.push((partition.clone(), offset));
+        };
         match content {
             // Clocks of producers may be ahead.
             Ok(content) => {
@@ -224,7 +230,7 @@ impl<T> Lanes<T> {
     /// When the next request is due. None if only an answer or a record can change something.
     pub(super) fn next_time(&self) -> Option<Duration> {
         let is_open = !self.is_held && self.closed.is_none() && self.under_way < ATTEMPTS_MAX;
-        self.queue.first().filter(|_| is_open).map(|(time, ..)| *time)
+        self.queue.first().filter(|_| is_open).map(|(time, ..)| self.busy_until.max(*time))
     }
 
     /// Handles the outcome of an attempt.
@@ -237,8 +243,15 @@ impl<T> Lanes<T> {
     ) {
         let Attempt { partition, lane: index, number, .. } = attempt;
         self.under_way -= 1;
-        if let Outcome::Closed(cause) = &outcome {
-            self.closed.get_or_insert_with(|| cause.clone());
+        match &outcome {
+            Outcome::Closed(cause) => self.closed = Some(TaskError::Stop(cause.clone())),
+            Outcome::Halted(cause) if self.closed.is_none() => {
+                self.closed = Some(TaskError::Again { cause: cause.clone(), after: Duration::ZERO });
+            }
+            Outcome::Busy { after, .. } => {
+                self.busy_until = self.busy_until.max(now + FIRST_DELAY.max(*after))
+            }
+            _ => {}
         }
         let Some(of_partition) = self.partitions.get_mut(&partition) else { return };
         let lane = &mut of_partition.lanes[index];
@@ -260,7 +273,7 @@ impl<T> Lanes<T> {
                 (lane.failures, lane.failing) = (0, None);
                 lane.refused.push((offset, cause));
             }
-            Outcome::Again { cause, after } => {
+            Outcome::Again { cause, after } | Outcome::Busy { cause, after } => {
                 let since = lane.failing.get_or_insert_with(|| (now, cause.clone())).0;
                 // A record that waited behind others has its own time.
                 let end = since.max(record.written) + self.give_up;
@@ -274,7 +287,7 @@ impl<T> Lanes<T> {
                     is_done = false;
                 }
             }
-            Outcome::Closed(_) => is_done = false,
+            Outcome::Halted(_) | Outcome::Closed(_) => is_done = false,
         }
         if is_done {
             lane.waiting.pop_front();
@@ -355,7 +368,7 @@ impl<T> Lanes<T> {
             done: std::mem::take(&mut self.done),
             refused,
             problem: self.problem(now),
-            failure: closed.map(TaskError::Stop),
+            failure: closed,
         }
     }
 
@@ -385,7 +398,7 @@ mod tests {
 
     /// Takes a record whose content is its offset.
     fn take(lanes: &mut Lanes<i64>, key: &str, offset: i64, now: Duration) {
-        let record = Record { offset, written: now, content: Ok(offset) };
+        let record = Record { offset, written: now, content: Some(Ok(offset)) };
         lanes.handle_record(&orders(), Some(key.as_bytes()), record, now);
     }
 
@@ -429,6 +442,38 @@ mod tests {
     }
 
     #[test]
+    fn busy_server_gets_no_request_of_any_lane() {
+        let mut lanes = lanes();
+        take(&mut lanes, "a", 0, START);
+        let attempt = lanes.poll_attempt(START).unwrap();
+        let after = Duration::from_secs(30);
+        lanes.handle_outcome(attempt, Outcome::Busy { cause: String::new(), after }, START, 0.5);
+        take(&mut lanes, "b", 1, START);
+        assert_eq!(lanes.next_time(), Some(START + after));
+    }
+
+    #[test]
+    fn halted_task_keeps_its_records_and_starts_again() {
+        let mut lanes = lanes();
+        take(&mut lanes, "a", 0, START);
+        let attempt = lanes.poll_attempt(START).unwrap();
+        lanes.handle_outcome(attempt, Outcome::Halted("404".to_owned()), START + DAY * 2, 0.5);
+        assert!(matches!(lanes.take_news(START).failure, Some(TaskError::Again { .. })));
+        assert_eq!(first_offset(&lanes), 0);
+    }
+
+    #[test]
+    fn tombstone_is_done_without_a_request() {
+        let mut lanes = lanes();
+        lanes.handle_record(&orders(), None, Record { offset: 0, written: START, content: None }, START);
+        let news = lanes.take_news(START);
+        assert_eq!(
+            (news.done.len(), news.refused.len(), first_offset(&lanes), lanes.next_time()),
+            (1, 0, 1, None)
+        );
+    }
+
+    #[test]
     fn record_is_given_up_after_its_time() {
         let mut lanes = lanes();
         take(&mut lanes, "a", 0, START);
@@ -464,7 +509,7 @@ mod tests {
     fn record_without_a_request_is_refused_at_once() {
         let mut lanes = lanes();
         take(&mut lanes, "a", 0, START);
-        let record = Record { offset: 1, written: START, content: Err("no value".to_owned()) };
+        let record = Record { offset: 1, written: START, content: Some(Err("no value".to_owned())) };
         lanes.handle_record(&orders(), Some(b"a"), record, START);
         let attempt = lanes.poll_attempt(START).unwrap();
         lanes.handle_outcome(attempt, Outcome::Refused("no id".to_owned()), START, 0.5);

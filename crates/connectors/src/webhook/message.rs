@@ -5,6 +5,9 @@ use ottla_connect_data::{Bytes, SinkRecord, Value};
 
 use crate::http::request::content;
 
+/// The longest header with a key. Servers refuse requests whose headers have a few kilobytes.
+pub(super) const KEY_CHARS_MAX: usize = 1024;
+
 /// A request before it is signed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Message {
@@ -12,6 +15,8 @@ pub(super) struct Message {
     pub(super) id: String,
     pub(super) content_type: String,
     pub(super) body: Vec<u8>,
+    /// The header `ottla-key`.
+    pub(super) key: Option<String>,
 }
 
 impl Message {
@@ -23,7 +28,7 @@ impl Message {
     pub(super) fn of(converter: &mut JsonConverter, record: &SinkRecord) -> Result<Self, String> {
         // A copy, since the record shares the bytes of a whole response of Kafka and may wait for hours.
         let body = content(converter, record)?.to_vec();
-        Ok(Self { id: id_of(record), content_type: content_type(record, &body), body })
+        Ok(Self { id: id_of(record), content_type: content_type(record, &body), body, key: None })
     }
 }
 
@@ -65,6 +70,16 @@ pub(super) fn key_of(converter: &mut JsonConverter, record: &SinkRecord) -> Opti
         Value::String(text) => Some(text.clone().into_bytes()),
         other => converter.write(key.schema.as_ref(), other).ok()?,
     }
+}
+
+/// A key as a header can have it: `%XX` stands for each byte that is no visible ASCII, and for `%`. None if that is too long.
+pub(super) fn key_header(key: &[u8]) -> Option<String> {
+    let encoded = |byte: &u8| match byte.is_ascii_graphic() && *byte != b'%' {
+        true => char::from(*byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    let header: String = key.iter().take(KEY_CHARS_MAX + 1).map(encoded).collect();
+    (header.len() <= KEY_CHARS_MAX).then_some(header)
 }
 
 #[cfg(test)]
@@ -129,5 +144,11 @@ mod tests {
         assert_eq!(key(SchemaAndValue::schemaless("a")), Some(b"a".to_vec()));
         assert_eq!(key(SchemaAndValue::schemaless(b"a".to_vec())), Some(b"a".to_vec()));
         assert_eq!(key(SchemaAndValue::schemaless(7_i64)), Some(b"7".to_vec()));
+    }
+
+    #[test]
+    fn key_stays_within_its_header() {
+        assert_eq!(key_header(b"card-77\0 100%\r\n\xff").unwrap(), "card-77%00%20100%25%0D%0A%FF");
+        assert_eq!(key_header(&[b'a'; KEY_CHARS_MAX + 1]), None);
     }
 }

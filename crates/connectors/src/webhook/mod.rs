@@ -16,7 +16,7 @@ mod sink;
 
 use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work};
 
-pub use keys::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, URL};
+pub use keys::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, URL};
 pub use signature::{Signer, is_secret};
 
 /// The connector as the runtime starts it.

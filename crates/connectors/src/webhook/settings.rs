@@ -9,8 +9,9 @@ use ottla_connect_data::topics::Settings;
 use ottla_link::{HttpClient, HttpOptions};
 
 use super::address::is_public;
-use super::keys::{GIVE_UP, KEYS, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, TIMEOUT, URL};
+use super::keys::{GIVE_UP, KEYS, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, TIMEOUT, URL};
 use super::signature::Signer;
+use crate::http::masking::client;
 use crate::key_values::KeyValues;
 
 /// The longest answer. Only its beginning is ever shown.
@@ -21,6 +22,7 @@ const KEY_SETTINGS: [&str; 3] = ["key.converter", "predicates", "transforms"];
 
 pub(super) struct WebhookSettings {
     pub(super) client: HttpClient,
+    pub(super) sends_key: bool,
     pub(super) signer: Signer,
     pub(super) give_up: Duration,
     /// The longest time for a request.
@@ -40,14 +42,15 @@ impl WebhookSettings {
             allows: if context.allows_private_addresses { |_| true } else { is_public },
             ..HttpOptions::default()
         };
-        let client = HttpClient::new(values.text(URL), options);
+        let client = client(URL, values.text(URL), options)?;
         let until_ms: u64 = values.number(OLD_SECRET_UNTIL);
         let old = values.optional(OLD_SECRET).map(|secret| (secret, until_ms / 1000));
         let signer = Signer::new(values.text(SECRET), old);
         let no_secret =
             || TaskError::Stop(format!("{SECRET}: the variable has no secret of Standard Webhooks"));
         Ok(Self {
-            client: client.map_err(|error| TaskError::Stop(format!("{URL}: {error}")))?,
+            client,
+            sends_key: values.is_true(SENDS_KEY),
             signer: signer.ok_or_else(no_secret)?,
             give_up: Duration::from_millis(values.number(GIVE_UP)),
             limit,

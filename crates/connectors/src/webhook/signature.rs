@@ -2,7 +2,7 @@
 
 use aws_lc_rs::hmac;
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 
 /// The lengths of a secret in bytes that the standard allows.
 const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
@@ -13,7 +13,9 @@ pub fn is_secret(text: &str) -> bool {
 }
 
 fn key_of(secret: &str) -> Option<hmac::Key> {
-    let bytes = STANDARD.decode(secret.strip_prefix("whsec_").unwrap_or(secret)).ok()?;
+    // Libraries also take secrets without their padding.
+    let bytes =
+        STANDARD_NO_PAD.decode(secret.strip_prefix("whsec_").unwrap_or(secret).trim_end_matches('=')).ok()?;
     SECRET_BYTES.contains(&bytes.len()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &bytes))
 }
 
@@ -75,6 +77,8 @@ mod tests {
     fn secrets_have_the_lengths_of_the_standard() {
         for (text, is_right) in [
             (SECRET, true),
+            ("whsec_Y3mTPkFhVn0IlPqNu5cRzMlPDGmEGhzCGzYnhbTaHMM=", true),
+            ("whsec_Y3mTPkFhVn0IlPqNu5cRzMlPDGmEGhzCGzYnhbTaHMM", true),
             ("whsec_", false),
             ("whsec_c2VjcmV0", false),
             ("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaS?", false),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ottla_connect_core::{
-    Deliveries, DeliveryNews, Refused, Sink, SinkOffsets, TaskContext, TaskError, Work,
+    Deliveries, DeliveryNews, Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work,
 };
 use ottla_connect_data::SinkRecord;
 use ottla_connect_data::json::{DecimalFormat, JsonConverter, JsonOptions};
@@ -18,11 +18,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::outcome_of;
 use super::lanes::{Attempt, Lanes, Outcome, Partition, Record};
-use super::message::{Message, key_of};
+use super::message::{KEY_CHARS_MAX, Message, key_header, key_of};
 use super::settings::WebhookSettings;
 
 /// How long requests under way may take when others go on with their records.
 const HOLD_LIMIT: Duration = Duration::from_secs(5);
+
+/// After so many refusals in a row, the records are hardly the cause.
+const REFUSALS_MAX: u32 = 10;
 
 /// Sends records to a URL, several at the same time.
 pub(super) struct WebhookSink {
@@ -35,6 +38,7 @@ pub(super) struct WebhookSink {
 struct Shared {
     lanes: Mutex<Lanes<Message>>,
     settings: WebhookSettings,
+    warnings: Warnings,
     /// There may be a new request to send.
     is_due: Notify,
     /// No request is under way.
@@ -49,18 +53,43 @@ impl WebhookSink {
         let json = JsonOptions {
             schemas_enable: false,
             decimal_format: DecimalFormat::Numeric,
+            replace_null_with_default: false,
             ..JsonOptions::default()
         };
         let converter = JsonConverter::new(json).map_err(|error| TaskError::Stop(error.to_string()))?;
         let shared = Arc::new(Shared {
             lanes: Mutex::new(Lanes::new(settings.give_up, settings.tag.clone())),
             settings,
+            warnings: context.warnings.clone(),
             is_due: Notify::new(),
             is_quiet: Notify::new(),
             start: (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()),
         });
         let sender = tokio::spawn(send_all(Arc::clone(&shared)));
         Ok(Self { shared, converter, sender })
+    }
+
+    /// The request for a record; none for a tombstone, since receivers expect a body.
+    fn message(&mut self, record: &SinkRecord, key: Option<&[u8]>) -> Option<Result<Message, String>> {
+        let (topic, warnings) = (&record.original.0, &self.shared.warnings);
+        if record.record.value.value.is_null() {
+            let text = format!(
+                "{topic} has records without a value, which are not sent: the receiver does not learn of these deletions"
+            );
+            warnings.condition(format!("tombstones:{topic}"), text);
+            return None;
+        }
+        let header = key.filter(|_| self.shared.settings.sends_key).map(key_header);
+        if header == Some(None) {
+            let text = format!(
+                "records of {topic} are sent without their keys, which have more than {KEY_CHARS_MAX} characters: put them into the value"
+            );
+            warnings.condition(format!("keys:{topic}"), text);
+        }
+        Some(
+            Message::of(&mut self.converter, record)
+                .map(|message| Message { key: header.flatten(), ..message }),
+        )
     }
 }
 
@@ -75,17 +104,38 @@ impl Shared {
         self.start.1 + self.start.0.elapsed()
     }
 
+    /// Receivers also answer a wrong signature with 400, and then each record becomes a dead letter.
+    fn count_refusals(&self, count: u32, outcome: &Outcome) -> u32 {
+        match outcome {
+            Outcome::Delivered => {
+                self.warnings.end_condition("refusals");
+                0
+            }
+            Outcome::Refused(cause) => {
+                if count == REFUSALS_MAX {
+                    let text = format!(
+                        "the receiver refuses one record after another: check its secret and both clocks. {cause}"
+                    );
+                    self.warnings.condition("refusals", text);
+                }
+                count.saturating_add(1)
+            }
+            _ => count,
+        }
+    }
+
     async fn send(self: Arc<Self>, attempt: Attempt<Message>) -> (Attempt<Message>, Outcome) {
-        let Message { id, content_type, body } = &*attempt.content;
+        let Message { id, content_type, body, key } = &*attempt.content;
         let WebhookSettings { client, signer, limit, .. } = &self.settings;
         let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let (time, signature) = (seconds.to_string(), signer.sign(id, seconds, body));
-        let headers = [
+        let mut headers = vec![
             ("Content-Type", &**content_type),
             ("webhook-id", id),
             ("webhook-timestamp", &time),
             ("webhook-signature", &signature),
         ];
+        headers.extend(key.as_deref().map(|key| ("ottla-key", key)));
         let answer = timeout(*limit, client.post("", &headers, body)).await.unwrap_or_else(|_| {
             let problem = format!("no answer within {} ms", limit.as_millis());
             Err(io::Error::new(io::ErrorKind::TimedOut, problem))
@@ -97,7 +147,7 @@ impl Shared {
 
 /// Sends requests as they become due, until the sink is dropped.
 async fn send_all(shared: Arc<Shared>) {
-    let mut requests = JoinSet::new();
+    let (mut requests, mut refusals) = (JoinSet::new(), 0);
     loop {
         let next_time = {
             let mut lanes = shared.lanes.lock();
@@ -111,6 +161,7 @@ async fn send_all(shared: Arc<Shared>) {
             Some(sent) = requests.join_next() => {
                 // A panic is a bug, which ends the sink.
                 let Ok((attempt, outcome)) = sent else { return };
+                refusals = shared.count_refusals(refusals, &outcome);
                 let mut lanes = shared.lanes.lock();
                 lanes.handle_outcome(attempt, outcome, shared.now(), random());
                 if lanes.is_quiet() {
@@ -138,7 +189,7 @@ impl Sink for WebhookSink {
                 let taken = Record {
                     offset: record.offset,
                     written: Duration::from_millis(written),
-                    content: Message::of(&mut self.converter, record),
+                    content: self.message(record, key.as_deref()),
                 };
                 self.shared.lanes.lock().handle_record(&record.original, key.as_deref(), taken, now);
             }

@@ -56,6 +56,7 @@ pub(super) const TOOL: Tool = Tool {
             test::TO,
             send::GIVE_UP,
             send::FROM_BEGINNING,
+            send::NO_KEY,
             send::FORMAT,
             send::REGISTRY,
             worker::WORKER,

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{ClientError, OffsetAndMetadata, TopicPartition};
-use ottla_connectors::webhook::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, URL};
+use ottla_connectors::webhook::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, URL};
 use ottla_link::ResourceUrl;
 use ottla_record::Offset;
 use serde_json::{Map, Value, json};
@@ -30,6 +30,8 @@ pub(super) const GIVE_UP: OptionSpec = OptionSpec::value(
 .with_default("24h");
 pub(super) const FROM_BEGINNING: OptionSpec =
     OptionSpec::flag("from-beginning", "With send: also send the records that the topic has already.");
+pub(super) const NO_KEY: OptionSpec =
+    OptionSpec::flag("no-key", "With send: leave out the header ottla-key, which has the record's key.");
 pub(super) const FORMAT: OptionSpec = OptionSpec::value(
     "format",
     "NAME",
@@ -114,6 +116,7 @@ fn settings(arguments: &Arguments) -> Result<Map<String, Value>, Stop> {
     set("topics", topic);
     set(URL, url);
     set("webhook.give.up.ms", &give_up.as_millis().to_string());
+    set(SENDS_KEY, if arguments.has(&NO_KEY) { "false" } else { "true" });
     set("key.converter", BYTES);
     set("errors.tolerance", "all");
     set("errors.deadletterqueue.topic.name", &format!("{topic}-dead-letters"));
@@ -221,6 +224,7 @@ mod tests {
             (URL, "https://shop.example/hook"),
             ("webhook.give.up.ms", "86400000"),
             ("errors.deadletterqueue.topic.name", "orders-dead-letters"),
+            (SENDS_KEY, "true"),
             ("value.converter", BYTES),
         ] {
             assert_eq!(text(&found, key), value);
