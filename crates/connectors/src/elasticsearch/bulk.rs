@@ -5,16 +5,41 @@ use std::ops::Range;
 
 use serde_json::Value as Json;
 
-use super::operation::Operation;
+use super::operation::{Guard, Operation};
 
 /// Path of bulk requests. The answer has only what is needed.
 pub(super) const BULK: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason,items.*.error.caused_by.reason";
 
+/// Errors with status 400 that a document causes. With others, such as that of a closed index, it may succeed later.
+const MALFORMED: [&str; 9] = [
+    "action_request_validation_exception",
+    "document_parsing_exception",
+    "illegal_argument_exception",
+    "mapper_exception",
+    "mapper_parsing_exception",
+    "parse_exception",
+    "routing_missing_exception",
+    "strict_dynamic_mapping_exception",
+    "x_content_exception",
+];
+
+/// Reasons of such errors that concern the index, and so all of its documents.
+const OF_INDEX: [&str; 3] =
+    ["no write index is defined", "pipeline with id", "only write ops with an op_type of create"];
+
+/// Whether the cause of a refusal is the document.
+pub(super) fn is_malformed(cause: &str) -> bool {
+    let is_named = cause.contains("status 413") || MALFORMED.iter().any(|kind| cause.contains(kind));
+    is_named && !OF_INDEX.iter().any(|reason| cause.contains(reason))
+}
+
 /// What the server says of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// The document is as the record says, or newer.
+    /// The document is as the record says.
     Done,
+    /// The document stays as it was, with this version if the server tells it.
+    Conflict(Option<i64>),
     /// The same operation may succeed later.
     Again(String),
     /// The server does not take the document.
@@ -66,22 +91,33 @@ fn outcome(item: &Json, operation: &Operation) -> Outcome {
         200..300 => Outcome::Done,
         // Nothing to delete.
         404 if error.is_null() => Outcome::Done,
-        409 if operation.is_update => Outcome::Again(cause),
-        409 => Outcome::Done,
-        400 | 406 | 413 | 415 | 422 => Outcome::Refused(format!("the document is refused: {cause}")),
-        // Missing rights and indices, full disks, full queues.
+        409 if operation.guard == Guard::None => Outcome::Again(cause),
+        409 => match (current_version(&cause), operation.guard) {
+            // The record has come again.
+            (Some(current), Guard::Version(version)) if current == version => Outcome::Done,
+            (current, _) => Outcome::Conflict(current),
+        },
+        400 | 406 | 413 | 415 | 422 if is_malformed(&cause) => {
+            Outcome::Refused(format!("the document is refused: {cause}"))
+        }
+        // Missing rights, missing and closed indices, full disks, full queues.
         _ => Outcome::Again(cause),
     }
 }
 
-/// Which operations of a request to send once more. An update has no version, so it must not overtake a later one of its document:
-/// those are repeated, too.
+fn current_version(cause: &str) -> Option<i64> {
+    cause.rsplit_once("current version [")?.1.split_once(']')?.0.parse().ok()
+}
+
+/// Which operations of a request to send once more. One without a version must not overtake a later one of its document: those are
+/// repeated, too.
 pub(super) fn repeated(outcomes: &[Outcome], operations: &[&Operation]) -> Vec<usize> {
     let mut documents = HashSet::new();
     let mut repeated = Vec::new();
     for (place, (outcome, operation)) in outcomes.iter().zip(operations).enumerate() {
         let document = operation.document.as_ref();
-        let is_behind = operation.is_update && document.is_some_and(|document| documents.contains(document));
+        let is_behind =
+            operation.guard == Guard::None && document.is_some_and(|document| documents.contains(document));
         if matches!(outcome, Outcome::Again(_)) || is_behind {
             repeated.push(place);
             documents.extend(document);
@@ -96,7 +132,11 @@ mod tests {
 
     fn operation(id: &str, is_update: bool) -> Operation {
         let document = Some(("orders".to_owned(), id.to_owned()));
-        Operation { lines: format!("{id}\n"), document, is_update }
+        Operation {
+            lines: format!("{id}\n"),
+            document,
+            guard: if is_update { Guard::None } else { Guard::Version(5) },
+        }
     }
 
     fn read(item: &str, is_update: bool) -> Outcome {
@@ -111,9 +151,26 @@ mod tests {
             (r#"{"index":{"status":201}}"#, false, Outcome::Done),
             (r#"{"delete":{"status":404}}"#, false, Outcome::Done),
             (
-                r#"{"index":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"newer"}}}"#,
+                r#"{"index":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"current version [5] is higher or equal"}}}"#,
                 false,
                 Outcome::Done,
+            ),
+            (
+                r#"{"index":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"current version [9] is higher"}}}"#,
+                false,
+                Outcome::Conflict(Some(9)),
+            ),
+            (
+                r#"{"index":{"status":400,"error":{"type":"index_closed_exception","reason":"closed"}}}"#,
+                false,
+                Outcome::Again("status 400, index_closed_exception: closed".to_owned()),
+            ),
+            (
+                r#"{"index":{"status":400,"error":{"type":"illegal_argument_exception","reason":"no write index is defined"}}}"#,
+                false,
+                Outcome::Again(
+                    "status 400, illegal_argument_exception: no write index is defined".to_owned(),
+                ),
             ),
             (
                 r#"{"update":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"newer"}}}"#,

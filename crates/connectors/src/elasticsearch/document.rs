@@ -30,12 +30,18 @@ pub(super) struct Documents {
 
 impl Documents {
     pub(super) fn new(has_compact_maps: bool, timestamp: TimestampRule) -> Result<Self, DataError> {
-        let options = JsonOptions { schemas_enable: false, ..JsonOptions::default() };
+        let options =
+            JsonOptions { schemas_enable: false, replace_null_with_default: false, ..JsonOptions::default() };
         Ok(Self { has_compact_maps, timestamp, converter: JsonConverter::new(options)? })
     }
 
-    /// The document of a record, on one line.
-    pub(super) fn write(&mut self, record: &SinkRecord, ignores_schema: bool) -> Result<String, DataError> {
+    /// The document of a record, on one line, without the fields that `left_out` names.
+    pub(super) fn write(
+        &mut self,
+        record: &SinkRecord,
+        ignores_schema: bool,
+        left_out: &[&str],
+    ) -> Result<String, DataError> {
         let value = &record.record.value;
         let json = match &value.schema {
             Some(schema) if !ignores_schema => {
@@ -46,15 +52,17 @@ impl Documents {
         };
         let json = json.unwrap_or_default();
         let json = String::from_utf8(json.into()).map_err(|error| DataError::new(error.to_string()))?;
+        let json = if left_out.is_empty() { json } else { without(&json, left_out)? };
         if self.timestamp == TimestampRule::None { Ok(json) } else { self.with_timestamp(&json, record) }
     }
 
     /// The value without its schema, as the Java connectors change it before they write it: decimals become floating-point numbers,
-    /// absent values the default, and maps may become lists.
+    /// absent values of required fields the default, and maps may become lists. Unlike there, null stays null in other fields.
     fn plain(&self, schema: &Schema, value: &Value) -> Result<Value, DataError> {
         let value = match (value, schema.default_value()) {
+            (Value::Null, _) if schema.is_optional() => value,
             (Value::Null, Some(default)) => default,
-            (Value::Null, None) if !schema.is_optional() => {
+            (Value::Null, None) => {
                 return Err(DataError::new("null value for field that is required and has no default value"));
             }
             (value, _) => value,
@@ -117,6 +125,13 @@ impl Documents {
     }
 }
 
+fn without(json: &str, names: &[&str]) -> Result<String, DataError> {
+    let mut fields: serde_json::Map<String, Json> =
+        serde_json::from_str(json).map_err(|error| DataError::new(error.to_string()))?;
+    fields.retain(|name, _| !names.contains(&name.as_str()));
+    Ok(Json::Object(fields).to_string())
+}
+
 #[cfg(test)]
 mod tests {
     use expect_test::{Expect, expect};
@@ -138,7 +153,7 @@ mod tests {
             timestamp_type: TimestampType::CreateTime,
             original: Default::default(),
         };
-        let written = Documents::new(compact, rule).unwrap().write(&record, ignores_schema);
+        let written = Documents::new(compact, rule).unwrap().write(&record, ignores_schema, &[]);
         expected.assert_eq(&written.unwrap_or_else(|error| error.to_string()));
     }
 
@@ -173,7 +188,7 @@ mod tests {
             false,
             row(),
             &expect![[
-                r#"{"price":12.5,"day":19000,"at":1700000000123,"count":7,"note":null,"numbers":[{"key":1,"value":true}],"words":{"a":0.5},"raw":"AQ=="}"#
+                r#"{"price":12.5,"day":19000,"at":1700000000123,"count":null,"note":null,"numbers":[{"key":1,"value":true}],"words":{"a":0.5},"raw":"AQ=="}"#
             ]],
         );
         check(
@@ -182,7 +197,7 @@ mod tests {
             false,
             row(),
             &expect![[
-                r#"{"price":12.5,"day":19000,"at":1700000000123,"count":7,"note":null,"numbers":[{"key":1,"value":true}],"words":[{"key":"a","value":0.5}],"raw":"AQ=="}"#
+                r#"{"price":12.5,"day":19000,"at":1700000000123,"count":null,"note":null,"numbers":[{"key":1,"value":true}],"words":[{"key":"a","value":0.5}],"raw":"AQ=="}"#
             ]],
         );
         check(
@@ -191,7 +206,7 @@ mod tests {
             true,
             row(),
             &expect![[
-                r#"{"price":"BOI=","day":19000,"at":1700000000123,"count":7,"note":null,"numbers":[[1,true]],"words":{"a":"BQ=="},"raw":"AQ=="}"#
+                r#"{"price":"BOI=","day":19000,"at":1700000000123,"count":null,"note":null,"numbers":[[1,true]],"words":{"a":"BQ=="},"raw":"AQ=="}"#
             ]],
         );
     }

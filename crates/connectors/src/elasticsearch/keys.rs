@@ -3,6 +3,8 @@
 use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
 use ottla_connect_data::topics::Settings;
 
+use crate::unavailable::PLACEHOLDER;
+
 /// Confluent's connector as the runtime knows it.
 pub(super) const ELASTICSEARCH: ConnectorClass = ConnectorClass {
     class: "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
@@ -60,6 +62,7 @@ macro_rules! keys {
             ConfigKey::new(concat!($tls, "ssl.enabled.protocols"), ConfigType::List, "The versions of TLS.").with_default("TLSv1.2,TLSv1.3").importance(Importance::Low),
             ConfigKey::new(concat!($tls, "ssl.cipher.suites"), ConfigType::List, "The cipher suites, if not all are wanted.").importance(Importance::Low),
             ConfigKey::new(concat!($tls, "ssl.endpoint.identification.algorithm"), ConfigType::String, "With https, the certificate must name the host; empty for no check.").with_default("https").importance(Importance::Low),
+            PLACEHOLDER,
             $($own,)*
         ]
     };
@@ -103,7 +106,7 @@ pub(super) const OPENSEARCH_KEYS: &[ConfigKey] = keys![
     ConfigKey::new("key.ignore.id.strategy", ConfigType::String, "What identifies documents if the key does not.").with_default("topic.partition.offset").valid_if(Validator::OneOfAnyCase(&["none", "record.key", "topic.partition.offset"])).importance(Importance::Low),
     ConfigKey::new("behavior.on.null.values", ConfigType::String, "What a record without a value does: ignore, delete the document of its key, or fail.").with_default("ignore").valid_if(BEHAVIORS).importance(Importance::Low),
     ConfigKey::new("behavior.on.malformed.documents", ConfigType::String, "What happens to documents that OpenSearch refuses: ignore, warn, report or fail.").with_default("fail").valid_if(Validator::OneOfAnyCase(&["ignore", "warn", "fail", "report"])).importance(Importance::Low),
-    ConfigKey::new("behavior.on.version.conflict", ConfigType::String, "No effect here: a document that is as new as the record, or newer, stays.").with_default("ignore").valid_if(Validator::OneOfAnyCase(&["ignore", "warn", "fail", "report"])).importance(Importance::Low),
+    ConfigKey::new("behavior.on.version.conflict", ConfigType::String, "What happens to a record whose document has a higher version, or exists in a data stream: ignore, warn, or refuse it (fail, report).").with_default("warn").valid_if(Validator::OneOfAnyCase(&["ignore", "warn", "fail", "report"])).importance(Importance::Low),
     ConfigKey::new("routing.type", ConfigType::String, "What chooses the shard: none for the document's identity, key, or value.").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "key", "value"])).importance(Importance::Low),
     ConfigKey::new("routing.type.record.value.path", ConfigType::String, "The JSON pointer to what chooses the shard, if routing.type is value.").importance(Importance::Low),
     ConfigKey::new("data.stream.enabled", ConfigType::Boolean, "Whether documents go to data streams.").with_default("false"),

@@ -6,10 +6,12 @@
 //!
 //! - Records without schemas need no `schema.ignore=true`: the server then guesses the types of new fields.
 //! - An item of a bulk request that fails for a passing reason is repeated. Confluent's task stops there.
-//! - A version conflict never stops the task: the document is as new as the record, or newer. Aiven's task stops by default.
-//! - `upsert` repeats later updates of a document together with an earlier one.
+//! - A version conflict is a warning unless the record has only come again. Aiven's task stops by default.
+//! - Null stays null, where those connectors write the default of the field.
+//! - `upsert` repeats later updates and deletions of a document together with an earlier one, and deletes without a version.
 
 mod bulk;
+mod conflicts;
 mod document;
 mod index;
 mod keys;
@@ -24,17 +26,31 @@ use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, TaskErro
 use settings::SearchSettings;
 use sink::SearchSink;
 
+use crate::key_values::without_effect;
+
+const OPENSEARCH_CHECKS: Checks =
+    Checks { without_effect: |settings| without_effect(keys::OPENSEARCH_KEYS, settings), ..Checks::NONE };
+
 /// Confluent's connector for Elasticsearch as the runtime starts it.
-pub const ELASTICSEARCH: BuiltIn =
-    BuiltIn { class: keys::ELASTICSEARCH, start: StartTask::Sink(start_elasticsearch), checks: Checks::NONE };
+pub const ELASTICSEARCH: BuiltIn = BuiltIn {
+    class: keys::ELASTICSEARCH,
+    start: StartTask::Sink(start_elasticsearch),
+    checks: Checks {
+        without_effect: |settings| without_effect(keys::ELASTICSEARCH_KEYS, settings),
+        ..Checks::NONE
+    },
+};
 
 /// Aiven's connector for OpenSearch, up to version 3.
 pub const OPENSEARCH: BuiltIn =
-    BuiltIn { class: keys::OPENSEARCH, start: StartTask::Sink(start_opensearch), checks: Checks::NONE };
+    BuiltIn { class: keys::OPENSEARCH, start: StartTask::Sink(start_opensearch), checks: OPENSEARCH_CHECKS };
 
 /// The same since version 4, whose class has another name.
-pub const OPENSEARCH_4: BuiltIn =
-    BuiltIn { class: keys::OPENSEARCH_4, start: StartTask::Sink(start_opensearch), checks: Checks::NONE };
+pub const OPENSEARCH_4: BuiltIn = BuiltIn {
+    class: keys::OPENSEARCH_4,
+    start: StartTask::Sink(start_opensearch),
+    checks: OPENSEARCH_CHECKS,
+};
 
 fn start_elasticsearch(context: TaskContext) -> Work<'static, Box<dyn Sink>> {
     Box::pin(async move { started(SearchSettings::elasticsearch(&context.settings), &context) })
@@ -48,5 +64,5 @@ fn started(
     settings: Result<SearchSettings, TaskError>,
     context: &TaskContext,
 ) -> Result<Box<dyn Sink>, TaskError> {
-    Ok(Box::new(SearchSink::new(settings?, context.leaves_out)))
+    Ok(Box::new(SearchSink::new(settings?, context)))
 }

@@ -6,6 +6,7 @@ use ottla_connect_data::{ByteString, DataError, SchemaAndValue, SinkRecord, Valu
 use serde_json::{Map, Value as Json, json};
 
 use super::document::Documents;
+use crate::unavailable::{Placeholder, has_new_key};
 
 /// How often the server itself repeats an update of a document that changes at the same time.
 const RETRIES_ON_CONFLICT: u32 = 5;
@@ -73,6 +74,7 @@ pub(super) struct Rules {
     /// The header with a document's version, in place of the offset.
     pub(super) version_header: Option<String>,
     pub(super) routing: Routing,
+    pub(super) placeholder: Placeholder,
     pub(super) documents: Documents,
 }
 
@@ -83,8 +85,18 @@ pub(super) struct Operation {
     pub(super) lines: String,
     /// Index and identity of the document, unless the server chooses the identity.
     pub(super) document: Option<(String, String)>,
-    /// Whether a conflict means that the document changes at this moment, and not that it has what the record says, or something newer.
-    pub(super) is_update: bool,
+    pub(super) guard: Guard,
+}
+
+/// When the server refuses an operation for a conflict.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Guard {
+    /// Only while another request changes the document. The order of such operations counts.
+    None,
+    /// If the document has this version, or a higher one.
+    Version(i64),
+    /// If the document exists.
+    New(Identity),
 }
 
 impl Topics {
@@ -133,10 +145,16 @@ impl Rules {
         if let Some(routing) = self.routing(record, document.as_deref())? {
             target.insert("routing".to_owned(), routing.into());
         }
+        // The server counts the versions of updated documents by itself, so an offset would not do to delete one.
+        let guard = match self.method {
+            Method::Index if identity == Identity::Key => Guard::Version(self.version(record)?),
+            Method::Create if !is_delete => Guard::New(identity),
+            _ => Guard::None,
+        };
         if is_update {
             target.insert("retry_on_conflict".to_owned(), RETRIES_ON_CONFLICT.into());
-        } else if identity == Identity::Key && self.method != Method::Create {
-            target.insert("version".to_owned(), self.version(record)?.into());
+        } else if let Guard::Version(version) = guard {
+            target.insert("version".to_owned(), version.into());
             target.insert("version_type".to_owned(), "external".into());
         }
         let name = match (is_delete, self.method) {
@@ -153,12 +171,20 @@ impl Rules {
             }
             Some(document) => format!("{action}\n{document}\n"),
         };
-        Ok(Some(Operation { lines, document: id.map(|id| (index.to_owned(), id)), is_update }))
+        Ok(Some(Operation { lines, document: id.map(|id| (index.to_owned(), id)), guard }))
     }
 
     fn document(&mut self, record: &SinkRecord) -> Result<String, DataError> {
         let ignores_schema = self.without_schema.has(&record.record.topic);
-        self.documents.write(record, ignores_schema)
+        let is_partial = self.method == Method::Upsert;
+        let kept = if is_partial { self.placeholder.fields(&record.record.value.value) } else { Vec::new() };
+        self.documents.write(record, ignores_schema, &kept)
+    }
+
+    /// The fields of a record whose values the source did not send, and which the document cannot keep from an earlier one.
+    pub(super) fn lost_fields<'a>(&self, record: &'a SinkRecord) -> Vec<&'a str> {
+        let keeps = self.method == Method::Upsert && !has_new_key(&record.record);
+        if keeps { Vec::new() } else { self.placeholder.fields(&record.record.value.value) }
     }
 
     fn version(&self, record: &SinkRecord) -> Result<i64, DataError> {
@@ -231,6 +257,7 @@ mod tests {
             without_schema: Topics::default(),
             version_header: None,
             routing: Routing::Identity,
+            placeholder: Placeholder::new("N/A"),
             documents: Documents::new(true, TimestampRule::None).unwrap(),
         }
     }
@@ -309,6 +336,16 @@ mod tests {
             {"delete":{"_index":"orders","_id":"7","version":5,"version_type":"external"}}
         "#]],
         );
+    }
+
+    #[test]
+    fn upserts_keep_unavailable_values_and_delete_without_a_version() {
+        let mut rules = Rules { method: Method::Upsert, ..rules() };
+        let mut lines = |value| rules.operation(&record("k", value), "orders").unwrap().unwrap().lines;
+        assert_eq!(lines(Value::Null), "{\"delete\":{\"_index\":\"orders\",\"_id\":\"k\"}}\n");
+        let row = Value::Map(vec![("a".into(), "N/A".into()), ("b".into(), Value::Null)]);
+        assert!(lines(row.clone()).contains("{\"doc\":{\"b\":null},"));
+        assert_eq!(self::rules().lost_fields(&record("k", row)), ["a"]);
     }
 
     #[test]

@@ -15,12 +15,14 @@ use super::index::{Resource, Template};
 use super::keys::{ELASTICSEARCH_KEYS, OPENSEARCH_KEYS};
 use super::names::Naming;
 use super::operation::{Identity, Method, OnNull, Routing, Rules, Topics};
+use crate::http::masking::client;
 use crate::http::verdict::Attempts;
 use crate::key_values::KeyValues;
+use crate::unavailable::Placeholder;
 
 /// What happens to a document that the server refuses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum OnMalformed {
+pub(super) enum OnRefusal {
     /// It is left out.
     Ignore,
     /// The same, with a warning.
@@ -29,13 +31,24 @@ pub(super) enum OnMalformed {
     Fail,
 }
 
+impl OnRefusal {
+    fn named(name: &str) -> Self {
+        match &*name.to_ascii_lowercase() {
+            "ignore" => Self::Ignore,
+            "warn" => Self::Warn,
+            _ => Self::Fail,
+        }
+    }
+}
+
 /// What a task needs to write documents.
 pub(super) struct SearchSettings {
     pub(super) nodes: Vec<HttpClient>,
     pub(super) naming: Naming,
     pub(super) resource: Resource,
     pub(super) rules: Rules,
-    pub(super) on_malformed: OnMalformed,
+    pub(super) on_malformed: OnRefusal,
+    pub(super) on_conflict: OnRefusal,
     /// Whether records that make no document are left out.
     pub(super) drops_invalid: bool,
     pub(super) documents_max: usize,
@@ -83,6 +96,7 @@ impl SearchSettings {
             without_schema: topics(&values, "schema.ignore"),
             version_header: values.optional("external.version.header").map(str::to_owned),
             routing: Routing::Identity,
+            placeholder: Placeholder::read(&values),
             documents: Documents::new(values.is_true("compact.map.entries"), timestamp).map_err(stop)?,
         };
         Ok(Self {
@@ -130,6 +144,7 @@ impl SearchSettings {
             on_null: on_null(&values),
             without_schema: topics(&values, "schema.ignore"),
             version_header: None,
+            placeholder: Placeholder::read(&values),
             routing: match (&*word("routing.type"), values.optional("routing.type.record.value.path")) {
                 ("key", _) => Routing::Key,
                 ("value", Some(path)) => Routing::Value(path.to_owned()),
@@ -147,7 +162,8 @@ impl SearchSettings {
         }
         let prefix = values.optional("data.stream.prefix").filter(|_| is_stream).map(str::to_owned);
         let options = HttpOptions { tls, ..HttpOptions::default() };
-        Self::common(&values, options, Naming::OpenSearch(prefix), resource, rules)
+        let common = Self::common(&values, options, Naming::OpenSearch(prefix), resource, rules)?;
+        Ok(Self { on_conflict: OnRefusal::named(values.text("behavior.on.version.conflict")), ..common })
     }
 
     fn common(
@@ -173,18 +189,15 @@ impl SearchSettings {
         };
         let node = |url: &str| {
             let url = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
-            HttpClient::new(&url, options.clone()).map_err(|error| stop(format!("connection.url: {error}")))
+            client("connection.url", &url, options.clone())
         };
         Ok(Self {
             nodes: values.list("connection.url").map(node).collect::<Result<_, _>>()?,
             naming,
             resource,
             rules,
-            on_malformed: match &*values.text("behavior.on.malformed.documents").to_ascii_lowercase() {
-                "ignore" => OnMalformed::Ignore,
-                "warn" => OnMalformed::Warn,
-                _ => OnMalformed::Fail,
-            },
+            on_malformed: OnRefusal::named(values.text("behavior.on.malformed.documents")),
+            on_conflict: OnRefusal::Warn,
             drops_invalid: values.is_true("drop.invalid.message"),
             documents_max: values.number("batch.size"),
             bytes_max: 5 << 20,
@@ -295,7 +308,7 @@ mod tests {
             _ => String::new(),
         };
         assert!(error(&[("batch.size", "0")]).contains("batch.size: Value must be at least 1"));
-        assert!(error(&[("connection.url", "ftp://x")]).starts_with("connection.url: \"ftp://x\" is no URL"));
+        assert!(error(&[("connection.url", "ftp://x")]).starts_with("connection.url is no URL"));
         let tls =
             [("elastic.security.protocol", "SSL"), ("elastic.https.ssl.truststore.location", "/missing")];
         assert!(error(&tls).starts_with("elastic.https.ssl.truststore.location: cannot read /missing"));

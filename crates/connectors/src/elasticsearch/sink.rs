@@ -7,47 +7,60 @@ use std::time::SystemTime;
 use bytestring::ByteString;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskError, Work};
+use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{Schema, SinkRecord};
 use ottla_link::{HttpClient, HttpResponse};
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
-use super::bulk::{BULK, Outcome, outcomes, repeated, requests};
+use super::bulk::{BULK, Outcome, is_malformed, outcomes, repeated, requests};
+use super::conflicts::Conflicts;
 use super::index::{
     Put, Resource, data_stream_put, exists_already, has_fields, index_put, mapping_path, mapping_put,
 };
-use super::operation::Operation;
-use super::settings::{OnMalformed, SearchSettings};
+use super::operation::{Guard, Identity, Operation};
+use super::settings::{OnRefusal, SearchSettings};
+use crate::http::masking::server;
 use crate::http::parts::Parts;
 use crate::http::verdict::Verdict;
 use crate::progress::Progress;
+use crate::unavailable::FULL_IDENTITY;
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
 /// Writes documents.
 pub(super) struct SearchSink {
     settings: SearchSettings,
+    /// Whether the task goes on after refused records.
     leaves_out: bool,
+    warnings: Warnings,
     /// The node that is asked.
     node: usize,
     /// The index or data stream of each topic, once it is known to exist.
     ready: HashMap<ByteString, String>,
+    conflicts: Conflicts,
     progress: Progress,
 }
 
 /// How a bulk request went.
 enum Sent {
-    /// The server has judged each document. These are refused, with the cause.
-    Judged(Vec<(usize, String)>),
+    /// The server has judged each document. No outcome is [`Outcome::Again`].
+    Judged(Vec<Outcome>),
     /// It does not take the request as a whole.
     Refused(String),
 }
 
 impl SearchSink {
-    /// Without `leaves_out`, the task ends with the first refused record.
-    pub(super) fn new(settings: SearchSettings, leaves_out: bool) -> Self {
-        Self { settings, leaves_out, node: 0, ready: HashMap::new(), progress: Progress::default() }
+    pub(super) fn new(settings: SearchSettings, context: &TaskContext) -> Self {
+        Self {
+            settings,
+            leaves_out: context.leaves_out,
+            warnings: context.warnings.clone(),
+            node: 0,
+            ready: HashMap::new(),
+            conflicts: Conflicts::default(),
+            progress: Progress::default(),
+        }
     }
 
     async fn write(&mut self, records: &[SinkRecord]) -> Result<Vec<Refused>, TaskError> {
@@ -58,26 +71,26 @@ impl SearchSink {
         let cut = requests(&operations, self.settings.documents_max, self.settings.bytes_max);
         let mut parts = Parts::of(cut);
         while let Some(part) = parts.current() {
-            let documents: Vec<(usize, String)> = match self.send(&operations[part.clone()]).await? {
-                Sent::Judged(refused) => {
+            let outcomes: Vec<(usize, Outcome)> = match self.send(&operations[part.clone()]).await? {
+                Sent::Judged(outcomes) => {
                     parts.handle_sent();
-                    refused.into_iter().map(|(place, cause)| (part.start + place, cause)).collect()
+                    part.zip(outcomes).collect()
                 }
                 Sent::Refused(cause) => match parts.handle_refused() {
-                    Some(place) => vec![(place, cause)],
+                    Some(place) => vec![(place, Outcome::Refused(cause))],
                     None => continue,
                 },
             };
-            for (place, cause) in documents {
+            for (place, outcome) in outcomes {
                 let index = places[place];
-                if !self.skips(&records[index], &cause) {
-                    refused.push(Refused { index, cause });
-                }
+                let cause = self.refusal(&records[index], &operations[place], outcome);
+                refused.extend(cause.map(|cause| Refused { index, cause }));
             }
             if !refused.is_empty() && !self.leaves_out {
                 break;
             }
         }
+        self.report_conflicts();
         refused.sort_unstable_by_key(|refused| refused.index);
         Ok(refused)
     }
@@ -92,6 +105,7 @@ impl SearchSink {
             let name = self.prepared(record).await?;
             match self.settings.rules.operation(record, &name) {
                 Ok(Some(operation)) => {
+                    self.report_lost_fields(record);
                     places.push(index);
                     operations.push(operation);
                 }
@@ -109,14 +123,15 @@ impl SearchSink {
     /// Sends operations until the server has judged them all.
     async fn send(&mut self, operations: &[Operation]) -> Result<Sent, TaskError> {
         let mut open: Vec<usize> = (0..operations.len()).collect();
-        let mut refused = Vec::new();
+        let mut judged = vec![Outcome::Done; operations.len()];
         let mut attempts = self.settings.attempts;
         while !open.is_empty() {
             let chosen: Vec<&Operation> = open.iter().map(|place| &operations[*place]).collect();
             let answer = self.post(&chosen).await;
-            let url = self.node().url();
-            let (cause, after) = match Verdict::of(&url, &answer, SystemTime::now()) {
-                Verdict::Refused(cause) => return Ok(Sent::Refused(cause)),
+            let url = server(&self.node().url());
+            let (cause, after) = match Verdict::of(&self.node().url(), &answer, SystemTime::now()) {
+                Verdict::Refused(cause) if is_malformed(&cause) => return Ok(Sent::Refused(cause)),
+                Verdict::Refused(cause) => (cause, Default::default()),
                 Verdict::Again { cause, after } => {
                     if answer.is_err() {
                         self.take_next_node();
@@ -133,9 +148,8 @@ impl SearchSink {
                     let mut first = None;
                     for (place, outcome) in open.iter().zip(outcomes) {
                         match outcome {
-                            Outcome::Done => {}
-                            Outcome::Refused(cause) => refused.push((*place, cause)),
                             Outcome::Again(cause) => first = first.or(Some(cause)),
+                            outcome => judged[*place] = outcome,
                         }
                     }
                     if again.len() < open.len() {
@@ -151,9 +165,7 @@ impl SearchSink {
             self.ready.clear();
             sleep(attempts.next(cause, after)?).await;
         }
-        refused.sort_unstable();
-        refused.dedup_by_key(|(place, _)| *place);
-        Ok(Sent::Judged(refused))
+        Ok(Sent::Judged(judged))
     }
 
     async fn post(&self, operations: &[&Operation]) -> io::Result<HttpResponse> {
@@ -167,19 +179,89 @@ impl SearchSink {
         self.node().post(BULK, &[kind, ("Content-Encoding", "gzip")], &compressed.finish()?).await
     }
 
-    /// Whether a document that the server refuses is left out without a dead letter.
-    fn skips(&self, record: &SinkRecord, cause: &str) -> bool {
-        let (topic, partition) = &record.original;
-        match self.settings.on_malformed {
-            OnMalformed::Ignore => {
-                debug!(%topic, partition, offset = record.offset, cause, "skipped a document")
+    /// Why the runtime gets a record back; none if it is written, or left out as the settings say.
+    fn refusal(&mut self, record: &SinkRecord, operation: &Operation, outcome: Outcome) -> Option<String> {
+        let topic = &record.original.0;
+        match (outcome, &operation.document) {
+            (Outcome::Conflict(version), Some(document)) => {
+                self.conflict(record, operation.guard, document, version)
             }
-            OnMalformed::Warn => {
-                warn!(%topic, partition, offset = record.offset, cause, "skipped a document")
+            // A task that goes on anyway keeps a dead letter.
+            (Outcome::Refused(cause), _)
+                if self.settings.on_malformed == OnRefusal::Fail || self.leaves_out =>
+            {
+                Some(cause)
             }
-            OnMalformed::Fail => return false,
+            (Outcome::Refused(cause), _) => {
+                if self.settings.on_malformed == OnRefusal::Warn {
+                    let text = format!(
+                        "{topic}: a record was left out, as behavior.on.malformed.documents allows: {cause}"
+                    );
+                    self.warnings.incident(format!("malformed:{topic}"), text);
+                }
+                None
+            }
+            (_, document) => {
+                document.iter().for_each(|document| self.conflicts.handle_done(document));
+                if operation.guard == Guard::New(Identity::Offset) {
+                    self.warnings.end_condition(&format!("repeated:{topic}"));
+                }
+                None
+            }
         }
-        true
+    }
+
+    fn conflict(
+        &mut self,
+        record: &SinkRecord,
+        guard: Guard,
+        document: &(String, String),
+        version: Option<i64>,
+    ) -> Option<String> {
+        let (topic, index) = (&record.original.0, &document.0);
+        match (guard, self.settings.on_conflict) {
+            (_, OnRefusal::Ignore) => {}
+            (Guard::New(Identity::Offset), _) => {
+                let text = format!(
+                    "{topic}: {index} has documents with the offsets of these records, which are left out. That is right \
+                     after a restart; if the topic was created again, write to another data stream"
+                );
+                self.warnings.condition(format!("repeated:{topic}"), text);
+            }
+            (_, OnRefusal::Fail) => {
+                return Some(format!("version conflict: {index} has a document for this key already"));
+            }
+            (Guard::New(_), OnRefusal::Warn) => {
+                let text = format!(
+                    "{topic}: a record was left out for a conflict, since the data stream {index} has a document with its \
+                     key. Unless the record came again after a crash, it is lost: key.ignore=true keeps each record"
+                );
+                self.warnings.incident(format!("conflict:{index}"), text);
+            }
+            // Versions from a header are meant to keep older records out.
+            _ if self.settings.rules.version_header.is_some() => {}
+            _ => self.conflicts.handle_conflict(document, &record.original, version.unwrap_or(i64::MAX)),
+        }
+        None
+    }
+
+    fn report_conflicts(&self) {
+        if self.conflicts.is_empty() {
+            return self.warnings.end_condition("conflicts");
+        }
+        let text = "records are left out for version conflicts. That is right while they come again after a restart, and ends by itself";
+        self.warnings.condition("conflicts", text);
+    }
+
+    fn report_lost_fields(&self, record: &SinkRecord) {
+        for field in self.settings.rules.lost_fields(record) {
+            let topic = &record.original.0;
+            let text = format!(
+                "{topic}: a document lacks its value of '{field}', since the source does not send a large value that an \
+                 update has not changed. Only an upsert keeps it, and only under the same key: {FULL_IDENTITY}"
+            );
+            self.warnings.incident(format!("unavailable:{topic}:{field}"), text);
+        }
     }
 
     fn node(&self) -> &HttpClient {
@@ -224,8 +306,10 @@ impl SearchSink {
         }
         match &self.settings.resource {
             Resource::Existing => {
-                let cause =
-                    format!("{} has no index, data stream or alias {name}: create it", self.node().url());
+                let cause = format!(
+                    "{} has no index, data stream or alias {name}: create it",
+                    server(&self.node().url())
+                );
                 Err(TaskError::Again { cause, after: Default::default() })
             }
             Resource::Index => self.create(index_put(name, schema)).await,
@@ -302,10 +386,20 @@ impl Sink for SearchSink {
     }
 
     fn flush(&mut self) -> Work<'_, SinkOffsets> {
-        Box::pin(async { Ok(self.progress.offsets()) })
+        let offsets = self.progress.offsets();
+        for index in self.conflicts.poll_lost(&offsets) {
+            let text = format!(
+                "records were left out for version conflicts: documents of {index} have higher versions than the offsets of \
+                 their keys, as after a topic was created again or got more partitions. Write to a new index, or use upserts"
+            );
+            self.warnings.incident(format!("conflict:{index}"), text);
+        }
+        self.report_conflicts();
+        Box::pin(async { Ok(offsets) })
     }
 
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {
         self.progress.forget(partitions);
+        self.conflicts.forget(partitions);
     }
 }
