@@ -5,6 +5,7 @@ use ottla_connect_data::logical::Logical;
 use ottla_connect_data::{Bytes, DataError, Schema, SchemaAndValue, SinkRecord, Value, java_text};
 
 use super::resp::Command;
+use crate::unavailable::{Placeholder, has_new_key};
 
 /// The header with the lifetime of a record's key in seconds.
 const LIFETIME: &str = "redis.key.ttl";
@@ -43,6 +44,7 @@ pub(super) struct Rules {
     pub(super) separator: String,
     /// After how many seconds keys expire.
     pub(super) lifetime: Option<i64>,
+    pub(super) placeholder: Placeholder,
     pub(super) converter: JsonConverter,
 }
 
@@ -74,7 +76,11 @@ impl Structure {
 
 impl Rules {
     pub(super) fn converter() -> Result<JsonConverter> {
-        JsonConverter::new(JsonOptions { schemas_enable: false, ..JsonOptions::default() })
+        JsonConverter::new(JsonOptions {
+            schemas_enable: false,
+            replace_null_with_default: false,
+            ..JsonOptions::default()
+        })
     }
 
     /// The commands for a record; none if a tombstone deletes nothing.
@@ -84,13 +90,22 @@ impl Rules {
         if value.value.is_null() || self.structure == Structure::Deleted {
             return Ok(self.deletion(key, record_key)?.into_iter().collect());
         }
+        let lifetime = lifetime_of(record).or(self.lifetime);
+        let expiry = lifetime.map(|seconds| command("EXPIRE", [key.clone(), seconds.to_string().into()]));
         let command = match self.structure {
             Structure::String => command("SET", [key, self.content(value)?]),
             Structure::Json => command("JSON.SET", [key, Bytes::from_static(b"$"), self.content(value)?]),
-            Structure::Hash => command("HSET", std::iter::once(key).chain(fields(value)?)),
+            Structure::Hash => return Ok(self.hash(key, value)?.into_iter().chain(expiry).collect()),
             Structure::Stream => {
                 let start = [key, Bytes::from_static(b"*")];
-                command("XADD", start.into_iter().chain(fields(value)?))
+                // An entry needs a field.
+                let all = fields(value, &Placeholder::default())?;
+                let are_null = all.iter().all(|(_, text)| text.is_none());
+                let pairs = all.into_iter().filter(|(_, text)| are_null || text.is_some());
+                command(
+                    "XADD",
+                    start.into_iter().chain(pairs.flat_map(|(name, text)| [name, text.unwrap_or_default()])),
+                )
             }
             Structure::List => command("RPUSH", [key, text(record_key, "key")?]),
             Structure::ListFromLeft => command("LPUSH", [key, text(record_key, "key")?]),
@@ -107,10 +122,32 @@ impl Rules {
             }
             Structure::Deleted => return Ok(Vec::new()),
         };
-        let key = command.0[1].clone();
-        let lifetime = lifetime_of(record).or(self.lifetime);
-        let expiry = lifetime.map(|seconds| self::command("EXPIRE", [key, seconds.to_string().into()]));
         Ok(std::iter::once(command).chain(expiry).collect())
+    }
+
+    /// The fields of a record whose values the source did not send, and which Redis cannot keep from an earlier one.
+    pub(super) fn lost_fields<'a>(&self, record: &'a SinkRecord) -> Vec<&'a str> {
+        match self.structure {
+            Structure::Hash if !has_new_key(&record.record) => Vec::new(),
+            Structure::Hash | Structure::String | Structure::Json | Structure::Stream => {
+                self.placeholder.fields(&record.record.value.value)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Sets the fields that have values, and removes those that are null.
+    fn hash(&self, key: Bytes, value: &SchemaAndValue) -> Result<Vec<Command>> {
+        let (mut set, mut removed) = (vec![key.clone()], vec![key]);
+        for (name, text) in fields(value, &self.placeholder)? {
+            match text {
+                Some(text) => set.extend([name, text]),
+                None => removed.push(name),
+            }
+        }
+        let commands =
+            [("HSET", set), ("HDEL", removed)].into_iter().filter(|(_, arguments)| arguments.len() > 1);
+        Ok(commands.map(|(name, arguments)| command(name, arguments)).collect())
     }
 
     /// The command that undoes what earlier records of a key did.
@@ -164,35 +201,32 @@ fn text(value: &SchemaAndValue, what: &str) -> Result<Bytes> {
     }
 }
 
-/// Names and values of fields, as Java prints them. A null is empty in a struct, and the word in a map.
-fn fields(value: &SchemaAndValue) -> Result<Vec<Bytes>> {
+/// Names and values of fields as Java prints them, with none for null, and without those that have the placeholder.
+fn fields(value: &SchemaAndValue, placeholder: &Placeholder) -> Result<Vec<(Bytes, Option<Bytes>)>> {
     let printed = |schema: Option<&Schema>, value: &Value| match value {
         Value::String(text) => text.clone().into_bytes(),
         Value::Bytes(bytes) if schema.is_none_or(|schema| schema.name().is_none()) => bytes.clone(),
         other => java_text(schema, other).into(),
     };
-    let fields: Vec<Bytes> = match &value.value {
+    let all: Vec<(Bytes, Option<&Schema>, &Value)> = match &value.value {
         Value::Struct(row) => {
             let fields = row.schema().fields().iter().zip(row.values());
-            let pair = |(field, value): (&ottla_connect_data::Field, &Value)| {
-                let schema = &*field.schema;
-                let value = if value.is_null() { schema.default_value().unwrap_or(value) } else { value };
-                let text = if value.is_null() { Bytes::new() } else { printed(Some(schema), value) };
-                [field.name.clone().into_bytes(), text]
-            };
-            fields.flat_map(pair).collect()
+            fields
+                .map(|(field, value)| (field.name.clone().into_bytes(), Some(&*field.schema), value))
+                .collect()
         }
-        Value::Map(entries) => {
-            entries.iter().flat_map(|(key, value)| [printed(None, key), printed(None, value)]).collect()
-        }
+        Value::Map(entries) => entries.iter().map(|(key, value)| (printed(None, key), None, value)).collect(),
         _ => Vec::new(),
     };
-    if fields.is_empty() {
+    if all.is_empty() {
         return Err(DataError::new(
             "the record's value has no fields: a hash and a stream need JSON objects or Avro records, as JsonConverter or AvroConverter read them",
         ));
     }
-    Ok(fields)
+    let known = all.into_iter().filter(|(.., value)| !placeholder.is(value));
+    Ok(known
+        .map(|(name, schema, value)| (name, (!value.is_null()).then(|| printed(schema, value))))
+        .collect())
 }
 
 fn number(value: &SchemaAndValue) -> Result<Bytes> {
@@ -256,6 +290,7 @@ mod tests {
                 keyspace: "x:${topic}".to_owned(),
                 separator: ":".to_owned(),
                 lifetime: None,
+                placeholder: Placeholder::new("N/A"),
                 converter: Rules::converter().unwrap(),
             };
             for value in &values {
@@ -268,9 +303,7 @@ mod tests {
                     Ok(commands) => commands.iter().for_each(|command| {
                         let parts: Vec<_> =
                             command.0.iter().map(|part| String::from_utf8_lossy(part)).collect();
-                        let line = parts.join(" | ");
-                        let empty = if line.ends_with(' ') { "\"\"" } else { "" };
-                        text.push_str(&format!("{line}{empty}\n"));
+                        text.push_str(&(parts.join(" | ") + "\n"));
                     }),
                 }
             }
@@ -287,8 +320,10 @@ mod tests {
             SET | x:orders:k | {"a":null,"b":"x y"}
             SET | x:orders:k | 1.5
             DEL | x:orders:k
-            HSET | x:orders:k | id | 1 | price | 12.50 | note | ""
-            HSET | x:orders:k | a | null | b | x y
+            HSET | x:orders:k | id | 1 | price | 12.50
+            HDEL | x:orders:k | note
+            HSET | x:orders:k | b | x y
+            HDEL | x:orders:k | a
             HASH: the record's value has no fields
             DEL | x:orders:k
             JSON.SET | x:orders:k | $ | {"id":1,"price":"BOI=","note":null}
@@ -308,8 +343,8 @@ mod tests {
         check(
             &["XADD", "LIST", "LPUSH", "SET", "ZSET", "TIMESERIES"],
             &expect![[r#"
-            XADD | x:orders | * | id | 1 | price | 12.50 | note | ""
-            XADD | x:orders | * | a | null | b | x y
+            XADD | x:orders | * | id | 1 | price | 12.50
+            XADD | x:orders | * | b | x y
             XADD: the record's value has no fields
             RPUSH | x:orders | k
             RPUSH | x:orders | k
@@ -341,6 +376,7 @@ mod tests {
             keyspace: String::new(),
             separator: ":".to_owned(),
             lifetime: Some(60),
+            placeholder: Placeholder::new("N/A"),
             converter: Rules::converter().unwrap(),
         };
         let value = SchemaAndValue::schemaless("v");
@@ -355,5 +391,23 @@ mod tests {
             rules.commands(&record(Value::Null, value)).unwrap_err().to_string(),
             "the record has no key"
         );
+    }
+
+    #[test]
+    fn hash_keeps_a_value_that_the_source_did_not_send() {
+        let mut rules = Rules {
+            structure: Structure::Hash,
+            keyspace: String::new(),
+            separator: String::new(),
+            lifetime: None,
+            placeholder: Placeholder::new("N/A"),
+            converter: Rules::converter().unwrap(),
+        };
+        let row = vec![(Value::from("a"), Value::from("N/A")), (Value::from("b"), Value::from("x"))];
+        let record = record("k", SchemaAndValue::schemaless(row));
+        assert_eq!(rules.commands(&record).unwrap(), [Command::of(&["HSET", "k", "b", "x"])]);
+        assert!(rules.lost_fields(&record).is_empty());
+        rules.structure = Structure::String;
+        assert_eq!(rules.lost_fields(&record), ["a"]);
     }
 }

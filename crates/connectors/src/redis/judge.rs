@@ -34,7 +34,7 @@ const PASSING: &[(&str, &str)] = &[
 
 /// An error of Redis.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Problem {
+enum Problem {
     /// The command is refused, and would be again.
     Command(String),
     /// It concerns all commands.
@@ -42,7 +42,7 @@ pub(super) enum Problem {
 }
 
 /// The error that a reply is, if it is one.
-pub(super) fn problem(reply: &Reply) -> Option<Problem> {
+fn problem(reply: &Reply) -> Option<Problem> {
     let Reply::Error(text) = reply else { return None };
     if text.starts_with("MOVED ") || text.starts_with("ASK ") {
         return Some(Problem::Task(TaskError::Stop(

@@ -3,6 +3,8 @@
 use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
 use ottla_connect_data::topics::Settings;
 
+use crate::unavailable::PLACEHOLDER;
+
 /// The connector as the runtime knows it.
 pub(super) const CLASS: ConnectorClass = ConnectorClass {
     class: "com.redis.kafka.connect.RedisSinkConnector",
@@ -37,6 +39,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("redis.key.file", ConfigType::String, "A file in PEM with the client's private key.").with_default(""),
     ConfigKey::new("redis.key.cert", ConfigType::String, "A file in PEM with its certificate.").with_default(""),
     ConfigKey::new("redis.key.password", ConfigType::Password, "The password of the key.").with_default(""),
+    PLACEHOLDER,
     ConfigKey::new("redis.charset", ConfigType::String, "The character set of keys and values.").with_default("UTF-8").importance(Importance::Low),
     ConfigKey::new("redis.pool", ConfigType::Int, "No effect here: a task has one connection.").with_default("8").importance(Importance::Low),
     ConfigKey::new("redis.cluster", ConfigType::Boolean, "Whether the address is that of a Redis Cluster.").with_default("false"),

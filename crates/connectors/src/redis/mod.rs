@@ -8,6 +8,9 @@
 //! - A tombstone also removes its key from a set, a sorted set or a list, as that connector's manual says.
 //! - `STRING` takes any value: what is neither text nor bytes is written as JSON.
 //! - The task starts at the offsets of its consumer group. Those in Redis are written for the way back to Java, and never read.
+//!   If Redis refuses them, the task goes on with a warning.
+//! - A field that is null is absent from a hash or a stream's entry. That connector writes an empty text, the default, or `null`.
+//! - A hash keeps a field that Debezium marks as unavailable.
 //! - The older settings `redis.command` and `redis.key` work, too.
 
 mod address;
@@ -21,9 +24,14 @@ mod sink;
 
 use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work};
 
+use crate::key_values::without_effect;
+
 /// The connector as the runtime starts it.
-pub const BUILT_IN: BuiltIn =
-    BuiltIn { class: keys::CLASS, start: StartTask::Sink(start_task), checks: Checks::NONE };
+pub const BUILT_IN: BuiltIn = BuiltIn {
+    class: keys::CLASS,
+    start: StartTask::Sink(start_task),
+    checks: Checks { without_effect: |settings| without_effect(keys::KEYS, settings), ..Checks::NONE },
+};
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Sink>> {
     Box::pin(async move { Ok(Box::new(sink::RedisSink::new(&context)?) as Box<dyn Sink>) })

@@ -13,6 +13,7 @@ use super::address::{Address, Verification};
 use super::command::{Rules, Structure};
 use super::keys::KEYS;
 use crate::key_values::KeyValues;
+use crate::unavailable::Placeholder;
 
 /// What a task needs to write to Redis.
 pub(super) struct RedisSettings {
@@ -52,6 +53,7 @@ impl RedisSettings {
             keyspace: keyspace.to_owned(),
             separator: values.text("redis.separator").to_owned(),
             lifetime: Some(values.number::<i64>("redis.key.ttl")).filter(|seconds| *seconds > 0),
+            placeholder: Placeholder::read(&values),
             converter: Rules::converter().map_err(stop)?,
         };
         Ok(Self {

@@ -4,21 +4,26 @@ use std::io;
 use std::time::Duration;
 
 use bytestring::ByteString;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Work};
+use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::SinkRecord;
 use serde_json::json;
 
 use super::connection::Connection;
-use super::judge::{Problem, Replies, of_transaction, problem, refused};
+use super::judge::{Replies, of_transaction, refused};
 use super::resp::{Command, Reply};
 use super::settings::RedisSettings;
 use crate::progress::Progress;
+use crate::unavailable::FULL_IDENTITY;
+
+/// How the keys of the offsets begin.
+const OFFSETS: &str = "com.redis.kafka.connect.sink.offset.";
 
 /// Writes records to Redis.
 pub(super) struct RedisSink {
     settings: RedisSettings,
     /// Whether the task goes on after refused records.
     leaves_out: bool,
+    warnings: Warnings,
     connection: Option<Connection>,
     progress: Progress,
     /// The offsets that Redis has.
@@ -30,6 +35,7 @@ impl RedisSink {
         Ok(Self {
             settings: RedisSettings::read(&context.settings)?,
             leaves_out: context.leaves_out,
+            warnings: context.warnings.clone(),
             connection: None,
             progress: Progress::default(),
             stored: Vec::new(),
@@ -43,6 +49,7 @@ impl RedisSink {
         for (index, record) in records.iter().enumerate() {
             match self.settings.rules.commands(record) {
                 Ok(found) => {
+                    self.report_lost_fields(record);
                     places.resize(places.len() + found.len(), index);
                     commands.extend(found);
                 }
@@ -111,20 +118,38 @@ impl RedisSink {
         Ok(replies)
     }
 
-    /// Stores the offsets as the Java connector does, which reads them when it starts.
-    async fn store_offsets(&mut self) -> Result<SinkOffsets, TaskError> {
+    /// Stores the offsets as the Java connector does, which reads them when it starts. Redis has the records by now, so a failure
+    /// must not keep their offsets from being committed.
+    async fn store_offsets(&mut self) -> SinkOffsets {
         let offsets = self.progress.offsets();
-        if offsets != self.stored {
-            let reply = self.call(&[offsets_command(&offsets)]).await?;
-            if let Some(problem) = reply.iter().find_map(problem) {
-                return Err(match problem {
-                    Problem::Command(cause) => again(&self.settings, cause),
-                    Problem::Task(error) => error,
-                });
-            }
-            self.stored = offsets.clone();
+        if offsets == self.stored || offsets.is_empty() {
+            return offsets;
         }
-        Ok(offsets)
+        match self.call(&[offsets_command(&offsets)]).await.as_deref() {
+            Ok([Reply::Error(error)]) => {
+                let text = format!(
+                    "Redis refuses the copy of the offsets that only ottla.runtime=java reads, so let the user write \
+                     {OFFSETS}* before you set that: {error}"
+                );
+                self.warnings.condition("offsets", text);
+            }
+            Ok(_) => self.warnings.end_condition("offsets"),
+            // The next records show whether Redis is back.
+            Err(_) => return offsets,
+        }
+        self.stored.clone_from(&offsets);
+        offsets
+    }
+
+    fn report_lost_fields(&self, record: &SinkRecord) {
+        for field in self.settings.rules.lost_fields(record) {
+            let topic = &record.original.0;
+            let text = format!(
+                "{topic}: Redis lacks a value of '{field}', since the source does not send a large value that an update has \
+                 not changed. Only redis.type=HASH keeps it, and only under the same key: {FULL_IDENTITY}"
+            );
+            self.warnings.incident(format!("unavailable:{topic}:{field}"), text);
+        }
     }
 }
 
@@ -137,7 +162,7 @@ fn again(settings: &RedisSettings, cause: impl ToString) -> TaskError {
 fn offsets_command(offsets: &SinkOffsets) -> Command {
     let mut parts = vec!["MSET".to_owned()];
     for ((topic, partition), offset) in offsets {
-        parts.push(format!("com.redis.kafka.connect.sink.offset.{topic}.{partition}"));
+        parts.push(format!("{OFFSETS}{topic}.{partition}"));
         parts.push(json!({"topic": &**topic, "partition": partition, "offset": offset}).to_string());
     }
     Command(parts.into_iter().map(Into::into).collect())
@@ -153,7 +178,7 @@ impl Sink for RedisSink {
     }
 
     fn flush(&mut self) -> Work<'_, SinkOffsets> {
-        Box::pin(self.store_offsets())
+        Box::pin(async { Ok(self.store_offsets().await) })
     }
 
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {
