@@ -64,7 +64,7 @@ impl Session {
 
 /// Explains the overflow by which an upsert stops before a row with another key.
 fn failure(step: &Step<'_>, error: ConnectionError) -> Failure {
-    if step.table.is_ambiguous && error.is(OVERFLOW) && error.to_string().contains("<=>") {
+    if step.table.is_ambiguous && error.is(OVERFLOW) && error.to_string().contains('~') {
         let cause =
             format!("a row of {} with another key has the same values in a unique index", step.table.name);
         return Failure { kind: FailureKind::Row, cause };
