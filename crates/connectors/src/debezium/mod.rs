@@ -18,6 +18,7 @@ mod shared_topics;
 pub(crate) mod signal;
 pub(crate) mod signal_topic;
 mod snapshot;
+pub(crate) mod socket;
 mod table;
 pub(crate) mod time;
 mod timestamp;

@@ -10,6 +10,7 @@ use tokio_rustls::TlsConnector;
 
 use super::{Address, ConnectionError, Stream};
 use crate::debezium::modes::{Choice, choices};
+use crate::debezium::socket::notice_silence;
 
 choices! {
     /// `database.ssl.mode` of MySQL: whether the connection is encrypted, and what is checked.
@@ -68,6 +69,7 @@ pub struct TlsFiles {
 pub(super) async fn connect(address: &Address) -> Result<Box<dyn Stream>, ConnectionError> {
     let socket = TcpStream::connect((&*address.host, address.port)).await?;
     socket.set_nodelay(true)?;
+    notice_silence(&socket)?;
     Ok(Box::new(socket))
 }
 

@@ -1,21 +1,20 @@
 //! The socket, with TLS as `database.sslmode` says.
 
+use std::fs;
 use std::sync::Arc;
-use std::time::Duration;
-use std::{fs, io};
 
 use bytes::BytesMut;
 use ottla_tls::TlsSettings;
 use ottla_tls::rustls::ClientConfig;
 use ottla_tls::rustls::pki_types::ServerName;
 use postgres_protocol::message::frontend;
-use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::{Address, ConnectionError, Stream};
 use crate::debezium::modes::{Choice, choices};
+use crate::debezium::socket::notice_silence;
 
 choices! {
     /// `database.sslmode`: whether the connection is encrypted, and what is checked.
@@ -34,8 +33,6 @@ choices! {
         "verify-full" => VerifyFull,
     }
 }
-
-const SILENCE: Duration = Duration::from_secs(60);
 
 /// Files in PEM.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -76,16 +73,6 @@ pub(super) async fn open(address: &Address) -> Result<Box<dyn Stream>, Connectio
         ConnectionError::Tls(format!("{error}; check sslrootcert, and that the certificate names {host}"))
     })?;
     Ok(Box::new(stream))
-}
-
-/// Lets the connection fail a minute after the server has vanished without a word.
-fn notice_silence(socket: &TcpStream) -> io::Result<()> {
-    let socket = SockRef::from(socket);
-    let keepalive = TcpKeepalive::new().with_time(SILENCE / 2).with_interval(SILENCE / 6);
-    socket.set_tcp_keepalive(&keepalive)?;
-    #[cfg(target_os = "linux")]
-    socket.set_tcp_user_timeout(Some(SILENCE))?;
-    Ok(())
 }
 
 fn config(mode: SslMode, files: &TlsFiles) -> Result<Arc<ClientConfig>, ConnectionError> {
