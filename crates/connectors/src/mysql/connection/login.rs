@@ -75,7 +75,7 @@ impl Login<'_> {
         }
         let name = reader.terminated("method")?;
         self.method = Method::named(&name).ok_or_else(|| ConnectionError::Login(name.to_string()))?;
-        self.salt = without_end(&reader.rest()).to_vec();
+        self.salt = challenge(self.method, &reader.rest()).to_vec();
         let proof = self.method.proof(&self.address.password, &self.salt);
         self.connection.send(&proof).await
     }
@@ -143,6 +143,11 @@ fn response(capabilities: u32, address: &Address, method: Method, proof: &[u8]) 
     bytes
 }
 
+/// The challenge of ed25519 is 32 random bytes, of which the last may be zero.
+fn challenge(method: Method, bytes: &[u8]) -> &[u8] {
+    if method == Method::Ed25519 { bytes } else { without_end(bytes) }
+}
+
 /// A zero byte ends the salt and is no part of it.
 fn without_end(salt: &[u8]) -> &[u8] {
     salt.strip_suffix(&[0]).unwrap_or(salt)
@@ -164,5 +169,11 @@ mod tests {
         for length in 0..bytes.len() - 23 {
             assert!(read_greeting(&Bytes::from_static(&bytes[..length])).is_err(), "{length}");
         }
+    }
+
+    #[test]
+    fn ed25519_challenge_ends_in_zero() {
+        assert_eq!(challenge(Method::Ed25519, &[0; 32]).len(), 32);
+        assert_eq!(challenge(Method::Native, b"abcdefghijklmnopqrst\0").len(), 20);
     }
 }
