@@ -17,6 +17,14 @@ pub struct Definition {
     pub charset: String,
     /// Its comment, with quotes doubled.
     pub comment: Option<String>,
+    /// Its storage engine, in capitals.
+    pub engine: String,
+    /// Its foreign keys that change its rows when a row of the parent changes.
+    pub cascades: Vec<String>,
+    /// Whether MariaDB keeps old versions of its rows in it.
+    pub is_versioned: bool,
+    /// Whether it is a sequence of MariaDB.
+    pub is_sequence: bool,
 }
 
 /// A column as the catalogue has it.
@@ -34,6 +42,14 @@ pub struct ColumnDefinition {
     pub is_nullable: bool,
     /// Its default.
     pub default: DefaultValue,
+    /// Whether it has a default other than null, also one that only the server can calculate.
+    pub has_default: bool,
+    /// Whether the server calculates its values.
+    pub is_generated: bool,
+    /// Whether it tells until when a version of a row was current.
+    pub is_row_end: bool,
+    /// Whether its own definition makes it a key, which only statements of users do.
+    pub is_key: bool,
     /// Whether the server numbers the rows.
     pub is_numbered: bool,
     /// Whether updates of the row set it to the time.
@@ -57,19 +73,21 @@ pub enum DefaultValue {
 impl Definition {
     /// Reads the second column of `SHOW CREATE TABLE`; none if it is no table.
     pub fn read(statement: &str) -> Option<Self> {
-        let mut tokens = Tokens::read(statement)?;
+        let mut tokens = Tokens::read(statement);
         if !tokens.skip_words(&["CREATE"]) {
             return None;
         }
         while !matches!(tokens.next()?, Token::Word(word) if word == "TABLE") {}
         while tokens.next()? != Token::Symbol('(') {}
         let mut definition = Self::default();
-        let mut unique = Vec::new();
+        let (mut unique, mut period) = (Vec::new(), None);
         loop {
             match tokens.next()? {
                 Token::Name(name) => definition.columns.push(tokens.column(name)),
                 Token::Word(word) if word == "PRIMARY" => definition.key = tokens.index(),
                 Token::Word(word) if word == "UNIQUE" => unique.push(tokens.index()),
+                Token::Word(word) if word == "CONSTRAINT" => definition.cascades.extend(tokens.cascade()),
+                Token::Word(word) if word == "PERIOD" => period = tokens.period().or(period),
                 _ => {}
             }
             if tokens.end_of_item() != Some(',') {
@@ -77,6 +95,14 @@ impl Definition {
             }
         }
         tokens.options(&mut definition);
+        // In a key WITHOUT OVERLAPS, the period stands for its end and its start.
+        for key in unique.iter_mut().chain([&mut definition.key]) {
+            if let Some((name, columns)) = &period
+                && key.pop_if(|last| last == name).is_some()
+            {
+                key.extend(columns.iter().rev().cloned());
+            }
+        }
         definition.has_primary_key = !definition.key.is_empty();
         if !definition.has_primary_key {
             let is_required = |name: &ByteString| {
@@ -95,7 +121,8 @@ impl Definition {
 }
 
 impl Tokens {
-    fn column(&mut self, name: String) -> ColumnDefinition {
+    /// What follows the name of a column.
+    pub(super) fn column(&mut self, name: String) -> ColumnDefinition {
         let mut column = ColumnDefinition { name: name.into(), is_nullable: true, ..Default::default() };
         if let Some(Token::Word(word)) = self.next() {
             column.type_name = word;
@@ -126,12 +153,20 @@ impl Tokens {
                 column.type_name.push(' ');
                 column.type_name.push_str(&word);
             }
-            "CHARACTER" => {
+            "CHARACTER" | "CHARSET" => {
                 self.skip_words(&["SET"]);
                 column.charset = self.word();
             }
             "NOT" if self.skip_words(&["NULL"]) => column.is_nullable = false,
-            "DEFAULT" => column.default = self.default(),
+            "DEFAULT" if !self.skip_words(&["NULL"]) => {
+                (column.default, column.has_default) = (self.default(), true);
+            }
+            "AS" => {
+                column.is_generated = true;
+                column.is_row_end = self.skip_words(&["ROW", "END"]);
+            }
+            "PRIMARY" | "UNIQUE" | "KEY" => column.is_key = true,
+            "AFTER" => drop(self.next()),
             "ON" if self.skip_words(&["UPDATE"]) => {
                 self.next();
                 column.is_updated = true;
@@ -157,7 +192,6 @@ impl Tokens {
         match self.next() {
             Some(Token::Text(text)) => DefaultValue::Text(unescaped(&text)),
             Some(Token::Word(word)) => match &*word {
-                "NULL" => DefaultValue::None,
                 "CURRENT_TIMESTAMP" => DefaultValue::Now,
                 // Bits, and bytes as hexadecimal digits.
                 "B" | "X" | "_BINARY" | "_UTF8MB4" => self.default(),
@@ -171,6 +205,27 @@ impl Tokens {
             }
             _ => DefaultValue::None,
         }
+    }
+
+    /// The name of a constraint, if it is a foreign key that changes rows.
+    fn cascade(&mut self) -> Option<String> {
+        let name = self.name()?;
+        while !matches!(self.peek()?, Token::Symbol(',' | ')')) {
+            if self.skip_any(&["CASCADE", "SET"]) {
+                return Some(name);
+            }
+            if !self.skip_group() {
+                self.next();
+            }
+        }
+        None
+    }
+
+    /// The name of an application's period, and its two columns.
+    fn period(&mut self) -> Option<(ByteString, Vec<ByteString>)> {
+        self.skip_words(&["FOR"]);
+        let Token::Name(name) = self.next()? else { return None };
+        Some((name.into(), self.index()))
     }
 
     /// The columns of an index; none if it has expressions.
@@ -207,13 +262,16 @@ impl Tokens {
     fn options(&mut self, definition: &mut Definition) {
         while let Some(token) = self.next() {
             let Token::Word(word) = token else { continue };
-            if !matches!(&*word, "CHARSET" | "COMMENT") || !self.skip_symbol('=') {
+            definition.is_versioned |= word == "WITH" && self.skip_words(&["SYSTEM", "VERSIONING"]);
+            if !self.skip_symbol('=') {
                 continue;
             }
             match self.next() {
                 Some(Token::Word(charset)) if word == "CHARSET" => {
                     definition.charset = charset.to_lowercase()
                 }
+                Some(Token::Word(engine)) if word == "ENGINE" => definition.engine = engine,
+                Some(Token::Word(value)) if word == "SEQUENCE" => definition.is_sequence = value == "1",
                 Some(Token::Text(comment)) if word == "COMMENT" => definition.comment = Some(comment),
                 _ => {}
             }
@@ -276,5 +334,20 @@ mod tests {
         for statement in ["", "CREATE VIEW `v` AS select 1", "CREATE TABLE `a", "CREATE TABLE `a` ("] {
             assert_eq!(Definition::read(statement), None, "{statement}");
         }
+    }
+
+    #[test]
+    fn cascades_versions_and_periods() {
+        let statement = "CREATE TABLE `t` (`id` int NOT NULL, `s` date NOT NULL, `e` date NOT NULL, \
+            `until` timestamp(6) GENERATED ALWAYS AS ROW END, PERIOD FOR `p` (`s`, `e`), \
+            PRIMARY KEY (`id`,`p` WITHOUT OVERLAPS), PERIOD FOR SYSTEM_TIME (`since`, `until`), \
+            CONSTRAINT `a` FOREIGN KEY (`id`) REFERENCES `o` (`id`) ON DELETE NO ACTION, \
+            CONSTRAINT `b` FOREIGN KEY (`id`) REFERENCES `o` (`id`) ON UPDATE SET NULL, \
+            CONSTRAINT `c` CHECK (`id` > 0)) ENGINE=InnoDB WITH SYSTEM VERSIONING";
+        let table = Definition::read(statement).unwrap();
+        assert_eq!(table.key, ["id", "e", "s"]);
+        assert_eq!(table.cascades, ["b"]);
+        assert!(table.is_versioned && table.column("until").unwrap().is_row_end);
+        assert_eq!(table.engine, "INNODB");
     }
 }

@@ -131,14 +131,10 @@ impl GtidSet {
         })
     }
 
-    /// Whether the set has transactions of this server.
-    pub fn has_server(&self, server: &str) -> bool {
-        match self {
-            Self::MySql(sources) => sources.keys().any(|source| server_of(source) == server),
-            Self::MariaDb(domains) => {
-                domains.iter().any(|(domain, (known, _))| server == format!("{domain}-{known}"))
-            }
-        }
+    /// Whether the set has no domain of the other. A server of MariaDB then takes the other for a position that is still to come.
+    pub fn lacks_domains_of(&self, other: &Self) -> bool {
+        let (Self::MariaDb(own), Self::MariaDb(others)) = (self, other) else { return false };
+        !others.is_empty() && !others.keys().any(|domain| own.contains_key(domain))
     }
 
     /// Whether there are no transactions.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ottla_client::Admin;
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::producer::{Producer, ProducerRecord};
-use ottla_connect_core::TaskError;
+use ottla_connect_core::{TaskError, Warnings};
 use ottla_connect_data::topics::offset_value;
 use ottla_wire::ErrorCode;
 use serde_json::json;
@@ -39,6 +39,7 @@ pub(super) fn record(
     statement: &HistoryStatement,
     now: Timestamp,
 ) -> String {
+    let position = Position { proof: None, ..position.clone() };
     let position = offset_value(Some(&position.write())).unwrap_or_default();
     let position: serde_json::Value = serde_json::from_slice(&position).unwrap_or_default();
     let HistoryStatement { database, text } = statement;
@@ -71,7 +72,7 @@ impl HistoryTopic {
     }
 
     /// Returns once Kafka has the records. They must be there before the position behind their statements is stored.
-    pub(super) async fn append(&mut self, records: &[String]) -> Result<(), TaskError> {
+    pub(super) async fn append(&mut self, records: &[String], warnings: &Warnings) -> Result<(), TaskError> {
         if records.is_empty() {
             return Ok(());
         }
@@ -79,11 +80,11 @@ impl HistoryTopic {
             *self = match open(settings).await {
                 Ok(producer) => Self::Open(producer, std::mem::take(&mut settings.topic)),
                 Err(error) => {
-                    tracing::warn!(
-                        %error,
-                        topic = settings.topic,
-                        "the history of structures is not written, so ottla.runtime=java will need snapshot.mode=recovery: check schema.history.internal.kafka.bootstrap.servers and schema.history.internal.producer.*"
+                    let text = format!(
+                        "the history of structures is not written to {} ({error}), so ottla.runtime=java will need snapshot.mode=recovery: check schema.history.internal.kafka.bootstrap.servers and schema.history.internal.producer.*",
+                        settings.topic
                     );
+                    warnings.condition("history", text);
                     Self::Missing
                 }
             };

@@ -35,7 +35,7 @@ impl Stream {
             return;
         }
         let position = &self.progress.position;
-        let position = if *event == Event::Heartbeat { header.end.into() } else { position.position };
+        let position = if *event == Event::Heartbeat { header.end } else { position.position };
         self.place = LogPlace { file: self.progress.position.file.clone(), position };
     }
 

@@ -3,6 +3,7 @@
 use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
 use ottla_connect_data::topics::Settings;
 
+use super::binlog::json::JsonFormat;
 use super::connection::{MariaDbSslMode, SslMode};
 use super::settings::{BigintMode, LockingMode, SnapshotMode};
 use crate::debezium::modes::Choice;
@@ -26,7 +27,7 @@ pub(crate) const MARIADB_CLASS: ConnectorClass = ConnectorClass {
     needs_java,
 };
 
-const OWN: usize = 29;
+const OWN: usize = 30;
 
 const fn ssl_mode(default: &'static str, names: &'static [&'static str]) -> ConfigKey {
     let documentation =
@@ -68,6 +69,7 @@ const fn own_keys(ssl_mode: ConfigKey) -> [ConfigKey; OWN + keys::COUNT] {
         ConfigKey::new("time.precision.mode", ConfigType::String, "How dates and times are written.").with_default("adaptive_time_microseconds").valid_if(Validator::OneOfAnyCase(TimeMode::NAMES)),
         ConfigKey::new("bigint.unsigned.handling.mode", ConfigType::String, "How unsigned bigint is written: as 64 bits with a sign, or exactly.").with_default("long").valid_if(Validator::OneOfAnyCase(BigintMode::NAMES)),
         ConfigKey::new("enable.time.adjuster", ConfigType::Boolean, "Whether years of two digits belong to 1970 to 2069.").with_default("true").importance(Importance::Low),
+        ConfigKey::new("ottla.json.format", ConfigType::String, "How changes print MySQL's JSON values: as Debezium does, or as the server does in snapshots.").with_default("debezium").valid_if(Validator::OneOfAnyCase(JsonFormat::NAMES)).importance(Importance::Low),
     ])
 }
 
@@ -80,13 +82,12 @@ const WITHOUT_EFFECT: &[&str] = &[
     "connect.keep.alive.interval.ms",
     "connect.keep.alive.max.reconnect.attempts",
     "connect.timeout.ms",
-    "database.jdbc.driver",
-    "database.protocol",
     "ddl.parser.type",
     "event.deserialization.failure.handling.mode",
     "gtid.ignore.on.recovery",
     "inconsistent.schema.handling.mode",
     "min.row.count.to.stream.results",
+    "read.only",
     "resolve.create.table.like.schema",
     "table.ignore.builtin",
     "use.nongraceful.disconnect",
@@ -123,6 +124,13 @@ pub fn without_effect(values: &Settings) -> Vec<&str> {
     };
     let history = values.keys().map(|key| &**key).filter(|key| key.starts_with("schema.history.internal"));
     keys.extend(history.filter(|key| !is_written(key)));
+    // Debezium passes all other keys with these beginnings to its JDBC driver.
+    let is_declared = |key: &str| MYSQL_CLASS.keys.iter().any(|declared| declared.name == key);
+    let is_of_driver =
+        |key: &&str| (key.starts_with("database.") || key.starts_with("driver.")) && !is_declared(key);
+    keys.extend(values.keys().map(|key| &**key).filter(is_of_driver));
+    keys.sort_unstable();
+    keys.dedup();
     keys
 }
 
@@ -151,5 +159,18 @@ mod tests {
         assert_eq!(without_effect(&values(key, "history")), [key]);
         assert_eq!(without_effect(&values("schema.history.internal.kafka.topic", "history")), [""; 0]);
         assert_eq!(without_effect(&values("topic.prefix", "shop")), [""; 0]);
+    }
+
+    #[test]
+    fn keys_of_the_driver_have_no_effect() {
+        for key in [
+            "database.connectionTimeZone",
+            "database.query.timeout.ms",
+            "driver.useSSL",
+            "binlog.buffer.size",
+        ] {
+            assert_eq!(without_effect(&values(key, "1")), [key]);
+        }
+        assert_eq!(without_effect(&values("database.ssl.mode", "required")), [""; 0]);
     }
 }

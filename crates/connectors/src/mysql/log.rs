@@ -1,27 +1,33 @@
-//! The connection that reads the log.
+//! The log without what the server has undone: the shell of [`Lookahead`], and of a position's [`Proof`].
 
-use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_connect_core::TaskError;
+use tokio::time::Instant;
 
-use super::Product;
-use super::binlog::{Decoder, Event, Header};
-use super::connection::{Connection, ConnectionError};
+use super::binlog::{Event, Header};
+use super::catalog;
+use super::chunk::LogPlace;
+use super::connection::ConnectionError;
+use super::dump::{Dump, DumpError, FILE_START};
 use super::gtids::GtidSet;
+use super::lookahead::{Lookahead, Release, Replay};
 use super::position::Position;
+use super::proof::{Finding, Landmark, Proof, WENT_BACK};
 use super::settings::Settings;
-use super::start::{REMEDY, ServerFacts};
-use super::statement::literal;
+use super::start::{BEHIND, REMEDY, ServerFacts, diverged};
 
-/// Reads the events of the log, one by one.
+/// Returns the events of the log, one by one.
 pub(super) struct Log {
-    connection: Connection,
-    decoder: Decoder,
-    /// Events that have arrived and are decoded.
-    events: VecDeque<(Header, Event)>,
+    settings: Arc<Settings>,
+    dump: Dump,
     heard: Instant,
-    server_id: u32,
+    lookahead: Lookahead,
+    /// What is to be returned before the next event is received.
+    released: Option<Release>,
+    /// Reads the released transaction a second time, if it was not kept.
+    again: Option<Dump>,
 }
 
 /// Why the log cannot be read from a position.
@@ -31,104 +37,193 @@ pub(super) enum OpenError {
     Other(TaskError),
 }
 
-/// The server reports this often that it is there, and how far its log is sent. Tables that are read again wait for that.
-const HEARTBEAT: Duration = Duration::from_secs(1);
 /// After so long without a sign, the connection counts as lost.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The server's number for errors of its log.
-const CANNOT_READ: u16 = 1236;
-/// MariaDB's number for another reader with our own.
-const SAME_ID: u16 = 4052;
-
-const DUMP: u8 = 0x12;
-const DUMP_GTID: u8 = 0x1E;
-/// MariaDB sends the statements of changed rows only if asked.
-const SEND_ANNOTATIONS: u16 = 2;
+/// For so long beyond its time a call receives the events of a transaction.
+const GRACE: Duration = Duration::from_millis(20);
+/// What MariaDB and MySQL say if they lack transactions of the position.
+const UNKNOWN_GTIDS: [&str; 2] = ["which is not in the master's binlog", "has more GTIDs than"];
+/// Larger transactions are read twice.
+const HELD_BYTES_MAX: usize = 16 << 20;
 
 impl Log {
-    /// Begins behind a position. `gtids` are the transactions that are done, if they count.
+    /// Begins behind a position, if the server's log is the one that it means. `gtids` are the transactions that are done, if they
+    /// count.
     pub(super) async fn open(
-        settings: &Settings,
+        settings: &Arc<Settings>,
         facts: &ServerFacts,
         position: &Position,
         gtids: Option<&GtidSet>,
     ) -> Result<Self, OpenError> {
-        let gtids = gtids.filter(|gtids| !gtids.is_empty());
-        let mut connection = Connection::open(&settings.address).await?;
-        connection.query(&session(settings.product, gtids)).await?;
-        connection.dump(&command(settings, position, gtids)).await?;
-        let decoder = Decoder { has_checksums: facts.has_checksums };
-        let (events, heard) = (VecDeque::new(), Instant::now());
-        let mut log = Self { connection, decoder, events, heard, server_id: settings.server_id };
-        // Only then does the server know that it has the position.
-        while !log.events.iter().any(|(_, event)| *event == Event::Format) {
-            let received = tokio::time::timeout(OPEN_TIMEOUT, log.receive()).await;
-            match received.unwrap_or_else(|_| Err(ConnectionError::closed())) {
-                Ok(()) => {}
-                Err(ConnectionError::Server(error)) if error.code == CANNOT_READ => {
-                    let place = format!("{} at {}", position.file, position.position);
-                    let problem = error.message.trim_end_matches('.');
-                    return Err(OpenError::Lost(format!(
-                        "changes since {place} are missing, because the server says: {problem}: {REMEDY}"
-                    )));
+        let finding = Proof::of(position).map_or(Finding::Fits, |proof| proof.finding(facts, position));
+        let difference = match finding {
+            Finding::Fits => None,
+            Finding::Depends(landmark) => (!has_event(settings, &landmark).await?).then_some(WENT_BACK),
+            Finding::Differs(reason) => Some(reason),
+        };
+        if let Some(reason) = difference {
+            return Err(OpenError::Lost(diverged(position, reason)));
+        }
+        let dump = Dump::follow(settings, &position.place(), gtids).await.map_err(|error| {
+            match error.unreadable() {
+                Some(problem) if UNKNOWN_GTIDS.iter().any(|words| problem.contains(words)) => {
+                    OpenError::Lost(diverged(position, BEHIND))
                 }
-                Err(error) => return Err(error.into()),
+                Some(problem) => OpenError::Lost(format!(
+                    "changes since {} at {} are missing, because the server says: {problem}: {REMEDY}",
+                    position.file, position.position
+                )),
+                None => OpenError::Other(error.for_task(settings)),
             }
-        }
-        Ok(log)
+        })?;
+        let (settings, lookahead) = (Arc::clone(settings), Lookahead::new(HELD_BYTES_MAX));
+        Ok(Self { settings, dump, heard: Instant::now(), lookahead, released: None, again: None })
     }
 
-    /// The next event with its size; none if none comes in time.
-    pub(super) async fn next(&mut self, wait: Duration) -> Result<Option<(Header, Event, usize)>, TaskError> {
-        if let Some((header, event)) = self.events.pop_front() {
-            return Ok(Some((header, event, header.length as usize)));
-        }
-        match tokio::time::timeout(wait, self.receive()).await {
-            Ok(received) => received.map_err(|error| self.failure(error))?,
-            Err(_) if self.heard.elapsed() > SILENCE_MAX => {
-                let cause = "the server has been silent for a minute".to_owned();
-                return Err(TaskError::Again { cause, after: Duration::ZERO });
+    /// The next event; none if none comes in time. A dropped future loses nothing.
+    pub(super) async fn next(&mut self, wait: Duration) -> Result<Option<(Header, Event)>, TaskError> {
+        let deadline = Instant::now() + wait;
+        loop {
+            match &mut self.released {
+                Some(Release::Transaction(replay)) if !replay.is_done() => {
+                    return match replay.next() {
+                        Some(event) => Ok(Some(event)),
+                        None => Box::pin(read_again(replay, &mut self.again, &self.settings)).await.map(Some),
+                    };
+                }
+                Some(Release::Unprepared(..)) => {
+                    Box::pin(self.find_prepared()).await?;
+                    continue;
+                }
+                _ => {}
             }
-            Err(_) => return Ok(None),
+            match self.released.take() {
+                Some(Release::Event(header, event)) => return Ok(Some((header, event))),
+                Some(_) => (self.again, self.heard) = (None, Instant::now()),
+                None if Instant::now() > deadline + GRACE => return Ok(None),
+                None => {}
+            }
+            let Ok(received) = tokio::time::timeout_at(deadline, self.dump.next()).await else {
+                if self.heard.elapsed() > SILENCE_MAX {
+                    let cause = "the server has been silent for a minute".to_owned();
+                    return Err(TaskError::Again { cause, after: Duration::ZERO });
+                }
+                return Ok(None);
+            };
+            let received = received.map_err(|error| error.for_task(&self.settings))?;
+            let (header, event) = received.ok_or_else(ConnectionError::closed)?;
+            self.heard = Instant::now();
+            self.released = self.lookahead.handle(header, event);
         }
-        Ok(self.events.pop_front().map(|(header, event)| (header, event, header.length as usize)))
     }
 
-    /// Receives an event; a compressed transaction brings several. A dropped future loses nothing.
-    async fn receive(&mut self) -> Result<(), ConnectionError> {
-        let bytes = self.connection.event().await?;
-        self.heard = Instant::now();
-        match self.decoder.decode(&bytes)? {
-            (header, Event::Transaction(events)) => {
-                // They have no place of their own in the file.
-                let within = |(inner, event): (Header, Event)| {
-                    (Header { end: header.end, length: header.length, ..inner }, event)
-                };
-                self.events.extend(events.into_iter().map(within));
+    /// Searches the log backwards, file by file, for the XA transaction that was just committed.
+    async fn find_prepared(&mut self) -> Result<(), TaskError> {
+        let Some(Release::Unprepared(xid, header, event)) = &self.released else { return Ok(()) };
+        let commit =
+            LogPlace { file: self.lookahead.file().clone(), position: header.start().unwrap_or_default() };
+        let files = catalog::files(&mut catalog::connect(&self.settings).await?).await?;
+        for (file, _) in files.iter().rev().skip_while(|(file, _)| *file != *commit.file) {
+            if self.lookahead.has_prepared(xid) {
+                break;
             }
-            event => self.events.push_back(event),
+            let earlier = prepared_in(&self.settings, file, &commit).await;
+            self.lookahead.adopt(earlier.map_err(|error| error.for_task(&self.settings))?);
         }
+        self.released = if self.lookahead.has_prepared(xid) {
+            self.lookahead.handle(*header, event.clone())
+        } else {
+            let text = format!(
+                "the XA transaction {xid} was committed, but the log lacks its rows, as after a purge or a crash, so any \
+                 captured table may lack changes: empty their copies, and reset the connector's offsets"
+            );
+            self.settings.warnings.incident("xa", text);
+            Some(Release::Event(*header, event.clone()))
+        };
         Ok(())
     }
+}
 
-    fn failure(&self, error: ConnectionError) -> TaskError {
-        match error {
-            ConnectionError::Server(server) if matches!(server.code, CANNOT_READ | SAME_ID) => {
-                let problem = server.message.trim_end_matches('.');
-                let remedy = if problem.contains("server_id") {
-                    format!(
-                        "another client has the number {}: give each connector its own database.server.id",
-                        self.server_id
-                    )
-                } else {
-                    REMEDY.to_owned()
-                };
-                TaskError::Stop(format!("the server cannot send its log: {problem}: {remedy}"))
-            }
-            other => other.into(),
+/// The transactions that a file prepares and does not end before `commit`.
+async fn prepared_in(settings: &Settings, file: &str, commit: &LogPlace) -> Result<Lookahead, DumpError> {
+    let mut dump = Dump::visit(settings, &LogPlace { file: file.into(), position: FILE_START }).await?;
+    let mut lookahead = Lookahead::new(0);
+    while let Some((header, event)) = dump.next().await? {
+        let is_next_file = matches!(&event, Event::Rotate { file: next, .. } if *next != *file);
+        if is_next_file || commit.file == *file && header.end > commit.position {
+            return Ok(lookahead);
         }
+        lookahead.handle(header, event);
+    }
+    Err(ConnectionError::closed().into())
+}
+
+/// The next event of a transaction that was not kept.
+async fn read_again(
+    replay: &mut Replay,
+    again: &mut Option<Dump>,
+    settings: &Settings,
+) -> Result<(Header, Event), TaskError> {
+    let failed = |error: DumpError| error.for_task(settings);
+    let place = replay.place();
+    let dump = match again {
+        Some(dump) => dump,
+        None => again.insert(Dump::visit(settings, &place).await.map_err(failed)?),
+    };
+    loop {
+        let (header, event) = dump.next().await.map_err(failed)?.ok_or_else(ConnectionError::closed)?;
+        if header.end != 0 && !matches!(event, Event::Format | Event::Heartbeat) {
+            return replay.pass(header, event).ok_or_else(|| {
+                let cause = format!(
+                    "the server has sent two different transactions for {} at {}",
+                    place.file, place.position
+                );
+                TaskError::Again { cause, after: Duration::ZERO }
+            });
+        }
+    }
+}
+
+/// The header of the first event of the file at this place; none if no event begins there.
+async fn header_at(settings: &Settings, place: &LogPlace) -> Result<Option<Header>, TaskError> {
+    let read = async {
+        let mut dump = Dump::visit(settings, place).await?;
+        while let Some((header, _)) = dump.next().await? {
+            if header.start().is_some_and(|start| start >= place.position) {
+                return Ok(Some(header));
+            }
+        }
+        Ok::<_, DumpError>(None)
+    };
+    match read.await {
+        Err(error) if error.unreadable().is_some() || matches!(error, DumpError::Decode(_)) => Ok(None),
+        read => read.map_err(|error| error.for_task(settings)),
+    }
+}
+
+async fn has_event(settings: &Settings, landmark: &Landmark) -> Result<bool, TaskError> {
+    let is_same = |header: Header| {
+        header.seconds == landmark.seconds && header.start() == Some(landmark.place.position)
+    };
+    Ok(header_at(settings, &landmark.place).await?.is_some_and(is_same))
+}
+
+/// The proof for a place that no event has led to: the first event of its file. Only a user who may read the log gets one.
+pub(super) async fn prove(
+    settings: &Settings,
+    facts: &ServerFacts,
+    place: LogPlace,
+) -> Result<Proof, TaskError> {
+    let first = LogPlace { file: place.file, position: FILE_START };
+    let header = header_at(settings, &first).await?;
+    let landmark =
+        header.map(|header| Landmark { place: first, seconds: header.seconds, size: place.position });
+    Ok(Proof { server: facts.identity.clone(), landmark })
+}
+
+impl From<TaskError> for OpenError {
+    fn from(error: TaskError) -> Self {
+        Self::Other(error)
     }
 }
 
@@ -144,75 +239,5 @@ impl From<OpenError> for TaskError {
             OpenError::Lost(sentence) => Self::Stop(sentence),
             OpenError::Other(error) => error,
         }
-    }
-}
-
-/// What the server must know of us before it sends its log. The names with `source` are those of MySQL from 8.4 on.
-fn session(product: Product, gtids: Option<&GtidSet>) -> String {
-    let heartbeat = HEARTBEAT.as_nanos();
-    let mut statement = format!(
-        "SET @master_binlog_checksum=@@global.binlog_checksum, @source_binlog_checksum=@@global.binlog_checksum, \
-         @master_heartbeat_period={heartbeat}, @source_heartbeat_period={heartbeat}"
-    );
-    if product == Product::MariaDb {
-        statement.push_str(", @mariadb_slave_capability=4");
-        if let Some(gtids) = gtids {
-            let state = literal(&gtids.to_string());
-            statement.push_str(&format!(
-                ", @slave_connect_state={state}, @slave_gtid_strict_mode=0, @slave_gtid_ignore_duplicates=0"
-            ));
-        }
-    }
-    statement
-}
-
-fn command(settings: &Settings, position: &Position, gtids: Option<&GtidSet>) -> Vec<u8> {
-    let (product, server_id) = (settings.product, settings.server_id);
-    let mut bytes = Vec::new();
-    match gtids {
-        Some(gtids) if product == Product::MySql => {
-            let gtids = gtids.encode();
-            bytes.push(DUMP_GTID);
-            bytes.extend_from_slice(&0_u16.to_le_bytes());
-            bytes.extend_from_slice(&server_id.to_le_bytes());
-            // The transactions alone count, not a file.
-            bytes.extend_from_slice(&0_u32.to_le_bytes());
-            bytes.extend_from_slice(&4_u64.to_le_bytes());
-            bytes.extend_from_slice(&u32::try_from(gtids.len()).unwrap_or_default().to_le_bytes());
-            bytes.extend_from_slice(&gtids);
-        }
-        _ => {
-            let (file, place) = if gtids.is_some() { ("", 4) } else { (&*position.file, position.position) };
-            let asks = product == Product::MariaDb && settings.has_queries;
-            bytes.push(DUMP);
-            bytes.extend_from_slice(&u32::try_from(place).unwrap_or(u32::MAX).to_le_bytes());
-            bytes.extend_from_slice(&if asks { SEND_ANNOTATIONS } else { 0 }.to_le_bytes());
-            bytes.extend_from_slice(&server_id.to_le_bytes());
-            bytes.extend_from_slice(file.as_bytes());
-        }
-    }
-    bytes
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::settings::test_settings;
-    use super::*;
-
-    #[test]
-    fn gtids_replace_file_and_position() {
-        let position = Position { file: "bin.000002".into(), position: 300, ..Position::default() };
-        let command = |product, gtids| {
-            let settings = test_settings(product, &[("database.server.id", "7")]);
-            command(&settings, &position, gtids)
-        };
-        let by_file = b"\x12\x2C\x01\0\0\0\0\x07\0\0\0bin.000002";
-        assert_eq!(command(Product::MySql, None), by_file);
-        let gtids = GtidSet::read("0-1-5", Product::MariaDb).unwrap();
-        assert_eq!(command(Product::MariaDb, Some(&gtids)), b"\x12\x04\0\0\0\0\0\x07\0\0\0");
-        assert!(session(Product::MariaDb, Some(&gtids)).contains("@slave_connect_state='0-1-5'"));
-        let gtids = GtidSet::read("e2e3434e-fe4e-11f1-aeb8-02fc00000001:1-5", Product::MySql).unwrap();
-        let bytes = command(Product::MySql, Some(&gtids));
-        assert_eq!((bytes[0], bytes.len(), bytes[19]), (DUMP_GTID, 23 + 48, 48));
     }
 }

@@ -1,7 +1,11 @@
 //! Changes of tables in MySQL and MariaDB, as Debezium writes them.
 //!
-//! [`Connection`](connection::Connection) is the shell. All else is pure: [`binlog`] decodes the events of the log, and [`Stream`] makes
-//! records of them. The log itself names the columns; the catalogue adds defaults. The `history` of structures is only for Debezium.
+//! [`BinlogSource`] is the shell, with `catalog`, `dump` and `log`. All else is pure: [`binlog`] decodes the events of the log,
+//! `lookahead` drops those that the server has undone, and [`Stream`] makes records of the rest. The log itself names the columns; the
+//! catalogue adds defaults. The `history` of structures is only for Debezium.
+//!
+//! What cannot become a right event is a warning: `inspection` names such servers and tables, `inventory` the statements that change
+//! rows without events, and [`Table`] the values.
 //!
 //! # Where events differ from Debezium's
 //!
@@ -10,6 +14,10 @@
 //! - JSON columns of MariaDB are text without a name of their own, as the server keeps them. Debezium gives them one if it has seen
 //!   the statement that created the table.
 //! - Columns in changes of the structure are those of `SHOW CREATE TABLE`, with the lengths that the server adds to integers.
+//! - Rows that the server has undone have no events, and those of XA transactions come at `XA COMMIT`.
+//! - The YEAR 0000 is 0. Debezium writes 1900.
+//! - Old versions of rows, hidden columns and sequences of MariaDB have no events.
+//! - A TIMESTAMP in a key has all digits of its column in snapshots, too.
 
 pub mod binlog;
 mod catalog;
@@ -19,15 +27,21 @@ mod column_type;
 pub mod connection;
 mod datum;
 mod definition;
+mod dump;
+mod effect;
 mod event;
 mod gtids;
 mod history;
 mod incremental;
+mod inspection;
+mod inventory;
 mod keys;
 mod log;
+mod lookahead;
 mod password;
 mod position;
 mod progress;
+mod proof;
 mod reread;
 mod schemas;
 mod settings;
@@ -54,6 +68,7 @@ pub use keys::{needs_java, without_effect};
 pub use position::Position;
 pub use settings::{BigintMode, LockingMode, Settings, SnapshotMode};
 pub use source::BinlogSource;
+pub use statement::Names;
 #[cfg(feature = "jdbc")]
 pub(crate) use statement::{literal, quoted};
 pub use stream::{Outcome, Stream, StreamError};
@@ -99,22 +114,36 @@ impl Product {
 pub const MYSQL: BuiltIn = BuiltIn {
     class: keys::MYSQL_CLASS,
     start: StartTask::Source(|context| start_task(Product::MySql, context)),
-    checks: Checks::NONE,
+    checks: Checks { inspect: Some(|context| inspect(Product::MySql, context)), ..CHECKS },
 };
 
 /// The connector for MariaDB as the runtime starts it.
 pub const MARIADB: BuiltIn = BuiltIn {
     class: keys::MARIADB_CLASS,
     start: StartTask::Source(|context| start_task(Product::MariaDb, context)),
-    checks: Checks::NONE,
+    checks: Checks { inspect: Some(|context| inspect(Product::MariaDb, context)), ..CHECKS },
 };
+
+const CHECKS: Checks = Checks {
+    without_effect: |values| without_effect(values).into_iter().map(str::to_owned).collect(),
+    ..Checks::NONE
+};
+
+fn read_settings(product: Product, context: &TaskContext) -> Result<Settings, TaskError> {
+    let settings = Settings::read(&context.settings, product).map_err(|errors| {
+        let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
+        TaskError::Stop(errors.join("; "))
+    })?;
+    Ok(Settings { warnings: context.warnings.clone(), ..settings })
+}
+
+fn inspect(product: Product, context: TaskContext) -> Work<'static, ()> {
+    Box::pin(async move { source::inspect(read_settings(product, &context)?).await })
+}
 
 fn start_task(product: Product, context: TaskContext) -> Work<'static, Box<dyn Source>> {
     Box::pin(async move {
-        let settings = Settings::read(&context.settings, product).map_err(|errors| {
-            let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
-            TaskError::Stop(errors.join("; "))
-        })?;
+        let settings = read_settings(product, &context)?;
         let server = Value::from(settings.events.prefix.clone());
         let stored = context.offsets.iter().find(|(partition, _)| partition.get("server") == Some(&server));
         let stored = stored.map(|(_, offset)| offset);

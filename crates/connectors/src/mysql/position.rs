@@ -3,6 +3,7 @@
 use bytestring::ByteString;
 use ottla_connect_data::{SourceOffset, Value};
 
+use super::chunk::LogPlace;
 use crate::debezium::{Counted, Requests};
 
 /// The position behind a record. Debezium goes on from it, and we from Debezium's.
@@ -27,6 +28,10 @@ pub struct Position {
     pub server: u32,
     /// `snapshot`: whether a snapshot runs.
     pub is_snapshot: bool,
+    /// `ottla.copied`: whether that snapshot, or one that broke off before it, has sent rows.
+    pub has_copied: bool,
+    /// `ottla.log`: the server that was read, and an event of its log.
+    pub proof: Option<ByteString>,
     /// The transaction whose events are counted.
     pub counted: Counted,
     /// The tables that users want to be read again.
@@ -54,9 +59,15 @@ impl Position {
             is_partial: number("ottla.row") != number("row"),
             server: u32::try_from(unsigned("server_id")).unwrap_or_default(),
             is_snapshot: has_snapshot && !is_true("snapshot_completed"),
+            has_copied: is_true("ottla.copied"),
+            proof: text("ottla.log").map(Into::into),
             counted: Counted::read(offset),
             requests: Requests::read(offset),
         }
+    }
+
+    pub(super) fn place(&self) -> LogPlace {
+        LogPlace { file: self.file.clone(), position: self.position }
     }
 
     /// The offset to store.
@@ -77,8 +88,10 @@ impl Position {
         add("ottla.row", unless_zero(self.rows));
         add("server_id", unless_zero(self.server.into()));
         add("event", unless_zero(self.events));
+        add("ottla.log", self.proof.clone().into());
         if self.is_snapshot {
             add("snapshot", "INITIAL".into());
+            add("ottla.copied", self.has_copied.then_some(true).into());
         }
         self.counted.write(&mut fields);
         self.requests.write(&mut fields);

@@ -6,6 +6,7 @@ use super::Product;
 use super::binlog::{Header, LogGtid};
 use super::gtids::GtidSet;
 use super::position::Position;
+use super::proof::{Landmark, Proof};
 use crate::debezium::Timestamp;
 
 /// The place of the event at hand. Its rules are Debezium's, so that each can go on where the other stopped.
@@ -30,6 +31,8 @@ pub(super) struct Progress {
     /// The time of the event before, or of the transaction if it has a number.
     pub(super) time: Option<Timestamp>,
     pub(super) is_in_transaction: bool,
+    /// The server that is read: its identity in proofs, and its `server_id`.
+    pub(super) reads: Option<(ByteString, u32)>,
 }
 
 impl Progress {
@@ -46,6 +49,7 @@ impl Progress {
             query: None,
             time: None,
             is_in_transaction: false,
+            reads: None,
         }
     }
 
@@ -54,12 +58,29 @@ impl Progress {
         self.position.server = header.server;
         let Some(start) = header.start() else { return };
         self.start = start;
-        self.end = header.end.into();
+        self.end = header.end;
+        if header.is_gtid() {
+            self.prove(header);
+        }
         if !self.is_in_transaction {
             self.position.position = self.end;
             self.position.rows = 0;
             self.position.events = 0;
         }
+    }
+
+    /// Takes the first event of a file. Without numbers of transactions, only this event tells which file a position means.
+    pub(super) fn begin_file(&mut self, header: &Header) {
+        if self.position.gtids.is_none() && header.start().is_some() {
+            self.prove(header);
+        }
+    }
+
+    fn prove(&mut self, header: &Header) {
+        let Some((server, id)) = &self.reads else { return };
+        let is_needed = self.position.gtids.is_none() || header.server == *id;
+        let landmark = Landmark::of(self.position.file.clone(), header).filter(|_| is_needed);
+        self.position.proof = Some(Proof { server: server.clone(), landmark }.to_string().into());
     }
 
     /// Another file follows.

@@ -60,7 +60,8 @@ impl BinlogSource {
             Ok(step) => Ok(Some(step)),
             Err(Refusal::Task(error)) => Err(error),
             Err(Refusal::Table(problem)) => {
-                tracing::warn!(table = %request.name, "the table is not read again: {problem}");
+                let text = format!("{} is not read again: {problem}", request.name);
+                self.settings.warnings.incident(format!("signal:{}", request.name), text);
                 self.rereading = None;
                 self.queries.query("ROLLBACK").await?;
                 if let Phase::Streaming(streaming) = &mut self.phase {
@@ -133,10 +134,7 @@ impl BinlogSource {
         let rows = self.queries.query(&table.statement(request, &before, size.rows)).await?;
         let until = match seen {
             Seen::Until(place) => place,
-            Seen::All => {
-                let end = catalog::position(&mut self.queries, self.settings.product).await?;
-                LogPlace { file: end.file, position: end.position }
-            }
+            Seen::All => catalog::position(&mut self.queries, self.settings.product).await?.place(),
         };
         self.queries.query("COMMIT").await?;
         let bytes = rows.iter().flatten().flatten().map(|value| value.len()).sum();
@@ -224,15 +222,7 @@ async fn begin(
     queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
     if settings.product == Product::MariaDb {
         queries.query(BEGIN).await?;
-        let rows = queries.query("SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
-        let value = |name: &str| {
-            let row = rows.iter().find(|row| text(row, 0).eq_ignore_ascii_case(name));
-            row.map(|row| text(row, 1)).unwrap_or_default()
-        };
-        let place = LogPlace {
-            file: value("binlog_snapshot_file").into(),
-            position: value("binlog_snapshot_position").parse().unwrap_or_default(),
-        };
+        let place = catalog::seen_place(queries).await?;
         let sees_all = stream.committed.as_ref().is_none_or(|committed| place.has_reached(committed));
         return Ok(sees_all.then_some(Seen::Until(place)));
     }

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_connect_core::Warnings;
 use ottla_connect_data::topics::Settings as Configuration;
 
 use super::Product;
+use super::binlog::json::JsonFormat;
 use super::connection::{Address, MariaDbSslMode, SslMode, TlsFiles};
 use super::history::HistorySettings;
 use super::value::Modes;
@@ -19,6 +21,10 @@ use crate::debezium::{EventSettings, SettingError, SignalSettings, TimeMode};
 pub struct Settings {
     /// The kind of database.
     pub product: Product,
+    /// The name of the connector.
+    pub name: String,
+    /// Where the task names what it cannot handle rightly.
+    pub warnings: Warnings,
     /// Where the database is.
     pub address: Address,
     /// `database.server.id`: what the server takes us for. No other reader of its log may have the same number.
@@ -37,6 +43,10 @@ pub struct Settings {
     pub has_queries: bool,
     /// How values are written.
     pub modes: Modes,
+    /// `ottla.json.format`
+    pub json: JsonFormat,
+    /// Whether `TRUNCATE` has no event, although the user has not asked for that.
+    pub(super) skips_truncates_by_default: bool,
     /// What events look like.
     pub events: EventSettings,
     /// How users ask for something while the connector runs.
@@ -118,14 +128,16 @@ impl Settings {
 
     /// Whether the lists include a table.
     pub(super) fn wants_table(&self, database: &str, table: &str) -> bool {
-        !is_internal(database)
-            && self.wanted.databases.wants(database)
-            && self.wanted.tables.wants(&format!("{database}.{table}"))
+        self.wants_database(database) && self.wanted.tables.wants(&format!("{database}.{table}"))
+    }
+
+    pub(super) fn wants_database(&self, database: &str) -> bool {
+        !is_internal(database) && self.wanted.databases.wants(database)
     }
 }
 
 /// The servers' own databases.
-fn is_internal(database: &str) -> bool {
+pub(super) fn is_internal(database: &str) -> bool {
     ["mysql", "information_schema", "performance_schema", "sys"]
         .iter()
         .any(|name| name.eq_ignore_ascii_case(database))
@@ -134,6 +146,8 @@ fn is_internal(database: &str) -> bool {
 fn settings(keys: &mut SettingsReader<'_>, product: Product) -> Settings {
     Settings {
         product,
+        name: keys.text("name", "NAME"),
+        warnings: Warnings::default(),
         address: address(keys, product),
         server_id: server_id(keys),
         snapshot: keys.choice("snapshot.mode"),
@@ -143,6 +157,8 @@ fn settings(keys: &mut SettingsReader<'_>, product: Product) -> Settings {
         has_structure_changes: keys.parsed("include.schema.changes", true),
         has_queries: keys.parsed("include.query", false),
         modes: modes(keys),
+        json: keys.choice("ottla.json.format"),
+        skips_truncates_by_default: keys.optional("skipped.operations").is_none(),
         events: keys.events(),
         signals: keys.signals(),
         history: history(keys),

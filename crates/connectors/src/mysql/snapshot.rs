@@ -164,6 +164,7 @@ impl Snapshot {
         now: Timestamp,
     ) -> Result<SourceRecord, TableError> {
         let values = table.copied_values(row, &self.settings)?;
+        self.progress.position.has_copied = true;
         self.progress.position.seconds = Some(now.seconds());
         let change = read_row(&table.events, &values);
         let whence = Whence { database: &table.database, table: Some(&table.name), snapshot, time: now };

@@ -8,16 +8,20 @@ use bytestring::ByteString;
 use ottla_connect_core::{TaskError, Topics};
 use ottla_connect_data::{SourceOffset, SourceRecord};
 
-use super::catalog;
+use super::Product;
+use super::catalog::{self, NO_RIGHTS, NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, refused};
 use super::connection::{Connection, ConnectionError};
 use super::gtids::GtidSet;
 use super::history::HistoryTopic;
-use super::log::{Log, OpenError};
+use super::inspection;
+use super::inventory::{Inventory, Listing};
+use super::log::{Log, OpenError, prove};
 use super::position::Position;
+use super::proof::Proof;
 use super::reread::{Rereading, captured};
 use super::settings::{LockingMode, Settings, SnapshotMode};
 use super::snapshot::{Snapshot, SnapshotTable, select_statement};
-use super::start::{Plan, ServerFacts, grant};
+use super::start::{Plan, ServerFacts, cause};
 use super::statement::{TableName, quoted};
 use super::stream::{Outcome, Stream, StreamError};
 use super::table::{Table, TableError};
@@ -45,14 +49,15 @@ pub(super) enum Phase {
     /// Tables are copied, the first of them now.
     Copying(Box<Copying>),
     Streaming(Box<Streaming>),
-    /// `snapshot.mode=initial_only` has nothing more to do.
-    Done,
+    /// `snapshot.mode=initial_only` has nothing more to do, but to store this position.
+    Done(Option<Box<Position>>),
 }
 
 pub(super) struct Copying {
     snapshot: Snapshot,
     tables: VecDeque<(SnapshotTable, Arc<Table>)>,
     start: Position,
+    listing: Listing,
     /// Keeps others from writing, with `snapshot.locking.mode=extended`.
     lock: Option<Connection>,
 }
@@ -70,11 +75,40 @@ pub(super) struct Streaming {
 /// The pause until a table can be read again.
 const REREAD_PAUSE: Duration = Duration::from_millis(20);
 
-/// Errors of the server.
+/// MySQL logs a transaction before others see it, and does not tell when they do. It is soon.
+const VISIBLE_AFTER: Duration = Duration::from_secs(1);
+
+/// The server's number for a lock that it did not get in time.
 const LOCK_TIMEOUT: u16 = 1205;
-const NO_SELECT: u16 = 1142;
-/// Missing rights: to a database, to log in, to do something with the server.
-const NO_RIGHTS: [u16; 3] = [1044, 1045, 1227];
+/// And for a table that is newer than the transaction that reads it.
+const REBUILT: u16 = 1412;
+
+/// Looks at the server and its tables as a task does at its start.
+pub(super) async fn inspect(settings: Settings) -> Result<(), TaskError> {
+    let settings = Arc::new(settings);
+    let mut queries = catalog::connect(&settings).await?;
+    let facts = catalog::facts(&mut queries).await.map_err(|error| refused(error, &settings))?;
+    facts.check(settings.product).map_err(TaskError::Stop)?;
+    let listing = list(&mut queries, &settings, &facts).await?;
+    if settings.snapshot != SnapshotMode::InitialOnly {
+        prove(&settings, &facts, listing.read_at).await?;
+    }
+    Ok(())
+}
+
+/// Reads the definitions of the captured tables, and warns of what is wrong with them.
+async fn list(
+    queries: &mut Connection,
+    settings: &Arc<Settings>,
+    facts: &ServerFacts,
+) -> Result<Listing, TaskError> {
+    let listing = catalog::listing(queries, settings).await?;
+    if settings.snapshot != SnapshotMode::InitialOnly {
+        inspection::server(settings, facts, &catalog::log_filter(queries).await?, &listing);
+    }
+    Inventory::new(Arc::clone(settings)).list(&listing, facts);
+    Ok(listing)
+}
 
 impl BinlogSource {
     /// Connects, and begins where the stored offset ends.
@@ -89,8 +123,8 @@ impl BinlogSource {
         topics: Option<Arc<dyn Topics>>,
     ) -> Result<Self, TaskError> {
         let settings = Arc::new(settings);
-        let mut queries = Connection::open(&settings.address).await?;
-        let facts = catalog::facts(&mut queries, &settings).await;
+        let mut queries = catalog::connect(&settings).await?;
+        let facts = catalog::facts(&mut queries).await;
         let facts = facts.map_err(|error| refused(error, &settings))?;
         let stored = stored.map(Position::read);
         let plan = facts.plan(&settings, stored.as_ref()).map_err(TaskError::Stop)?;
@@ -101,26 +135,34 @@ impl BinlogSource {
             history: HistoryTopic::new(settings.history.as_ref()),
             settings,
             queries,
-            phase: Phase::Done,
+            phase: Phase::Done(None),
             facts,
             run_id: run_id.to_owned(),
             ready: Vec::new(),
             signals,
             rereading: None,
         };
+        let stored = Position { requests: requests.clone(), ..stored.unwrap_or_default() };
         match plan {
-            Plan::Snapshot { has_rows } => source.snapshot(has_rows, requests).await?,
-            Plan::FromBeginning => source.stream(Position { requests, ..source.beginning() }).await?,
-            Plan::GoOn => match source
-                .stream(Position { requests: requests.clone(), ..stored.unwrap_or_default() })
-                .await
-            {
+            Plan::Snapshot { has_rows } => {
+                let broken_off = Some(stored).filter(|stored| stored.is_snapshot && stored.has_copied);
+                Box::pin(source.snapshot(has_rows, requests, broken_off)).await?;
+            }
+            Plan::FromBeginning => {
+                Box::pin(source.stream(Position { requests, ..source.beginning() }, None)).await?
+            }
+            Plan::GoOn => match Box::pin(source.stream(stored, None)).await {
                 Err(OpenError::Lost(sentence)) if source.settings.snapshot == SnapshotMode::WhenNeeded => {
-                    tracing::warn!(sentence, "reads all tables again");
-                    source.snapshot(true, requests).await?;
+                    source.report_gap(&sentence);
+                    Box::pin(source.snapshot(true, requests, None)).await?;
                 }
                 streamed => streamed?,
             },
+            Plan::Recover(sentence) => {
+                source.report_gap(&sentence);
+                Box::pin(source.snapshot(true, requests, None)).await?;
+            }
+            Plan::Done => {}
         }
         Ok(source)
     }
@@ -148,7 +190,11 @@ impl BinlogSource {
 
     /// A position to store although no table changed. The server deletes its log by itself, so a quiet connector must not stay behind.
     pub fn idle_offset(&mut self) -> Option<SourceOffset> {
-        let Phase::Streaming(streaming) = &mut self.phase else { return None };
+        let streaming = match &mut self.phase {
+            Phase::Streaming(streaming) => streaming,
+            Phase::Done(position) => return position.take().map(|position| position.write()),
+            Phase::Copying(_) => return None,
+        };
         if streaming.stored.is_some_and(|stored| stored.elapsed() < IDLE) {
             return None;
         }
@@ -159,40 +205,98 @@ impl BinlogSource {
 
     /// The first event that the server still has.
     fn beginning(&self) -> Position {
-        let file = self.facts.files.first().map(|file| file.as_str().into()).unwrap_or_default();
+        let file = self.facts.files.first().map(|(file, _)| file.as_str().into()).unwrap_or_default();
         let gtids = self.facts.purged.as_ref().filter(|gtids| !gtids.is_empty());
         let gtids = gtids.map(|gtids| gtids.to_string().into());
         Position { file, position: 4, gtids, ..Position::default() }
     }
 
-    async fn snapshot(&mut self, has_rows: bool, requests: Requests) -> Result<(), TaskError> {
-        let settings = Arc::clone(&self.settings);
-        let names = catalog::tables(&mut self.queries, &settings).await?;
-        let lock = match settings.locking {
-            LockingMode::None => None,
-            LockingMode::Minimal | LockingMode::Extended => Some(lock(&settings, &names).await?),
+    /// A snapshot tells the rows that exist, and not those that are gone.
+    fn report_gap(&self, sentence: &str) {
+        let text = format!(
+            "{}. All captured tables were read again, but their topics keep rows that the server does not have any more: to remove \
+             these from copies, empty the copies and reset the connector's offsets",
+            cause(sentence)
+        );
+        self.settings.warnings.incident("gap", text);
+    }
+
+    /// Opens the transaction of a snapshot. Returns a position behind which the log has all that the transaction does not see.
+    async fn begin(&mut self) -> Result<(Position, Option<Connection>), TaskError> {
+        const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
+        let (settings, queries) = (&self.settings, &mut self.queries);
+        queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
+        if settings.locking != LockingMode::None {
+            let lock = lock(settings, &catalog::tables(queries, settings).await?).await?;
+            let position = catalog::position(queries, settings.product).await?;
+            queries.query(BEGIN).await?;
+            return Ok((position, Some(lock)));
+        }
+        if settings.product == Product::MariaDb {
+            queries.query(BEGIN).await?;
+            return Ok((catalog::seen_position(queries).await?, None));
+        }
+        // What is committed from here to the snapshot comes twice.
+        let position = self.facts.counted(catalog::position(queries, settings.product).await?, settings);
+        if position.gtids.is_none() {
+            tokio::time::sleep(VISIBLE_AFTER).await;
+        }
+        queries.query(BEGIN).await?;
+        Ok((position, None))
+    }
+
+    /// The position of a snapshot that broke off, if streaming can go on there. Only the log has the deletions of rows that it sent.
+    async fn resumable(&mut self, position: Position) -> Result<Option<Position>, TaskError> {
+        let position = Position { is_snapshot: false, ..self.facts.counted(position, &self.settings) };
+        let opened = match self.facts.loss(&position, &self.settings) {
+            _ if self.settings.snapshot == SnapshotMode::InitialOnly => {
+                Err(OpenError::Lost("the first snapshot broke off".to_owned()))
+            }
+            Some(loss) => Err(OpenError::Lost(loss)),
+            None => Log::open(&self.settings, &self.facts, &position, self.done(&position)?.as_ref()).await,
         };
-        self.queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
-        self.queries.query("START TRANSACTION WITH CONSISTENT SNAPSHOT").await?;
-        let start =
-            self.facts.counted(catalog::position(&mut self.queries, settings.product).await?, &settings);
-        let start = Position { requests, ..start };
-        let tables = catalog::definitions(&mut self.queries, &names).await;
-        let tables = tables.map_err(|error| refused(error, &settings))?;
+        match opened {
+            Ok(_) => return Ok(Some(position)),
+            Err(OpenError::Lost(sentence)) => self.report_gap(&sentence),
+            Err(OpenError::Other(error)) => return Err(error),
+        }
+        Ok(None)
+    }
+
+    /// `broken_off` is the position of an earlier snapshot that has sent rows.
+    async fn snapshot(
+        &mut self,
+        has_rows: bool,
+        requests: Requests,
+        broken_off: Option<Position>,
+    ) -> Result<(), TaskError> {
+        let settings = Arc::clone(&self.settings);
+        let has_copied = broken_off.is_some();
+        let resumed = match broken_off {
+            Some(position) => Box::pin(self.resumable(position)).await?,
+            None => None,
+        };
+        let (position, lock) = self.begin().await?;
+        let listing = list(&mut self.queries, &settings, &self.facts).await?;
+        let tables = listing.tables.clone();
         let (variables, databases) = catalog::databases(&mut self.queries, &tables).await?;
         let lock = lock.filter(|_| settings.locking == LockingMode::Extended);
+        let mut start = resumed.unwrap_or_else(|| self.facts.counted(position, &settings));
+        if start.proof.is_none() && settings.snapshot != SnapshotMode::InitialOnly {
+            start.proof = Some(prove(&settings, &self.facts, start.place()).await?.to_string().into());
+        }
+        let start = Position { requests, has_copied, ..start };
         let mut snapshot = Snapshot::new(Arc::clone(&settings), &self.run_id, start.clone());
         self.ready.extend(snapshot.structure(variables, &databases, &tables, has_rows, now()));
-        self.history.append(&std::mem::take(&mut snapshot.history)).await?;
+        self.history.append(&std::mem::take(&mut snapshot.history), &settings.warnings).await?;
         let wants_rows = |table: &SnapshotTable| {
             let (database, name) = &table.name;
             has_rows && settings.wanted.snapshots.wants(&format!("{database}.{name}"))
         };
         let with_schemas = |table: SnapshotTable| {
             let made = Table::of_definition([&table.name.0, &table.name.1], &table.definition, &settings);
-            for column in made.left_out(table.definition.columns.iter().map(|column| &column.name)) {
-                let table = made.full_name();
-                tracing::warn!(table, %column, "events lack this column, since its type is unknown");
+            if made.events.key_places().is_empty() {
+                inspection::repetitions(&settings, &table, &start);
             }
             (table, Arc::new(made))
         };
@@ -200,7 +304,7 @@ impl BinlogSource {
         if let Some((first, _)) = tables.front() {
             select(&mut self.queries, first, &settings).await?;
         }
-        self.phase = Phase::Copying(Box::new(Copying { snapshot, tables, start, lock }));
+        self.phase = Phase::Copying(Box::new(Copying { snapshot, tables, start, listing, lock }));
         Ok(())
     }
 
@@ -222,36 +326,53 @@ impl BinlogSource {
             return Ok((0, Vec::new()));
         }
         let last = snapshot.end(now())?;
-        let start = copying.start.clone();
+        let (start, listing) = (copying.start.clone(), std::mem::take(&mut copying.listing));
         drop(copying.lock.take());
         self.queries.query("COMMIT").await?;
-        self.phase = Phase::Done;
-        if self.settings.snapshot != SnapshotMode::InitialOnly {
-            Box::pin(self.stream(start)).await?;
+        if self.settings.snapshot == SnapshotMode::InitialOnly {
+            self.phase = Phase::Done(Some(Box::new(start)));
+        } else {
+            // The log has grown, and the proof is checked against its files.
+            self.facts.files = catalog::files(&mut self.queries).await?;
+            Box::pin(self.stream(start, Some(listing))).await?;
         }
         Ok((0, last.into_iter().collect()))
     }
 
-    async fn stream(&mut self, position: Position) -> Result<(), OpenError> {
+    /// The transactions that the server need not send, if they count.
+    fn done(&self, position: &Position) -> Result<Option<GtidSet>, TaskError> {
         let settings = &self.settings;
-        let position = self.facts.counted(position, settings);
         let gtids = position.gtids.as_deref().map(|gtids| GtidSet::read(gtids, settings.product));
-        let gtids = gtids.transpose().map_err(|error| {
-            OpenError::Other(TaskError::Stop(format!("{error}: reset the connector's offsets")))
-        })?;
-        let gtids = match (gtids, &self.facts.purged) {
+        let gtids = gtids
+            .transpose()
+            .map_err(|error| TaskError::Stop(format!("{error}: reset the connector's offsets")))?;
+        Ok(match (gtids, &self.facts.purged) {
             (Some(gtids), purged) => {
                 let known = gtids.retain(|source| settings.gtid_sources.wants(source));
                 Some(purged.iter().fold(known, GtidSet::with_sources_of))
             }
-            (None, _) if settings.product == super::Product::MariaDb => {
-                Some(GtidSet::empty(settings.product))
-            }
+            (None, _) if settings.product == Product::MariaDb => Some(GtidSet::empty(settings.product)),
             _ => None,
-        };
+        })
+    }
+
+    async fn stream(&mut self, position: Position, listing: Option<Listing>) -> Result<(), OpenError> {
+        let settings = &self.settings;
+        let mut position = self.facts.counted(position, settings);
+        let gtids = self.done(&position)?;
         let log = Log::open(settings, &self.facts, &position, gtids.as_ref()).await?;
+        if Proof::of(&position).is_some_and(|proof| proof.server != self.facts.identity) {
+            // Another server may split the open transaction into other events, or send another one first. It comes again as a whole.
+            (position.events, position.rows) = (0, 0);
+        }
+        let listing = match listing {
+            Some(listing) => listing,
+            None => list(&mut self.queries, settings, &self.facts).await?,
+        };
         let collations = catalog::collations(&mut self.queries).await?;
-        let stream = Stream::new(Arc::clone(settings), &self.run_id, collations, position, gtids);
+        let mut stream = Stream::new(Arc::clone(settings), &self.run_id, collations, position, gtids);
+        stream.inventory.list(&listing, &self.facts);
+        stream.progress.reads = Some((self.facts.identity.clone(), self.facts.server_id));
         let streaming =
             Streaming { stream, log, heartbeat: now(), stored: Some(Instant::now()), copying: None };
         self.phase = Phase::Streaming(Box::new(streaming));
@@ -281,14 +402,15 @@ impl BinlogSource {
                 return Ok(None);
             }
         };
-        let Some((header, event, length)) = event else { return Ok(None) };
+        let Some((header, event)) = event else { return Ok(None) };
         loop {
             match stream.handle(&header, &event, now())? {
                 Outcome::Records(records) => {
                     if !stream.history.is_empty() {
-                        Box::pin(self.history.append(&std::mem::take(&mut stream.history))).await?;
+                        let records = std::mem::take(&mut stream.history);
+                        Box::pin(self.history.append(&records, &self.settings.warnings)).await?;
                     }
-                    return Ok(Some((length, records)));
+                    return Ok(Some((event.size(), records)));
                 }
                 Outcome::NeedsNames => {
                     let queries = Box::pin(reopen(&mut self.queries, &self.settings)).await?;
@@ -299,7 +421,8 @@ impl BinlogSource {
                     let queries = Box::pin(reopen(&mut self.queries, &self.settings)).await?;
                     let definition = Box::pin(catalog::definition(queries, &name)).await;
                     let definition = definition.map_err(|error| refused(error, &self.settings))?;
-                    stream.learn(name.0, name.1, definition.map(|(_, definition)| definition));
+                    let end = Box::pin(catalog::position(queries, self.settings.product)).await?;
+                    stream.learn(name, definition.map(|(_, definition)| definition), end.place());
                 }
             }
         }
@@ -321,7 +444,8 @@ impl Steps for BinlogSource {
                 }
                 self.change(wait).await
             }
-            Phase::Done => {
+            Phase::Done(Some(_)) => Ok(None),
+            Phase::Done(None) => {
                 tokio::time::sleep(wait).await;
                 Ok(None)
             }
@@ -335,14 +459,14 @@ pub(super) async fn reopen<'a>(
     settings: &Settings,
 ) -> Result<&'a mut Connection, ConnectionError> {
     if queries.query("DO 0").await.is_err() {
-        *queries = Connection::open(&settings.address).await?;
+        *queries = catalog::connect(settings).await?;
     }
     Ok(queries)
 }
 
 /// Keeps others from writing until the connection ends: to all tables, or to those that are read.
 async fn lock(settings: &Settings, tables: &BTreeSet<TableName>) -> Result<Connection, TaskError> {
-    let mut lock = Connection::open(&settings.address).await?;
+    let mut lock = catalog::connect(settings).await?;
     let seconds = settings.lock_timeout.as_secs().max(1);
     lock.query(&format!("SET SESSION lock_wait_timeout={seconds}")).await?;
     let locked = match lock.query("FLUSH TABLES WITH READ LOCK").await {
@@ -372,16 +496,17 @@ async fn select(
     settings: &Settings,
 ) -> Result<(), TaskError> {
     let statement = select_statement(table, settings);
-    queries.select(&statement).await.map_err(|error| refused(error, settings))
-}
-
-/// Errors of missing rights say which statement grants them.
-fn refused(error: ConnectionError, settings: &Settings) -> TaskError {
-    let lacks_rights = error.is(NO_SELECT) || NO_RIGHTS.iter().any(|code| error.is(*code));
-    if lacks_rights {
-        return TaskError::Stop(format!("{error}: {}", grant(&settings.address.user)));
-    }
-    error.into()
+    let name = format!("{}.{}", table.name.0, table.name.1);
+    queries.select(&statement).await.map_err(|error| {
+        let has_changed =
+            [NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, REBUILT].iter().any(|code| error.is(*code));
+        if has_changed && !settings.snapshot_queries.contains_key(&name) {
+            let cause =
+                format!("{name} was altered or dropped during the snapshot, which begins anew: {error}");
+            return TaskError::Again { cause, after: Duration::ZERO };
+        }
+        refused(error, settings)
+    })
 }
 
 impl From<ConnectionError> for TaskError {

@@ -1,11 +1,13 @@
 //! What to do at the start, decided from what the server says.
 
+use bytestring::ByteString;
+
 use super::Product;
 use super::connection::Row;
 use super::gtids::GtidSet;
 use super::position::Position;
 use super::settings::{Settings, SnapshotMode};
-use super::statement::literal;
+use super::statement::{Names, literal};
 
 /// What the server says of itself and its log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,16 +22,26 @@ pub struct ServerFacts {
     pub image: String,
     /// `binlog_row_metadata`; empty if the server has no such variable.
     pub metadata: String,
-    /// `binlog_checksum`
-    pub has_checksums: bool,
-    /// The files of the log that still exist.
-    pub files: Vec<String>,
+    /// `server_id`
+    pub server_id: u32,
+    /// What tells the server from others: `server_uuid` in MySQL, `server_id` in MariaDB.
+    pub identity: ByteString,
+    /// `lower_case_table_names`
+    pub names: Names,
+    /// Whether the log has the rows that foreign keys change, as in MySQL from 9.6 on.
+    pub logs_cascades: bool,
+    /// Whether the server takes changes of others, and does not log them.
+    pub hides_replicated: bool,
+    /// The files of the log that still exist, with their sizes.
+    pub files: Vec<(String, u64)>,
+    /// `gtid_executed` of MySQL, `gtid_current_pos` of MariaDB.
+    pub executed: Option<GtidSet>,
     /// `gtid_purged` of MySQL: transactions whose log is gone. None if transactions have no numbers.
     pub purged: Option<GtidSet>,
 }
 
 /// What the shell is to do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Plan {
     /// Go on behind the stored position.
     GoOn,
@@ -40,33 +52,53 @@ pub enum Plan {
     },
     /// Read the log from its beginning.
     FromBeginning,
+    /// Read the tables again, since changes are missing. The sentence says which.
+    Recover(String),
+    /// Nothing: `snapshot.mode=initial_only` has read the tables.
+    Done,
 }
 
 /// The statement for most of the facts.
 pub(super) const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'log_bin', 'binlog_format', \
-    'binlog_row_image', 'binlog_row_metadata', 'binlog_checksum', 'gtid_mode')";
+    'binlog_row_image', 'binlog_row_metadata', 'gtid_mode', 'server_id', 'server_uuid', 'lower_case_table_names', \
+    'innodb_native_foreign_keys', 'log_slave_updates', 'log_replica_updates', 'wsrep_on')";
 
 /// What ends the sentence if changes are missing.
 pub(super) const REMEDY: &str =
     "set snapshot.mode=when_needed to read the tables again, or reset the connector's offsets";
 
+/// The reason if the stored position has transactions that the server lacks.
+pub(super) const BEHIND: &str = "the server lacks transactions that were sent, as after a restore or a failover to a replica that is \
+    behind (if it catches up, restart the connector)";
+
 impl ServerFacts {
-    /// Reads the rows of `SHOW GLOBAL VARIABLES`, of `SHOW BINARY LOGS` and, from MySQL, `gtid_purged`.
-    pub fn read(variables: &[Row], files: &[Row], purged: Option<GtidSet>) -> Self {
+    /// Reads the rows of `SHOW GLOBAL VARIABLES`, and takes `gtid_purged` of MySQL.
+    pub fn read(variables: &[Row], purged: Option<GtidSet>, is_replica: bool) -> Self {
         let variable = |name: &str| {
             let row = variables.iter().find(|row| text(row, 0).eq_ignore_ascii_case(name));
             row.map(|row| text(row, 1)).unwrap_or_default()
         };
-        let has_numbers = variable("gtid_mode").eq_ignore_ascii_case("ON");
+        let is_on = |name: &str| variable(name).eq_ignore_ascii_case("ON");
+        let identity = Some(variable("server_uuid")).filter(|uuid| !uuid.is_empty());
+        let logs_replicated = is_on("log_slave_updates") || is_on("log_replica_updates");
         Self {
             version: variable("version"),
-            has_log: variable("log_bin").eq_ignore_ascii_case("ON"),
+            has_log: is_on("log_bin"),
             format: variable("binlog_format"),
             image: variable("binlog_row_image"),
             metadata: variable("binlog_row_metadata"),
-            has_checksums: !variable("binlog_checksum").eq_ignore_ascii_case("NONE"),
-            files: files.iter().map(|row| text(row, 0)).collect(),
-            purged: purged.filter(|_| has_numbers),
+            server_id: variable("server_id").parse().unwrap_or_default(),
+            identity: identity.unwrap_or_else(|| variable("server_id")).into(),
+            names: if variable("lower_case_table_names") == "1" {
+                Names::LowerCase
+            } else {
+                Names::AsWritten
+            },
+            logs_cascades: variable("innodb_native_foreign_keys").eq_ignore_ascii_case("OFF"),
+            hides_replicated: (is_replica || is_on("wsrep_on")) && !logs_replicated,
+            files: Vec::new(),
+            executed: None,
+            purged: purged.filter(|_| is_on("gtid_mode")),
         }
     }
 
@@ -87,9 +119,9 @@ impl ServerFacts {
                 | SnapshotMode::WhenNeeded
         );
         match (settings.snapshot, loss) {
-            (SnapshotMode::Always, _) | (SnapshotMode::WhenNeeded, Some(_)) => {
-                Ok(Plan::Snapshot { has_rows: true })
-            }
+            (SnapshotMode::Always, _) => Ok(Plan::Snapshot { has_rows: true }),
+            (SnapshotMode::InitialOnly, _) if stored.is_some() => Ok(Plan::Done),
+            (SnapshotMode::WhenNeeded, Some(loss)) => Ok(Plan::Recover(loss)),
             (_, Some(loss)) => Err(loss),
             _ if stored.is_some() => Ok(Plan::GoOn),
             (SnapshotMode::Never, None) => Ok(Plan::FromBeginning),
@@ -103,7 +135,8 @@ impl ServerFacts {
         Position { gtids: position.gtids.filter(|_| has_numbers), ..position }
     }
 
-    fn check(&self, product: Product) -> Result<(), String> {
+    /// Whether the server logs what events need. The error is the sentence for the user.
+    pub(super) fn check(&self, product: Product) -> Result<(), String> {
         let is_mariadb = self.version.contains("MariaDB");
         if is_mariadb != (product == Product::MariaDb) {
             let other = if is_mariadb { Product::MariaDb } else { Product::MySql };
@@ -128,7 +161,7 @@ impl ServerFacts {
         ] {
             if !value.eq_ignore_ascii_case(wanted) {
                 return Err(format!(
-                    "the server has {variable}={value}: run SET GLOBAL {variable}={wanted} there, which needs no restart, and add it to the server's configuration"
+                    "the server has {variable}={value}: run SET GLOBAL {variable}={wanted} there, which needs no restart, add it to the server's configuration, and let applications connect anew, since open sessions keep their setting"
                 ));
             }
         }
@@ -136,24 +169,47 @@ impl ServerFacts {
     }
 
     /// Which changes are gone for good, if any. MariaDB says so only when it shall send its log.
-    fn loss(&self, stored: &Position, settings: &Settings) -> Option<String> {
+    pub(super) fn loss(&self, stored: &Position, settings: &Settings) -> Option<String> {
         let place = format!("{} at {}", stored.file, stored.position);
-        if let (Some(purged), Some(gtids)) = (&self.purged, &stored.gtids) {
-            let gtids = GtidSet::read(gtids, settings.product).ok()?;
-            // Other servers' transactions from before the connector's time do not matter.
-            let known = purged.clone().retain(|server| gtids.has_server(server));
-            return (!known.is_within(&gtids)).then(|| {
+        let counts = |server: &str| settings.gtid_sources.wants(server);
+        let gtids = self.counted(stored.clone(), settings).gtids;
+        let gtids = gtids.and_then(|gtids| GtidSet::read(&gtids, settings.product).ok());
+        if let (Some(executed), Some(gtids)) = (&self.executed, &gtids) {
+            // The server checks its own transactions itself. It sends them before they count as executed.
+            let others = gtids.clone().retain(|server| counts(server) && *server != *self.identity);
+            if !others.is_within(executed) || executed.lacks_domains_of(&others) {
+                return Some(diverged(stored, BEHIND));
+            }
+        }
+        if let (Some(purged), Some(gtids)) = (&self.purged, &gtids) {
+            // The snapshot stored the transactions of all servers of its time, so those of any other server are newer.
+            return (!purged.clone().retain(counts).is_within(gtids)).then(|| {
                 format!("changes since {place} are missing, because the server has purged transactions of {purged}: {REMEDY}")
             });
         }
         if stored.gtids.is_some() && settings.product == Product::MariaDb || self.files.is_empty() {
             return None;
         }
-        let exists = self.files.iter().any(|file| *file == *stored.file);
+        let exists = self.files.iter().any(|(file, _)| *file == *stored.file);
         (!exists).then(|| {
-            format!("changes since {place} are missing, because the server has purged that file: {REMEDY}")
+            format!("changes since {place} are missing, because the server has purged that file, or its log went back: {REMEDY}")
         })
     }
+}
+
+const EMPTY_COPIES: &str = "empty the copies of the tables, and ";
+
+/// Such a sentence without its remedy.
+pub(super) fn cause(sentence: &str) -> &str {
+    sentence.trim_end_matches(REMEDY).trim_end_matches(EMPTY_COPIES).trim_end_matches([':', ' '])
+}
+
+/// The sentence for a position that belongs to another log.
+pub(super) fn diverged(stored: &Position, reason: &str) -> String {
+    format!(
+        "all captured tables may differ from their topics, because {reason}; the stored position is {} at {}: {EMPTY_COPIES}{REMEDY}",
+        stored.file, stored.position
+    )
 }
 
 /// The sentence for a login that may not do what is asked.
@@ -181,9 +237,8 @@ mod tests {
             format: "ROW".to_owned(),
             image: "FULL".to_owned(),
             metadata: "FULL".to_owned(),
-            has_checksums: true,
-            files: vec!["bin.000002".to_owned()],
-            purged: None,
+            files: vec![("bin.000002".to_owned(), 900)],
+            ..ServerFacts::default()
         }
     }
 
@@ -208,6 +263,7 @@ mod tests {
         assert_eq!(plan("never", None), Ok(Plan::FromBeginning));
         let stored = stored("bin.000002");
         assert_eq!(plan("initial", Some(&stored)), Ok(Plan::GoOn));
+        assert_eq!(plan("initial_only", Some(&stored)), Ok(Plan::Done));
         assert_eq!(plan("always", Some(&stored)), snapshot(true));
         let broken_off = Position { is_snapshot: true, ..stored };
         assert_eq!(plan("initial", Some(&broken_off)), snapshot(true));
@@ -228,11 +284,11 @@ mod tests {
         stops(
             &server(),
             Some(&stored("bin.000001")),
-            "the server has purged that file: set snapshot.mode=when_needed",
+            "the server has purged that file, or its log went back: set snapshot.mode=when_needed",
         );
         let settings = test_settings(Product::MariaDb, &[("snapshot.mode", "when_needed")]);
         let plan = server().plan(&settings, Some(&stored("bin.000001")));
-        assert_eq!(plan, Ok(Plan::Snapshot { has_rows: true }));
+        assert!(matches!(plan, Ok(Plan::Recover(_))), "{plan:?}");
     }
 
     #[test]
@@ -255,7 +311,29 @@ mod tests {
             let stored = Position { gtids: Some("a:1-5".into()), ..stored("bin.000001") };
             server.plan(&test_settings(Product::MySql, &[]), Some(&stored))
         };
-        assert_eq!(plan("a:1-3,b:1-9"), Ok(Plan::GoOn));
+        assert_eq!(plan("a:1-3"), Ok(Plan::GoOn));
+        assert!(plan("a:1-3,b:1-9").unwrap_err().contains("purged transactions"), "a new primary");
+        assert!(plan("a:1-3:tag:1").unwrap_err().contains("purged transactions"), "a new tag");
         assert!(plan("a:1-7").unwrap_err().contains("purged transactions of a:1-7"));
+    }
+
+    #[test]
+    fn failover_to_a_replica_that_is_behind() {
+        let loss = |product, executed, sent: &str| {
+            let executed = GtidSet::read(executed, product).ok();
+            let server = ServerFacts {
+                executed,
+                purged: (product == Product::MySql).then(|| GtidSet::empty(product)),
+                ..server()
+            };
+            server.loss(
+                &Position { gtids: Some(sent.into()), ..stored("bin.000002") },
+                &test_settings(product, &[]),
+            )
+        };
+        assert_eq!(loss(Product::MySql, "a:1-5,b:1-9", "a:1-5"), None);
+        assert!(loss(Product::MySql, "a:1-4,b:1-9", "a:1-5").unwrap().contains("lacks transactions"));
+        assert_eq!(loss(Product::MariaDb, "0-2-9", "0-1-5,7-1-1"), None);
+        assert!(loss(Product::MariaDb, "", "0-1-5").unwrap().contains("lacks transactions"));
     }
 }

@@ -7,14 +7,16 @@ use bytes::Bytes;
 use bytestring::ByteString;
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 
-use super::binlog::{DecodeError, Event, Header, LogGtid, Rows, TableMap};
+use super::binlog::{DecodeError, Event, Header, LogGtid, RowImages, Rows, TableMap};
 use super::charset::Collations;
 use super::chunk::{LogPlace, handle_change};
 use super::definition::Definition;
+use super::effect::Effect;
 use super::event::{EventWriter, StructureChange, Whence};
 use super::gtids::{GtidSet, server_of};
 use super::history::{self, HistoryStatement};
 use super::incremental::WaitingChunk;
+use super::inventory::Inventory;
 use super::position::Position;
 use super::progress::Progress;
 use super::settings::Settings;
@@ -29,14 +31,15 @@ pub struct Stream {
     pub(super) settings: Arc<Settings>,
     pub(super) writer: EventWriter,
     collations: Collations,
-    /// What the catalogue says of tables. A missing table has nothing there.
-    definitions: HashMap<TableName, Known>,
+    pub(super) inventory: Inventory,
     /// The tables by their numbers in the log.
     pub(super) tables: HashMap<u64, Mapped>,
     pub(super) progress: Progress,
     /// How many events of the first transaction are done, and rows of the next.
     cut: Option<(u64, u64)>,
     skips: Option<(u64, u64)>,
+    /// The stored position within that transaction, until reading has come there again.
+    resumed: Option<Position>,
     /// Whether some records of the last of these rows may be missing.
     is_partial: bool,
     /// Whether the source of the transaction at hand is left out.
@@ -60,13 +63,6 @@ pub struct Stream {
 }
 
 #[derive(Debug)]
-struct Known {
-    definition: Option<Arc<Definition>>,
-    /// Whether it was read for the event at hand.
-    is_new: bool,
-}
-
-#[derive(Debug)]
 pub(super) struct Mapped {
     body: Bytes,
     pub(super) map: Arc<TableMap>,
@@ -79,7 +75,7 @@ pub(super) struct Mapped {
 pub enum Outcome {
     /// Records, often none.
     Records(Vec<SourceRecord>),
-    /// The shell asks the catalogue for this table, calls [`Stream::learn`] and passes the event again.
+    /// The shell asks the catalogue for this table, gives the stream the answer and passes the event again.
     NeedsTable(ByteString, ByteString),
     /// The shell reads the names of all tables, calls [`Stream::learn_names`] and passes the event again.
     NeedsNames,
@@ -97,6 +93,20 @@ pub enum StreamError {
         position: u64,
         /// What is wrong.
         error: DecodeError,
+    },
+    /// The rows of a table cannot be read.
+    #[error(
+        "a change of {table} in {file} at {position} cannot be read: {error}; then reset the connector's offsets to read the tables again"
+    )]
+    Rows {
+        /// The table.
+        table: String,
+        /// The file of the log.
+        file: ByteString,
+        /// Where the event begins.
+        position: u64,
+        /// What is wrong.
+        error: Box<DecodeError>,
     },
     /// A table or value has no place in an event.
     #[error(transparent)]
@@ -129,9 +139,10 @@ impl Stream {
         let is_partial = position.is_partial;
         Self {
             writer: EventWriter::new(Arc::clone(&settings), run_id),
+            inventory: Inventory::new(Arc::clone(&settings)),
             settings,
             collations,
-            definitions: HashMap::new(),
+            resumed: (position.rows > 0).then(|| position.clone()),
             tables: HashMap::new(),
             progress: Progress::new(position, gtids),
             cut,
@@ -155,10 +166,9 @@ impl Stream {
         &self.progress.position
     }
 
-    /// Takes what `SHOW CREATE TABLE` says; none if the table does not exist any more.
-    pub fn learn(&mut self, database: ByteString, table: ByteString, definition: Option<Definition>) {
-        let known = Known { definition: definition.map(Arc::new), is_new: true };
-        self.definitions.insert((database, table), known);
+    /// Takes what `SHOW CREATE TABLE` said when the log ended at `read_at`; none if the table does not exist any more.
+    pub(super) fn learn(&mut self, name: TableName, definition: Option<Definition>, read_at: LogPlace) {
+        self.inventory.learn(name, definition, read_at, &self.place);
     }
 
     /// Takes the names of all tables whose changes have events, for a signal.
@@ -174,12 +184,20 @@ impl Stream {
             let requests = self.progress.position.requests.clone();
             return Some(Position { requests, ..commit }.write());
         }
-        std::mem::take(&mut self.has_moved).then(|| self.progress.position.write())
+        std::mem::take(&mut self.has_moved).then(|| self.offset())
+    }
+
+    fn offset(&self) -> SourceOffset {
+        let position = &self.progress.position;
+        match &self.resumed {
+            Some(resumed) => Position { requests: position.requests.clone(), ..resumed.clone() }.write(),
+            None => position.write(),
+        }
     }
 
     /// An event that says that the connector is there.
     pub fn heartbeat(&self, now: Timestamp) -> SourceRecord {
-        self.writer.heartbeat(self.progress.position.write(), now)
+        self.writer.heartbeat(self.offset(), now)
     }
 
     /// Handles an event.
@@ -194,10 +212,11 @@ impl Stream {
         let mut outcome = self.handle_event(header, event, now)?;
         if let Outcome::Records(records) = &mut outcome {
             self.captured = None;
+            self.inventory.end_event();
             self.move_to(header, event);
             records.extend(self.close_chunk(now));
             if !records.is_empty() {
-                (self.unsent_commit, self.has_sent) = (None, true);
+                (self.unsent_commit, self.resumed, self.has_sent) = (None, None, true);
             }
         }
         Ok(outcome)
@@ -209,9 +228,11 @@ impl Stream {
         event: &Event,
         now: Timestamp,
     ) -> Result<Outcome, StreamError> {
-        let statement = match event {
-            Event::Query { database, statement, .. } => Statement::read(statement, database),
-            _ => Statement::Other,
+        let (statement, effects) = match event {
+            Event::Query { database, statement, .. } => {
+                Statement::read(statement, database, self.inventory.names)
+            }
+            _ => (Statement::Other, Vec::new()),
         };
         if let Some((database, table)) = self.unknown_table(event, &statement)? {
             return Ok(Outcome::NeedsTable(database, table));
@@ -221,6 +242,9 @@ impl Stream {
             self.tables.clear();
             self.has_moved = true;
             return Ok(Outcome::Records(Vec::new()));
+        }
+        if *event == Event::Format {
+            self.progress.begin_file(header);
         }
         if matches!(event, Event::Heartbeat | Event::Format) {
             return Ok(Outcome::Records(Vec::new()));
@@ -232,12 +256,12 @@ impl Stream {
                 gtid = Some(number);
                 self.number(number, header)
             }
-            Event::Query { thread, database, .. } => self.query(*thread, database, statement, now)?,
+            Event::Query { thread, database, .. } => self.query(*thread, database, statement, &effects, now),
             Event::Statement(statement) => {
                 self.progress.query = Some(statement.clone()).filter(|_| self.settings.has_queries);
                 Vec::new()
             }
-            Event::Commit => self.commit(),
+            Event::Commit | Event::Prepare => self.commit(),
             Event::Table { id, body } => {
                 self.map(*id, body)?;
                 Vec::new()
@@ -259,25 +283,42 @@ impl Stream {
     /// A table of which the catalogue must be asked before the event can be handled.
     fn unknown_table(&self, event: &Event, statement: &Statement) -> Result<Option<TableName>, StreamError> {
         let is_wanted = |(database, table): &&TableName| self.settings.wants_table(database, table);
-        if let Statement::Tables(tables) = statement {
-            let changed =
-                tables.iter().filter(|table| table.action != Action::Drop).map(|table| &table.table);
-            let is_old = |name: &&TableName| !self.definitions.get(*name).is_some_and(|known| known.is_new);
-            return Ok(changed.filter(is_wanted).find(is_old).cloned());
+        let is_old = |name: &&TableName| !self.inventory.is_fresh(name);
+        match statement {
+            Statement::Tables(tables) => {
+                let changed =
+                    tables.iter().filter(|table| table.action != Action::Drop).map(|table| &table.table);
+                return Ok(changed.filter(is_wanted).find(is_old).cloned());
+            }
+            // A unique index can become the key.
+            Statement::Index(name, _) => return Ok(Some(name).filter(is_wanted).filter(is_old).cloned()),
+            Statement::Truncate(name) if !self.inventory.knows(name) => {
+                return Ok(Some(name).filter(is_wanted).cloned());
+            }
+            _ => {}
         }
         let Event::Table { id, body } = event else { return Ok(None) };
         if self.tables.get(id).is_some_and(|mapped| mapped.body == *body) {
             return Ok(None);
         }
-        let map = self.decoded(TableMap::decode(body))?;
+        let map = self.decoded(TableMap::decode_names(body))?;
         let name = (map.database, map.table);
-        Ok(Some(name).filter(|name| is_wanted(&name) && !self.definitions.contains_key(name)))
+        Ok(Some(name).filter(|name| is_wanted(&name) && !self.inventory.knows(name)))
     }
 
     fn decoded<T>(&self, decoded: Result<T, DecodeError>) -> Result<T, StreamError> {
         decoded.map_err(|error| {
             let (file, position) = (self.progress.position.file.clone(), self.progress.start);
             StreamError::Decode { file, position, error }
+        })
+    }
+
+    fn images(&self, rows: &Rows, map: &TableMap) -> Result<Vec<RowImages>, StreamError> {
+        rows.rows(map, self.settings.json).map_err(|error| StreamError::Rows {
+            table: format!("{}.{}", map.database, map.table),
+            file: self.progress.position.file.clone(),
+            position: self.progress.start,
+            error: Box::new(error),
         })
     }
 
@@ -308,7 +349,7 @@ impl Stream {
     }
 
     fn commit(&mut self) -> Vec<SourceRecord> {
-        self.skips = None;
+        (self.skips, self.resumed) = (None, None);
         let has_sent = std::mem::take(&mut self.has_sent);
         let mut end = None;
         if self.progress.position.counted.transaction.is_some() {
@@ -335,28 +376,38 @@ impl Stream {
         thread: u32,
         database: &ByteString,
         statement: Statement,
+        effects: &[(TableName, Effect)],
         now: Timestamp,
-    ) -> Result<Vec<SourceRecord>, StreamError> {
+    ) -> Vec<SourceRecord> {
         match statement {
-            Statement::Begin => return Ok(self.begin(Some(thread))),
-            Statement::Commit | Statement::Rollback => return Ok(self.commit()),
+            Statement::Begin => return self.begin(Some(thread)),
+            Statement::Commit | Statement::Rollback => return self.commit(),
             _ => {}
         }
         // It may stand within a transaction that was cut behind it.
         let is_done = self.skips.is_some_and(|(events, _)| self.progress.position.events < events);
+        for (name, effect) in effects {
+            if !(is_done || self.is_filtered && *effect == Effect::Written) {
+                self.inventory.handle_effect(name, effect, &self.place);
+                self.spoil_chunk(name);
+            }
+        }
+        if let Statement::Tables(tables) = &statement {
+            tables.iter().for_each(|table| self.spoil_chunk(&table.table));
+        }
         let changes = if is_done { Vec::new() } else { self.structure_changes(database, statement) };
         if self.progress.is_in_transaction {
             self.progress.position.events += 1;
             let records = self.structure_records(changes, now, false);
             self.progress.position.events -= 1;
-            return Ok(records);
+            return records;
         }
-        Ok(self.structure_records(changes, now, true))
+        self.structure_records(changes, now, true)
     }
 
     /// What events tell of a statement: the change, and the table's name in the `source` block.
     fn structure_changes(
-        &mut self,
+        &self,
         database: &ByteString,
         statement: Statement,
     ) -> Vec<(StructureChange, Option<String>, Option<TableName>)> {
@@ -366,17 +417,10 @@ impl Stream {
             Statement::Tables(tables) => self.table_changes(tables),
             Statement::Index(table, text) => {
                 let is_wanted = self.settings.wants_table(&table.0, &table.1);
-                // A unique index can become the key.
-                self.definitions.remove(&table);
                 let change = change(database, text, Vec::new());
                 if is_wanted { vec![(change, Some(String::new()), None)] } else { Vec::new() }
             }
             Statement::Truncate(table) => {
-                if let Some(WaitingChunk { chunk, .. }) = &mut self.waiting
-                    && chunk.table.described.name == table
-                {
-                    chunk.window.leave_out_all();
-                }
                 let change = change(database, String::new(), Vec::new());
                 let is_wanted = self.settings.wants_table(&table.0, &table.1)
                     && !self.settings.events.skipped.contains('t');
@@ -391,7 +435,7 @@ impl Stream {
     }
 
     fn table_changes(
-        &mut self,
+        &self,
         tables: Vec<TableStatement>,
     ) -> Vec<(StructureChange, Option<String>, Option<TableName>)> {
         let names = tables.iter().map(|table| &*table.table.1).collect::<Vec<_>>().join(",");
@@ -399,14 +443,7 @@ impl Stream {
         for TableStatement { action, table: (database, name), text } in tables {
             let is_wanted = self.settings.wants_table(&database, &name);
             let key = (database, name);
-            self.spoil_chunk(&key);
-            let definition = match action {
-                Action::Drop => self.definitions.remove(&key).and_then(|known| known.definition),
-                Action::Create | Action::Alter => self.definitions.get_mut(&key).and_then(|known| {
-                    known.is_new = false;
-                    known.definition.clone()
-                }),
-            };
+            let definition = self.inventory.definition(&key);
             if is_wanted {
                 let change =
                     table_change(action, [&key.0, &key.1], definition.as_deref(), self.settings.product);
@@ -463,10 +500,11 @@ impl Stream {
     ) -> Option<SourceRecord> {
         let mapped = self.tables.values().filter_map(|mapped| mapped.table.clone());
         let mut mapped = mapped.filter(|table| table.database == *database && table.name == *name);
-        let table = mapped.next().or_else(|| {
-            let definition = self.definitions.get(&(database.clone(), name.clone()))?.definition.clone()?;
-            Some(Arc::new(Table::of_definition([database, name], &definition, &self.settings)))
-        })?;
+        let table = mapped.next().unwrap_or_else(|| {
+            // The table may be gone by now.
+            let definition = self.inventory.definition(&(database.clone(), name.clone())).unwrap_or_default();
+            Arc::new(Table::of_definition([database, name], &definition, &self.settings))
+        });
         let change =
             Change { operation: "t", key: None, before: Value::Null, after: Value::Null, other_key: None };
         let mut records = Vec::new();
@@ -479,23 +517,21 @@ impl Stream {
         if self.tables.get(&id).is_some_and(|mapped| mapped.body == *body) {
             return Ok(());
         }
-        let map = self.decoded(TableMap::decode(body))?;
+        let mut map = self.decoded(TableMap::decode_names(body))?;
+        let definition = self.inventory.definition(&(map.database.clone(), map.table.clone()));
+        let is_sequence = definition.as_ref().is_some_and(|definition| definition.is_sequence);
+        let is_wanted = self.settings.wants_table(&map.database, &map.table) && !is_sequence;
+        let name = format!("{}.{}", map.database, map.table);
+        if is_wanted || self.settings.signals.table.as_ref() == Some(&name) {
+            map = self.decoded(TableMap::decode(body, self.settings.product))?;
+        }
         let mut table = None;
-        if self.settings.wants_table(&map.database, &map.table) {
+        if is_wanted {
             if !map.is_complete() {
-                return Err(StreamError::NoMetadata(format!("{}.{}", map.database, map.table)));
+                return Err(StreamError::NoMetadata(name));
             }
-            let known = self.definitions.get_mut(&(map.database.clone(), map.table.clone()));
-            let definition = known.and_then(|known| {
-                known.is_new = false;
-                known.definition.clone()
-            });
-            let made = Table::of_log(&map, definition.as_deref(), &self.collations, &self.settings)?;
-            for column in made.left_out(map.columns.iter().map(|column| &column.name)) {
-                let table = made.full_name();
-                tracing::warn!(table, %column, "events lack this column, since its type is unknown");
-            }
-            table = Some(Arc::new(made));
+            table =
+                Some(Arc::new(Table::of_log(&map, definition.as_deref(), &self.collations, &self.settings)?));
         }
         // Each change of a table gives it a new number.
         self.tables.retain(|_, old| old.map.database != map.database || old.map.table != map.table);
@@ -519,7 +555,7 @@ impl Stream {
         };
         let done = usize::try_from(done).unwrap_or(usize::MAX);
         if self.captured.is_some() {
-            for (_, row) in self.decoded(rows.rows(&mapped.map))?.iter().skip(done) {
+            for (_, row) in self.images(rows, &mapped.map)?.iter().skip(done) {
                 self.handle_signal(row.as_deref().unwrap_or_default());
             }
         }
@@ -527,6 +563,7 @@ impl Stream {
             return Err(StreamError::UnknownTable(rows.table));
         };
         let map = Arc::clone(&mapped.map);
+        self.inventory.handle_rows(&map.database, &map.table);
         let is_skipped = self.settings.events.skipped.contains(operation);
         let is_read = |waiting: &WaitingChunk| {
             let (database, table) = &waiting.chunk.table.described.name;
@@ -535,14 +572,16 @@ impl Stream {
         let is_read = self.waiting.as_ref().is_some_and(is_read);
         let table = mapped.table.clone().filter(|_| !self.is_filtered && (!is_skipped || is_read));
         let Some(table) = table else { return Ok(Vec::new()) };
-        let images = self.decoded(rows.rows(&map))?;
+        let images = self.images(rows, &map)?;
         let time = self.time();
         let mut records = Vec::with_capacity(images.len());
         let first = done - usize::from(done > 0 && std::mem::take(&mut self.is_partial));
         for (at, (before, after)) in images.iter().enumerate().skip(first) {
             self.progress.at_row(at);
-            let values =
-                |row: &Option<Vec<_>>| row.as_ref().map(|row| table.values(row, &self.settings)).transpose();
+            let values = |row: &Option<Vec<_>>| {
+                let current = row.as_ref().filter(|row| table.is_current(row));
+                current.map(|row| table.values(row, &self.settings)).transpose()
+            };
             let (before, after) = (values(before)?, values(after)?);
             let change = match (&before, &after) {
                 (before, Some(after)) if before.is_some() => RowChange::Update(before.as_deref(), after),
@@ -564,7 +603,7 @@ impl Stream {
                 }
             }
             if let Some(waiting) = self.waiting.as_mut().filter(|_| is_read) {
-                let columns = map.columns.iter().map(|column| &column.name);
+                let columns = table.shown(&map.columns).map(|column| &column.name);
                 let rows = (before.as_deref(), after.as_deref());
                 handle_change(&mut waiting.chunk, columns, rows, records.len() > count);
             }

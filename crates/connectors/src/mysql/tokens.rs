@@ -20,9 +20,11 @@ pub(super) struct Tokens {
 }
 
 impl Tokens {
-    /// None if a quote does not end.
-    pub(super) fn read(statement: &str) -> Option<Self> {
-        tokens(statement).map(|tokens| Self { tokens, at: 0 })
+    /// A quote that does not end hides the rest. With `NO_BACKSLASH_ESCAPES`, servers read `'\'` as a whole text.
+    pub(super) fn read(statement: &str) -> Self {
+        let mut tokens = Vec::new();
+        split(statement, &mut tokens);
+        Self { tokens, at: 0 }
     }
 
     /// The next one. Words come in capitals.
@@ -61,6 +63,27 @@ impl Tokens {
             self.at += words.len();
         }
         are_next
+    }
+
+    /// Skips the next word if it is one of these.
+    pub(super) fn skip_any(&mut self, words: &[&str]) -> bool {
+        words.iter().any(|word| self.skip_words(&[word]))
+    }
+
+    /// Skips up to and including the next word that is one of these.
+    pub(super) fn skip_to(&mut self, words: &[&str]) -> Option<()> {
+        while !self.skip_any(words) {
+            self.next_as_written()?;
+        }
+        Some(())
+    }
+
+    /// The next one as a name, with or without quotes.
+    pub(super) fn name(&mut self) -> Option<String> {
+        match self.next_as_written()? {
+            Token::Name(name) | Token::Word(name) | Token::Text(name) => Some(name),
+            Token::Symbol(_) => None,
+        }
     }
 
     pub(super) fn skip_symbol(&mut self, symbol: char) -> bool {
@@ -102,8 +125,7 @@ impl Tokens {
 }
 
 /// None if a quote or a comment does not end.
-fn tokens(statement: &str) -> Option<Vec<(usize, Token)>> {
-    let mut tokens = Vec::new();
+fn split(statement: &str, tokens: &mut Vec<(usize, Token)>) -> Option<()> {
     let mut rest = statement;
     while let Some(c) = rest.chars().next() {
         let place = statement.len() - rest.len();
@@ -132,7 +154,7 @@ fn tokens(statement: &str) -> Option<Vec<(usize, Token)>> {
                 rest = line_end(after);
                 continue;
             }
-            '-' if after.starts_with("- ") => {
+            '-' if after.strip_prefix('-').is_some_and(|rest| rest.starts_with(char::is_whitespace)) => {
                 rest = line_end(after);
                 continue;
             }
@@ -152,11 +174,11 @@ fn tokens(statement: &str) -> Option<Vec<(usize, Token)>> {
         };
         tokens.push((place, token));
     }
-    Some(tokens)
+    Some(())
 }
 
 fn is_word(c: char) -> bool {
-    c.is_alphanumeric() || matches!(c, '_' | '.' | '-' | '$')
+    c.is_ascii_alphanumeric() || !c.is_ascii() || matches!(c, '_' | '.' | '-' | '$')
 }
 
 /// Splits behind the quote that ends the text. Doubled quotes and backslashes stay as they are.

@@ -11,6 +11,7 @@ use ottla_connect_data::topics::{offset_value, read_offset_value};
 use ottla_connect_data::{SchemaAndValue, SourceRecord, Value};
 
 use super::binlog::Decoder;
+use super::chunk::LogPlace;
 use super::settings::test_settings;
 use super::{Definition, GtidSet, Outcome, Position, Product, Stream};
 use crate::debezium::Timestamp;
@@ -76,7 +77,7 @@ impl Recorded {
             self.lines("table").map(|line| (line[1].as_str(), Definition::read(&line[2]).unwrap())).collect();
         let settings = Arc::new(test_settings(product, more));
         let mut stream = Stream::new(settings, "run", collations, position, Some(gtids));
-        let mut decoder = Decoder { has_checksums: true };
+        let mut decoder = Decoder::new(true);
         let mut records = Vec::new();
         for event in self.lines("event") {
             let (header, event) = decoder.decode(&hexadecimal(&event[0]).unwrap()).unwrap();
@@ -89,7 +90,7 @@ impl Recorded {
                     Outcome::Records(more) => break records.extend(more),
                     Outcome::NeedsTable(database, table) => {
                         let definition = tables.get(&*table).cloned();
-                        stream.learn(database, table, definition);
+                        stream.learn((database, table), definition, LogPlace::default());
                     }
                 }
             }
@@ -143,7 +144,9 @@ fn check(text: &str, product: Product) {
         let expected = read_offset_value(&Bytes::from(line[4].clone())).unwrap();
         let mut offset = read_offset_value(&offset).unwrap();
         offset.0.retain(|(name, _)| !name.starts_with("ottla."));
-        assert_eq!([&*topic, &*key, &*value], [&*line[1], &*line[2], &*line[3]]);
+        // Debezium writes 1900 for the year 0000.
+        let debezium = line[3].replace("\"y\":1900", "\"y\":0").replace("\"yn\":1900", "\"yn\":0");
+        assert_eq!([&*topic, &*key, &*value], [&*line[1], &*line[2], &*debezium]);
         assert_eq!(offset, expected, "{value}");
         if !schema.is_empty() {
             seen.entry(topic).or_insert(schema);

@@ -27,11 +27,11 @@ pub(super) fn column(bytes: &Bytes) -> Result<Bytes, DecodeError> {
     }
     let size = sized(&mut reader, head)?;
     let compressed = reader.rest();
-    let has_header = head & 8 != 0;
-    if has_header {
-        read(EVENT, ZlibDecoder::new(&*compressed), size)
-    } else {
+    let is_bare = head & 8 != 0;
+    if is_bare {
         read(EVENT, DeflateDecoder::new(&*compressed), size)
+    } else {
+        read(EVENT, ZlibDecoder::new(&*compressed), size)
     }
 }
 
@@ -59,6 +59,9 @@ pub(super) fn payload(method: u64, size: Option<usize>, bytes: Bytes) -> Result<
     let failed = |problem: String| Reader::new(EVENT, Bytes::new()).error("compression", problem);
     match method {
         NONE => Ok(bytes),
+        ZSTD if size.is_some_and(|size| size as u64 >= SIZE_MAX) => Err(failed(
+            "the transaction has more than 1 GiB: write such transactions with binlog_transaction_compression=OFF".to_owned(),
+        )),
         ZSTD => {
             let decoder =
                 zstd::stream::read::Decoder::new(&*bytes).map_err(|error| failed(error.to_string()))?;
@@ -94,5 +97,13 @@ mod tests {
         assert_eq!(inflate("Query", &zlib(3)).unwrap(), "abc");
         inflate("Query", &zlib(4)).unwrap_err();
         inflate("Query", &Bytes::from_static(b"\x91\x03abc")).unwrap_err();
+    }
+
+    #[test]
+    fn column_with_and_without_zlib_header() {
+        let text = |bytes: &'static [u8]| column(&Bytes::from_static(bytes)).unwrap();
+        assert_eq!(text(b"\x89\x03\x4b\x4c\x4a\x06\x00"), "abc");
+        assert_eq!(text(b"\x81\x03\x78\x9c\x4b\x4c\x4a\x06\x00\x02\x4d\x01\x27"), "abc");
+        assert_eq!(text(b"\0abc"), "abc");
     }
 }

@@ -144,4 +144,12 @@ mod tests {
             assert_eq!(reader.left(), 0);
         }
     }
+
+    #[test]
+    fn tagged_transaction_of_mysql_9() {
+        let body = "0272000000022026c902cd0200250322c90331025a4902d8d21d03ad020a0404060674616708480a4c0c7f6854cf197f6306107d0412430f0b";
+        let gtid = tagged(crate::debezium::values::hexadecimal(body).unwrap()).unwrap();
+        let source = "1013b2b3-00c9-11f2-8c2d-926c69c7ab05:tag".into();
+        assert_eq!(gtid, LogGtid::MySql { source, number: 1, committed: 0x06_637F_19CF_5468 });
+    }
 }

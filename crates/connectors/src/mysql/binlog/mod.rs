@@ -7,6 +7,7 @@
 mod compression;
 mod gtid;
 pub mod json;
+mod json_path;
 mod number;
 mod row;
 mod table_map;
@@ -33,7 +34,7 @@ pub struct Header {
     /// Its bytes with this header.
     pub length: u32,
     /// Where the next event begins; 0 if the event is in no file.
-    pub end: u32,
+    pub end: u64,
 }
 
 /// An event, as far as changes need it.
@@ -67,6 +68,8 @@ pub enum Event {
     Statement(ByteString),
     /// The transaction is committed.
     Commit,
+    /// The XA transaction is prepared. A statement of its own commits it later, or rolls it back.
+    Prepare,
     /// The table whose rows follow, still to be decoded with [`TableMap::decode`].
     Table {
         /// Its number, by which rows name it.
@@ -86,19 +89,23 @@ pub enum Event {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Decoder {
     /// Whether a checksum ends each event.
-    pub has_checksums: bool,
+    has_checksums: bool,
+    /// Where the last event ended.
+    place: u64,
 }
 
 const HEADER_BYTES: usize = 19;
 const CHECKSUM_BYTES: usize = 4;
+/// The flag of events that readers need not know.
+const IGNORABLE: u64 = 0x80;
 
 /// The kinds of events. The highest are MariaDB's own.
 mod kind {
     pub(super) const QUERY: u8 = 2;
-    pub(super) const STOP: u8 = 3;
     pub(super) const ROTATE: u8 = 4;
     pub(super) const FORMAT: u8 = 15;
     pub(super) const XID: u8 = 16;
+    pub(super) const EXECUTE_LOAD: u8 = 18;
     pub(super) const TABLE_MAP: u8 = 19;
     pub(super) const WRITE_ROWS_1: u8 = 23;
     pub(super) const DELETE_ROWS_1: u8 = 25;
@@ -119,21 +126,31 @@ mod kind {
     pub(super) const COMPRESSED_QUERY: u8 = 165;
     pub(super) const COMPRESSED_WRITE_1: u8 = 166;
     pub(super) const COMPRESSED_DELETE_2: u8 = 171;
+
+    /// Kinds that change no table: the end of a file, variables and files for statements, lists of transactions, messages of
+    /// group replication, checkpoints, and the start of encryption.
+    pub(super) const WITHOUT_CHANGES: [u8; 15] = [3, 5, 9, 11, 13, 14, 17, 28, 34, 35, 36, 37, 161, 163, 164];
 }
 
 impl Header {
     /// Where the event begins; none if it is in no file.
     pub const fn start(&self) -> Option<u64> {
-        if self.end == 0 { None } else { Some(self.end.saturating_sub(self.length) as u64) }
+        if self.end == 0 { None } else { Some(self.end.saturating_sub(self.length as u64)) }
     }
 
-    fn read(reader: &mut Reader) -> Result<Self, DecodeError> {
+    /// Whether the event precedes a transaction or a single statement. MySQL writes one even if they have no numbers.
+    pub const fn is_gtid(&self) -> bool {
+        matches!(self.kind, kind::GTID | kind::TAGGED_GTID | kind::ANONYMOUS_GTID | kind::MARIADB_GTID)
+    }
+
+    /// The header, and whether the event may be ignored.
+    fn read(reader: &mut Reader) -> Result<(Self, bool), DecodeError> {
         let seconds = u32_of(reader, "time")?;
         let kind = reader.u8("kind")?;
         let (server, length) = (u32_of(reader, "server")?, u32_of(reader, "length")?);
-        let end = u32_of(reader, "end")?;
-        reader.low_first("flags", 2)?;
-        Ok(Self { seconds, kind, server, length, end })
+        let end = reader.low_first("end", 4)?;
+        let is_ignorable = reader.low_first("flags", 2)? & IGNORABLE != 0;
+        Ok((Self { seconds, kind, server, length, end }, is_ignorable))
     }
 }
 
@@ -143,6 +160,11 @@ fn u32_of(reader: &mut Reader, field: &'static str) -> Result<u32, DecodeError> 
 }
 
 impl Decoder {
+    /// A decoder for a server whose events end with a checksum, or do not. Each file's first event corrects that.
+    pub const fn new(has_checksums: bool) -> Self {
+        Self { has_checksums, place: 0 }
+    }
+
     /// Decodes an event as the server sent it.
     ///
     /// # Errors
@@ -150,7 +172,7 @@ impl Decoder {
     /// The event breaks off, or its checksum is wrong.
     pub fn decode(&mut self, bytes: &Bytes) -> Result<(Header, Event), DecodeError> {
         let mut reader = Reader::new("event", bytes.clone());
-        let header = Header::read(&mut reader)?;
+        let (mut header, is_ignorable) = Header::read(&mut reader)?;
         let body = match header.kind {
             kind::FORMAT => {
                 self.has_checksums = has_checksums(&reader.rest());
@@ -167,8 +189,23 @@ impl Decoder {
                 );
             }
         };
-        Ok((header, Event::decode(header.kind, body)?))
+        let event = Event::decode(header.kind, body, is_ignorable)?;
+        if header.end != 0 {
+            self.place = widened(header.end, self.place.saturating_add(header.length.into()));
+            header.end = self.place;
+        }
+        if let Event::Rotate { position, .. } = event {
+            self.place = position;
+        }
+        Ok((header, event))
     }
+}
+
+/// Headers have only the low 32 bits of a position, and a large transaction makes a file longer than 4 GiB. Returns the position
+/// with these bits that is nearest to the expected one.
+fn widened(low: u64, expected: u64) -> u64 {
+    let distance = (low.wrapping_sub(expected) << 32).cast_signed() >> 32;
+    expected.checked_add_signed(distance).unwrap_or(low)
 }
 
 /// The format ends with the kind of checksums and a checksum.
@@ -189,16 +226,29 @@ fn without_checksum(body: &Bytes) -> Bytes {
 }
 
 impl Event {
-    fn decode(kind: u8, body: Bytes) -> Result<Self, DecodeError> {
+    /// About how many bytes it has. The header does not tell that for events that were compressed or prepared.
+    pub fn size(&self) -> usize {
+        HEADER_BYTES
+            + match self {
+                Self::Rows(rows) => rows.size(),
+                Self::Table { body, .. } => body.len(),
+                Self::Query { statement, .. } | Self::Statement(statement) => statement.len(),
+                _ => 0,
+            }
+    }
+
+    fn decode(kind: u8, body: Bytes, is_ignorable: bool) -> Result<Self, DecodeError> {
         match kind {
             kind::ROTATE => {
                 let mut reader = Reader::new("Rotate", body);
                 let position = reader.low_first("position", 8)?;
                 Ok(Self::Rotate { position, file: lossy(&reader.rest()) })
             }
-            kind::QUERY => query(body, false),
-            kind::COMPRESSED_QUERY => query(body, true),
-            kind::XID | kind::XA_PREPARE => Ok(Self::Commit),
+            kind::QUERY | kind::COMPRESSED_QUERY | kind::EXECUTE_LOAD => query(kind, body),
+            kind::XID => Ok(Self::Commit),
+            // MySQL logs XA COMMIT … ONE PHASE so.
+            kind::XA_PREPARE if body.first() == Some(&1) => Ok(Self::Commit),
+            kind::XA_PREPARE => Ok(Self::Prepare),
             kind::TABLE_MAP => {
                 let mut reader = Reader::new("Table_map", body);
                 let id = reader.low_first("table", 6)?;
@@ -207,15 +257,9 @@ impl Event {
             }
             kind::WRITE_ROWS_1..=kind::DELETE_ROWS_1
             | kind::WRITE_ROWS_2..=kind::DELETE_ROWS_2
+            | kind::PARTIAL_UPDATE
             | kind::COMPRESSED_WRITE_1..=kind::COMPRESSED_DELETE_2 => {
                 Rows::decode(kind, body).map(Self::Rows)
-            }
-            kind::PARTIAL_UPDATE => {
-                let reader = Reader::new("Partial_update_rows", body);
-                Err(reader.error(
-                    "values",
-                    "the server logs only parts of JSON values; run SET GLOBAL binlog_row_value_options='' there",
-                ))
             }
             kind::INCIDENT => Ok(Self::Incident),
             kind::HEARTBEAT | kind::HEARTBEAT_2 => Ok(Self::Heartbeat),
@@ -225,24 +269,30 @@ impl Event {
             kind::TAGGED_GTID => gtid::tagged(body).map(Self::Gtid),
             kind::MARIADB_GTID => gtid::mariadb(body).map(Self::Gtid),
             kind::TRANSACTION_PAYLOAD => payload(body),
-            kind::STOP | kind::ANONYMOUS_GTID => Ok(Self::Other),
-            _ => Ok(Self::Other),
+            _ if is_ignorable || kind::WITHOUT_CHANGES.contains(&kind) => Ok(Self::Other),
+            _ => {
+                Err(Reader::new("event", body)
+                    .error("kind", format!("{kind} is unknown, and may change rows")))
+            }
         }
     }
 }
 
-fn query(body: Bytes, is_compressed: bool) -> Result<Event, DecodeError> {
+fn query(kind: u8, body: Bytes) -> Result<Event, DecodeError> {
     let mut reader = Reader::new("Query", body);
     let thread = u32_of(&mut reader, "thread")?;
     reader.low_first("duration", 4)?;
     let database_length = usize::from(reader.u8("length of the database")?);
     reader.low_first("error", 2)?;
     let variables = usize::try_from(reader.low_first("length of the variables", 2)?).unwrap_or_default();
+    if kind == kind::EXECUTE_LOAD {
+        reader.bytes("file to load", 13)?;
+    }
     reader.bytes("variables", variables)?;
     let database = lossy(&reader.bytes("database", database_length)?);
     reader.u8("end of the database")?;
     let mut statement = reader.rest();
-    if is_compressed {
+    if kind == kind::COMPRESSED_QUERY {
         statement = compression::inflate("Query", &statement)?;
     }
     Ok(Event::Query { thread, database, statement: lossy(&statement) })
@@ -269,14 +319,14 @@ fn payload(body: Bytes) -> Result<Event, DecodeError> {
     let mut events = Reader::new("Transaction_payload", events);
     let mut decoded = Vec::new();
     while events.left() > 0 {
-        let header = Header::read(&mut events)?;
+        let (header, is_ignorable) = Header::read(&mut events)?;
         let length = (header.length as usize).checked_sub(HEADER_BYTES);
         let length = length.ok_or_else(|| events.error("length", "the event is shorter than its header"))?;
         let body = events.bytes("event", length)?;
         if header.kind == kind::TRANSACTION_PAYLOAD {
             return Err(events.error("event", "a compressed transaction within another"));
         }
-        decoded.push((header, Event::decode(header.kind, body)?));
+        decoded.push((header, Event::decode(header.kind, body, is_ignorable)?));
     }
     Ok(Event::Transaction(decoded))
 }
@@ -284,4 +334,41 @@ fn payload(body: Bytes) -> Result<Event, DecodeError> {
 /// Statements may hold bytes that are no text, such as literals of old clients.
 fn lossy(bytes: &Bytes) -> ByteString {
     ByteString::try_from(bytes.clone()).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn event(kind: u8, end: u32, flags: u8, body: &[u8]) -> Bytes {
+        let length = u32::try_from(HEADER_BYTES + body.len()).unwrap();
+        let header =
+            [&[0; 4][..], &[kind], &[1, 0, 0, 0], &length.to_le_bytes(), &end.to_le_bytes(), &[flags, 0]];
+        [&header.concat()[..], body].concat().into()
+    }
+
+    #[test]
+    fn positions_beyond_4_gib() {
+        let mut decoder = Decoder::new(false);
+        let mut end = |low| decoder.decode(&event(kind::XID, low, 0, &[0; 8])).unwrap().0.end;
+        assert_eq!(end(u32::MAX - 9), (1 << 32) - 10);
+        assert_eq!(end(17), (1 << 32) + 17);
+        assert_eq!(end(500), (1 << 32) + 500, "the server left events out");
+        decoder.decode(&event(kind::ROTATE, 0, 0, b"\x04\0\0\0\0\0\0\0bin.000002")).unwrap();
+        assert_eq!(decoder.decode(&event(kind::XID, 31, 0, &[0; 8])).unwrap().0.start(), Some(4));
+    }
+
+    #[test]
+    fn unknown_event_is_an_error_unless_ignorable() {
+        let decode = |flags| Decoder::new(false).decode(&event(99, 23, flags, &[])).map(|(_, event)| event);
+        assert_eq!(decode(0x80), Ok(Event::Other));
+        assert!(decode(0).unwrap_err().problem.contains("99 is unknown"));
+    }
+
+    #[test]
+    fn xa_in_one_phase_is_a_commit() {
+        let decode = |body| Decoder::new(false).decode(&event(kind::XA_PREPARE, 99, 0, body)).unwrap().1;
+        assert_eq!(decode(b"\0\x01\0\0\0\x01\0\0\0\0\0\0\0c"), Event::Prepare);
+        assert_eq!(decode(b"\x01\x01\0\0\0\x01\0\0\0\0\0\0\0d"), Event::Commit);
+    }
 }

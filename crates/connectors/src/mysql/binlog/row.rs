@@ -4,8 +4,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::table_map::packed_size;
-use super::{DecodeError, LogColumn, TableMap, compression, json, kind, number};
+use super::json::{Document, JsonFormat};
+use super::table_map::{packed, packed_size};
+use super::{DecodeError, LogColumn, TableMap, compression, kind, number};
 use crate::debezium::reader::Reader;
 use crate::mysql::column_type as of;
 use crate::mysql::datum::{Datum, Day};
@@ -21,6 +22,8 @@ pub struct Rows {
     columns: usize,
     /// Which columns the rows have, before and after the change.
     present: [Bytes; 2],
+    /// Whether JSON values may be logged as their differences: `binlog_row_value_options=PARTIAL_JSON`.
+    is_partial: bool,
     values: Bytes,
 }
 
@@ -43,11 +46,13 @@ impl Rows {
         let mut reader = Reader::new("Rows", body);
         let table = reader.low_first("table", 6)?;
         reader.low_first("flags", 2)?;
+        let is_partial = kind == kind::PARTIAL_UPDATE;
         // Three kinds in a row, for each of the two versions and with and without compression.
         let (first, has_more, is_compressed) = match kind {
             kind::WRITE_ROWS_1..=kind::DELETE_ROWS_1 => (kind::WRITE_ROWS_1, false, false),
             kind::COMPRESSED_WRITE_1..=168 => (kind::COMPRESSED_WRITE_1, false, true),
             169..=kind::COMPRESSED_DELETE_2 => (169, true, true),
+            kind::PARTIAL_UPDATE => (kind::PARTIAL_UPDATE - 1, true, false),
             _ => (kind::WRITE_ROWS_2, true, false),
         };
         let kind = match kind - first {
@@ -69,7 +74,11 @@ impl Rows {
         if is_compressed {
             values = compression::inflate("Rows", &values)?;
         }
-        Ok(Self { table, kind, columns, present: [before, after], values })
+        Ok(Self { table, kind, columns, present: [before, after], is_partial, values })
+    }
+
+    pub(super) const fn size(&self) -> usize {
+        self.values.len()
     }
 
     /// The rows with the values of all columns.
@@ -77,7 +86,7 @@ impl Rows {
     /// # Errors
     ///
     /// The event breaks off, or does not fit the table, or the server has left columns out.
-    pub fn rows(&self, table: &TableMap) -> Result<Vec<RowImages>, DecodeError> {
+    pub fn rows(&self, table: &TableMap, format: JsonFormat) -> Result<Vec<RowImages>, DecodeError> {
         let mut reader = Reader::new("Rows", self.values.clone());
         if self.columns != table.columns.len() {
             let problem = format!("{} columns, but the table has {}", self.columns, table.columns.len());
@@ -87,17 +96,51 @@ impl Rows {
         // Rows of a table without columns would never end.
         while reader.left() > 0 && self.columns > 0 {
             let (before, after) = (&self.present[0], &self.present[1]);
-            rows.push(match self.kind {
-                RowsKind::Insert => (None, Some(image(&mut reader, table, after)?)),
-                RowsKind::Delete => (Some(image(&mut reader, table, before)?), None),
-                RowsKind::Update => {
-                    let old = image(&mut reader, table, before)?;
-                    (Some(old), Some(image(&mut reader, table, after)?))
-                }
-            });
+            let (mut old, mut new, mut partial) = (None, None, Bytes::new());
+            if self.kind != RowsKind::Insert {
+                old = Some(image(&mut reader, table, before)?);
+            }
+            if self.is_partial && packed(&mut reader, "options")? & PARTIAL_JSON != 0 {
+                partial = reader.bytes("partial columns", json_columns(table).count().div_ceil(8))?;
+            }
+            if self.kind != RowsKind::Delete {
+                new = Some(image(&mut reader, table, after)?);
+            }
+            let mut images = (old, new);
+            for (number, place) in json_columns(table).enumerate() {
+                print_json(&mut images, place, has_bit(&partial, number), format)?;
+            }
+            rows.push(images);
         }
         Ok(rows)
     }
+}
+
+const PARTIAL_JSON: u64 = 1;
+
+fn json_columns(table: &TableMap) -> impl Iterator<Item = usize> {
+    table.columns.iter().enumerate().filter(|(_, column)| column.kind == of::JSON).map(|(place, _)| place)
+}
+
+/// Replaces the binary form of a column by its text. A partial value has the differences to the old one.
+fn print_json(
+    (old, new): &mut RowImages,
+    place: usize,
+    is_partial: bool,
+    format: JsonFormat,
+) -> Result<(), DecodeError> {
+    let mut before = None;
+    if let Some(Datum::Bytes(bytes)) = old.as_mut().and_then(|row| row.get_mut(place)) {
+        *bytes = before.insert(Document::new(bytes)).text(format)?.into();
+    }
+    let Some(Datum::Bytes(bytes)) = new.as_mut().and_then(|row| row.get_mut(place)) else { return Ok(()) };
+    let document = match before {
+        _ if !is_partial => Document::new(bytes),
+        Some(before) => before.changed(bytes)?,
+        None => return Err(Reader::new("Rows", Bytes::new()).error("JSON", "differences to no value")),
+    };
+    *bytes = document.text(format)?.into();
+    Ok(())
 }
 
 fn has_bit(bits: &Bytes, at: usize) -> bool {
@@ -107,10 +150,9 @@ fn has_bit(bits: &Bytes, at: usize) -> bool {
 fn image(reader: &mut Reader, table: &TableMap, present: &Bytes) -> Result<Vec<Datum>, DecodeError> {
     let count = (0..table.columns.len()).filter(|at| has_bit(present, *at)).count();
     if count < table.columns.len() {
-        return Err(reader.error(
-            "columns",
-            "the server left some out; run SET GLOBAL binlog_row_image=FULL there, and read the tables again",
-        ));
+        return Err(
+            reader.error("columns", "the server left some out; all its sessions need binlog_row_image=FULL")
+        );
     }
     let nulls = reader.bytes("nulls", count.div_ceil(8))?;
     let value = |(at, column): (usize, &LogColumn)| {
@@ -131,7 +173,10 @@ fn value(reader: &mut Reader, column: &LogColumn) -> Result<Datum, DecodeError> 
         of::FLOAT => Datum::Float(f32::from_bits(bits32(reader.low_first("float", 4)?))),
         of::DOUBLE => Datum::Double(f64::from_bits(reader.low_first("double", 8)?)),
         of::NEWDECIMAL => Datum::Decimal(number::decimal(reader, low.into(), high.into())?),
-        of::YEAR => Datum::Signed(1900 + i64::from(reader.u8("year")?)),
+        of::YEAR => match reader.u8("year")? {
+            0 => Datum::Signed(0),
+            year => Datum::Signed(1900 + i64::from(year)),
+        },
         of::BIT => {
             let bytes = reader.bytes("bits", usize::from(high) + usize::from(low > 0))?;
             Datum::Unsigned(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
@@ -148,11 +193,7 @@ fn value(reader: &mut Reader, column: &LogColumn) -> Result<Datum, DecodeError> 
         of::TIME2 => time(reader, low)?,
         of::ENUM | of::SET => Datum::Unsigned(reader.low_first("labels", metadata & 0xFF)?),
         of::VARCHAR | of::VAR_STRING | of::STRING => sized(reader, if metadata > 255 { 2 } else { 1 })?,
-        of::BLOB | of::GEOMETRY | of::VECTOR => sized(reader, metadata)?,
-        of::JSON => match sized(reader, metadata)? {
-            Datum::Bytes(bytes) => Datum::Bytes(json::text(&bytes)?.into()),
-            other => other,
-        },
+        of::BLOB | of::GEOMETRY | of::VECTOR | of::JSON => sized(reader, metadata)?,
         of::VARCHAR_COMPRESSED => compressed(reader, if metadata > 255 { 2 } else { 1 })?,
         of::BLOB_COMPRESSED => compressed(reader, metadata)?,
         other => return Err(reader.error("value", format!("the type {other} is unknown"))),
@@ -285,5 +326,25 @@ mod tests {
         check(of::INT24, 0, b"\xFF\xFF\xFF", &Datum::Signed(-1));
         check(of::LONGLONG, 0, b"\0\0\0\0\0\0\0\x80", &Datum::Signed(i64::MIN));
         check(of::BIT, 0x0102, b"\x03\xFF", &Datum::Unsigned(1023));
+    }
+
+    #[test]
+    fn year_zero_is_zero() {
+        check(of::YEAR, 0, b"\0", &Datum::Signed(0));
+        check(of::YEAR, 0, b"\x01", &Datum::Signed(1901));
+    }
+
+    #[test]
+    fn partial_json_has_the_whole_value() {
+        let column = LogColumn { kind: of::JSON, metadata: 1, ..LogColumn::default() };
+        let table = TableMap { columns: vec![column.clone(), column], ..TableMap::default() };
+        let head = b"\x01\0\0\0\0\0\0\0\x02\0\x02\xFF\xFF";
+        // true and [1], then false and the difference.
+        let old = b"\0\x02\x04\x01\x08\x02\x01\0\x07\0\x05\x01\0";
+        let new = b"\x01\x02\0\x02\x04\x02\x0A\0\x04$[0]\x03\x05\x07\0";
+        let rows = Rows::decode(kind::PARTIAL_UPDATE, [&head[..], old, new].concat().into()).unwrap();
+        let texts = |texts: [&'static str; 2]| Some(texts.map(|text| Datum::Bytes(text.into())).to_vec());
+        let expected = (texts(["true", "[1]"]), texts(["false", "[7]"]));
+        assert_eq!(rows.rows(&table, JsonFormat::Debezium).unwrap(), [expected]);
     }
 }

@@ -5,6 +5,7 @@ use bytestring::ByteString;
 
 use super::DecodeError;
 use crate::debezium::reader::Reader;
+use crate::mysql::Product;
 use crate::mysql::column_type as of;
 
 /// A table as of the rows that follow.
@@ -73,20 +74,35 @@ fn packed_bytes(reader: &mut Reader, field: &'static str) -> Result<Bytes, Decod
     reader.bytes(field, length)
 }
 
+fn name(reader: &mut Reader, field: &'static str) -> Result<ByteString, DecodeError> {
+    let length = reader.u8(field)?;
+    let name = reader.utf8_of(field, length.into())?;
+    reader.u8(field)?;
+    Ok(name)
+}
+
 impl TableMap {
+    /// Decodes only the names of database and table, which decide whether the rest matters.
+    ///
+    /// # Errors
+    ///
+    /// The description breaks off.
+    pub fn decode_names(body: &Bytes) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new("Table_map", body.clone());
+        Ok(Self {
+            database: name(&mut reader, "database")?,
+            table: name(&mut reader, "table")?,
+            ..Self::default()
+        })
+    }
+
     /// Decodes the body of [`Event::Table`](super::Event::Table).
     ///
     /// # Errors
     ///
     /// The description breaks off or contradicts itself.
-    pub fn decode(body: &Bytes) -> Result<Self, DecodeError> {
+    pub fn decode(body: &Bytes, product: Product) -> Result<Self, DecodeError> {
         let mut reader = Reader::new("Table_map", body.clone());
-        let name = |reader: &mut Reader, field| {
-            let length = reader.u8(field)?;
-            let name = reader.utf8_of(field, length.into())?;
-            reader.u8(field)?;
-            Ok::<_, DecodeError>(name)
-        };
         let (database, table) = (name(&mut reader, "database")?, name(&mut reader, "table")?);
         let kinds = packed_bytes(&mut reader, "columns")?;
         let mut metadata = Reader::new("Table_map", packed_bytes(&mut reader, "types")?);
@@ -100,7 +116,7 @@ impl TableMap {
         while reader.left() > 0 {
             let field = reader.u8("kind of field")?;
             let value = packed_bytes(&mut reader, "field")?;
-            map.read_field(field, Reader::new("Table_map", value))?;
+            map.read_field(field, Reader::new("Table_map", value), product)?;
         }
         Ok(map)
     }
@@ -110,12 +126,13 @@ impl TableMap {
         self.columns.iter().all(|column| !column.name.is_empty())
     }
 
-    fn read_field(&mut self, field: u8, mut value: Reader) -> Result<(), DecodeError> {
+    fn read_field(&mut self, field: u8, mut value: Reader, product: Product) -> Result<(), DecodeError> {
+        let has_collation = |column: &LogColumn| column.has_collation(product);
         match field {
             SIGNS => self.read_signs(&value.rest()),
-            DEFAULT_COLLATION => self.read_default_collation(value, LogColumn::is_text)?,
+            DEFAULT_COLLATION => self.read_default_collation(value, has_collation)?,
             LABELS_DEFAULT_COLLATION => self.read_default_collation(value, LogColumn::has_labels)?,
-            COLLATIONS => self.read_collations(value, LogColumn::is_text)?,
+            COLLATIONS => self.read_collations(value, has_collation)?,
             LABELS_COLLATIONS => self.read_collations(value, LogColumn::has_labels)?,
             NAMES => {
                 for column in &mut self.columns {
@@ -166,7 +183,7 @@ impl TableMap {
     fn read_default_collation(
         &mut self,
         mut value: Reader,
-        has_text: fn(&LogColumn) -> bool,
+        has_text: impl Fn(&LogColumn) -> bool,
     ) -> Result<(), DecodeError> {
         let default = collation(&mut value)?;
         let mut columns: Vec<_> = self.columns.iter_mut().filter(|column| has_text(column)).collect();
@@ -189,7 +206,7 @@ impl TableMap {
     fn read_collations(
         &mut self,
         mut value: Reader,
-        has_text: fn(&LogColumn) -> bool,
+        has_text: impl Fn(&LogColumn) -> bool,
     ) -> Result<(), DecodeError> {
         for column in self.columns.iter_mut().filter(|column| has_text(column)) {
             column.collation = collation(&mut value)?;
@@ -219,16 +236,14 @@ impl LogColumn {
         )
     }
 
-    const fn is_text(&self) -> bool {
-        matches!(
-            self.kind,
-            of::STRING
-                | of::VAR_STRING
-                | of::VARCHAR
-                | of::BLOB
-                | of::VARCHAR_COMPRESSED
-                | of::BLOB_COMPRESSED
-        )
+    /// Whether the lists of collations count the column. Besides texts and bytes, they have what the server stores as a BLOB.
+    const fn has_collation(&self, product: Product) -> bool {
+        match self.kind {
+            of::STRING | of::VAR_STRING | of::VARCHAR | of::BLOB | of::VECTOR => true,
+            of::VARCHAR_COMPRESSED | of::BLOB_COMPRESSED => true,
+            of::GEOMETRY => matches!(product, Product::MariaDb),
+            _ => false,
+        }
     }
 
     const fn has_labels(&self) -> bool {
@@ -267,4 +282,28 @@ fn column(kind: u8, metadata: &mut Reader) -> Result<LogColumn, DecodeError> {
     let [first, length] = value.to_le_bytes();
     let (kind, high) = if first & 0x30 == 0x30 { (first, 0) } else { (first | 0x30, (first & 0x30) ^ 0x30) };
     Ok(LogColumn { kind, metadata: u16::from(high) << 4 | u16::from(length), ..LogColumn::default() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The collations of a table whose first column has this type, and whose second is a VARCHAR.
+    fn collations(kind: u8, field: &[u8], product: Product) -> Vec<u32> {
+        let body = [b"\x01d\0\x01t\0\x02", &[kind, of::VARCHAR][..], b"\x03\x04\x09\0\x03", field].concat();
+        let map = TableMap::decode(&body.into(), product).unwrap();
+        map.columns.iter().map(|column| column.collation).collect()
+    }
+
+    #[test]
+    fn geometry_has_a_collation_in_mariadb_only() {
+        assert_eq!(collations(of::GEOMETRY, &[COLLATIONS, 2, 63, 45], Product::MariaDb), [63, 45]);
+        assert_eq!(collations(of::GEOMETRY, &[DEFAULT_COLLATION, 3, 45, 0, 63], Product::MariaDb), [63, 45]);
+        assert_eq!(collations(of::GEOMETRY, &[COLLATIONS, 1, 45], Product::MySql), [0, 45]);
+    }
+
+    #[test]
+    fn vector_has_a_collation() {
+        assert_eq!(collations(of::VECTOR, &[COLLATIONS, 2, 63, 45], Product::MySql), [63, 45]);
+    }
 }

@@ -156,20 +156,20 @@ impl Connection {
         self.command(*code, rest).await
     }
 
-    /// The next event of the log. A dropped future loses nothing.
+    /// The next event of the log; none if the server sends no more. A dropped future loses nothing.
     ///
     /// # Errors
     ///
     /// The server cannot read its log, or the connection fails.
-    pub async fn event(&mut self) -> Result<Bytes, ConnectionError> {
+    pub async fn event(&mut self) -> Result<Option<Bytes>, ConnectionError> {
         let mut packet = self.answer().await?;
         if is_end(&packet) {
-            return Err(ConnectionError::closed());
+            return Ok(None);
         }
         if !packet.is_empty() {
             packet.advance(1);
         }
-        Ok(packet)
+        Ok(Some(packet))
     }
 
     pub(crate) async fn command(&mut self, code: u8, rest: &[u8]) -> Result<(), ConnectionError> {

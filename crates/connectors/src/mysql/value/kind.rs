@@ -64,15 +64,15 @@ impl Kind {
         let [low, high] = column.metadata.to_le_bytes();
         let has_scale = definition.is_some_and(|definition| definition.arguments.len() == 2);
         let labels = || column.labels.iter().map(|label| charset.decode(label)).collect();
-        // The log has these types of MariaDB as plain bytes.
-        match definition.map(|definition| &*definition.type_name) {
-            Some("VECTOR") => return Some(Self::Vector),
-            Some("UUID") => return Some(Self::Uuid),
-            Some("INET4") => return Some(Self::Address(4)),
-            Some("INET6") => return Some(Self::Address(16)),
+        let is_binary = column.collation == BINARY;
+        // The log has these types of MariaDB as plain bytes. The catalogue may tell of a later type.
+        match (definition.filter(|_| is_binary).map(|definition| &*definition.type_name), column.kind, low) {
+            (Some("VECTOR"), ..) => return Some(Self::Vector),
+            (Some("UUID"), of::STRING, 16) => return Some(Self::Uuid),
+            (Some("INET4"), of::STRING, 4) => return Some(Self::Address(4)),
+            (Some("INET6"), of::STRING, 16) => return Some(Self::Address(16)),
             _ => {}
         }
-        let is_binary = column.collation == BINARY;
         Some(match column.kind {
             of::TINY => integer(1),
             of::SHORT => integer(2),

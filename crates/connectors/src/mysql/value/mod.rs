@@ -4,12 +4,13 @@ mod kind;
 mod parse;
 mod schema;
 
-use std::net::IpAddr;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use bytestring::ByteString;
 use ottla_connect_data::{Decimal, Schema, Value};
+use ottla_properties::java_date::day_of;
 
 use super::charset::Charset;
 use super::datum::{Datum, Day};
@@ -66,7 +67,7 @@ impl Kind {
             (_, Datum::Null) => Ok(Value::Null),
             (Self::Integer { size, is_unsigned }, _) => integer(datum, *size, *is_unsigned, modes),
             (Self::Year, Datum::Signed(year)) => {
-                Ok(i32::from(modes.year(i16::try_from(*year).unwrap_or(0))).into())
+                i32::try_from(*year).map(Value::from).map_err(|_| ValueError::Form)
             }
             (Self::Float, _) => float(datum),
             (Self::Double, _) => double(datum),
@@ -93,6 +94,29 @@ impl Kind {
                 Ok(Value::Array(numbers.iter().map(|number| f32::from_le_bytes(*number).into()).collect()))
             }
             _ => self.time(datum, modes),
+        }
+    }
+
+    /// Why the event's value differs from the server's, and the remedy; none if it is the same.
+    pub(super) fn flaw(&self, datum: &Datum, modes: &Modes) -> Option<&'static str> {
+        const NO_DATE: &str = "a date that does not exist, such as 0000-00-00, became null, a default or another day in events: \
+                               correct such dates in the table, or leave the column out with column.exclude.list";
+        match datum {
+            Datum::Timestamp(None, _) => Some(NO_DATE),
+            Datum::Date(day) | Datum::DateTime(day, _) => {
+                if day_of(day.year.into(), day.month.into(), day.day.into()).is_none() {
+                    return Some(NO_DATE);
+                }
+                (day.year < 100 && modes.adjusts_years).then_some(
+                    "a year below 100 became one of 1970 to 2069 in events: set enable.time.adjuster=false, and read the table again",
+                )
+            }
+            Datum::Unsigned(number) if matches!(self, Self::Integer { .. }) && !modes.has_precise_bigints => {
+                i64::try_from(*number).is_err().then_some(
+                    "a number of 64 bits became negative in events: set bigint.unsigned.handling.mode=precise, and read the table again",
+                )
+            }
+            _ => None,
         }
     }
 
@@ -229,12 +253,23 @@ fn uuid(bytes: &[u8]) -> String {
     [part(0..8), part(8..12), part(12..16), part(16..20), part(20..32)].join("-")
 }
 
+/// As MariaDB prints it in snapshots: two colons stand for the first of the longest runs of zeros, also for a single zero.
 fn address(bytes: &[u8]) -> Option<String> {
-    let text = |address: IpAddr| address.to_string();
-    match bytes.len() {
-        4 => <[u8; 4]>::try_from(bytes).ok().map(|bytes| text(bytes.into())),
-        _ => <[u8; 16]>::try_from(bytes).ok().map(|bytes| text(bytes.into())),
+    let version_4 = Ipv4Addr::from(*bytes.last_chunk::<4>()?);
+    if bytes.len() == 4 {
+        return Some(version_4.to_string());
     }
+    let groups: Vec<_> = bytes.as_chunks::<2>().0.iter().map(|group| u16::from_be_bytes(*group)).collect();
+    let zeros = |start: usize| groups[start..].iter().take_while(|group| **group == 0).count();
+    let start = (0..groups.len()).rev().max_by_key(|start| zeros(*start))?;
+    let joined =
+        |groups: &[u16]| groups.iter().map(|group| format!("{group:x}")).collect::<Vec<_>>().join(":");
+    Some(match (start, zeros(start)) {
+        (_, 0) => joined(&groups),
+        (0, 6) => format!("::{version_4}"),
+        (0, 5) if groups.get(5) == Some(&0xFFFF) => format!("::ffff:{version_4}"),
+        (_, count) => format!("{}::{}", joined(&groups[..start]), joined(&groups[start + count..])),
+    })
 }
 
 /// The first text has the number 1; 0 stands for a text that was refused.
@@ -323,8 +358,11 @@ mod tests {
         let uuid = b"\x12\x3E\x45\x67\xE8\x9B\x12\xD3\xA4\x56\x42\x66\x55\x44";
         check(&Kind::Uuid, &Datum::Bytes(Bytes::from_static(uuid)), "123e4567-e89b-12d3-a456-426655440000");
         check(&Kind::Address(4), &Datum::Bytes(Bytes::from_static(&[10])), "10.0.0.0");
-        let datum = Kind::Address(16).parse(&Bytes::from_static(b"::1")).unwrap();
-        check(&Kind::Address(16), &datum, "::1");
+        for text in
+            ["::1", "::", "::1.2.3.4", "::ffff:1.2.3.4", "1::2:3:4:5:0:7", "1:0:2::", "1:2:3:4:5:6:7:8"]
+        {
+            check(&Kind::Address(16), &Kind::Address(16).parse(&text.into()).unwrap(), text);
+        }
     }
 
     #[test]

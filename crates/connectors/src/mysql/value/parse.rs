@@ -16,9 +16,19 @@ impl Kind {
         let text = || std::str::from_utf8(bytes).ok();
         Some(match self {
             Self::Integer { is_unsigned: true, .. } => Datum::Unsigned(text()?.parse().ok()?),
+            // YEAR(2) of MariaDB.
+            Self::Year if bytes.len() == 2 => {
+                let year: i64 = text()?.parse().ok()?;
+                Datum::Signed(year + if year < 70 { 2000 } else { 1900 })
+            }
             Self::Integer { .. } | Self::Year => Datum::Signed(text()?.parse().ok()?),
             Self::Float | Self::Double => Datum::Double(text()?.parse().ok()?),
-            Self::Decimal { .. } => Datum::Decimal(text()?.to_owned()),
+            Self::Decimal { .. } => {
+                // ZEROFILL puts zeros in front.
+                let digits = text()?.trim_start_matches('0');
+                let zero = if digits.is_empty() || digits.starts_with('.') { "0" } else { "" };
+                Datum::Decimal(format!("{zero}{digits}"))
+            }
             Self::Bits(_) => {
                 Datum::Unsigned(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
             }

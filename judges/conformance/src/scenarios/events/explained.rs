@@ -49,6 +49,11 @@ const EXPLAINED: &[(Kind, &str, &str)] = &[
     ),
     (
         Kind::MariaDb,
+        r"years_.*samples value\.payload\.(before|after)\.annual(_must|_default)?",
+        "Debezium writes 1900 for the year 0000",
+    ),
+    (
+        Kind::MariaDb,
         r"years_1 value\.payload\.source\.snapshot",
         "our side sends the statements of a snapshot before it knows that all tables are empty",
     ),

@@ -1,0 +1,218 @@
+//! Warnings for servers and tables whose changes cannot all become right events.
+
+use super::Product;
+use super::charset::Charset;
+use super::definition::{ColumnDefinition, Definition};
+use super::inventory::Listing;
+use super::position::Position;
+use super::settings::{LockingMode, Settings, SnapshotMode};
+use super::snapshot::SnapshotTable;
+use super::start::ServerFacts;
+use super::statement::TableName;
+use super::table::Table;
+use super::value::Kind;
+
+/// Engines whose rows change only by statements of this server, and as its log says.
+const ENGINES: [&str; 8] = ["INNODB", "MYISAM", "ARIA", "MEMORY", "ROCKSDB", "TOKUDB", "ARCHIVE", "CSV"];
+
+/// The databases that `binlog_do_db` and `binlog_ignore_db` name, with commas between them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct LogFilter {
+    pub(super) only: String,
+    pub(super) ignored: String,
+}
+
+impl LogFilter {
+    fn logs(&self, database: &str) -> bool {
+        let has = |list: &str| list.split(',').any(|name| name == database);
+        if self.only.is_empty() { !has(&self.ignored) } else { has(&self.only) }
+    }
+}
+
+/// Warns of what keeps changes out of the log, or all tables out of the topics.
+pub(super) fn server(settings: &Settings, facts: &ServerFacts, filter: &LogFilter, listing: &Listing) {
+    let warnings = &settings.warnings;
+    if facts.hides_replicated {
+        let text = "the server is a replica that does not log what it replicates, so no table has events for those changes: \
+                    set log_slave_updates=ON there and restart it, or read from its primary";
+        warnings.condition("replica", text);
+    }
+    for (database, table) in
+        listing.tables.iter().map(|table| &table.name).filter(|name| !filter.logs(&name.0))
+    {
+        let text = format!(
+            "{database}.{table} has no events for its changes, since binlog_do_db or binlog_ignore_db keeps its database out of \
+             the log: change that on the server and restart it"
+        );
+        warnings.condition(format!("unlogged:{database}.{table}"), text);
+    }
+    if listing.tables.is_empty() {
+        let text = "no table is captured: check database.include.list, table.include.list, which takes DATABASE.TABLE, and the \
+                    user's right to SELECT";
+        warnings.condition(NO_TABLES, text);
+    }
+    if settings.snapshot == SnapshotMode::Always {
+        let text = "with snapshot.mode=always, rows that are deleted while the task does not run have no events, and stay in copies: \
+                    snapshot.mode=when_needed goes on where the task stopped";
+        warnings.condition("snapshot.mode", text);
+    }
+}
+
+/// Warns if a snapshot with this start and the log may both have a row of a table without a key. With a key, that does no harm.
+pub(super) fn repetitions(settings: &Settings, table: &SnapshotTable, start: &Position) {
+    let has_versions = matches!(&*table.definition.engine, "INNODB" | "ROCKSDB" | "TOKUDB");
+    let cause = match settings.locking {
+        _ if start.has_copied => "a snapshot broke off and began anew",
+        _ if settings.snapshot == SnapshotMode::InitialOnly => return,
+        LockingMode::Extended => return,
+        _ if !has_versions => {
+            "its engine shows a snapshot later changes, unless snapshot.locking.mode is extended"
+        }
+        LockingMode::None if settings.product == Product::MySql => "snapshot.locking.mode is none",
+        _ => return,
+    };
+    let name = format!("{}.{}", table.name.0, table.name.1);
+    let text = format!(
+        "{name} has no key, and its topic may have rows twice, since {cause}: give it a primary key, empty its copies, and read it again"
+    );
+    settings.warnings.incident(format!("repeated:{name}"), text);
+}
+
+const NO_TABLES: &str = "no-tables";
+
+/// Begins or ends the warnings for a table. It has no definition if it is gone.
+pub(super) fn table(
+    settings: &Settings,
+    name: &TableName,
+    definition: Option<&Definition>,
+    logs_cascades: bool,
+) {
+    type Check<'a> = &'a dyn Fn(&Definition) -> Option<String>;
+    let full_name = format!("{}.{}", name.0, name.1);
+    let columns = |definition: &Definition, is_meant: &dyn Fn(&ColumnDefinition) -> bool| {
+        let is_wanted = |column: &&ColumnDefinition| {
+            settings.events.columns.wants(&format!("{full_name}.{}", column.name))
+        };
+        listed(
+            definition
+                .columns
+                .iter()
+                .filter(|column| is_meant(column))
+                .filter(is_wanted)
+                .map(|column| &*column.name),
+        )
+    };
+    let checks: [(&str, Check<'_>); 6] = [
+        ("cascade", &|definition| {
+            let keys = listed(definition.cascades.iter().map(String::as_str)).filter(|_| !logs_cascades)?;
+            Some(format!(
+                "has foreign keys with CASCADE or SET NULL ({keys}), and the log lacks the rows that they change, so these have no \
+                 events: let the application change those rows itself, or give copies the same foreign keys"
+            ))
+        }),
+        ("engine", &|Definition { engine, .. }| {
+            (!engine.is_empty() && !ENGINES.contains(&&**engine)).then(|| {
+                format!("has the engine {engine}, whose rows can differ from what the log says: leave it out with table.exclude.list")
+            })
+        }),
+        ("versioning", &|definition| {
+            columns(definition, &|column| column.is_row_end && column.type_name.starts_with("BIGINT"))?;
+            Some("has system versioning by transaction, whose changes the log has only as statements: version it by time".to_owned())
+        }),
+        ("type", &|definition| {
+            let names = columns(definition, &|column| Kind::of_definition(column).is_none())?;
+            Some(format!(
+                "has columns of an unknown type ({names}), which snapshots lack: leave them out with column.exclude.list"
+            ))
+        }),
+        ("charset", &|definition| {
+            let names = columns(definition, &|column| {
+                let charset = column.charset.as_ref().unwrap_or(&definition.charset);
+                let is_text =
+                    matches!(Kind::of_definition(column), Some(Kind::Text | Kind::Enum(_) | Kind::Set(_)));
+                is_text && !matches!(&**charset, "" | "binary") && Charset::named(charset).is_none()
+            })?;
+            Some(format!(
+                "has columns with an unknown character set ({names}), and its first change will stop the task: convert them to \
+                 utf8mb4, or leave them out with column.exclude.list"
+            ))
+        }),
+        ("mask", &|definition| {
+            if settings.events.disguises.is_empty() {
+                return None;
+            }
+            let table = Table::of_definition([&name.0, &name.1], definition, settings);
+            let names = listed(table.events.undisguised())?;
+            Some(format!(
+                "has columns that are not masked or truncated, since they are no text or part of the key ({names}): leave them \
+                 out with column.exclude.list, or choose another key with message.key.columns"
+            ))
+        }),
+    ];
+    for (kind, check) in checks {
+        let key = format!("{kind}:{full_name}");
+        match definition.and_then(check) {
+            Some(problem) => settings.warnings.condition(key, format!("{full_name} {problem}")),
+            None => settings.warnings.end_condition(&key),
+        }
+    }
+    if definition.is_some() {
+        settings.warnings.end_condition(NO_TABLES);
+    }
+}
+
+/// The names with commas between them; none if there are none.
+fn listed<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
+    Some(names.collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::settings::test_settings;
+    use super::*;
+
+    #[test]
+    fn warnings_follow_the_definition() {
+        let settings = test_settings(Product::MariaDb, &[("column.exclude.list", "shop.t.hidden")]);
+        let warnings = |statement: &str, logs_cascades| {
+            table(
+                &settings,
+                &("shop".into(), "t".into()),
+                Definition::read(statement).as_ref(),
+                logs_cascades,
+            );
+            settings.warnings.texts().join("\n")
+        };
+        let child = "CREATE TABLE `t` (`o` int, CONSTRAINT `f` FOREIGN KEY (`o`) REFERENCES `p` (`id`) ON DELETE CASCADE)";
+        assert!(warnings(child, false).starts_with("shop.t has foreign keys with CASCADE or SET NULL (f)"));
+        assert_eq!(warnings(child, true), "");
+        let odd =
+            "CREATE TABLE `t` (`a` text, `b` novel, `hidden` novel) ENGINE=FEDERATED DEFAULT CHARSET=dec8";
+        let texts = warnings(odd, false);
+        for part in ["character set (a)", "engine FEDERATED", "unknown type (b)"] {
+            assert!(texts.contains(part), "{texts}");
+        }
+        assert_eq!(warnings("", false), "");
+    }
+
+    #[test]
+    fn filters_of_the_log() {
+        let logs =
+            |only: &str, ignored: &str| LogFilter { only: only.into(), ignored: ignored.into() }.logs("shop");
+        assert!(logs("", "") && logs("a,shop", "shop") && !logs("a", "") && !logs("", "a,shop"));
+    }
+
+    #[test]
+    fn snapshot_may_repeat_rows_without_a_key() {
+        let warns = |engine: &str, locking, has_copied| {
+            let settings = test_settings(Product::MariaDb, &[("snapshot.locking.mode", locking)]);
+            let definition = Definition { engine: engine.to_owned(), ..Definition::default() };
+            let table =
+                SnapshotTable { name: ("shop".into(), "t".into()), statement: String::new(), definition };
+            repetitions(&settings, &table, &Position { has_copied, ..Position::default() });
+            !settings.warnings.texts().is_empty()
+        };
+        assert!(warns("INNODB", "minimal", true) && warns("MYISAM", "minimal", false));
+        assert!(!warns("INNODB", "none", false) && !warns("MYISAM", "extended", false));
+    }
+}
