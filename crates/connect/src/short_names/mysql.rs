@@ -9,6 +9,11 @@ pub(crate) const DEFAULTS: &[(&str, &str)] = &[
     ("topic.prefix", "{name}"),
     ("database.server.id", "{id}"),
     EXACT_UNSIGNED,
+    // Debezium moves the years 1 to 99 to our times, and leaves TRUNCATE out.
+    ("enable.time.adjuster", "false"),
+    ("skipped.operations", "none"),
+    // Debezium ignores this key.
+    ("ottla.json.format", "server"),
     ("schema.history.internal.kafka.bootstrap.servers", "${env:OTTLA_BOOTSTRAP_SERVERS}"),
     ("schema.history.internal.kafka.topic", "{name}.schema-history"),
 ];
