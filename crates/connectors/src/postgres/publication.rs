@@ -193,9 +193,13 @@ pub(super) fn prepare(
         ));
     }
     if is_filtered && !may_create(survey, server) {
+        let lack = match members.iter().find(|(table, _)| !table.is_owned) {
+            Some((table, _)) => format!("does not own {}", table.full_name()),
+            None => "lacks the right CREATE on the database".to_owned(),
+        };
         return Err(format!(
-            "the role {} may not create the publication, for which it must own the tables and have the right CREATE on the database: \
-             let a superuser run {statement}",
+            "the role {} cannot create the publication, since it {lack}: choose tables with table.include.list, name an \
+             existing publication in publication.name, or let a superuser run {statement}",
             settings.address.user
         ));
     }
@@ -343,6 +347,17 @@ mod tests {
                 "LOCK TABLE b IN SHARE MODE; ALTER PUBLICATION own DROP TABLE b; ALTER PUBLICATION own_ins ADD TABLE b",
                 "ALTER PUBLICATION own DROP TABLE c",
             ]
+        );
+    }
+
+    #[test]
+    fn table_of_another_owner_is_named() {
+        let empty =
+            Survey { publication: None, ..survey([Listed { is_owned: false, ..unpublished(1, "orders") }]) };
+        let error = statement(&empty, CONSISTENT).unwrap_err();
+        assert!(
+            error.contains("does not own public.orders") && error.contains("run CREATE PUBLICATION"),
+            "{error}"
         );
     }
 
