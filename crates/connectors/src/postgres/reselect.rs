@@ -31,7 +31,9 @@ pub(super) struct Lacking<'a> {
     /// The places of those to select.
     wanted: Vec<usize>,
     /// The event is then an insert, and a consumer has no value that it could keep.
-    has_new_key: bool,
+    pub(super) has_new_key: bool,
+    /// Whether one of them has no placeholder, so that the event would have null.
+    needs_value: bool,
 }
 
 impl<'a> Lacking<'a> {
@@ -59,7 +61,8 @@ impl<'a> Lacking<'a> {
             .copied()
             .filter(|place| wants_all || !table.has_placeholder(*place, settings))
             .collect();
-        Some(Self { relation, old, new, places, wanted, has_new_key })
+        let needs_value = places.iter().any(|place| !table.has_placeholder(*place, settings));
+        Some(Self { relation, old, new, places, wanted, has_new_key, needs_value })
     }
 
     /// The query for the wanted values; none if there are none, or if the log does not name the row.
@@ -79,6 +82,25 @@ impl<'a> Lacking<'a> {
             wanted.join(", "),
             key.join(" AND ")
         ))
+    }
+
+    /// Whether the new row has no event, since it would have null for a value. The later change that has removed the row makes
+    /// copies right all the same. Warns if so.
+    pub(super) fn leaves_out(&self, selected: Option<&Selected>, settings: &Settings) -> bool {
+        let is_left_out = self.needs_value && settings.is_consistent() && selected == Some(&Selected::Gone);
+        if is_left_out {
+            let table = self.relation.full_name();
+            let columns: Vec<_> =
+                self.wanted.iter().map(|place| &*self.relation.columns[*place].name).collect();
+            let text = format!(
+                "{table} ({}): an update has no event, since the log lacks large values that it left unchanged, and a later \
+                 change has removed the row: run ALTER TABLE {} REPLICA IDENTITY FULL",
+                columns.join(", "),
+                name(self.relation)
+            );
+            settings.warnings.incident(format!("left-out-update:{table}"), text);
+        }
+        is_left_out
     }
 
     /// The new row with the selected values. Warns of placeholders that consumers cannot replace.

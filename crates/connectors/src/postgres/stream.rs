@@ -367,24 +367,29 @@ impl Stream {
         self.allow_nulls(relation, row)?;
         let known = self.tables.get(&relation).ok_or(StreamError::UnknownTable(relation))?;
         let filled;
-        let mut row = row;
-        if let (Row::Update(old, new), Some(table)) = (row, &known.table)
+        let (mut row, mut table) = (row, known.table.clone());
+        if let (Row::Update(old, new), Some(events)) = (row, &known.table)
             && !self.resume.is_done()
             && !self.settings.events.skipped.contains('u')
-            && let Some(lacking) = Lacking::of(&known.relation, table, (row.before(), new), &self.settings)
+            && let Some(lacking) = Lacking::of(&known.relation, events, (row.before(), new), &self.settings)
         {
             let selected = self.selected.take();
             if let Some(statement) = lacking.statement().filter(|_| selected.is_none()) {
                 return Ok(Outcome::NeedsValues(statement));
             }
-            filled = lacking.filled(selected, &self.settings);
-            row = Row::Update(old, &filled);
+            match (lacking.leaves_out(selected.as_ref(), &self.settings), old) {
+                (true, Some(old)) if lacking.has_new_key => row = Row::Delete(old),
+                (true, _) => table = None,
+                (false, _) => {
+                    filled = lacking.filled(selected, &self.settings);
+                    row = Row::Update(old, &filled);
+                }
+            }
         }
         let signal = if let Row::Insert(new) = row { self.signal(&known.relation, new) } else { None };
         if signal.is_some() && self.captured.is_none() {
             return Ok(Outcome::NeedsNames);
         }
-        let table = known.table.clone();
         let (message, operation) = match row {
             Row::Insert(_) => (MessageType::Insert, 'c'),
             Row::Update(..) => (MessageType::Update, 'u'),
@@ -1020,6 +1025,24 @@ mod tests {
         stream.learn_values(Selected::Gone);
         last(&mut stream, &update);
         assert!(stream.settings.warnings.texts()[0].starts_with("public.orders.note: an event has null"));
+    }
+
+    #[test]
+    fn update_of_a_row_that_is_gone_has_no_null() {
+        let mut stream = stream(&[("ottla.events", "consistent")], Position::default());
+        let mut relation = relation();
+        relation.columns[1].type_id = Oid(1700);
+        stream.learn_table(relation, facts()).unwrap();
+        for (old, expected) in
+            [(None, &[][..]), (Some(Old::Key(tuple("1", Datum::Null))), &["d 1", "tombstone 1"])]
+        {
+            stream.learn_values(Selected::Gone);
+            let update = Message::Update { relation: ORDERS, old, new: tuple("2", Datum::Unchanged) };
+            assert_eq!(handle(&mut stream, &[(10, update)]), expected);
+        }
+        assert!(
+            stream.settings.warnings.texts()[0].starts_with("public.orders (note): an update has no event")
+        );
     }
 
     #[test]
