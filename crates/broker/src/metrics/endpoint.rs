@@ -30,16 +30,18 @@ pub struct EndpointError {
 pub(crate) struct MetricsEndpoint(Listener);
 
 impl MetricsEndpoint {
-    /// Opens the endpoint at `HOST:PORT`.
+    /// Opens the endpoint at `HOST:PORT`. `hosts` are its further names.
     ///
     /// # Errors
     ///
     /// If the operating system refuses.
-    pub(crate) fn bind(address: &str) -> Result<Self, EndpointError> {
+    pub(crate) fn bind(address: &str, hosts: &str) -> Result<Self, EndpointError> {
         let connections = ConnectionOptions { keepalive: true, ..ConnectionOptions::default() };
-        Listener::bind(address)
-            .map(|listener| Self(listener.with_connections(connections)))
-            .map_err(|source| EndpointError { address: address.to_owned(), source })
+        let listener = Listener::bind(address);
+        let mut listener =
+            listener.map_err(|source| EndpointError { address: address.to_owned(), source })?;
+        listener.allow_hosts(hosts);
+        Ok(Self(listener.with_connections(connections)))
     }
 
     /// The address on which it listens.

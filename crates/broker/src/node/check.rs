@@ -89,7 +89,9 @@ impl StartCheck {
         let sockets = bind_each(&self.options.written, &self.config);
         let mut errors: Vec<StartError> = sockets.filter_map(|socket| Some(socket.err()?.into())).collect();
         let metrics = self.config.keys.metrics.ottla_metrics_listener.as_deref();
-        errors.extend(metrics.and_then(|address| MetricsEndpoint::bind(address).err()).map(StartError::from));
+        errors.extend(
+            metrics.and_then(|address| MetricsEndpoint::bind(address, "").err()).map(StartError::from),
+        );
         errors
     }
 

@@ -64,7 +64,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     let storage = check_directories(&options, &config)?;
     let sockets = bind_all(&options.written, &config)?;
     let metrics = config.keys.metrics.ottla_metrics_listener.as_deref();
-    let metrics = metrics.map(MetricsEndpoint::bind).transpose()?;
+    let metrics = metrics.map(|address| MetricsEndpoint::bind(address, &config.http_hosts())).transpose()?;
 
     let logins = NodeLogins::new(&config)?;
     let access = AccessControl::new(&config, &options.clock).map_err(SuperUserError)?;

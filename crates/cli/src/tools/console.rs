@@ -24,6 +24,7 @@ pub(super) const TOOL: Tool = Tool {
             WORKER,
             CLUSTER,
             ALLOW_EVERYONE,
+            ALLOW_HOSTS,
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
             LOG_FORMAT,
@@ -56,6 +57,11 @@ const CLUSTER: OptionSpec = OptionSpec::value(
     "Another cluster for the page, with a file of client properties. Its schema.registry.url, ottla.console.connect and ottla.console.sql are optional. Repeat it for more clusters.",
 )
 .repeated();
+const ALLOW_HOSTS: OptionSpec = OptionSpec::value(
+    "allow-hosts",
+    "NAMES",
+    "Public names by which browsers may open the page, such as kafka.example or *.corp.example, separated by commas.",
+);
 const ALLOW_EVERYONE: OptionSpec = OptionSpec::flag(
     "allow-everyone",
     "Allow other machines to use the page without sign-in. Their users have the rights of the console's own login.",
@@ -82,8 +88,9 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         others: read_clusters(arguments.values(&CLUSTER).into_iter(), '=').context("--cluster")?,
     };
     let address = arguments.value(&LISTEN)?.unwrap_or_default();
-    let listener =
+    let mut listener =
         Listener::bind(address).with_context(|| format!("cannot listen on {address} (--listen)"))?;
+    listener.allow_hosts(arguments.value(&ALLOW_HOSTS)?.unwrap_or_default());
     let bound = listener.address();
     if !bound.ip().is_loopback() && !arguments.has(&ALLOW_EVERYONE) {
         let problem = "--listen: other machines can connect to this address, and it has no sign-in; --allow-everyone permits that";

@@ -2,7 +2,7 @@
 //! `schema-registry-start`.
 
 use anyhow::Context;
-use ottla_registry::server::{Listener, ServerConfig};
+use ottla_registry::server::ServerConfig;
 
 use super::server::{LOG_FORMAT, LOG_LEVEL};
 use super::standalone;
@@ -18,12 +18,10 @@ pub(super) const TOOL: Tool = Tool {
 };
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    standalone::run(&TOOL, "schema registry", arguments, console, |file, entries| {
+    standalone::run(&TOOL, "schema registry", arguments, console, |file, entries, listen| {
         let config = ServerConfig::from_properties(entries.iter().copied());
         let config = config.with_context(|| format!("{file} is not valid"))?;
-        let address = config.listener.clone();
-        let listener = Listener::bind(&address);
-        let listener = listener.with_context(|| format!("cannot listen on {address} (listeners)"))?;
+        let listener = listen(&config.listener)?;
         let server = listener.serve(config).context("cannot start the schema registry")?;
         let address = server.address();
         Ok((server, address))

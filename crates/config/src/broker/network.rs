@@ -119,6 +119,9 @@ section! {
         /// Web pages that may call the REST proxy from a browser, by their origins such as `https://shop.example`, separated
         /// by commas; `*` for all. Without this key, only pages of the proxy's own address may.
         ottla_rest_allow_origins: Option<String> = Key::optional(Type::String, "ottla.rest.allow.origins").internal(),
+        /// Further names by which browsers may call the node's HTTP ports that have no login, such as `kafka.example` or
+        /// `*.corp.example`, separated by commas; `*` for all. Addresses, private names and those of `advertised.listeners` need no entry.
+        ottla_http_allow_hosts: String = Key::string("ottla.http.allow.hosts", "").internal(),
         /// Address for MQTT, as `HOST:PORT`, or with TLS as `mqtts://HOST:PORT`. Empty or not set: none. Kafka does not have
         /// this key.
         ottla_mqtt_listener: Option<String> = Key::optional(Type::String, "ottla.mqtt.listener").internal(),

@@ -8,6 +8,13 @@ use crate::java;
 pub(super) const OVERRIDES: &str = "max.connections.per.ip.overrides";
 
 impl ServerConfig {
+    /// The names by which browsers may call the node's HTTP ports, separated by commas.
+    pub fn http_hosts(&self) -> String {
+        let advertised =
+            self.listeners.advertised_broker.iter().filter_map(|endpoint| endpoint.host.as_deref());
+        advertised.chain([&*self.keys.network.ottla_http_allow_hosts]).collect::<Vec<_>>().join(",")
+    }
+
     /// Hosts or addresses with their own connection limits, which replace `max.connections.per.ip`. The last entry of a
     /// host counts.
     pub fn connections_per_host(&self) -> Vec<(String, i32)> {

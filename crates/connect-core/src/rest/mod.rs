@@ -10,7 +10,6 @@ mod offsets;
 mod route;
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use ottla_connect_data::SourceOffset;
 use ottla_connect_data::topics::{ConfigRecord, OffsetKey, Settings, TargetState};
@@ -34,12 +33,6 @@ pub struct Request<'a> {
     pub query: &'a str,
     /// The header `Content-Type`.
     pub content_type: Option<&'a str>,
-    /// The header `Origin`, which browsers send.
-    pub origin: Option<&'a str>,
-    /// The header `Sec-Fetch-Site`, which browsers send.
-    pub fetch_site: Option<&'a str>,
-    /// The header `Host`.
-    pub host: &'a str,
     /// The body.
     pub body: &'a [u8],
 }
@@ -127,23 +120,14 @@ type Result = std::result::Result<Outcome, Answer>;
 
 /// Handles a request.
 pub fn handle(request: &Request<'_>, view: View<'_>) -> Outcome {
-    let outcome = guard(request).and_then(|()| match route::find(request.method, request.path) {
+    let outcome = check_body(request).and_then(|()| match route::find(request.method, request.path) {
         Some(route) => respond(route, request, view),
         None => Err(Answer::error(404, "HTTP 404 Not Found")),
     });
     outcome.unwrap_or_else(Outcome::Answer)
 }
 
-/// Any web page that a user opens can send requests to this machine. Browsers name the page in `Origin`, and ask
-/// before they send JSON. A page can also give its own name the address of this machine, and then counts as ours:
-/// so pages may only use an address.
-fn guard(request: &Request<'_>) -> std::result::Result<(), Answer> {
-    let is_foreign = |origin: &str| origin.split_once("://").is_none_or(|(_, host)| host != request.host);
-    let is_of_page = request.origin.is_some() || request.fetch_site.is_some_and(|site| site != "none");
-    if request.origin.is_some_and(is_foreign) || is_of_page && !is_address(request.host) {
-        let page = request.origin.unwrap_or(request.host);
-        return Err(Answer::error(403, &format!("requests of web pages from {page} are refused")));
-    }
+fn check_body(request: &Request<'_>) -> std::result::Result<(), Answer> {
     let is_json = request.content_type.is_some_and(|kind| {
         kind.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case("application/json")
     });
@@ -151,14 +135,6 @@ fn guard(request: &Request<'_>) -> std::result::Result<(), Answer> {
         return Ok(());
     }
     Err(Answer::error(415, "the body must be JSON: send the header Content-Type: application/json"))
-}
-
-/// Whether a host, with or without a port, is `localhost` or an address.
-fn is_address(host: &str) -> bool {
-    let name =
-        host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
-    let address = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
-    name.eq_ignore_ascii_case("localhost") || address.parse::<IpAddr>().is_ok()
 }
 
 fn respond(route: Route, request: &Request<'_>, view: View<'_>) -> Result {

@@ -28,8 +28,6 @@ const BODY_LIMITS: BodyLimits =
 /// How long a request waits for its result. The change is stored already.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-
 /// Apache's worker sends this request when it starts on this machine: the worker in the node then leaves it the port and
 /// all connectors.
 pub const HAND_OVER: &str = "/ottla/hand-over";
@@ -55,10 +53,6 @@ pub(super) fn routes(api: Arc<Api>) -> Router {
 
 async fn respond(State(api): State<Arc<Api>>, request: axum::extract::Request) -> Response {
     if request.uri().path() == HAND_OVER && request.method() == Method::POST {
-        // Browsers name the page that sends a request.
-        if request.headers().contains_key(header::ORIGIN) {
-            return StatusCode::FORBIDDEN.into_response();
-        }
         tracing::info!("another worker on this machine takes over the connectors");
         api.stop.send_replace(true);
         return StatusCode::ACCEPTED.into_response();
@@ -108,9 +102,6 @@ impl Api {
             path: head.uri.path(),
             query: head.uri.query().unwrap_or_default(),
             content_type: text(header::CONTENT_TYPE),
-            origin: text(header::ORIGIN),
-            fetch_site: text(FETCH_SITE),
-            host: text(header::HOST).unwrap_or_default(),
             body: &body,
         };
         if let [Some(signature), Some(algorithm)] = SIGNATURE.map(|name| text(HeaderName::from_static(name)))

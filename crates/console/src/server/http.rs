@@ -52,7 +52,6 @@ struct Console {
     clusters: Arc<[String]>,
     /// The port of its listener.
     port: u16,
-    is_loopback: bool,
     has_tls: bool,
     sessions: Arc<Sessions>,
     services: Arc<Services>,
@@ -86,7 +85,6 @@ impl Console {
             cluster: None,
             clusters: others.into_iter().map(|other| other.name).collect(),
             port: address.port(),
-            is_loopback: address.ip().is_loopback(),
             has_tls: tls.is_some(),
             sessions: Arc::new(Sessions::new(cluster, sign_in).map_err(io::Error::other)?),
             services: Arc::new(services),
@@ -154,7 +152,7 @@ async fn route(State(clusters): State<Arc<Clusters<Console>>>, request: axum::ex
 /// Handles a request whose address has this path below the cluster's page.
 async fn handle(console: &Console, path: &str, request: axum::extract::Request) -> Response {
     let (head, body) = request.into_parts();
-    if let Err(refusal) = guard::check(&head.method, path, &head.headers, console.is_loopback) {
+    if let Err(refusal) = guard::check(&head.method, path, &head.headers) {
         return refusal.into_response();
     }
     let cookie = cookie_name(&head.headers, console.port, console.cluster.as_deref());

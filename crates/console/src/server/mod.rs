@@ -16,7 +16,7 @@ pub(crate) mod sessions;
 mod traffic;
 pub(crate) mod view;
 
-use ottla_link::http_server::{ConnectionOptions, Service, Threads};
+use ottla_link::http_server::{ConnectionOptions, Guard, Service, Threads};
 use tokio::sync::watch;
 
 pub use crate::core::masks::{InvalidMasks, Masks};
@@ -40,6 +40,12 @@ impl Service for ServerConfig {
     fn connections(&self) -> ConnectionOptions {
         let tls = self.tls.clone();
         ConnectionOptions { count_max: Some(CONNECTIONS_MAX), tls, ..ConnectionOptions::default() }
+    }
+
+    fn guard(&self) -> Option<Guard> {
+        // The pages of other clusters may have no sign-in of their own.
+        let has_login = matches!(self.sign_in, SignIn::Sasl(_)) && self.others.is_empty();
+        Some(Guard { has_login, ..Guard::default() })
     }
 
     async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {

@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_lc_rs::rand;
 use axum::Router;
-use ottla_link::http_server::{ConnectionOptions, Service, Threads};
+use ottla_link::http_server::{ConnectionOptions, Guard, Service, Threads};
 use tokio::sync::watch;
 use tokio_rustls::rustls;
 
@@ -68,6 +68,12 @@ impl Service for ServerConfig {
             exchange_max: Some(EXCHANGE_MAX),
             ..ConnectionOptions::default()
         }
+    }
+
+    /// Senders call it by a public name, also through a tunnel to this machine, and each request has a signature or a token.
+    /// A webhook without either refuses browsers by itself.
+    fn guard(&self) -> Option<Guard> {
+        None
     }
 
     async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {

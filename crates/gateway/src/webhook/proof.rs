@@ -1,7 +1,7 @@
 //! How a sender proves that it knows the secret.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
-use axum::http::header::AUTHORIZATION;
+use axum::http::header::{AUTHORIZATION, ORIGIN};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
@@ -38,7 +38,8 @@ impl Proof {
     ) -> Result<(), Refusal> {
         match self {
             Self::Signature(scheme) => scheme.check(request, secrets, now_ms),
-            Self::Unsigned if is_local => Ok(()),
+            // Any web page that a user of this machine opens reaches the listener, too. Its browser names the origin.
+            Self::Unsigned if is_local && !request.headers.contains_key(ORIGIN) => Ok(()),
             Self::Unsigned => Err(Refusal::Unsigned),
             Self::Bearer | Self::Basic => {
                 let given = request.headers.get(AUTHORIZATION);
@@ -69,6 +70,13 @@ mod tests {
     use axum::http::HeaderMap;
 
     use super::*;
+
+    #[test]
+    fn unsigned_request_of_a_web_page_is_refused() {
+        let headers = HeaderMap::from_iter([(ORIGIN, "https://other.example".parse().unwrap())]);
+        let request = Request { headers: &headers, url: "", body: b"{}" };
+        assert_eq!(Proof::Unsigned.check(&request, &[], 0, true), Err(Refusal::Unsigned));
+    }
 
     fn check(proof: &Proof, authorization: Option<&str>, is_local: bool) -> Result<(), Refusal> {
         let headers: HeaderMap =

@@ -39,7 +39,7 @@ pub enum Refusal {
     #[error("another verify token than the webhook's")]
     WrongVerifyToken,
     /// The webhook accepts anything, but the listener can be reached by others.
-    #[error("an unsigned webhook works only on a listener at 127.0.0.1")]
+    #[error("an unsigned webhook works only on a listener at 127.0.0.1, and not for web pages")]
     Unsigned,
     /// This node does not have the secret.
     #[error("this node has no secret for it: {0}")]

@@ -2,10 +2,11 @@
 //!
 //! [`Listener::bind`] opens the port. [`Listener::serve`] gives a [`Service`] threads of its own, and returns the [`Server`] that
 //! stops them. [`Listener::stand_by`] does so only once the service is needed. [`Listener::answer`] runs routes on the caller's
-//! runtime instead.
+//! runtime instead. Requests pass a [`Guard`] against foreign web pages first.
 
 mod body;
 mod connections;
+mod guard;
 mod idle;
 mod own_page;
 mod places;
@@ -13,6 +14,7 @@ mod standby;
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use axum::serve::Listener as _;
@@ -23,6 +25,8 @@ use tokio::sync::watch;
 pub use body::{BodyError, BodyLimits, read_body};
 use connections::{Accepted, Connections};
 pub use connections::{ClientAddress, Connection, ConnectionOptions};
+use guard::PortGuard;
+pub use guard::{ALLOW_HOSTS, AllowedOrigins, Guard, WebPage};
 pub use own_page::{is_own_origin, is_this_machine};
 pub use places::PlaceKey;
 pub use standby::Standby;
@@ -33,6 +37,9 @@ pub struct Listener {
     socket: std::net::TcpListener,
     address: SocketAddr,
     connections: ConnectionOptions,
+    guard: Option<Guard>,
+    /// The names by which browsers may call it, besides addresses and private names.
+    hosts: Vec<String>,
 }
 
 /// What a server does between its start and its end.
@@ -46,6 +53,11 @@ pub trait Service: Sized + Send + 'static {
     /// Limits and encryption of its connections.
     fn connections(&self) -> ConnectionOptions {
         ConnectionOptions::default()
+    }
+
+    /// Which web pages may call it. None only for a server whose every request proves its sender, such as by a signature.
+    fn guard(&self) -> Option<Guard> {
+        Some(Guard::default())
     }
 
     /// Prepares the service, calls [`Listener::answer`] with its routes, and closes what it has opened once that returns. `stopped`
@@ -82,8 +94,21 @@ impl Listener {
     pub fn bind(address: &str) -> io::Result<Self> {
         let socket = std::net::TcpListener::bind(address)?;
         socket.set_nonblocking(true)?;
-        let address = socket.local_addr()?;
-        Ok(Self { socket, address, connections: ConnectionOptions::default() })
+        let bound = socket.local_addr()?;
+        let (connections, guard) = (ConnectionOptions::default(), Some(Guard::default()));
+        let mut listener = Self { socket, address: bound, connections, guard, hosts: Vec::new() };
+        listener.allow_hosts(own_page::host_name(address));
+        listener.allow_hosts(&rustix::system::uname().nodename().to_string_lossy());
+        Ok(listener)
+    }
+
+    /// Adds names by which browsers may call the server, as [`ALLOW_HOSTS`] has them: separated by commas, `*.corp.example` for
+    /// all with this ending, `*` for all. The name that it was bound to and that of the machine count without it.
+    pub fn allow_hosts(&mut self, names: &str) {
+        // Users write the address that their browser shows.
+        let names = names.split(',').map(|name| name.trim().rsplit("://").next().unwrap_or_default());
+        let names = names.map(|name| own_page::host_name(name.trim_end_matches('/')).to_ascii_lowercase());
+        self.hosts.extend(names.filter(|name| !name.is_empty()));
     }
 
     /// The same socket with other options for its connections.
@@ -104,7 +129,7 @@ impl Listener {
     /// A thread cannot be started.
     pub fn serve<S: Service>(self, service: S) -> io::Result<Server> {
         let address = self.address;
-        let listener = self.with_connections(service.connections());
+        let listener = Self { guard: service.guard(), ..self.with_connections(service.connections()) };
         let is_encrypted = listener.connections.tls.is_some();
         let (stop, stopped) = watch::channel(false);
         let runtime = S::THREADS.runtime(S::NICENESS)?;
@@ -123,8 +148,12 @@ impl Listener {
     /// # Errors
     ///
     /// The runtime does not take the socket.
-    pub async fn answer(self, routes: Router, mut stopped: watch::Receiver<bool>) -> io::Result<()> {
+    pub async fn answer(self, mut routes: Router, mut stopped: watch::Receiver<bool>) -> io::Result<()> {
         let connections = Connections::new(self.socket, self.connections)?;
+        if let Some(rules) = self.guard {
+            let guard = PortGuard { rules, hosts: self.hosts, is_loopback: self.address.ip().is_loopback() };
+            routes = routes.layer(middleware::from_fn_with_state(Arc::new(guard), guard::check));
+        }
         let routes = routes.layer(middleware::from_fn(places::note_exchange));
         let routes = routes.into_make_service_with_connect_info::<Accepted>();
         tokio::select! {

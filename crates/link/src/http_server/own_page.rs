@@ -3,13 +3,17 @@
 
 use std::net::IpAddr;
 
-/// Whether the header `Host` names this machine. The name of another site that resolves to this machine (DNS rebinding) does not.
-pub fn is_this_machine(host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
+/// The header `Host` without its port, and without the brackets of an address of IPv6.
+pub(super) fn host_name(host: &str) -> &str {
+    match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.split(':').next().unwrap_or_default(),
-    };
-    let name = name.to_ascii_lowercase();
+    }
+}
+
+/// Whether the header `Host` names this machine. The name of another site that resolves to this machine (DNS rebinding) does not.
+pub fn is_this_machine(host: &str) -> bool {
+    let name = host_name(host).to_ascii_lowercase();
     let is_address = name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
     is_address || name == "localhost" || name.ends_with(".localhost")
 }

@@ -53,6 +53,13 @@ impl Standby {
         self.address
     }
 
+    /// See [`Listener::allow_hosts`]. It counts if the server has not started yet.
+    pub fn allow_hosts(&mut self, names: &str) {
+        if let State::Waiting(listener, _) = &mut self.state {
+            listener.allow_hosts(names);
+        }
+    }
+
     /// The address as a URL.
     pub fn url(&self) -> String {
         url(self.address, self.is_encrypted)

@@ -12,6 +12,7 @@ use ottla_connect::rest::Rest;
 use ottla_connect::runtime::{ALLOW_PRIVATE, HAND_OVER, Listener, WorkerConfig};
 use ottla_connect::settings::Settings;
 use ottla_connectors::RETAINED_LOGS;
+use ottla_link::http_server::ALLOW_HOSTS;
 
 use super::PLUGINS;
 use super::worker::{java_setup, port, say_ready};
@@ -42,12 +43,13 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>, home: 
     }
     let host =
         settings.rest_host().ok_or_else(|| anyhow!("listeners: only http://HOST:PORT is supported"))?;
-    let listener = match Listener::bind(&host) {
+    let mut listener = match Listener::bind(&host) {
         Err(error) if error.kind() == ErrorKind::AddrInUse => {
             return already_served(console, config, &host).await;
         }
         listener => listener.with_context(|| format!("cannot listen on {host}"))?,
     };
+    listener.allow_hosts(settings.value(ALLOW_HOSTS).unwrap_or_default());
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let instance = format!("{machine}-{}", listener.address().port());
     let mut worker =

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use ottla_broker::{BoundListener, Monitor};
-use ottla_config::ServerConfig;
+use ottla_config::{Origin, ServerConfig, Written};
 use ottla_connect::java_command::JavaSetup;
 use ottla_connect::runtime::{ALLOW_PRIVATE, Listener, Sample, Standby, WorkerConfig};
 use ottla_connect::settings::Settings;
@@ -24,6 +24,7 @@ pub(super) struct WaitingConnect {
 /// name another. If the port is in use, the node runs without it.
 pub(super) fn open(
     config: &ServerConfig,
+    written: &Written,
     listeners: &[BoundListener],
     registry: Option<SocketAddr>,
     java: Option<JavaSetup>,
@@ -59,7 +60,7 @@ pub(super) fn open(
     let instance = format!("node-{}", config.node_id);
     match WorkerConfig::new(settings.into_entries(), PLUGINS, instance) {
         Ok(mut worker) => {
-            worker.protected = own_files(config);
+            worker.protected = own_files(config, written);
             worker.java = java;
             worker.retained_logs = RETAINED_LOGS;
             let metrics = worker.metrics.clone();
@@ -77,17 +78,23 @@ pub(super) fn open(
     }
 }
 
-/// The files of the node: its data and its keys.
-fn own_files(config: &ServerConfig) -> Vec<PathBuf> {
-    let keys = &config.keys;
-    let others = [
-        Some(&config.metadata_log_dir),
-        keys.network.ottla_sql_state_dir.as_ref(),
-        keys.ssl.ssl_keystore_location.as_ref(),
-        keys.ssl.ssl_truststore_location.as_ref(),
-    ];
-    let all = config.log_dirs.iter().chain(others.into_iter().flatten());
-    all.filter(|path| !path.is_empty()).map(PathBuf::from).collect()
+/// The files of the node: its data, its configuration, the key stores that this names, and its memory and variables.
+fn own_files(config: &ServerConfig, written: &Written) -> Vec<PathBuf> {
+    let mut files: Vec<&str> = config.log_dirs.iter().map(String::as_str).collect();
+    files.extend([&*config.metadata_log_dir, "/proc"]);
+    files.extend(config.keys.network.ottla_sql_state_dir.as_deref());
+    for (key, value) in written.iter() {
+        if let Origin::File { name, .. } = &value.origin {
+            files.push(name);
+        }
+        // Each listener may have stores of its own.
+        if key.ends_with(".location") || key.ends_with(".file") {
+            files.push(value.text.trim());
+        }
+    }
+    files.sort_unstable();
+    files.dedup();
+    files.into_iter().filter(|path| !path.is_empty()).map(PathBuf::from).collect()
 }
 
 #[cfg(test)]
@@ -95,6 +102,18 @@ mod tests {
     use std::time::Duration;
 
     use ottla_connect_core::{ConnectorKind, TaskMetrics};
+
+    use super::*;
+
+    #[test]
+    fn configuration_and_stores_of_listeners_are_own_files() {
+        let file = "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
+                    listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\nlog.dirs=/data\n\
+                    controller.quorum.bootstrap.servers=localhost:9093\nlistener.name.console.ssl.keystore.location=/a.p12";
+        let written = Written::from_file("/etc/server.properties", file.as_bytes()).unwrap();
+        let files = own_files(&ServerConfig::from_written(&written).unwrap(), &written);
+        assert_eq!(files, ["/a.p12", "/data", "/etc/server.properties", "/proc"].map(PathBuf::from));
+    }
 
     #[test]
     fn metrics_of_tasks_are_those_of_the_node() {

@@ -5,13 +5,12 @@
 //! without a request. The server for webhooks also starts once a webhook exists, so that the first event does not wait for its settings, that for
 //! MQTT once there are sessions, since clients may have left a will, and the console once clients send records, since its graphs show the traffic before a visit.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
 use ottla_broker::{Monitor, Node};
-use ottla_config::ServerConfig;
+use ottla_config::{ServerConfig, Written};
 use ottla_connect::java_command::JavaSetup;
 use ottla_console::server::Standby;
 use ottla_gateway::mqtt::SESSIONS_TOPIC;
@@ -43,15 +42,21 @@ impl Platform {
         node: &Node,
         config: &ServerConfig,
         stores: Stores,
-        providers: BTreeMap<String, String>,
+        written: &Written,
         is_without_file: bool,
         java: Option<JavaSetup>,
     ) -> anyhow::Result<Self> {
         let listeners = node.listeners();
         let registry = registry::open(config, listeners, is_without_file)?;
-        let sql = sql::open(config, listeners, providers, registry.as_ref());
-        let connect =
-            connect::open(config, listeners, registry.as_ref().map(Standby::address), java, &node.monitor());
+        let sql = sql::open(config, listeners, sql::providers(written), registry.as_ref());
+        let connect = connect::open(
+            config,
+            written,
+            listeners,
+            registry.as_ref().map(Standby::address),
+            java,
+            &node.monitor(),
+        );
         let neighbours = console::Neighbours {
             registry: registry.as_ref().map(Standby::address),
             sql: sql.as_ref().map(|sql| sql.server.address()),
@@ -67,7 +72,20 @@ impl Platform {
         let rest = rest::open(node, config, &stores, registry.as_ref().map(Standby::address));
         let mqtt = mqtt::open(node, config, &stores);
         let console = console::open(config, listeners, stores, neighbours);
-        Ok(Self { console, webhooks, rest, mqtt, connect, sql, registry })
+        let mut platform = Self { console, webhooks, rest, mqtt, connect, sql, registry };
+        platform.allow_hosts(config);
+        Ok(platform)
+    }
+
+    /// Lets browsers call the servers by the names of the configuration.
+    fn allow_hosts(&mut self, config: &ServerConfig) {
+        let Self { console, webhooks: _, rest, mqtt, connect, sql, registry } = self;
+        let plain = [console, rest, mqtt, registry].map(Option::as_mut);
+        let waiting =
+            [connect.as_mut().map(|connect| &mut connect.server), sql.as_mut().map(|sql| &mut sql.server)];
+        for server in plain.into_iter().chain(waiting).flatten() {
+            server.allow_hosts(&config.http_hosts());
+        }
     }
 
     /// The console's URL, if it has a port.

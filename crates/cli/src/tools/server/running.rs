@@ -17,7 +17,6 @@ use tokio::sync::oneshot;
 
 use super::console_tls::Stores;
 use super::platform::Platform;
-use super::sql;
 use super::supervisor::Supervisor;
 use crate::frame::{Console, Stop, StopSignal, StopSignals};
 use crate::open_files::allow_all_open_files;
@@ -83,7 +82,7 @@ pub(crate) fn run_until_stopped(
     tracing::info!(node_id, version = env!("CARGO_PKG_VERSION"), "starting");
     let platform_config = config.clone();
     let stores = Stores::new(&written);
-    let providers = sql::providers(&written);
+    let platform_written = written.clone();
     let options =
         NodeOptions { written, config, disk: Arc::new(RealDisk), clock: Arc::new(clock.clone()), loggers };
     let node = start(options, &runtime, &mut signals)?.map_err(|error| advice.on(&error))?;
@@ -95,7 +94,7 @@ pub(crate) fn run_until_stopped(
     supervisor.ready();
     tracing::info!(node_id, elapsed_ms = started.elapsed.as_millis(), "Kafka Server started");
     let platform =
-        Platform::open(&node, &platform_config, stores, providers, !has_file, java_setup(console))?;
+        Platform::open(&node, &platform_config, stores, &platform_written, !has_file, java_setup(console))?;
     started.console = platform.console_url();
     write_start_page(&started, console)?;
     console.flush()?;

@@ -5,7 +5,7 @@ mod prompt;
 mod script;
 
 use anyhow::Context;
-use ottla_sql::server::{Listener, ServerConfig};
+use ottla_sql::server::ServerConfig;
 use ottla_sql::shell::{Session, ShellError};
 
 use self::prompt::{Prompt, is_exit};
@@ -93,12 +93,10 @@ async fn run_interactive(session: &mut Session, console: &mut Console<'_>) -> Re
 }
 
 fn serve(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    standalone::run(&SERVE, "SQL server", arguments, console, |file, entries| {
+    standalone::run(&SERVE, "SQL server", arguments, console, |file, entries, listen| {
         let config = ServerConfig::from_properties(entries.iter().copied());
         let config = config.with_context(|| format!("{file} is not valid"))?;
-        let address = config.listener.clone();
-        let listener = Listener::bind(&address);
-        let listener = listener.with_context(|| format!("cannot listen on {address} (listeners)"))?;
+        let listener = listen(&config.listener)?;
         let server = listener.serve(config).context("cannot start the SQL server")?;
         let address = server.address();
         Ok((server, address))

@@ -10,14 +10,14 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_link::HttpResponse;
-use ottla_link::http_server::ClientAddress;
+use ottla_link::http_server::{ClientAddress, WebPage};
 use serde_json::Value;
 
 use super::instances::Name;
 use super::proxy::Proxy;
 use super::reader::{Held, HeldBytes};
 use super::{instance_calls, peers, produce, stream, tickets, topics};
-use crate::rest::{Accepted, Call, FORWARDED, RestError, WebPage, accepted, route, written_format};
+use crate::rest::{Accepted, Call, FORWARDED, RestError, accepted, route, written_format};
 use crate::server::bodies::Taken;
 use crate::webhook::Refusal;
 
@@ -42,18 +42,14 @@ pub(super) async fn answer(
     request: Request,
 ) -> Response {
     let (head, body) = request.into_parts();
-    let page = match proxy.pages.check(&head.headers) {
-        Ok(page) => page,
-        Err(error) => return refused(&error),
-    };
     let mut response = if head.method == Method::OPTIONS {
         StatusCode::NO_CONTENT.into_response()
     } else {
         let answered = respond(&proxy, client.ip().to_canonical(), &head, body).await;
         answered.unwrap_or_else(|error| refused(&error))
     };
-    if let Some(page) = page {
-        allow_reading(&mut response, &page);
+    if let Some(page) = head.extensions.get::<WebPage>() {
+        allow_reading(&mut response, page);
     }
     response
 }

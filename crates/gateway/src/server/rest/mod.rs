@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use ottla_link::http_server::{ConnectionOptions, Listener, Service, Threads};
+use ottla_link::http_server::{AllowedOrigins, ConnectionOptions, Guard, Listener, Service, Threads};
 use tokio::sync::watch;
 use tokio_rustls::rustls;
 
@@ -67,6 +67,12 @@ impl Service for RestConfig {
         }
     }
 
+    fn guard(&self) -> Option<Guard> {
+        let origins = AllowedOrigins { key: "ottla.rest.allow.origins", list: self.allowed_origins.clone() };
+        // Reading the records of a consumer instance moves its position.
+        Some(Guard { has_login: self.needs_login, refuses_links: true, origins: Some(origins) })
+    }
+
     async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
         let clients = match Clients::new(&*self.node, &self.bootstrap_servers, "rest-proxy") {
             Ok(clients) => clients,
@@ -75,7 +81,7 @@ impl Service for RestConfig {
                 return;
             }
         };
-        let proxy = Arc::new(Proxy::new(self, clients, listener.address().ip().is_loopback()));
+        let proxy = Arc::new(Proxy::new(self, clients));
         let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&proxy));
         if let Err(error) = listener.answer(routes, stopped.clone()).await {
             tracing::error!(%error, "the REST proxy has stopped");

@@ -14,7 +14,7 @@ use super::instances::Instances;
 use super::peers::Peers;
 use super::reader::HeldBytes;
 use super::topics::KnownTopics;
-use crate::rest::{Pages, RestError, Tickets};
+use crate::rest::{RestError, Tickets};
 use crate::server::bodies::Budget;
 use crate::server::clients::Clients;
 use crate::server::passwords::Passwords;
@@ -30,7 +30,6 @@ pub(super) struct Proxy {
     pub(super) node: Arc<dyn HostNode>,
     pub(super) clients: Clients,
     pub(super) codec: Codec,
-    pub(super) pages: Pages,
     /// None if callers need no login.
     pub(super) passwords: Option<Passwords>,
     pub(super) is_encrypted: bool,
@@ -45,10 +44,8 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    pub(super) fn new(config: RestConfig, clients: Clients, is_local: bool) -> Self {
-        let is_for_this_machine = is_local && !config.needs_login;
+    pub(super) fn new(config: RestConfig, clients: Clients) -> Self {
         Self {
-            pages: Pages::new(&config.allowed_origins, is_for_this_machine),
             passwords: config.needs_login.then(|| Passwords::new(Arc::clone(&config.node))),
             codec: Codec::new(config.schema_registry.as_deref()),
             node: config.node,
