@@ -1,6 +1,5 @@
 //! The settings of a worker: the keys of Apache's `connect-distributed.properties`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use ottla_client::{ClientConfig, ConfigError, ConfigProviders};
@@ -8,6 +7,7 @@ use ottla_connect_core::{Plugins, RetainedLog, Variables};
 use ottla_connect_data::topics::Settings;
 
 use super::metrics::ConnectMetrics;
+use super::protected_files::ProtectedFiles;
 use crate::java_command::JavaSetup;
 
 /// Keys with these beginnings count for all clients of Kafka.
@@ -40,7 +40,7 @@ pub struct WorkerConfig {
     /// after a crash.
     pub instance: String,
     /// Files and folders that file connectors must not touch, such as the node's data.
-    pub protected: Vec<PathBuf>,
+    pub protected: ProtectedFiles,
     /// How Apache's worker is started for connectors that need Java; without it, they are refused.
     pub java: Option<JavaSetup>,
     /// The databases that can be asked for the log that they keep for a connector.
@@ -81,7 +81,7 @@ impl WorkerConfig {
         let config = Self {
             plugins,
             instance,
-            protected: Vec::new(),
+            protected: ProtectedFiles::default(),
             java: None,
             retained_logs: &[],
             metrics: ConnectMetrics::default(),
@@ -154,8 +154,11 @@ impl WorkerConfig {
 
     /// How often sinks commit their offsets. After a crash, targets without keys get the records since the last commit
     /// once more, so the default is that of consumers and not the minute of Kafka's workers.
-    pub(super) fn flush_interval(&self) -> Duration {
-        Duration::from_millis(self.text("offset.flush.interval.ms", "5000").parse().unwrap_or(5000))
+    /// A connector may have an interval of its own, since the worker in a node has no file.
+    pub(super) fn flush_interval(&self, connector: &Settings) -> Duration {
+        const KEY: &str = "offset.flush.interval.ms";
+        let of_connector = connector.get(KEY).and_then(|millis| millis.trim().parse().ok());
+        Duration::from_millis(of_connector.or_else(|| self.text(KEY, "").parse().ok()).unwrap_or(5000))
     }
 
     /// Whether users may have connectors call addresses that only the worker's network reaches.

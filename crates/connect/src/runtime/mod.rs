@@ -56,6 +56,7 @@ use membership::Membership;
 pub use metrics::{ConnectMetrics, Sample};
 pub use ottla_link::http_server::{Listener, Server, Standby};
 pub use ottla_registry::{put_avro_bytes, put_avro_long};
+pub use protected_files::ProtectedFiles;
 use state::State;
 use topic_log::TopicLog;
 use worker::Worker;

@@ -141,7 +141,7 @@ async fn close(task: &Task, consumer: Consumer, instance: &str) {
 }
 
 async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>) -> Result<(), TaskError> {
-    let mut interval = task.worker.config.flush_interval();
+    let mut interval = task.worker.config.flush_interval(&task.settings);
     if writing.lock().await.sink.deliveries().is_some() {
         // These commits wait for no records, and the target gets fewer of them twice after a crash.
         interval = interval.min(DELIVERIES_INTERVAL);

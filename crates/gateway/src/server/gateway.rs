@@ -27,6 +27,7 @@ pub(super) struct Gateway {
     /// Whether only this machine reaches the listener.
     pub(super) is_local: bool,
     pub(super) proxies: Proxies,
+    pub(super) protect_file: super::ProtectFile,
     pub(super) bodies: Budget,
     pub(super) endpoints: RwLock<HashMap<String, Arc<Endpoint>>>,
     /// Whether the settings are read.
@@ -44,6 +45,7 @@ impl Gateway {
             clients,
             is_local,
             proxies: config.proxies,
+            protect_file: config.protect_file,
             bodies: Budget::default(),
             endpoints: RwLock::default(),
             is_ready: watch::Sender::new(false),

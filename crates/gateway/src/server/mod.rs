@@ -55,7 +55,12 @@ pub struct ServerConfig {
     pub tls: Option<Arc<rustls::ServerConfig>>,
     /// Proxies in front of the listener.
     pub proxies: Proxies,
+    /// Gets each file that has the secret of a webhook.
+    pub protect_file: ProtectFile,
 }
+
+/// Keeps other parts of the node from showing a file.
+pub type ProtectFile = Box<dyn Fn(&str) + Send + Sync>;
 
 impl Service for ServerConfig {
     const THREADS: Threads = Threads { name: "webhooks", workers: 0, stack_bytes: 1 << 20 };

@@ -12,7 +12,7 @@ use ottla_wire::ErrorCode;
 use super::endpoint::Endpoint;
 use super::gateway::Gateway;
 use super::{recall, reports};
-use crate::webhook::{Journal, Settings, TOPIC, TopicKey};
+use crate::webhook::{Journal, Place, Settings, TOPIC, TopicKey};
 
 /// The pause after a failure, and between looks for a topic that does not exist yet.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -118,6 +118,11 @@ fn apply(gateway: &Arc<Gateway>, record: &ConsumerRecord<'_>, first: Option<&mut
 }
 
 fn put(gateway: &Arc<Gateway>, settings: Settings) {
+    for secret in &settings.secrets {
+        if let Place::File(file) = &secret.place {
+            (gateway.protect_file)(file);
+        }
+    }
     let mut endpoints = gateway.endpoints.write();
     let before = endpoints.get(&settings.name);
     let endpoint = Arc::new(Endpoint::new(settings, before.map(Arc::as_ref)));

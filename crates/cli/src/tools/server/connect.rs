@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use ottla_broker::{BoundListener, Monitor};
 use ottla_config::{Origin, ServerConfig, Written};
 use ottla_connect::java_command::JavaSetup;
-use ottla_connect::runtime::{ALLOW_PRIVATE, Listener, Sample, Standby, WorkerConfig};
+use ottla_connect::runtime::{ALLOW_PRIVATE, Listener, ProtectedFiles, Sample, Standby, WorkerConfig};
 use ottla_connect::settings::Settings;
 use ottla_connectors::RETAINED_LOGS;
 
@@ -24,7 +24,7 @@ pub(super) struct WaitingConnect {
 /// name another. If the port is in use, the node runs without it.
 pub(super) fn open(
     config: &ServerConfig,
-    written: &Written,
+    protected: ProtectedFiles,
     listeners: &[BoundListener],
     registry: Option<SocketAddr>,
     java: Option<JavaSetup>,
@@ -60,7 +60,7 @@ pub(super) fn open(
     let instance = format!("node-{}", config.node_id);
     match WorkerConfig::new(settings.into_entries(), PLUGINS, instance) {
         Ok(mut worker) => {
-            worker.protected = own_files(config, written);
+            worker.protected = protected;
             worker.java = java;
             worker.retained_logs = RETAINED_LOGS;
             let metrics = worker.metrics.clone();
@@ -79,7 +79,7 @@ pub(super) fn open(
 }
 
 /// The files of the node: its data, its configuration, the key stores that this names, and its memory and variables.
-fn own_files(config: &ServerConfig, written: &Written) -> Vec<PathBuf> {
+pub(super) fn own_files(config: &ServerConfig, written: &Written) -> Vec<PathBuf> {
     let mut files: Vec<&str> = config.log_dirs.iter().map(String::as_str).collect();
     files.extend([&*config.metadata_log_dir, "/proc"]);
     files.extend(config.keys.network.ottla_sql_state_dir.as_deref());

@@ -12,6 +12,7 @@ use std::time::Duration;
 use ottla_broker::{Monitor, Node};
 use ottla_config::{ServerConfig, Written};
 use ottla_connect::java_command::JavaSetup;
+use ottla_connect::runtime::ProtectedFiles;
 use ottla_console::server::Standby;
 use ottla_gateway::mqtt::SESSIONS_TOPIC;
 use ottla_gateway::webhook::TOPIC as WEBHOOKS_TOPIC;
@@ -49,9 +50,11 @@ impl Platform {
         let listeners = node.listeners();
         let registry = registry::open(config, listeners, is_without_file)?;
         let sql = sql::open(config, listeners, sql::providers(written), registry.as_ref());
+        let protected = ProtectedFiles::default();
+        connect::own_files(config, written).into_iter().for_each(|file| protected.add(file));
         let connect = connect::open(
             config,
-            written,
+            protected.clone(),
             listeners,
             registry.as_ref().map(Standby::address),
             java,
@@ -68,7 +71,7 @@ impl Platform {
                 access: node.local_access(),
             },
         };
-        let webhooks = webhooks::open(node, config, &stores);
+        let webhooks = webhooks::open(node, config, &stores, protected);
         let rest = rest::open(node, config, &stores, registry.as_ref().map(Standby::address));
         let mqtt = mqtt::open(node, config, &stores);
         let console = console::open(config, listeners, stores, neighbours);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_broker::{BoundListener, LocalAccess, Node};
 use ottla_config::{Endpoint, ServerConfig};
+use ottla_connect::runtime::ProtectedFiles;
 use ottla_gateway::server::{Listener, ServerConfig as WebhookConfig, Standby};
 use ottla_gateway::{Caller, HostNode};
 use ottla_link::Security;
@@ -43,14 +44,25 @@ impl HostNode for RunningNode {
 }
 
 /// Opens the port for webhooks if the configuration has a listener for them. If that fails, the node runs without it.
-pub(super) fn open(node: &Node, config: &ServerConfig, stores: &Stores) -> Option<Standby> {
+pub(super) fn open(
+    node: &Node,
+    config: &ServerConfig,
+    stores: &Stores,
+    protected: ProtectedFiles,
+) -> Option<Standby> {
     let address =
         config.keys.network.ottla_webhook_listener.as_deref().filter(|address| !address.is_empty())?;
-    let opened = open_at(node, config, address, stores);
+    let opened = open_at(node, config, address, stores, protected);
     opened.inspect_err(|reason| tracing::warn!("no webhooks at {address}: {reason}")).ok()
 }
 
-fn open_at(node: &Node, config: &ServerConfig, address: &str, stores: &Stores) -> Result<Standby, String> {
+fn open_at(
+    node: &Node,
+    config: &ServerConfig,
+    address: &str,
+    stores: &Stores,
+    protected: ProtectedFiles,
+) -> Result<Standby, String> {
     let Port { host, tls, .. } = stores.webhooks(address)?;
     let bootstrap_servers =
         own_address(config, node.listeners()).ok_or("a controller alone has no topics for them")?;
@@ -66,6 +78,7 @@ fn open_at(node: &Node, config: &ServerConfig, address: &str, stores: &Stores) -
         node_id: config.node_id,
         tls,
         proxies,
+        protect_file: Box::new(move |file| protected.add(file)),
     }))
 }
 
