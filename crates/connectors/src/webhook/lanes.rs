@@ -90,6 +90,8 @@ pub(super) struct Lanes<T> {
 struct PartitionLanes<T> {
     /// After the last record that was taken.
     next: Option<i64>,
+    /// The position of an earlier task. It holds until a record is taken, and the runtime may commit before that.
+    recalled: String,
     lanes: [Lane<T>; LANES],
 }
 
@@ -133,7 +135,7 @@ impl<T> Default for PartitionLanes<T> {
             failing: None,
             done_to: 0,
         };
-        Self { next: None, lanes: std::array::from_fn(lane) }
+        Self { next: None, recalled: String::new(), lanes: std::array::from_fn(lane) }
     }
 }
 
@@ -321,7 +323,7 @@ impl<T> Lanes<T> {
     /// Where each lane of a partition is done, as `TAG FIRST +0 +7 …`; empty if all are done.
     pub(super) fn position(&self, partition: &Partition) -> String {
         let Some(of_partition) = self.partitions.get(partition) else { return String::new() };
-        let Some(next) = of_partition.next else { return String::new() };
+        let Some(next) = of_partition.next else { return of_partition.recalled.clone() };
         let positions = of_partition.lanes.each_ref().map(|lane| lane.position(next));
         let first = positions.iter().copied().min().unwrap_or(next);
         if first == next {
@@ -342,6 +344,7 @@ impl<T> Lanes<T> {
             words.map(|word| word.strip_prefix('+')?.parse().ok().filter(|step| *step >= 0)).collect();
         let (Some(first), Some(steps)) = (first, steps.filter(|steps| steps.len() == LANES)) else { return };
         let of_partition = self.partitions.entry(partition.clone()).or_default();
+        position.clone_into(&mut of_partition.recalled);
         for (lane, step) in of_partition.lanes.iter_mut().zip(steps) {
             lane.done_to = first.saturating_add(step);
         }
@@ -558,6 +561,14 @@ mod tests {
         lanes.handle_outcome(old, Outcome::Delivered, START, 0.5);
         assert_eq!((first_offset(&lanes), lanes.is_quiet()), (0, true));
         assert!(lanes.poll_attempt(START).is_some());
+    }
+
+    #[test]
+    fn recalled_position_holds_before_the_first_record() {
+        let position = format!("tag 5{}", " +1".repeat(LANES));
+        let mut lanes = lanes();
+        lanes.recall(&orders(), &position);
+        assert_eq!(lanes.position(&orders()), position);
     }
 
     #[test]
