@@ -28,8 +28,8 @@ pub struct Retries {
     failing: Option<Failing>,
     /// Whether the task has made progress since it was created.
     has_worked: bool,
-    /// The failures since its committed position has moved.
-    failures: u32,
+    /// How often it has begun to fail since its committed position has moved. The attempts of one outage count once.
+    outages: u32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,8 +47,8 @@ impl Retries {
             None => (now, FIRST_DELAY),
             Some(failing) => (failing.since, (failing.delay * 2).min(LONGEST_DELAY)),
         };
+        self.outages = self.outages.saturating_add(self.failing.is_none().into());
         self.failing = Some(Failing { since, delay, cause });
-        self.failures = self.failures.saturating_add(1);
         now + delay.max(after)
     }
 
@@ -58,10 +58,10 @@ impl Retries {
         *self = Self { has_worked: true, ..Self::default() };
     }
 
-    /// Notes that a sink has read all records and holds some, as for a file that is not full yet. That ends one failure, but not
-    /// a series of them: the sink may fail whenever it writes what it holds.
+    /// Notes that a sink has read all records and holds some, as for a file that is not full yet. That ends one outage, but not
+    /// a second one: the sink may fail whenever it writes what it holds.
     pub fn handle_holding(&mut self) {
-        if self.failures <= 1 {
+        if self.outages <= 1 {
             (self.failing, self.has_worked) = (None, true);
         }
     }
@@ -82,10 +82,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn holding_records_ends_no_series_of_failures() {
+    fn holding_records_ends_only_the_first_outage() {
         let mut retries = Retries::default();
         let mut fail_and_hold = |seconds| {
             retries.handle_failure("no upload".to_owned(), Duration::ZERO, Duration::from_secs(seconds));
+            retries.handle_failure("no upload".to_owned(), Duration::ZERO, Duration::from_secs(seconds + 1));
             retries.handle_holding();
             retries.restarting(Duration::from_secs(seconds + 60)).is_some()
         };
