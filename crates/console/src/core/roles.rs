@@ -34,8 +34,7 @@ impl Role {
     pub(crate) fn needed(method: Method, path: &[&str]) -> Self {
         use Method::{Get, Post};
         match (method, path) {
-            // Whether a configuration is right.
-            (Get, _) | (Post, ["connector-plugins", ..]) => Self::Look,
+            (Get, _) => Self::Look,
             (
                 Post,
                 ["topics", _, "messages" | "copies"] | ["topics", _, _, _, "return"] | ["schemas", ..],
@@ -121,7 +120,7 @@ mod tests {
     fn roles_that_requests_need() {
         for (method, path, role) in [
             (Method::Get, "topics/orders/messages", Role::Look),
-            (Method::Post, "connector-plugins/x/validate", Role::Look),
+            (Method::Post, "connector-plugins/x/validate", Role::Administer),
             (Method::Post, "topics/orders/messages", Role::Produce),
             (Method::Post, "topics/orders/0/17/return", Role::Produce),
             (Method::Post, "topics/orders/copies", Role::Produce),
