@@ -482,8 +482,14 @@ impl ConnectionTask {
         let account =
             self.broker.quotas.open_account(|| self.connection.principal(), header.client_id.as_ref());
         let context = RequestContext {
-            account: account
-                .filter(|_| !is_gateway(&self.broker, &self.connection, header.client_id.as_deref())),
+            account: account.filter(|_| {
+                !is_gateway(
+                    &self.broker,
+                    &self.connection,
+                    self.security.as_deref(),
+                    header.client_id.as_deref(),
+                )
+            }),
             api_key,
             api_version: header.request_api_version,
             correlation_id: header.correlation_id,

@@ -53,7 +53,7 @@ pub(crate) struct ListenerSecurity {
     pub(crate) sasl: Option<Arc<SaslOptions>>,
     /// The credentials that logins are checked against.
     pub(crate) credentials: Arc<dyn CredentialStore + Send + Sync>,
-    /// The user of PLAIN as which nodes log in, if this is the inter-broker listener.
+    /// The user as which nodes log in, if this is the inter-broker listener.
     pub(super) node_user: Option<Secret>,
     /// Maximum size of a request before the client has logged in.
     pub(crate) receive_bytes_max: i32,
@@ -100,10 +100,12 @@ impl ListenerSecurity {
                     return Err(unavailable(name));
                 };
                 let module = login_module(config, endpoint, mechanism)?;
+                if *name == keys.sasl.sasl_mechanism_inter_broker_protocol {
+                    node_user = module.as_ref().and_then(|module| module.option("username").cloned());
+                }
                 match (mechanism, &module) {
                     (Mechanism::Plain, Some(module)) => {
                         credentials.passwords = ListenerCredentials::passwords(module);
-                        node_user = module.option("username").cloned();
                     }
                     (Mechanism::Oauthbearer, Some(module)) => {
                         credentials.bearer = Some(BearerTokens::new(config, endpoint, module)?);

@@ -23,11 +23,21 @@ pub struct LocalAccess {
 }
 
 /// Whether a request comes from the gateway of a node, which all its callers share. It has no quota, since the gateway has
-/// [charged](LocalAccess::charge) the caller's. As for followers, `CLUSTER_ACTION` is the proof that the client is a node.
-pub(crate) fn is_gateway(broker: &Broker, connection: &Connection, client_id: Option<&str>) -> bool {
+/// [charged](LocalAccess::charge) the caller's. As for followers, `CLUSTER_ACTION` is the proof that the client is a node. Without an
+/// authorizer it is the nodes' own user, or a listener that knows no users.
+pub(crate) fn is_gateway(
+    broker: &Broker,
+    connection: &Connection,
+    listener: Option<&ListenerSecurity>,
+    client_id: Option<&str>,
+) -> bool {
     let is_node = || {
-        let host = connection.client_address.ip();
-        let access = broker.access.as_ref().and_then(|control| control.of(connection.principal(), host));
+        let (principal, host) = (connection.principal(), connection.client_address.ip());
+        let Some(control) = &broker.access else {
+            let own = listener.and_then(|listener| listener.node_user.as_ref());
+            return principal.name() == own.map_or(Principal::anonymous().name(), |own| own.expose());
+        };
+        let access = control.of(principal, host);
         access.is_none_or(|access| {
             access.hides_nothing(
                 AclOperation::ClusterAction,
