@@ -41,6 +41,14 @@ pub struct AllowedOrigins {
     pub list: String,
 }
 
+impl AllowedOrigins {
+    /// Whether a page may call the server.
+    pub fn allows(&self, origin: &str) -> bool {
+        let mut listed = self.list.split(',').map(|allowed| allowed.trim().trim_end_matches('/'));
+        listed.any(|allowed| allowed == "*" || !allowed.is_empty() && allowed.eq_ignore_ascii_case(origin))
+    }
+}
+
 /// The origin of an allowed page on another server, as an extension of the request. The answer must name it, so that the page may read it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WebPage(pub String);
@@ -52,6 +60,8 @@ pub(super) struct PortGuard {
     /// Names, `*.ENDING` or `*`, in lower case.
     pub(super) hosts: Vec<String>,
     pub(super) is_loopback: bool,
+    /// With TLS, a browser accepts the server only under the names in its certificate.
+    pub(super) is_encrypted: bool,
 }
 
 /// The status and the message of a refusal.
@@ -82,7 +92,15 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 impl PortGuard {
     fn check(&self, method: &Method, headers: &HeaderMap) -> Result<Option<WebPage>, Refusal> {
         let host = text(headers, "host").unwrap_or_default();
-        if !self.rules.has_login && self.checks_host(headers) && !self.is_own_host(host) {
+        let origin = text(headers, "origin");
+        let allowed =
+            origin.filter(|origin| self.rules.origins.as_ref().is_some_and(|listed| listed.allows(origin)));
+        // No page can claim the origin of another, so an allowed one may use any name.
+        if let Some(origin) = allowed.filter(|origin| !is_own_origin(origin, host)) {
+            return Ok(Some(WebPage(origin.to_owned())));
+        }
+        let is_name_safe = self.rules.has_login || self.is_encrypted || allowed.is_some();
+        if !is_name_safe && self.checks_host(headers) && !self.is_own_host(host) {
             let name = host_name(host);
             let message = format!(
                 "this server has no login, and does not know itself as {name}: call it by its address, or add the name to {ALLOW_HOSTS}"
@@ -90,7 +108,7 @@ impl PortGuard {
             return Err((StatusCode::MISDIRECTED_REQUEST, message));
         }
         let site = text(headers, "sec-fetch-site");
-        let Some(origin) = text(headers, "origin") else {
+        let Some(origin) = origin else {
             let is_link = matches!(*method, Method::GET | Method::HEAD) && !self.rules.refuses_links;
             return match site {
                 Some("cross-site" | "same-site") if !is_link => Err(self.refusal("another web site")),
@@ -101,14 +119,7 @@ impl PortGuard {
         if is_own_origin(origin, host) || site == Some("same-origin") {
             return Ok(None);
         }
-        let listed = self.rules.origins.iter().flat_map(|origins| origins.list.split(','));
-        let mut listed = listed.map(|allowed| allowed.trim().trim_end_matches('/'));
-        match listed
-            .any(|allowed| allowed == "*" || !allowed.is_empty() && allowed.eq_ignore_ascii_case(origin))
-        {
-            true => Ok(Some(WebPage(origin.to_owned()))),
-            false => Err(self.refusal(origin)),
-        }
+        Err(self.refusal(origin))
     }
 
     /// Programs on other machines call a server by any name, and so do proxies on this one.
@@ -159,7 +170,7 @@ mod tests {
 
     fn guard(is_loopback: bool) -> PortGuard {
         let hosts = ["kafka.example", "*.corp.example"].map(str::to_owned).into();
-        PortGuard { rules: Guard::default(), hosts, is_loopback }
+        PortGuard { rules: Guard::default(), hosts, is_loopback, is_encrypted: false }
     }
 
     fn checked(guard: &PortGuard, method: &Method, headers: Headers<'_>) -> Result<Option<WebPage>, u16> {
@@ -209,13 +220,13 @@ mod tests {
         let with = |list: &str, origin| {
             let mut guard = guard(true);
             guard.rules.origins = Some(AllowedOrigins { key: "k", list: list.to_owned() });
-            checked(&guard, &Method::POST, &[HOST, ("origin", origin)])
+            checked(&guard, &Method::POST, &[FOREIGN_HOST, ("origin", origin)])
         };
         let page = Ok(Some(WebPage("http://shop.example".to_owned())));
         assert_eq!(with("http://localhost:5173, http://shop.example/", "http://shop.example"), page);
         assert_eq!(with("*", "http://shop.example"), page);
-        assert_eq!(with("http://shop.example", "null"), Err(403));
-        assert_eq!(with("", ""), Err(403));
+        assert_eq!(with("http://shop.example", "null"), Err(421));
+        assert_eq!(with("", ""), Err(421));
     }
 
     #[test]
@@ -227,6 +238,8 @@ mod tests {
                 assert_eq!(status(&guard(is_loopback), &Method::GET, &headers), 421, "{mark:?}");
             }
         }
+        let with_tls = PortGuard { is_encrypted: true, ..guard(true) };
+        assert_eq!(status(&with_tls, &Method::POST, &[FOREIGN_HOST, own_origin]), 200);
         let with_login = PortGuard { rules: Guard { has_login: true, ..Guard::default() }, ..guard(true) };
         assert_eq!(status(&with_login, &Method::POST, &[FOREIGN_HOST, own_origin]), 200);
     }

@@ -149,9 +149,10 @@ impl Listener {
     ///
     /// The runtime does not take the socket.
     pub async fn answer(self, mut routes: Router, mut stopped: watch::Receiver<bool>) -> io::Result<()> {
+        let (is_loopback, is_encrypted) = (self.address.ip().is_loopback(), self.connections.tls.is_some());
         let connections = Connections::new(self.socket, self.connections)?;
         if let Some(rules) = self.guard {
-            let guard = PortGuard { rules, hosts: self.hosts, is_loopback: self.address.ip().is_loopback() };
+            let guard = PortGuard { rules, hosts: self.hosts, is_loopback, is_encrypted };
             routes = routes.layer(middleware::from_fn_with_state(Arc::new(guard), guard::check));
         }
         let routes = routes.layer(middleware::from_fn(places::note_exchange));

@@ -82,8 +82,8 @@ impl Platform {
 
     /// Lets browsers call the servers by the names of the configuration.
     fn allow_hosts(&mut self, config: &ServerConfig) {
-        let Self { console, webhooks: _, rest, mqtt, connect, sql, registry } = self;
-        let plain = [console, rest, mqtt, registry].map(Option::as_mut);
+        let Self { console, webhooks: _, rest, mqtt: _, connect, sql, registry } = self;
+        let plain = [console, rest, registry].map(Option::as_mut);
         let waiting =
             [connect.as_mut().map(|connect| &mut connect.server), sql.as_mut().map(|sql| &mut sql.server)];
         for server in plain.into_iter().chain(waiting).flatten() {

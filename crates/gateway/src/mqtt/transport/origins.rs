@@ -3,7 +3,7 @@
 //! A browser lets any page open one to any server, and only names the page in the header `Origin`. A page can also resolve its own host
 //! name to this machine (DNS rebinding), which the header `Host` reveals.
 
-use ottla_link::http_server::{is_own_origin, is_this_machine};
+use ottla_link::http_server::{AllowedOrigins, is_own_origin, is_this_machine};
 
 use super::handshake::Refusal;
 
@@ -21,8 +21,7 @@ pub enum Access {
 /// The rules for web pages.
 #[derive(Debug, Clone)]
 pub struct Origins {
-    /// Origins such as `https://shop.example`; `*` for all.
-    allowed: Vec<String>,
+    allowed: AllowedOrigins,
     access: Access,
 }
 
@@ -37,8 +36,7 @@ pub(super) struct Caller<'a> {
 impl Origins {
     /// Rules with these origins, separated by commas.
     pub fn new(origins: &str, access: Access) -> Self {
-        let allowed = origins.split(',').map(|origin| origin.trim().trim_end_matches('/').to_owned());
-        Self { allowed: allowed.filter(|origin| !origin.is_empty()).collect(), access }
+        Self { allowed: AllowedOrigins { key: "ottla.rest.allow.origins", list: origins.to_owned() }, access }
     }
 
     pub(super) fn check(&self, caller: &Caller<'_>) -> Result<(), Refusal> {
@@ -52,14 +50,13 @@ impl Origins {
         // Paho's clients make up an origin from the server's address. A browser sends such an origin only for a page that this port has
         // not served: one of a proxy in front, or one whose name was pointed here.
         let may_be_rebound = is_browser && self.access == Access::Network && !is_this_machine(host);
-        if is_own_origin(origin, host) && !may_be_rebound
-            || self.allowed.iter().any(|allowed| allowed == "*" || allowed.eq_ignore_ascii_case(origin))
-        {
+        if is_own_origin(origin, host) && !may_be_rebound || self.allowed.allows(origin) {
             return Ok(());
         }
         let problem = format!(
-            "the page {:?} is refused; ottla.rest.allow.origins names the pages that may connect",
-            cut(origin)
+            "the page {:?} is refused; {} names the pages that may connect",
+            cut(origin),
+            self.allowed.key
         );
         Err(Refusal::new("403 Forbidden", &problem))
     }
