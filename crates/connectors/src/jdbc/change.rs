@@ -66,6 +66,8 @@ impl<'a> Change<'a> {
     }
 }
 
+const NO_KEY: &str = "the record has no key: give the source's table a primary key, or name its key in the source's message.key.columns";
+
 const KAFKA_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
 static TEXT: LazyLock<Schema> = LazyLock::new(|| Schema::new(Kind::String));
@@ -253,7 +255,7 @@ fn key<'a>(
         KeyMode::RecordKey => {
             let SchemaAndValue { schema, value } = &record.key;
             match value {
-                Value::Null => return Err("the record has no key".to_owned()),
+                Value::Null => return Err(NO_KEY.to_owned()),
                 Value::Struct(_) | Value::Map(_) => fields(settings, schema.as_deref(), value)?,
                 _ => match &names[..] {
                     [name] => {
@@ -459,7 +461,7 @@ mod tests {
         let named = [KEYED[0], ("primary.key.fields", "id")];
         assert_eq!(shown(&named, &row), "Write shop_public_orders [id=5] name=a");
         let keyless = record(SchemaAndValue::null(), json("{\"name\":\"a\"}"));
-        assert_eq!(shown(&KEYED, &keyless), "the record has no key");
+        assert_eq!(shown(&KEYED, &keyless), NO_KEY);
     }
 
     #[test]

@@ -253,6 +253,18 @@ mod tests {
     }
 
     #[test]
+    fn null_shape_needs_no_postgis() {
+        let shape = Schema::of_fields([]).named("io.debezium.data.geometry.Geometry").optional();
+        let row = row(&[("id", &Schema::new(Kind::Int32)), ("b", &shape)]);
+        let change = test_change(&row, vec![Value::Null; 2]);
+        let settings = test_settings(&[("schema.evolution", "basic")]);
+        assert!(creation(&settings, &change).unwrap().contains("geometry"));
+        assert!(
+            !creation(&Settings { has_geometry: false, ..settings }, &change).unwrap().contains("geometry")
+        );
+    }
+
+    #[test]
     fn added_column_may_lack_the_values_of_older_rows() {
         let (settings, number) = (test_settings(&[]), Schema::new(Kind::Int32).optional());
         let is_noted = |columns: &[&str], added: Schema| {

@@ -200,6 +200,10 @@ fn shape(wkb: &[u8], row: &Struct, form: &Form) -> Option<String> {
     if !matches!(form, Form::Box | Form::Segment | Form::Path | Form::Polygon) {
         return None;
     }
+    // Two corners would be all that is left of another shape.
+    if *form == Form::Box && shape_type(row).is_some_and(|(_, own)| own != Form::Box) {
+        return None;
+    }
     let mut points = points(wkb)?;
     let is_ring = points.len() > 1 && points.first() == points.last();
     let is_closed = extension(row, "closed") == Some("true");

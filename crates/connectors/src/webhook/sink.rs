@@ -104,8 +104,9 @@ impl Shared {
         self.start.1 + self.start.0.elapsed()
     }
 
-    /// Receivers also answer a wrong signature with 400, and then each record becomes a dead letter.
-    fn count_refusals(&self, count: u32, outcome: &Outcome) -> u32 {
+    /// Warns of an outcome that concerns all records, and returns how many were refused in a row. Receivers also answer a wrong
+    /// signature with 400, and then each record becomes a dead letter.
+    fn report(&self, count: u32, outcome: &Outcome) -> u32 {
         match outcome {
             Outcome::Delivered => {
                 self.warnings.end_condition("refusals");
@@ -119,6 +120,11 @@ impl Shared {
                     self.warnings.condition("refusals", text);
                 }
                 count.saturating_add(1)
+            }
+            // The state of the task shows it only after a minute.
+            Outcome::Halted(cause) => {
+                self.warnings.condition("halted", format!("no record arrives, and all are kept: {cause}"));
+                count
             }
             _ => count,
         }
@@ -161,7 +167,7 @@ async fn send_all(shared: Arc<Shared>) {
             Some(sent) = requests.join_next() => {
                 // A panic is a bug, which ends the sink.
                 let Ok((attempt, outcome)) = sent else { return };
-                refusals = shared.count_refusals(refusals, &outcome);
+                refusals = shared.report(refusals, &outcome);
                 let mut lanes = shared.lanes.lock();
                 lanes.handle_outcome(attempt, outcome, shared.now(), random());
                 if lanes.is_quiet() {
