@@ -1,6 +1,6 @@
 //! Changes of tables in MySQL and MariaDB, as Debezium writes them.
 //!
-//! [`BinlogSource`] is the shell, with `catalog`, `dump` and `log`. All else is pure: [`binlog`] decodes the events of the log,
+//! [`BinlogSource`] is the shell, with `catalog`, `copy`, `dump` and `log`. All else is pure: [`binlog`] decodes the events of the log,
 //! `lookahead` drops those that the server has undone, and [`Stream`] makes records of the rest. The log itself names the columns; the
 //! catalogue adds defaults. The `history` of structures is only for Debezium.
 //!
@@ -25,6 +25,7 @@ mod charset;
 mod chunk;
 mod column_type;
 pub mod connection;
+mod copy;
 mod datum;
 mod definition;
 mod dump;
@@ -36,6 +37,7 @@ mod incremental;
 mod inspection;
 mod inventory;
 mod keys;
+mod lists;
 mod log;
 mod lookahead;
 mod password;
@@ -65,6 +67,7 @@ pub use datum::{Datum, Day};
 pub use definition::{ColumnDefinition, DefaultValue, Definition};
 pub use gtids::{GtidSet, InvalidGtids};
 pub use keys::{needs_java, without_effect};
+pub use lists::Lists;
 pub use position::Position;
 pub use settings::{BigintMode, LockingMode, Settings, SnapshotMode};
 pub use source::BinlogSource;
@@ -147,7 +150,8 @@ fn start_task(product: Product, context: TaskContext) -> Work<'static, Box<dyn S
         let server = Value::from(settings.events.prefix.clone());
         let stored = context.offsets.iter().find(|(partition, _)| partition.get("server") == Some(&server));
         let stored = stored.map(|(_, offset)| offset);
-        let source = BinlogSource::start(settings, &context.run_id, stored, context.topics).await?;
+        let lists = Lists::new(&context, &settings);
+        let source = BinlogSource::start(settings, lists, &context.run_id, stored, context.topics).await?;
         Ok(Box::new(source) as Box<dyn Source>)
     })
 }
@@ -166,6 +170,10 @@ impl Source for BinlogSource {
 
     fn idle_partition(&self) -> Option<SourceOffset> {
         Some(SourceOffset::from([("server", self.prefix())]))
+    }
+
+    fn notes(&mut self) -> Option<(SourceOffset, SourceOffset)> {
+        self.lists.notes.take()
     }
 
     fn stop(self: Box<Self>) -> Work<'static, ()> {

@@ -116,6 +116,13 @@ choices! {
     }
 }
 
+impl SnapshotMode {
+    /// Whether topics begin with the rows that their tables have.
+    pub(super) const fn reads_rows(self) -> bool {
+        matches!(self, Self::Initial | Self::InitialOnly | Self::Always | Self::WhenNeeded)
+    }
+}
+
 impl Settings {
     /// Reads the configuration of a connector.
     ///

@@ -111,13 +111,7 @@ impl ServerFacts {
         self.check(settings.product)?;
         let stored = stored.filter(|stored| !stored.is_snapshot);
         let loss = stored.and_then(|stored| self.loss(stored, settings));
-        let has_rows = matches!(
-            settings.snapshot,
-            SnapshotMode::Initial
-                | SnapshotMode::InitialOnly
-                | SnapshotMode::Always
-                | SnapshotMode::WhenNeeded
-        );
+        let has_rows = settings.snapshot.reads_rows();
         match (settings.snapshot, loss) {
             (SnapshotMode::Always, _) => Ok(Plan::Snapshot { has_rows: true }),
             (SnapshotMode::InitialOnly, _) if stored.is_some() => Ok(Plan::Done),

@@ -15,7 +15,7 @@ use super::definition::{ColumnDefinition, Definition};
 use super::schemas::Schemas;
 use super::settings::Settings;
 use super::value::{Kind, ValueError};
-use crate::debezium::{ColumnSchema, FailureMode, TableSchema};
+use crate::debezium::{ColumnSchema, TableSchema};
 
 /// A table whose changes become events.
 #[derive(Debug)]
@@ -233,12 +233,12 @@ impl Table {
             return Ok(Value::Null);
         }
         let modes = &settings.modes;
-        let report = |problem: &dyn std::fmt::Display| {
+        let report = |problem: &str| {
             let name = format!("{}.{}", self.full_name(), column.name);
             settings.warnings.incident(format!("value:{name}"), format!("{name}: {problem}"));
         };
         if let Some(flaw) = datum.and_then(|datum| column.kind.flaw(datum, modes)) {
-            report(&flaw);
+            report(flaw);
         }
         let value = match datum {
             Some(datum) => column.kind.value(datum, column.charset, &column.schema, modes),
@@ -250,24 +250,11 @@ impl Table {
             Err(problem) => {
                 // Debezium replaces such times in all columns.
                 let has_substitute = column.is_nullable || problem == ValueError::Duration;
-                let events = &settings.events;
-                let mode = match events.conversion_failures {
-                    mode if has_substitute || mode == FailureMode::Fail => mode,
-                    _ => events.event_failures,
-                };
-                match mode {
-                    FailureMode::Fail => {
-                        return Err(TableError::Value {
-                            table: self.full_name(),
-                            column: column.name.clone(),
-                            problem,
-                        });
-                    }
-                    FailureMode::Warn => {
-                        report(&format_args!("events have null or a default in place of a value: {problem}"))
-                    }
-                    FailureMode::Skip => {}
-                }
+                let substitute = format!("events have null or a default in place of a value: {problem}");
+                let error =
+                    TableError::Value { table: self.full_name(), column: column.name.clone(), problem };
+                settings.events.after_failure(error, has_substitute)?;
+                report(&substitute);
             }
         }
         if column.is_nullable {
