@@ -52,6 +52,11 @@ impl Retries {
         now + delay.max(after)
     }
 
+    /// Notes that the next failure will not pass by itself, so that users see it at once.
+    pub fn handle_lasting_cause(&mut self) {
+        self.has_worked = false;
+    }
+
     /// Notes that the committed position of the task has moved, or that it has nothing to do. Reading or writing alone is no
     /// progress: the commit may fail each time.
     pub fn handle_progress(&mut self) {
@@ -80,6 +85,15 @@ impl Retries {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lasting_cause_is_shown_at_once() {
+        let mut retries = Retries::default();
+        retries.handle_progress();
+        retries.handle_lasting_cause();
+        retries.handle_failure("no column".to_owned(), Duration::ZERO, Duration::ZERO);
+        assert_eq!(retries.restarting(Duration::ZERO), Some("no column"));
+    }
 
     #[test]
     fn holding_records_ends_only_the_first_outage() {

@@ -96,7 +96,13 @@ impl Task {
                 Err(error) => error,
             };
             let (cause, after) = match error {
-                TaskError::Again { cause, after } => (self.variables.hide(&cause), after),
+                TaskError::Again { cause, after } => {
+                    // A connector that has made a warning of the cause waits for the user.
+                    if self.warnings.conditions().iter().any(|text| text.contains(&cause)) {
+                        self.retries.handle_lasting_cause();
+                    }
+                    (self.variables.hide(&cause), after)
+                }
                 TaskError::Stop(cause) => {
                     let cause = self.variables.hide(&cause);
                     tracing::error!(

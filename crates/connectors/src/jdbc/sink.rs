@@ -121,7 +121,7 @@ impl JdbcSink {
                     Err(Fault::Record(cause)) => refused.push(Refused { index, cause }),
                     Err(Fault::Table(cause)) => {
                         let cause = format!("{}: {cause}", source_name(record));
-                        // The state of the task shows it only after a minute.
+                        // With this, the task is RESTARTING at once and not after a minute.
                         self.warnings.condition("waits", &cause);
                         return Err(again(cause));
                     }

@@ -121,7 +121,7 @@ impl Shared {
                 }
                 count.saturating_add(1)
             }
-            // The state of the task shows it only after a minute.
+            // With this, the task is RESTARTING at once and not after a minute.
             Outcome::Halted(cause) => {
                 self.warnings.condition("halted", format!("no record arrives, and all are kept: {cause}"));
                 count
