@@ -20,6 +20,13 @@ pub(super) struct Message {
 }
 
 impl Message {
+    /// Whether it is Debezium's event for a deleted row. Within a text of JSON, the quotation marks would be escaped.
+    pub(super) fn is_deletion(&self) -> bool {
+        const OPERATION: &[u8] = br#""op":"d""#;
+        // Only times follow the operation.
+        self.body.windows(OPERATION.len()).rev().take(300).any(|bytes| bytes == OPERATION)
+    }
+
     /// Text and bytes are sent as they are, all else as JSON.
     ///
     /// # Errors
@@ -118,6 +125,17 @@ mod tests {
         let bytes = record(SchemaAndValue::schemaless(vec![0xff_u8, 0]), None);
         assert_eq!(Message::of(&mut converter(), &bytes).unwrap().content_type, "application/octet-stream");
         assert!(Message::of(&mut converter(), &record(SchemaAndValue::null(), None)).is_err());
+    }
+
+    #[test]
+    fn deletion_of_debezium_is_recognized() {
+        let is_deletion = |value: &str| {
+            Message::of(&mut converter(), &record(SchemaAndValue::schemaless(value), None))
+                .unwrap()
+                .is_deletion()
+        };
+        assert!(is_deletion(r#"{"before":{"id":1},"after":null,"op":"d","ts_ms":1}"#));
+        assert!(!is_deletion(r#"{"after":{"note":"\"op\":\"d\""},"op":"u"}"#));
     }
 
     #[test]

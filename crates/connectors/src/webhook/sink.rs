@@ -32,6 +32,8 @@ pub(super) struct WebhookSink {
     shared: Arc<Shared>,
     converter: JsonConverter,
     sender: JoinHandle<()>,
+    /// Whether the last record was Debezium's event for a deletion. The tombstone behind it tells the receiver nothing new.
+    was_deletion: bool,
 }
 
 /// What the sink has in common with the task that sends.
@@ -66,13 +68,17 @@ impl WebhookSink {
             start: (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()),
         });
         let sender = tokio::spawn(send_all(Arc::clone(&shared)));
-        Ok(Self { shared, converter, sender })
+        Ok(Self { shared, converter, sender, was_deletion: false })
     }
 
     /// The request for a record; none for a tombstone, since receivers expect a body.
     fn message(&mut self, record: &SinkRecord, key: Option<&[u8]>) -> Option<Result<Message, String>> {
         let (topic, warnings) = (&record.original.0, &self.shared.warnings);
+        let follows_deletion = std::mem::take(&mut self.was_deletion);
         if record.record.value.value.is_null() {
+            if follows_deletion {
+                return None;
+            }
             let text = format!(
                 "{topic} has records without a value, which are not sent: the receiver does not learn of these deletions"
             );
@@ -86,10 +92,9 @@ impl WebhookSink {
             );
             warnings.condition(format!("keys:{topic}"), text);
         }
-        Some(
-            Message::of(&mut self.converter, record)
-                .map(|message| Message { key: header.flatten(), ..message }),
-        )
+        let message = Message::of(&mut self.converter, record);
+        self.was_deletion = message.as_ref().is_ok_and(Message::is_deletion);
+        Some(message.map(|message| Message { key: header.flatten(), ..message }))
     }
 }
 
