@@ -116,8 +116,14 @@ pub fn root_cause(trace: &str) -> &str {
     let mut causes = trace.lines().filter_map(|line| line.trim().strip_prefix("Caused by: "));
     let line =
         causes.next_back().or_else(|| trace.lines().find(|line| !line.trim().is_empty())).unwrap_or_default();
+    // Built-in connectors begin with the name of a table, such as `public.orders`.
+    let is_class = |name: &str| {
+        let simple = name.rsplit_once('.').map_or("", |(_, simple)| simple);
+        !name.contains(' ')
+            && (simple.contains("Exception") || simple.ends_with("Error") || trace.contains("\n\tat "))
+    };
     match line.split_once(": ") {
-        Some((class, message)) if !class.contains(' ') && class.contains('.') => message,
+        Some((class, message)) if is_class(class) => message,
         _ => line,
     }
 }
@@ -179,6 +185,11 @@ fn missing_class(message: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn table_before_a_cause_is_no_class() {
+        assert_eq!(root_cause("public.Orders: no key"), "public.Orders: no key");
+    }
 
     #[test]
     fn maven_output_is_cut_to_one_cause() {
