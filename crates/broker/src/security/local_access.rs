@@ -35,7 +35,7 @@ pub(crate) fn is_gateway(
         let (principal, host) = (connection.principal(), connection.client_address.ip());
         let Some(control) = &broker.access else {
             let own = listener.and_then(|listener| listener.node_user.as_ref());
-            return principal.name() == own.map_or(Principal::anonymous().name(), |own| own.expose());
+            return *principal == own.map_or_else(Principal::anonymous, |own| Principal::user(own.expose()));
         };
         let access = control.of(principal, host);
         access.is_none_or(|access| {
@@ -223,7 +223,7 @@ mod tests {
                 "authorizer.class.name={AUTHORIZER_CLASS}\nsuper.users={super_user}\n"
             ));
             rig.broker.access.as_ref().unwrap().set_rules(AccessRules::new([]));
-            is_gateway(&rig.broker, &rig.context(ApiKey::Produce, 9).connection, client_id)
+            is_gateway(&rig.broker, &rig.context(ApiKey::Produce, 9).connection, None, client_id)
         };
         assert!(is_gateway("User:ANONYMOUS", Some("ottla-gateway-mqtt")));
         assert!(!is_gateway("User:node", Some("ottla-gateway-mqtt")));
