@@ -3,11 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 
-use crate::files::renew;
-use crate::process::{execute_ok, until};
+use crate::files::{copy, renew};
+use crate::process::{execute_ok, until, until_within};
 use crate::{Server, ports, run};
 
 const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
@@ -20,6 +21,8 @@ const FIRST: &str = "first.sql";
 pub struct Database {
     client: DatabaseClient,
     dir: PathBuf,
+    /// Further arguments of the server.
+    options: Vec<String>,
     server: Option<Server>,
 }
 
@@ -42,29 +45,67 @@ pub enum Kind {
 impl Database {
     /// Starts an empty server with the database `shop`. Installs it if it is missing.
     pub fn start(kind: Kind) -> anyhow::Result<Self> {
-        let [port] = ports::free()?;
-        // PostgreSQL refuses to run as root, and other users may not have access to the work directory.
-        let dir = std::env::temp_dir().join(format!("ottla-database-{port}"));
-        renew(&dir)?;
+        let mut database = Self::without_data(kind)?;
+        renew(&database.dir)?;
         match kind {
-            Kind::Postgres => create_postgres(&dir)?,
-            Kind::MariaDb => create_mariadb(&dir)?,
+            Kind::Postgres => create_postgres(&database.dir)?,
+            Kind::MariaDb => create_mariadb(&database.dir)?,
         }
-        let mut database = Self { client: DatabaseClient { kind, port }, dir, server: None };
         database.start_again()?;
         execute_ok(database.client.command(""), "create database shop;")?;
         Ok(database)
     }
 
+    /// Another server with a copy of the data of this stopped one, which costs a tenth of an empty server. It is not started.
+    pub fn duplicate(&self) -> anyhow::Result<Self> {
+        ensure!(self.server.is_none(), "the database still runs");
+        let mut database = Self::without_data(self.client.kind)?;
+        database.options.clone_from(&self.options);
+        copy(&self.dir, &database.dir)?;
+        Ok(database)
+    }
+
+    fn without_data(kind: Kind) -> anyhow::Result<Self> {
+        let [port] = ports::free()?;
+        // PostgreSQL refuses to run as root, and other users may not have access to the work directory.
+        let dir = std::env::temp_dir().join(format!("ottla-database-{}-{port}", std::process::id()));
+        Ok(Self { client: DatabaseClient { kind, port }, dir, options: Vec::new(), server: None })
+    }
+
+    /// Gives the server these arguments from its next start on.
+    pub fn add_options(&mut self, options: &[&str]) {
+        self.options.extend(options.iter().map(|option| (*option).to_owned()));
+    }
+
+    /// The server's data directory.
+    pub fn data_dir(&self) -> PathBuf {
+        self.dir.join("data")
+    }
+
     /// Starts the server on its data, and returns when it runs statements.
     pub fn start_again(&mut self) -> anyhow::Result<()> {
         let DatabaseClient { kind, port } = self.client;
-        let command = match kind {
+        let mut command = match kind {
             Kind::Postgres => postgres(&self.dir, port),
             Kind::MariaDb => mariadb(&self.dir, port),
         };
+        command.args(&self.options);
         self.server = Some(Server::start(command, port, &self.dir.join("log"))?);
         until(|| Ok(self.client.command("").output()?.status.success()))
+    }
+
+    /// Shuts the server down as a service manager does: PostgreSQL in its fast mode.
+    ///
+    /// # Errors
+    ///
+    /// It still runs after `timeout`.
+    pub fn stop_within(&mut self, timeout: Duration) -> anyhow::Result<()> {
+        let server = self.server.as_mut().context("the database does not run")?;
+        let signal = if self.client.kind == Kind::Postgres { "-INT" } else { "-TERM" };
+        run(Command::new("kill").args([signal, &server.pid().to_string()]))?;
+        until_within(timeout, || Ok(!server.is_running()?))?;
+        self.server = None;
+        Ok(())
     }
 
     /// Kills all processes of the server.
@@ -130,8 +171,13 @@ impl DatabaseClient {
         Ok(execute_ok(self.command("shop"), statements)?.stdout)
     }
 
-    /// The database's own client, which reads statements and prints only values.
-    fn command(&self, database: &str) -> Command {
+    /// The server's port.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// The database's own client, which reads statements and prints only values. `database` may be empty.
+    pub fn command(&self, database: &str) -> Command {
         let port = self.port.to_string();
         let mut client;
         match self.kind {
