@@ -3,7 +3,6 @@
 
 mod clients;
 mod commands;
-mod forwarder;
 mod kills;
 mod logins;
 mod lost_source;

@@ -11,9 +11,9 @@ use std::time::Duration;
 use anyhow::ensure;
 use ottla_rival::{Node, Product, ports};
 
-use super::forwarder::Forwarder;
 use super::site::Site;
 use super::{NEW, OLD, clients, formatted, three_nodes};
+use crate::forwarder::Forwarder;
 use crate::load::Load;
 use crate::report::Report;
 use crate::test_bed::TestBed;

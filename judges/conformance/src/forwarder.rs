@@ -11,22 +11,29 @@ use std::time::Duration;
 const LOOK: Duration = Duration::from_millis(5);
 
 /// When it is dropped, its port and all its connections close.
-pub(super) struct Forwarder {
+pub(crate) struct Forwarder {
     switches: Arc<Switches>,
     accepting: Option<JoinHandle<()>>,
 }
 
-#[derive(Default)]
+/// Sees each piece of a response, which waits until this returns.
+type Watcher = Box<dyn Fn(&[u8]) + Send + Sync>;
+
 struct Switches {
+    watcher: Watcher,
     loses_responses: AtomicBool,
     is_closed: AtomicBool,
 }
 
 impl Forwarder {
-    pub(super) fn open(port: u16, to: u16) -> io::Result<Self> {
+    pub(crate) fn open(port: u16, to: u16) -> io::Result<Self> {
+        Self::open_watched(port, to, Box::new(|_| {}))
+    }
+
+    pub(crate) fn open_watched(port: u16, to: u16, watcher: Watcher) -> io::Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", port))?;
         listener.set_nonblocking(true)?;
-        let switches = Arc::<Switches>::default();
+        let switches = Arc::new(Switches { watcher, loses_responses: false.into(), is_closed: false.into() });
         let shared = Arc::clone(&switches);
         let accepting = thread::spawn(move || {
             let mut clients = Vec::new();
@@ -43,7 +50,7 @@ impl Forwarder {
     }
 
     /// From now on, requests arrive and their responses do not.
-    pub(super) fn lose_responses(&self) {
+    pub(crate) fn lose_responses(&self) {
         self.switches.loses_responses.store(true, Ordering::Relaxed);
     }
 }
@@ -63,15 +70,20 @@ fn connect(client: TcpStream, to: u16, switches: &Arc<Switches>) -> io::Result<T
     node.set_nodelay(true)?;
     let (requests, responses) = ((client.try_clone()?, node.try_clone()?), (node, client.try_clone()?));
     let switches = Arc::clone(switches);
-    thread::spawn(move || copy(requests, &AtomicBool::new(false)));
-    thread::spawn(move || copy(responses, &switches.loses_responses));
+    thread::spawn(move || copy(requests, |_| true));
+    thread::spawn(move || {
+        copy(responses, |piece| {
+            (switches.watcher)(piece);
+            !switches.loses_responses.load(Ordering::Relaxed)
+        });
+    });
     Ok(client)
 }
 
-fn copy((mut from, mut to): (TcpStream, TcpStream), loses: &AtomicBool) {
+fn copy((mut from, mut to): (TcpStream, TcpStream), passes: impl Fn(&[u8]) -> bool) {
     let mut buffer = [0; 16 << 10];
     while let Ok(count @ 1..) = from.read(&mut buffer) {
-        if !loses.load(Ordering::Relaxed) && to.write_all(&buffer[..count]).is_err() {
+        if passes(&buffer[..count]) && to.write_all(&buffer[..count]).is_err() {
             break;
         }
     }
