@@ -124,7 +124,7 @@ pub(crate) fn go(work: &Path, name: &str) -> anyhow::Result<PathBuf> {
 }
 
 /// librdkafka's command line tool, unpacked but not installed.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Kcat {
     root: PathBuf,
 }

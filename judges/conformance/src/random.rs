@@ -10,6 +10,16 @@ impl Random {
         (self.0 >> 56) as u8
     }
 
+    /// A number below `end`, which is at most 65,536.
+    pub(crate) fn below(&mut self, end: usize) -> usize {
+        usize::from(u16::from_be_bytes([self.byte(), self.byte()])) % end
+    }
+
+    /// True in so many cases of a hundred.
+    pub(crate) fn percent(&mut self, cases: usize) -> bool {
+        self.below(100) < cases
+    }
+
     /// One of up to 256 values.
     pub(crate) fn pick<T: Copy>(&mut self, values: &[T]) -> T {
         values[usize::from(self.byte()) % values.len()]

@@ -5,6 +5,7 @@ mod connect;
 mod connectors;
 mod console;
 mod container;
+mod copy;
 mod crash;
 mod directory;
 mod engines;
@@ -39,6 +40,9 @@ mod webhooks;
 use crate::report::Report;
 use crate::suites;
 use crate::test_bed::TestBed;
+
+/// The scenarios that use neither Java nor a client of another project, so that nothing is downloaded for them.
+pub(crate) const WITHOUT_CLIENTS: &[&str] = &[copy::SCENARIO.name];
 
 /// A scenario.
 pub(crate) struct Scenario {
@@ -94,6 +98,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     connect::CHANGES,
     connect::MIRROR,
     connectors::SCENARIO,
+    copy::SCENARIO,
     events::SCENARIO,
     engines::FLINK,
     engines::SPARK,

@@ -10,6 +10,7 @@ use ottla_rival::{Kafka, Machine, Node, Pair, Product};
 use crate::Options;
 use crate::clients::{self, Kcat};
 use crate::process::{TIMEOUT, execute};
+use crate::scenarios::WITHOUT_CLIENTS;
 
 /// The folder of our Java sources.
 const JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/java");
@@ -40,14 +41,25 @@ pub(crate) struct TestBed {
     pub(crate) only: Option<String>,
     /// A checkout of Karapace.
     pub(crate) karapace: Option<PathBuf>,
+    /// The first seed of random scenarios.
+    pub(crate) seed: Option<u64>,
+    /// How many seeds they run.
+    pub(crate) seeds: Option<u64>,
     python: PathBuf,
 }
 
 impl TestBed {
     pub(crate) fn prepare(options: &Options) -> anyhow::Result<Self> {
-        let kafka = Kafka::prepare(&options.work, options.libs.as_deref(), Some(Path::new(JAVA)))?;
-        let python = clients::python(&kafka.work)?;
-        let kcat = Kcat::prepare(&kafka.work)?;
+        let needs_clients = options.scenarios.is_empty()
+            || options.scenarios.iter().any(|name| !WITHOUT_CLIENTS.contains(&name.as_str()));
+        let (kafka, python, kcat) = if needs_clients {
+            let kafka = Kafka::prepare(&options.work, options.libs.as_deref(), Some(Path::new(JAVA)))?;
+            let (python, kcat) = (clients::python(&kafka.work)?, Kcat::prepare(&kafka.work)?);
+            (kafka, python, kcat)
+        } else {
+            // The work directory stands in for that of the jars.
+            (Kafka::prepare(&options.work, Some(&options.work), None)?, PathBuf::new(), Kcat::default())
+        };
         let ottla = match options.against {
             Product::Kafka => options.ottla.clone(),
             Product::Ottla => options
@@ -55,10 +67,10 @@ impl TestBed {
                 .canonicalize()
                 .with_context(|| format!("there is no binary {}", options.ottla.display()))?,
         };
-        let Options { quick, record, absent, against: subject, .. } = *options;
+        let Options { quick, record, absent, seed, seeds, against: subject, .. } = *options;
         let (only, karapace) = (options.test.clone(), options.karapace.clone());
         let pair = Pair { kafka, ottla, machine: Machine::Quick };
-        Ok(Self { pair, subject, record, kcat, quick, absent, only, karapace, python })
+        Ok(Self { pair, subject, record, kcat, quick, absent, only, karapace, seed, seeds, python })
     }
 
     /// `full`, or `quick` with `--quick`.

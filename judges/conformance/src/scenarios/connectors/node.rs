@@ -21,6 +21,9 @@ const SERVICES: [&str; 5] = [
     "ottla.webhook.listener",
 ];
 
+/// The name of the node's directory, unless a test runs several nodes.
+const NAME: &str = "connectors";
+
 /// How long Maven may take to download a connector.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -35,6 +38,8 @@ pub(in super::super) struct Node<'a> {
     kafka: Option<ottla_rival::Node<'a>>,
     /// `XDG_DATA_HOME` of the user who has installed connectors in Java; none if there are none.
     data_home: Option<PathBuf>,
+    /// Further settings of `ottla start`, as `KEY=VALUE`.
+    overrides: &'a [&'a str],
 }
 
 impl<'a> Node<'a> {
@@ -56,19 +61,44 @@ impl<'a> Node<'a> {
         Self::start_with(bed, bed.subject == Product::Kafka, Some(data_home))
     }
 
+    /// One of several nodes of Ottla that run at the same time, with further settings as `KEY=VALUE`.
+    pub(in super::super) fn start_named(
+        bed: &'a TestBed,
+        name: &str,
+        overrides: &'a [&'a str],
+    ) -> anyhow::Result<Self> {
+        let mut node = Self { overrides, ..Self::prepare(bed, name, None)? };
+        node.start_again()?;
+        Ok(node)
+    }
+
     fn start_with(bed: &'a TestBed, is_apart: bool, data_home: Option<PathBuf>) -> anyhow::Result<Self> {
-        let formatted = || ottla_rival::Node::formatted(&bed.pair, bed.subject, "connectors");
+        let formatted = || ottla_rival::Node::formatted(&bed.pair, bed.subject, NAME);
         let kafka = is_apart.then(formatted).transpose()?;
-        let dir = bed.work().join("nodes/connectors");
+        let mut node = Self { data_home, ..Self::prepare(bed, NAME, kafka)? };
+        node.start_again()?;
+        Ok(node)
+    }
+
+    fn prepare(bed: &'a TestBed, name: &str, kafka: Option<ottla_rival::Node<'a>>) -> anyhow::Result<Self> {
+        let dir = bed.work().join("nodes").join(name);
         if kafka.is_none() {
             renew(&dir)?;
         }
         let port = kafka.as_ref().map_or_else(neighbouring_ports, |node| Ok(node.port()))?;
         let services: [u16; SERVICES.len()] = ports::free()?;
         let connectors = Connectors::new(&bed.pair.ottla, services[0]);
-        let mut node = Self { connectors, bed, dir, port, services, server: None, kafka, data_home };
-        node.start_again()?;
-        Ok(node)
+        Ok(Self {
+            connectors,
+            bed,
+            dir,
+            port,
+            services,
+            server: None,
+            kafka,
+            data_home: None,
+            overrides: &[],
+        })
     }
 
     /// Starts the node after its end, and returns when its connectors can be controlled.
@@ -85,6 +115,7 @@ impl<'a> Node<'a> {
             for (key, port) in SERVICES.iter().zip(self.services) {
                 ottla.arg("--override").arg(format!("{key}=127.0.0.1:{port}"));
             }
+            ottla.args(self.overrides.iter().flat_map(|setting| ["--override", setting]));
         }
         self.server = Some(Server::start(ottla, connect_port, &self.dir.join("ottla.log"))?);
         until(|| Ok(self.connectors.run(&["list"])?.status == Some(0)))
@@ -112,7 +143,7 @@ impl<'a> Node<'a> {
     }
 
     /// The directory for files of the tests.
-    pub(super) fn dir(&self) -> &Path {
+    pub(in super::super) fn dir(&self) -> &Path {
         &self.dir
     }
 

@@ -1,0 +1,100 @@
+//! Looks at the topics to learn how far source and sink have come. It never reads what the records say about rows.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::consumer::{Consumer, ConsumerConfig};
+use ottla_client::{Admin, TopicPartition};
+use ottla_record::Offset;
+use tokio::runtime::{Builder, Runtime};
+
+/// The longest time that one look takes.
+const POLL: Duration = Duration::from_secs(1);
+
+/// A client for one wait, during which the node is not killed.
+pub(super) struct Topics {
+    consumer: Consumer,
+    admin: Admin,
+    /// Of the names of the tables' topics.
+    prefix: String,
+    /// The end offset of each partition that is read.
+    ends: BTreeMap<TopicPartition, Offset>,
+    /// The offset of the last committed record that was read in each.
+    last: BTreeMap<TopicPartition, Offset>,
+    runtime: Runtime,
+}
+
+impl Topics {
+    pub(super) fn connect(bootstrap: &str, prefix: String) -> anyhow::Result<Self> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let config = ConsumerConfig::new([
+            ("bootstrap.servers", bootstrap),
+            ("isolation.level", "read_committed"),
+            ("auto.offset.reset", "earliest"),
+        ])?;
+        let consumer = runtime.block_on(async { Consumer::new(config) });
+        let admin = Admin::of(consumer.client().clone());
+        Ok(Self { consumer, admin, prefix, ends: BTreeMap::new(), last: BTreeMap::new(), runtime })
+    }
+
+    /// Reads on in the topic of this table, and returns whether a record has the text.
+    pub(super) fn finds(&mut self, table: &str, text: &str) -> anyhow::Result<bool> {
+        let topic = format!("{}{table}", self.prefix);
+        self.runtime.block_on(async {
+            if self.consumer.assignment().is_empty() {
+                if !self.admin.list_topics().await?.iter().any(|found| found.name.as_str() == topic) {
+                    return Ok(false);
+                }
+                self.consumer.assign([TopicPartition::new(topic, 0)]).await?;
+            }
+            let records = self.consumer.poll(POLL).await?;
+            Ok(records
+                .iter()
+                .filter_map(|record| record.value())
+                .any(|value| String::from_utf8_lossy(value).contains(text)))
+        })
+    }
+
+    /// The tables' topics with records beyond the group's committed offsets. Markers and aborted records do not count, so
+    /// the first calls read the topics up to the ends that they have at the first one.
+    pub(super) fn with_lag(&mut self, group: &str) -> anyhow::Result<Vec<String>> {
+        self.runtime.block_on(async {
+            if self.ends.is_empty() {
+                self.ends = end_offsets(&self.admin, &self.prefix).await?;
+                self.consumer.assign(self.ends.keys().cloned()).await?;
+                self.ends.keys().try_for_each(|partition| self.consumer.seek(partition, Offset(0)))?;
+            }
+            let mut unread = Vec::new();
+            for (partition, end) in &self.ends {
+                if self.consumer.position(partition).await? < *end {
+                    unread.push(partition.topic.to_string());
+                }
+            }
+            if !unread.is_empty() {
+                for records in self.consumer.poll(POLL).await?.partitions() {
+                    self.last.extend(records.last().map(|record| (records.partition().clone(), record.offset())));
+                }
+                return Ok(unread);
+            }
+            let committed = self.admin.list_group_offsets(&group.to_owned().into(), None, false).await?;
+            let has_lag = |(partition, last): &(&TopicPartition, &Offset)| {
+                !matches!(committed.get(*partition), Some(Ok(Some(committed))) if committed.offset > **last)
+            };
+            Ok(self.last.iter().filter(has_lag).map(|(partition, _)| partition.topic.to_string()).collect())
+        })
+    }
+}
+
+/// These topics have one partition each.
+async fn end_offsets(admin: &Admin, prefix: &str) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+    let topics = admin.list_topics().await?.into_iter().filter(|topic| topic.name.starts_with(prefix));
+    let partitions = topics.map(|topic| (TopicPartition::new(topic.name, 0), OffsetSpec::Latest)).collect();
+    let ends = admin.list_offsets(partitions, IsolationLevel::ReadUncommitted).await;
+    let end = |(partition, end): (TopicPartition, Result<_, _>)| match end {
+        Ok(ottla_client::admin::ListedOffset { offset, .. }) => Ok((partition, offset)),
+        Err(error) => Err(anyhow!("cannot list the end offset of {partition}: {error}")),
+    };
+    ends.into_iter().map(end).collect()
+}
