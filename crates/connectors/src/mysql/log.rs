@@ -172,7 +172,7 @@ async fn read_again(
     };
     loop {
         let (header, event) = dump.next().await.map_err(failed)?.ok_or_else(ConnectionError::closed)?;
-        if header.end != 0 && !matches!(event, Event::Format | Event::Heartbeat) {
+        if replay.takes(&header, &event) {
             return replay.pass(header, event).ok_or_else(|| {
                 let cause = format!(
                     "the server has sent two different transactions for {} at {}",

@@ -194,6 +194,12 @@ impl Replay {
         self.pass(header, event)
     }
 
+    /// Whether an event that is read again is part of the log. The server makes up some at the start, which have no place. From
+    /// `MariaDB` 11.4 on, those within a transaction have none either.
+    pub(super) const fn takes(&self, header: &Header, event: &Event) -> bool {
+        (header.end != 0 || self.passed > 0) && !matches!(event, Event::Format | Event::Heartbeat)
+    }
+
     /// What the stream is to see of the next event; none if it does not belong to this transaction.
     pub(super) fn pass(&mut self, header: Header, event: Event) -> Option<(Header, Event)> {
         let Transaction { first, undone, end, .. } = &self.transaction;
@@ -262,6 +268,20 @@ mod tests {
             }
             assert_eq!(seen.join(" "), expected, "{bytes_max}");
         }
+    }
+
+    #[test]
+    fn rows_without_a_place_are_read_again() {
+        let mut events = events("BEGIN; 1; COMMIT");
+        events[1].0.end = 0;
+        let mut lookahead = Lookahead::new(0);
+        let released = events.iter().find_map(|(header, event)| lookahead.handle(*header, event.clone()));
+        let Some(Release::Transaction(mut replay)) = released else { panic!("the transaction has ended") };
+        assert!(!replay.takes(&Header::default(), &Event::Other));
+        for (header, event) in events {
+            assert!(replay.takes(&header, &event) && replay.pass(header, event).is_some());
+        }
+        assert!(replay.is_done());
     }
 
     #[test]
