@@ -27,6 +27,11 @@ pub(super) trait Database: Send {
     /// Runs a statement that returns no rows, such as one that creates a table or columns.
     fn define<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()>;
 
+    /// Creates or changes a table. It waits only for a moment for its lock, since all clients of the table queue behind it.
+    fn alter<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()> {
+        self.define(statement)
+    }
+
     /// Takes steps in a transaction of their own: all or none.
     fn write<'a>(&'a mut self, steps: &'a [Step<'a>]) -> Answer<'a, ()>;
 

@@ -207,7 +207,21 @@ impl JdbcSink {
                     found = addition_notes(settings, &table, change, &fields);
                     addition(settings, change, &fields).map_err(Fault::Table)?
                 }
-                Ok(Placed::Unfit(alterations)) => alter_columns(settings.dialect, &table, &alterations),
+                Ok(Placed::Unfit(alterations)) => {
+                    let statement = alter_columns(settings.dialect, &table, &alterations);
+                    if !table.is_own() {
+                        let (name, column) = (&table.name, alterations.first().map(|first| first.place));
+                        let text = format!(
+                            "{name} was not created by the sink, which has changed it to fit its records: {statement}"
+                        );
+                        found.push(Note::incident(
+                            "altered",
+                            column.map_or("", |place| &table.columns[place].name),
+                            text,
+                        ));
+                    }
+                    statement
+                }
             };
             self.define(&change.table, &statement).await?;
             notes.append(&mut found);
@@ -238,7 +252,7 @@ impl JdbcSink {
     async fn define(&mut self, name: &TableName, statement: &str) -> Result<(), Fault> {
         tracing::info!(statement, "change the structure of the database");
         self.forget(name);
-        match limited(self.settings.target.timeout, self.connection.define(statement)).await {
+        match limited(self.settings.target.timeout, self.connection.alter(statement)).await {
             Err(failure) if !matches!(failure.kind, FailureKind::Exists | FailureKind::Repeated) => {
                 Err(Fault::Table(format!("{}. The table {name} needs: {statement}", failure.cause)))
             }

@@ -91,6 +91,15 @@ impl Database for Session {
         Box::pin(async move { Ok(self.connection.query(statement).await.map(drop)?) })
     }
 
+    fn alter<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()> {
+        Box::pin(async move {
+            self.define("SET lock_wait_timeout = 2").await?;
+            let altered = self.define(statement).await;
+            let restored = self.define("SET lock_wait_timeout = DEFAULT").await;
+            altered.and(restored)
+        })
+    }
+
     fn write<'a>(&'a mut self, steps: &'a [Step<'a>]) -> Answer<'a, ()> {
         Box::pin(async move {
             self.begin(true).await?;

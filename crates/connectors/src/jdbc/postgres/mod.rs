@@ -69,6 +69,11 @@ impl Database for Connection {
         Box::pin(async move { Ok(self.query(statement).await.map(drop)?) })
     }
 
+    fn alter<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()> {
+        // Autovacuum gives way after a second.
+        Box::pin(async move { self.define(&format!("SET LOCAL lock_timeout = '2s'; {statement}")).await })
+    }
+
     fn write<'a>(&'a mut self, steps: &'a [Step<'a>]) -> Answer<'a, ()> {
         Box::pin(async move {
             let statements: Vec<_> = steps.iter().filter_map(sql::statement).collect();
