@@ -58,14 +58,19 @@ fn drop_resources(context: TaskContext) -> Work<'static, Vec<String>> {
         let mut queries = Connection::open_plain(&settings.address).await?;
         let (slot, mut said) = (&settings.slot, Vec::new());
         let question = format!(
-            "SELECT database FROM pg_catalog.pg_replication_slots WHERE slot_name = {}",
+            "SELECT database, plugin FROM pg_catalog.pg_replication_slots WHERE slot_name = {}",
             literal(slot)
         );
-        match queries.query(&question).await?.first().map(|row| text(row, 0)) {
+        match queries.query(&question).await?.first().map(|row| (text(row, 0), text(row, 1))) {
             None => said.push(format!("The replication slot {slot} does not exist.")),
-            Some(database) if *database != *settings.address.database => {
+            Some((database, _)) if *database != *settings.address.database => {
                 said.push(format!(
                     "The replication slot {slot} stays, since it belongs to another database."
+                ));
+            }
+            Some((_, plugin)) if !settings.streams() || &*plugin != "pgoutput" => {
+                said.push(format!(
+                    "The replication slot {slot} stays, since this connector does not read it."
                 ));
             }
             Some(_) => {

@@ -177,6 +177,11 @@ pub(super) fn prepare(
     if is_own {
         let (inserts, mark) =
             (inserts_name(&settings.publication), literal(&format!("{MARK}{}", settings.slot)));
+        if survey.is_inserts_taken {
+            return Err(format!(
+                "the publication {inserts} exists, and is not this connector's: choose another publication.name"
+            ));
+        }
         // A user who has dropped the publication may have missed its companion.
         let companion = format!(
             "DROP PUBLICATION IF EXISTS {}; {}",
@@ -359,6 +364,13 @@ mod tests {
             error.contains("does not own public.orders") && error.contains("run CREATE PUBLICATION"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn publication_with_the_companions_name_is_not_dropped() {
+        let taken =
+            Survey { publication: None, is_inserts_taken: true, ..survey([unpublished(1, "orders")]) };
+        assert!(statement(&taken, CONSISTENT).unwrap_err().contains("own_ins exists"));
     }
 
     #[test]

@@ -32,6 +32,8 @@ pub(super) struct Survey {
     pub(super) publication: Option<Publication>,
     /// Whether the publication has its companion for tables without a replica identity.
     pub(super) has_inserts: bool,
+    /// Whether a publication of others has the companion's name.
+    pub(super) is_inserts_taken: bool,
     /// From PostgreSQL 18 on, a publication can send generated columns.
     pub(super) may_send_generated: bool,
 }
@@ -110,9 +112,11 @@ impl Survey {
         }
         let inserts = inserts_name(&settings.publication);
         survey.publication = Publication::read(queries, &settings.publication).await?;
-        if survey.publication.is_some() {
+        let companion = Publication::read(queries, &inserts).await?;
+        survey.is_inserts_taken = companion.as_ref().is_some_and(|found| !found.is_own(settings));
+        if let Some(publication) = &survey.publication {
             survey.has_inserts =
-                Publication::read(queries, &inserts).await?.is_some_and(|found| found.slot.is_some());
+                companion.is_some_and(|found| found.slot.is_some() && found.slot == publication.slot);
             if survey.has_inserts {
                 survey.read_channel(queries, &inserts, Channel::Inserts).await?;
             }
@@ -389,7 +393,13 @@ pub(super) mod samples {
         let publication =
             Publication { slot: Some("debezium".to_owned()), is_owned: true, ..Publication::default() };
         let tables = tables.into_iter().map(|table| (table.id, table)).collect();
-        Survey { tables, publication: Some(publication), has_inserts: true, may_send_generated: false }
+        Survey {
+            tables,
+            publication: Some(publication),
+            has_inserts: true,
+            is_inserts_taken: false,
+            may_send_generated: false,
+        }
     }
 }
 
