@@ -10,7 +10,7 @@ use super::types::{Form, Oid, PgType, Types};
 
 /// All types: number, name, kind, base type and modifier of a domain, element of an array.
 const TYPES: &str = "SELECT t.oid, t.typname, t.typtype, t.typbasetype, t.typtypmod, \
-    (SELECT e.oid FROM pg_catalog.pg_type e WHERE e.typarray = t.oid) FROM pg_catalog.pg_type t";
+    e.oid FROM pg_catalog.pg_type t LEFT JOIN pg_catalog.pg_type e ON e.typarray = t.oid";
 
 /// All labels of enums, in their order.
 const LABELS: &str = "SELECT enumtypid, enumlabel FROM pg_catalog.pg_enum ORDER BY enumtypid, enumsortorder";
