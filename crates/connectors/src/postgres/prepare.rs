@@ -98,6 +98,11 @@ impl PostgresSource {
     ) -> Result<(), TaskError> {
         let mut settings = Settings::clone(&self.settings);
         let (server, mut survey) = Box::pin(examine(&mut self.queries, &mut settings)).await?;
+        if settings.streams() && stored.as_ref().is_some_and(|stored| server.is_catching_up(stored)) {
+            let cause = "the server is a standby, and has not replayed its log up to the stored position yet"
+                .to_owned();
+            return Err(TaskError::Again { cause, after: Duration::ZERO });
+        }
         let plan = server.plan(&settings, stored.as_ref(), loss).map_err(TaskError::Stop)?;
         (self.settings, self.server) = (Arc::new(settings), server);
         if plan.has_snapshot {

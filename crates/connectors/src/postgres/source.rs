@@ -442,6 +442,11 @@ impl Copying {
     ) -> Result<(), TaskError> {
         let Some((table, statement)) = self.tables.front() else { return Ok(()) };
         let name = format!("{}.{}", table.schema, table.name);
+        if !settings.snapshot_queries.is_empty() {
+            // A query of the user chooses its rows, also by policies.
+            let is_chosen = settings.snapshot_queries.contains_key(&name);
+            queries.query(&format!("SET LOCAL row_security = {is_chosen}")).await?;
+        }
         queries.copy_out(statement).await.map_err(|error| match error {
             _ if error.has_code("42501") => TaskError::Stop(format!(
                 "{name} cannot be read: {error}: give the role {} the right to select all of it, or name the table in table.exclude.list",

@@ -225,6 +225,13 @@ impl ServerFacts {
         Some(format!("changes since {position} are missing, because the slot {} {what}", settings.slot))
     }
 
+    /// Whether the server is a standby that has not replayed what was read yet, as after its crash.
+    pub(super) fn is_catching_up(&self, stored: &Position) -> bool {
+        self.is_standby
+            && stored.system.as_deref().is_none_or(|system| system == self.system)
+            && self.end.is_some_and(|end| stored.reach() > end)
+    }
+
     /// How the server shows that its log is not the one that was read. A position means something only on its timeline.
     fn divergence(&self, stored: &Position) -> Option<String> {
         let position = stored.reach();
@@ -333,6 +340,8 @@ mod tests {
     fn log_that_went_back_stops() {
         let restored = ServerFacts { slot: slot(3), timeline: 1, end: Some(Lsn(4)), ..server() };
         stops(&restored, Some(&stored(5)), "it was read up to 0/5, and ends at 0/4");
+        let standby = ServerFacts { is_standby: true, end: Some(Lsn(4)), ..server() };
+        assert!(standby.is_catching_up(&stored(5)) && !restored.is_catching_up(&stored(5)));
         let forks = Some(forks("1\t0/5\tno recovery target specified\n\n"));
         let promoted = ServerFacts { timeline: 2, forks, end: Some(Lsn(9)), ..restored };
         let on = |timeline, commit| Position { timeline, ..stored(commit) };
