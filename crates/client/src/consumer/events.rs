@@ -179,7 +179,12 @@ impl Consumer {
         if start >= deadline {
             return Err(ClientError::TimedOut { api: None, after: Duration::ZERO, last: None }.into());
         }
+        let known = self.cluster_version;
         self.take_note_of_cluster();
+        if self.cluster_version != known {
+            // The caller has sent its requests by older metadata, and no event would tell it of the new leaders.
+            return Ok(());
+        }
         let until = self.subscription.next_retry(start).map_or(deadline, |timer| timer.min(deadline));
         match self.wait(until).await {
             Some(event) if event.belongs_into_poll() => self.deferred.push_back(event),
