@@ -134,8 +134,10 @@ fn built_in(id: Oid, modifier: i32) -> Option<Kind> {
         1560 | 1562 => Kind::Bits(if modifier == -1 { i32::MAX } else { modifier }),
         1700 if modifier < 4 => Kind::VariableDecimal,
         1700 => {
-            let [_, _, high, low] = (modifier - 4).to_be_bytes();
-            Kind::Decimal { precision: (modifier - 4) >> 16, scale: u16::from_be_bytes([high, low]) }
+            // The scale has eleven bits and a sign. A negative one rounds to tens or more: such numbers are whole.
+            let scale = ((modifier - 4) & 0x7FF ^ 0x400) - 0x400;
+            let precision = ((modifier - 4) >> 16) - scale.min(0);
+            Kind::Decimal { precision, scale: u16::try_from(scale).unwrap_or(0) }
         }
         2950 => Kind::Text(Some("io.debezium.data.Uuid")),
         3614 => Kind::Text(Some("io.debezium.data.Tsvector")),
@@ -161,4 +163,15 @@ fn from_extension(name: &str) -> Option<Kind> {
         "sparsevec" => Kind::SparseVector,
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn negative_scale_makes_whole_numbers() {
+        let modifier = (5 << 16 | -2 & 0x7FF) + 4;
+        assert!(matches!(built_in(Oid(1700), modifier), Some(Kind::Decimal { precision: 7, scale: 0 })));
+    }
 }
