@@ -7,6 +7,9 @@ use ottla_connect_core::{Warnings, nullable_field_with_default, settings_that_ke
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{ByteString, Record, Schema};
 
+/// The setting mends no record that was written without it.
+const AGAIN: &str = "and read the table again with ottla connector snapshot";
+
 /// Looks at each new schema of a topic's values.
 #[derive(Default)]
 pub(super) struct NullCheck {
@@ -32,7 +35,8 @@ impl NullCheck {
         }
         self.checked.insert(topic.clone(), Arc::clone(schema));
         if let Some(field) = nullable_field_with_default(schema) {
-            let text = format!("{topic}: null in {field} becomes the field's default; set {}", self.remedy);
+            let text =
+                format!("{topic}: null in {field} becomes the field's default; set {}, {AGAIN}", self.remedy);
             self.warnings.condition(format!("null-default:{topic}"), text);
         }
     }
@@ -58,7 +62,7 @@ mod tests {
         let remedy = "set value.converter.replace.null.with.default=false";
         assert_eq!(
             texts("JsonConverter"),
-            [format!("orders: null in state becomes the field's default; {remedy}")]
+            [format!("orders: null in state becomes the field's default; {remedy}, {AGAIN}")]
         );
         assert_eq!(texts("StringConverter"), [""; 0]);
     }

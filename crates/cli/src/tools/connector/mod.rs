@@ -121,8 +121,14 @@ async fn delete_and_drop(worker: &Worker, console: &mut Console<'_>, name: &str)
         writeln!(console.out(), "{message}")?;
     }
     worker.ask("DELETE", &format!("{target}/offsets"), None).await?;
+    let is_source = worker.ask("GET", &target, None).await?["type"] == "source";
     worker.ask("DELETE", &target, None).await?;
     writeln!(console.out(), "{name}: deleted, with its offsets")?;
+    if is_source {
+        let advice = "A new connector has no events for rows that are deleted until it starts: before it writes to the same topics, \
+                      delete them, and empty their copies.";
+        writeln!(console.out(), "Its topics stay. {advice}")?;
+    }
     Ok(())
 }
 

@@ -86,7 +86,7 @@ pub(super) async fn snapshot(
     if !read.is_empty() {
         writeln!(
             console.out(),
-            "{name}: reads {} again, while changes go on. What is left shows: ottla connector offsets {name}\nIf a table cannot be read, the log of the worker says why.",
+            "{name}: reads {} again, while changes go on. What is left shows: ottla connector offsets {name}\nIf a table cannot be read, the connector's status or the worker's log says why.",
             read.join(", ")
         )?;
         console.flush()?;
