@@ -91,6 +91,7 @@ impl<'a> Pipeline<'a> {
             "insert.mode=upsert",
             "primary.key.mode=record_key",
             "delete.enabled=true",
+            "offset.flush.interval.ms=500",
         ];
         words.extend(fixed.map(str::to_owned));
         if self.plan.is_avro {
