@@ -158,7 +158,8 @@ fn help_of_a_tool_with_operands() {
             exit 0
             Shows the lag of consumer groups, the largest first, or of each partition of one
             group. Below the groups are connectors for which a database keeps its log.
-            Without a committed offset, the lag counts from the first record.
+            Without a committed offset, the lag counts from the first record. A partition
+            has no lag if only markers of transactions and aborted records are left to read.
 
             Usage: ottla lag [GROUP] [OPTION]...
 
