@@ -268,12 +268,17 @@ fn create_mariadb(dir: &Path) -> anyhow::Result<()> {
         "--auth-root-authentication-method=normal",
         "--skip-test-db",
     ]);
-    create.arg(format!("--datadir={}", data.display()));
+    create.arg(format!("--datadir={}", data.display())).arg(own_tmpdir(dir));
     execute_ok(create, "")?;
     // The server expects one statement per line.
     let statements = "create or replace user root@'127.0.0.1' identified by 'secret';\n\
                       grant all on *.* to root@'127.0.0.1' with grant option;\n";
     fs::write(dir.join(FIRST), statements).context("cannot write the first statements")
+}
+
+/// A server that starts deletes all temporary tables in this directory, which crashes another server that has them open.
+fn own_tmpdir(dir: &Path) -> String {
+    format!("--tmpdir={}", dir.display())
 }
 
 fn mariadb(dir: &Path, port: u16) -> Command {
@@ -289,6 +294,7 @@ fn mariadb(dir: &Path, port: u16) -> Command {
     mariadb
         .arg(format!("--port={port}"))
         .arg(format!("--datadir={}", dir.join("data").display()))
+        .arg(own_tmpdir(dir))
         .arg(format!("--socket={}", dir.join("socket").display()));
     mariadb.arg(format!("--init-file={}", dir.join(FIRST).display()));
     mariadb
