@@ -257,9 +257,10 @@ impl Trial<'_> {
         let tables = &self.plan.tables;
         let sources: Result<Vec<_>, _> = rows::of_source(&self.source, tables)?.into_iter().collect();
         let sources = sources.map_err(|error| anyhow!("cannot read the source: {error}"))?;
-        let copies = rows::of_copy(self.copy, tables)?;
         let start = Instant::now();
         let verdicts = loop {
+            // A table that the connector finds late is read beside the changes, and so may come after the marker.
+            let copies = rows::of_copy(self.copy, tables)?;
             let notices = self.pipeline.notices()?;
             let verdict = |place: usize| {
                 let copy = copies[place].as_deref().map_err(String::as_str);
