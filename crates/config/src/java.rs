@@ -1,6 +1,6 @@
 //! Parsing and printing values like Java.
 
-pub(crate) use ottla_properties::java_number::double as double_text;
+pub(crate) use ottla_java::number::double as double_text;
 
 /// Removes the same characters as Java's `trim`: spaces and control characters at both ends.
 pub(crate) fn trim(text: &str) -> &str {

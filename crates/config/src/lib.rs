@@ -58,7 +58,7 @@ pub use error::{ConfigError, ConfigErrors};
 pub use group::GroupConfig;
 pub use key::{Default, Effect, Importance, Key, Type, UpdateMode};
 pub use layers::Layers;
-pub use ottla_properties::java_order;
+pub use ottla_java::order as java_order;
 pub use quota::{ClientQuotaConfig, IpQuotaConfig, ScramConfig};
 pub use reference::reference_page;
 pub use remote_log_metadata::RemoteLogMetadataConfig;

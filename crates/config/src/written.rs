@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ottla_properties::{ParseError, Properties};
+use ottla_java::{ParseError, Properties};
 
 /// Origin of a value.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -19,7 +19,7 @@ use ottla_connect_core::transforms::{Chain, PREDICATE_NAMES, TRANSFORM_NAMES};
 use ottla_connect_data::json::{JsonConverter, JsonOptions};
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Bytes, Kind, Record, Schema, SchemaAndValue, Value};
-use ottla_properties::java_number::double;
+use ottla_java::number::double;
 use serde_json::Value as Json;
 
 /// 1 September 2026. Years of two digits depend on it.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_properties::java_order::{CAPACITY, hash_code, sort_as_map};
+use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
 
 use crate::Value;
 

@@ -4,8 +4,8 @@ use std::fmt::Write;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_properties::java_date;
-use ottla_properties::java_number::{double, float};
+use ottla_java::date as java_date;
+use ottla_java::number::{double, float};
 
 use crate::logical::{DAY_MS, Logical, scale};
 use crate::{Decimal, Kind, Schema, Value};

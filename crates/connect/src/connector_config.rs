@@ -2,7 +2,7 @@
 
 use ottla_connect_core::settings_that_keep_nulls;
 use ottla_connect_data::topics::Settings;
-use ottla_properties::Properties;
+use ottla_java::Properties;
 use serde_json::{Map, Value};
 
 use crate::catalog;

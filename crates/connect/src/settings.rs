@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ottla_properties::Writer;
+use ottla_java::Writer;
 
 /// Keys and values in their order. If a key occurs twice, its last value counts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

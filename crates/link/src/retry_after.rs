@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use ottla_properties::java_date::day_of;
+use ottla_java::date::day_of;
 
 use crate::HttpResponse;
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use ottla_io::Disk;
-use ottla_properties::{Entry, Properties, Writer, java_date};
+use ottla_java::{Entry, Properties, Writer, date as java_date};
 use ottla_record::Timestamp;
 use ottla_wire::Uuid;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_properties::java_regex::JavaRegex;
+use ottla_java::regex::JavaRegex;
 
 const CLIENT_PREFIX: &str = "client/";
 const CLUSTER_ID: &str = "cluster";

@@ -6,7 +6,7 @@
 
 use std::str::FromStr;
 
-use ottla_properties::java_regex::{JavaRegex, Replacement, UnknownGroup};
+use ottla_java::regex::{JavaRegex, Replacement, UnknownGroup};
 
 /// The first rule that matches the whole name decides.
 #[derive(Debug, Clone)]

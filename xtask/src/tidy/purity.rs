@@ -6,7 +6,7 @@ const PURE: &[&str] = &[
     "wire-derive",
     "wire",
     "record",
-    "properties",
+    "java",
     "sasl",
     "config",
     "connect-core",

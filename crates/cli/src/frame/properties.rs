@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::Context;
-use ottla_properties::Properties;
+use ottla_java::Properties;
 
 use super::java_options::JavaOptions;
 

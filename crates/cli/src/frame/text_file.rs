@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use ottla_properties::text::{decode, lines};
+use ottla_java::text::{decode, lines};
 use serde_json::Value;
 use serde_json::error::Category;
 

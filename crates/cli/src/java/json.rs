@@ -1,7 +1,7 @@
 //! JSON as Jackson prints it: on one line, without blanks.
 
-use ottla_properties::java_json::write_string;
-use ottla_properties::java_number::double;
+use ottla_java::json::write_string;
+use ottla_java::number::double;
 use serde_json::{Number, Value};
 
 /// Appends `value` to `text`.

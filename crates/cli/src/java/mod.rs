@@ -13,5 +13,5 @@ pub(crate) use file::JavaFile;
 pub(crate) use hash_map::{HashMap, hash_of_partition};
 pub(crate) use json::write_json;
 pub(crate) use ottla_config::java_order::{CAPACITY, hash_code, sort_as_copied_map, sort_as_map};
-pub(crate) use ottla_properties::java_number::{double as double_text, float as float_text};
+pub(crate) use ottla_java::number::{double as double_text, float as float_text};
 pub(crate) use random::SplittableRandom;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use fancy_regex::Regex;
-use ottla_properties::Properties;
-use ottla_properties::text::decode;
+use ottla_java::Properties;
+use ottla_java::text::decode;
 
 use super::error::ConfigError;
 

@@ -2,7 +2,7 @@
 
 use ottla_connect_data::logical::{Logical, scale};
 use ottla_connect_data::{Decimal, Field, Kind, Schema, SchemaAndValue, Value, header_text};
-use ottla_properties::java_order::{CAPACITY, hash_code, sort_as_map};
+use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
 
 use super::chain::{Change, OnPart, Part, Transform};
 use super::data::{

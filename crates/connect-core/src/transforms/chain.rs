@@ -2,7 +2,7 @@
 
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Record, SchemaAndValue};
-use ottla_properties::java_regex::JavaRegex;
+use ottla_java::regex::JavaRegex;
 
 use super::failure::{Failure, Outcome, SettingError, TransformError};
 use super::options::{Options, items};

@@ -2,7 +2,7 @@
 
 use ottla_connect_data::logical::{Logical, decimal_value};
 use ottla_connect_data::{Bytes, Decimal, Kind, Schema, SchemaAndValue, Value};
-use ottla_properties::java_order::{CAPACITY, hash_code, sort_as_map};
+use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
 
 use super::cast::decimal_to;
 use super::chain::{Change, OnPart, Part, Transform};

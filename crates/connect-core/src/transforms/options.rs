@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ottla_connect_data::topics::Settings;
-use ottla_properties::java_regex::{JavaRegex, Replacement, UnknownGroup};
+use ottla_java::regex::{JavaRegex, Replacement, UnknownGroup};
 
 use super::failure::SettingError;
 use crate::config_key::{ConfigKey, ConfigType, DefaultValue};

@@ -49,7 +49,7 @@ pub(super) mod regex {
 /// `TimestampRouter`: puts the time of the record into the name.
 pub(super) mod timestamp {
     use ottla_connect_data::Record;
-    use ottla_properties::SimpleDateFormat;
+    use ottla_java::SimpleDateFormat;
 
     use super::super::chain::{At, Part, Transform};
     use super::super::failure::{Failure, Outcome};

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use ottla_connect_data::logical::{self, Logical, TimeUnit};
 use ottla_connect_data::{Field, Kind, Schema, SchemaAndValue, Value};
-use ottla_properties::SimpleDateFormat;
+use ottla_java::SimpleDateFormat;
 
 use super::chain::{Change, OnPart, Part, Transform};
 use super::data::{

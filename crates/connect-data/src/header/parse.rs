@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_properties::java_date::day_of;
+use ottla_java::date::day_of;
 
 use super::tokens::{Tokens, is_blank, trim};
 use crate::hash_map::with_distinct_keys;

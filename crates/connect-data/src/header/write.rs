@@ -1,6 +1,6 @@
 //! Writing values as text.
 
-use ottla_properties::java_date::civil_date;
+use ottla_java::date::civil_date;
 
 use crate::logical::{DAY_MS, Logical};
 use crate::text::{decimal_text, scalar_text};

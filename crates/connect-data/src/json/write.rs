@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_properties::java_json::write_string_as_bytes as write_string;
-use ottla_properties::java_number::{double, float};
+use ottla_java::json::write_string_as_bytes as write_string;
+use ottla_java::number::{double, float};
 
 use super::json_schema::{Dialect, is_union, member_of};
 use super::{DecimalFormat, JsonOptions};

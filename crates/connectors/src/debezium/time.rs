@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use ottla_properties::java_date::{civil_date, day_of};
+use ottla_java::date::{civil_date, day_of};
 
 /// Days since 1970 that Debezium writes for `infinity` and `-infinity`.
 pub(crate) const INFINITE_DAYS: [i64; 2] = [2_146_033_979, -2_147_472_691];

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 use ottla_connect_data::{SourceOffset, Struct, Value};
-use ottla_properties::java_order;
+use ottla_java::order as java_order;
 
 use super::schemas;
 

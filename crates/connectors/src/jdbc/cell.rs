@@ -2,7 +2,7 @@
 
 use bytestring::ByteString;
 use ottla_connect_data::{Schema, Value};
-use ottla_properties::java_number::double;
+use ottla_java::number::double;
 
 use super::capacity::{Capacity, Digits, Misfit};
 use super::change::{Change, Field};

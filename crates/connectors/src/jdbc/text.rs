@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytestring::ByteString;
 use ottla_connect_data::json::{DecimalFormat, JsonConverter, JsonOptions};
 use ottla_connect_data::{Decimal, Kind, Schema, Struct, Value, logical};
-use ottla_properties::java_number::{double, float};
+use ottla_java::number::{double, float};
 
 use super::ewkb::{hexadecimal, point_wkb, points, spatial};
 use super::source_column::source;

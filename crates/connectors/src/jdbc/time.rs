@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use ottla_properties::java_date::civil_date;
+use ottla_java::date::civil_date;
 
 use crate::debezium::time::{INFINITE_DAYS, INFINITE_MILLIS};
 

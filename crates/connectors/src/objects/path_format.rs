@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use ottla_properties::java_pattern::{DAYS, MONTHS, PatternError, Piece, Syntax};
+use ottla_java::pattern::{DAYS, MONTHS, PatternError, Piece, Syntax};
 
 const SYNTAX: Syntax = Syntax { letters: "YyxwEeDMdaKhHkmsS", has_sections: false };
 

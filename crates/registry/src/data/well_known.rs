@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use indexmap::IndexMap;
-use ottla_properties::java_date::{civil_date, day_of};
+use ottla_java::date::{civil_date, day_of};
 
 use super::decimal::{SCALE_MAX, digits_of, from_digits, signed_bytes, to_digits};
 use super::{Form, InvalidData, Result, float, float_to_json, integer};

@@ -3,7 +3,7 @@
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, Zoned};
-use ottla_properties::java_pattern::{DAYS, MONTHS, PatternError, Piece, Syntax};
+use ottla_java::pattern::{DAYS, MONTHS, PatternError, Piece, Syntax};
 
 /// A parsed pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]

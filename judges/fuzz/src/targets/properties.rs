@@ -1,6 +1,6 @@
 //! Java's `.properties` files.
 
-use ottla_properties::{Properties, Writer};
+use ottla_java::{Properties, Writer};
 
 use super::config;
 use crate::Target;

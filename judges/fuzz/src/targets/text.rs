@@ -1,6 +1,6 @@
 //! Text files, read in one piece and as a stream.
 
-use ottla_properties::text::{StreamDecoder, decode, lines};
+use ottla_java::text::{StreamDecoder, decode, lines};
 
 use super::config;
 use crate::Target;

@@ -4,8 +4,8 @@ use std::fs;
 
 use anyhow::{Context, anyhow};
 use ottla_connect::connector_config::ConnectorConfig;
-use ottla_properties::Properties;
-use ottla_properties::text::decode;
+use ottla_java::Properties;
+use ottla_java::text::decode;
 
 use crate::frame::parse_json;
 

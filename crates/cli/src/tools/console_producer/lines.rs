@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::io::{self, BufRead};
 use std::thread;
 
-use ottla_properties::text::{StreamDecoder, decode_lossy};
+use ottla_java::text::{StreamDecoder, decode_lossy};
 use tokio::sync::mpsc;
 
 /// Blocks of the input that are read ahead.

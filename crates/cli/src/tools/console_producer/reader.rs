@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use ottla_properties::text::decode_lossy;
+use ottla_java::text::decode_lossy;
 use ottla_record::Header;
 use regex::bytes::Regex;
 

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use ottla_client::TopicPartition;
-use ottla_properties::text::lines;
+use ottla_java::text::lines;
 
 /// Jackson quotes every text that is longer than this.
 const UNQUOTED_LENGTH_MAX: usize = 24;

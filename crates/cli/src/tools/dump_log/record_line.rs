@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use anyhow::Context;
-use ottla_properties::text::decode_lossy;
+use ottla_java::text::decode_lossy;
 use ottla_record::{BatchHeader, Record};
 
 use super::batches::{Frame, timestamp_type};

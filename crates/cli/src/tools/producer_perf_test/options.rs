@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use ottla_client::producer::ProducerConfig;
-use ottla_properties::text::{StreamDecoder, decode_lossy};
+use ottla_java::text::{StreamDecoder, decode_lossy};
 
 use crate::frame::{
     Arguments, ClientProperties, Console, Exclusive, OptionSpec, Stop, TIMEOUT, load_properties, put_servers,

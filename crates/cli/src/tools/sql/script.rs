@@ -4,7 +4,7 @@ use std::io::{self, BufRead, Write};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use ottla_properties::text::{TextError, decode, lines};
+use ottla_java::text::{TextError, decode, lines};
 use ottla_sql::shell::Session;
 use rustix::fs::{FileType, fstat};
 use tokio::sync::mpsc;

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use ottla_properties::{java_json, java_number};
+use ottla_java::{json as java_json, number as java_number};
 
 use super::json_path::{self, Step};
 use super::table_map::packed_size;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use bytestring::ByteString;
 use ottla_connect_data::{Decimal, Schema, Value};
-use ottla_properties::java_date::day_of;
+use ottla_java::date::day_of;
 
 use super::charset::Charset;
 use super::datum::{Datum, Day};

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use bytestring::ByteString;
 use ottla_connect_data::{Decimal, Kind as Type, Schema, Value, sort_as_hash_map};
-use ottla_properties::java_json;
+use ottla_java::json as java_json;
 
 use self::kind::{Kind, Shape};
 use self::modes::{HstoreMode, IntervalMode, Modes};

@@ -1,6 +1,6 @@
 //! Functions of regular expressions in Java's syntax.
 
-use ottla_properties::java_regex::{JavaMatch, JavaRegex, JavaRegexError, Replacement, UnknownGroup};
+use ottla_java::regex::{JavaMatch, JavaRegex, JavaRegexError, Replacement, UnknownGroup};
 
 use super::super::{Call, Fault, Function};
 use crate::types::Value;

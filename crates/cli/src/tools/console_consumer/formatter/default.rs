@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::Part;
-use ottla_properties::text::decode_lossy;
+use ottla_java::text::decode_lossy;
 
 use super::deserializer::Deserializer;
 use super::schema::SchemaReader;

@@ -1,6 +1,6 @@
 //! Kafka's deserializers, as far as their results can be printed.
 
-use ottla_properties::text::decode_lossy;
+use ottla_java::text::decode_lossy;
 
 use crate::java::{double_text, float_text};
 

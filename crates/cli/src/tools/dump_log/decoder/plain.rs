@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use anyhow::anyhow;
-use ottla_properties::text::decode_lossy;
+use ottla_java::text::decode_lossy;
 use ottla_record::{Record, crc32c};
 
 use super::{Decoded, Decoder};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use ottla_config::Written;
-use ottla_properties::Writer;
+use ottla_java::Writer;
 
 const VOTERS: &str = "controller.quorum.voters";
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_connect_data::json::JsonOptions;
 use ottla_connect_data::json::json_schema::{UNION, read_value};
 use ottla_connect_data::{Bytes, DataError, Field, Kind, Schema};
-use ottla_properties::java_order::{CAPACITY, hash_code, sort_as_map};
+use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
 use ottla_registry::Json;
 use ottla_registry::json_schema::{Criterion, JsonSchema, Kind as ShapeKind, Object, Rest, Shape, Shapes};
 

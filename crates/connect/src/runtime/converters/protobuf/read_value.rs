@@ -6,7 +6,7 @@ use ottla_connect_data::{
     ByteString, Bytes, DataError, Decimal, Field, Kind, Schema, Struct, Value, sort_as_hash_map,
     with_distinct_keys,
 };
-use ottla_properties::java_date::{calendar_date, calendar_day};
+use ottla_java::date::{calendar_date, calendar_day};
 use ottla_registry::protobuf::{Raw, Scalar, take, take_varint};
 
 use super::super::integer;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_connect_data::logical::{TimeUnit, scale};
 use ottla_connect_data::{DataError, Decimal, Kind, Schema, Struct, Value, java_class};
-use ottla_properties::java_date::calendar_date;
+use ottla_java::date::calendar_date;
 use ottla_registry::protobuf::{FieldKind, MessageField, Messages, Protobuf, Raw, Scalar, put, put_varint};
 
 use super::super::warnings::TopicWarnings;

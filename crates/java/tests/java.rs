@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_properties::{Properties, Writer};
+use ottla_java::{Properties, Writer};
 use proptest::prelude::*;
 use serde_json::Value;
 

@@ -3,8 +3,8 @@
 //! It reads leniently: `2020-13-45` is a day in February 2021, and text may follow. Days before 15 October
 //! 1582 are those of the Julian calendar.
 
-use crate::java_date::{calendar_date, calendar_day};
-use crate::java_pattern::{DAYS, MONTHS, PatternError, Piece, Syntax};
+use crate::date::{calendar_date, calendar_day};
+use crate::pattern::{DAYS, MONTHS, PatternError, Piece, Syntax};
 
 const SYNTAX: Syntax = Syntax { letters: "GyYMLwWDdFEuaHkKhmsSzZX", has_sections: false };
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use ottla_properties::text::{StreamDecoder, decode, decode_lossy, lines};
+use ottla_java::text::{StreamDecoder, decode, decode_lossy, lines};
 
 fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(unit).collect()

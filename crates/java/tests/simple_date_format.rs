@@ -1,6 +1,6 @@
 //! `SimpleDateFormat`: the results are those of Java's class. The tests of `connect-core` compare many more.
 
-use ottla_properties::SimpleDateFormat;
+use ottla_java::SimpleDateFormat;
 
 /// 1 September 2026.
 const NOW: i64 = 1_788_220_800_000;

@@ -2,23 +2,23 @@
 //! `meta.properties`. Properties are read like `Properties.load` and written like `Properties.store`.
 //!
 //! It also has what Kafka's bytes and texts owe to Java's library: the order of its hash maps
-//! ([`java_order`]), its text of dates ([`java_date`]) and of floating-point numbers ([`java_number`]), its
-//! date patterns ([`SimpleDateFormat`]) and regular expressions ([`java_regex`]), and the way in which Jackson
-//! writes text as JSON ([`java_json`]).
+//! ([`order`]), its text of dates ([`date`]) and of floating-point numbers ([`number`]), its
+//! date patterns ([`SimpleDateFormat`]) and regular expressions ([`regex`]), and the way in which Jackson
+//! writes text as JSON ([`json`]).
 //!
 //! The crate never opens files (it reads and writes bytes) or interprets keys.
 //!
 //! Start with [`text::decode`] for text files, [`Properties::parse`] to read properties, and [`Writer`] to
 //! write them.
 
-pub mod java_date;
-pub mod java_json;
-pub mod java_number;
-pub mod java_order;
-pub mod java_pattern;
-pub mod java_regex;
+pub mod date;
+pub mod json;
 mod lines;
+pub mod number;
+pub mod order;
 mod parse;
+pub mod pattern;
+pub mod regex;
 mod simple_date_format;
 pub mod text;
 mod write;
