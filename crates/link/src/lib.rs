@@ -3,26 +3,16 @@
 //!
 //! [`open`] opens a stream, [`Security::encrypt`] encrypts it, [`Connection::start`] takes it over, [`negotiate`] asks for the node's
 //! versions, and [`Security::log_in`] logs in. The crate never chooses a node, and never repeats a request: its users do.
-//!
-//! It also has what nodes and clients need of HTTP: single requests ([`HttpRequest`]), many requests to one server ([`HttpClient`]) and, with the feature `http-server`, the shell
-//! around a node's HTTP servers (`http_server`).
 
 mod connection;
 mod connection_task;
 mod error;
 mod frame;
-mod http_client;
-#[cfg(feature = "http-server")]
-pub mod http_server;
-mod http_session;
-mod http_stream;
 mod negotiate;
 mod older_nodes;
 mod protocol;
-mod retry_after;
 mod security;
 mod throttle;
-mod tls_stream;
 mod token_endpoint;
 mod transport;
 mod versions;
@@ -30,14 +20,10 @@ mod versions;
 pub use connection::{Connection, ConnectionSettings, Pending, PendingBytes, within};
 pub use error::{CallError, ConnectionError};
 pub use frame::{FrameReader, RequestFrame};
-pub use http_client::{HttpRequest, HttpResponse, ResourceUrl, ResourceUrlError};
-pub use http_session::{Authorization, HttpClient, HttpClientError, HttpOptions};
-pub use http_stream::HttpStream;
 pub use negotiate::{first_answer, first_request, login_answer, login_request, negotiate};
 pub use older_nodes::fit_to_version;
 pub use protocol::OtherProtocol;
 pub use security::{Login, LoginCredentials, Security};
-pub use tls_stream::encrypt;
 pub use token_endpoint::{ClientCredentials, TokenEndpoint, form_encoded};
 pub use transport::{SocketOptions, Transport, open, resolve};
 pub use versions::{NodeVersions, UnsupportedVersion};

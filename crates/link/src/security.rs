@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use ottla_http::ClientTls;
 use ottla_sasl::{ClientSession, Credentials, Mechanism, Secret, nonce};
 use ottla_tls::rustls::pki_types::ServerName;
 use ottla_tls::{TlsError, TlsSettings, rustls};
@@ -72,6 +73,12 @@ impl PartialEq for Security {
 }
 
 impl Eq for Security {}
+
+impl ClientTls for Security {
+    fn client_tls(&self) -> Option<&Arc<rustls::ClientConfig>> {
+        self.tls.as_ref().map(|(_, config)| config)
+    }
+}
 
 impl Security {
     /// Reads the key store and trust store in the TLS settings.

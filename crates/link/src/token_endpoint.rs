@@ -6,12 +6,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
+use ottla_http::{HttpRequest, ResourceUrl};
 use ottla_sasl::Secret;
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::{HttpRequest, ResourceUrl, Security};
+use crate::Security;
 
 /// Percent of a token's lifetime after which the client fetches a new one, as in Kafka.
 const LIFETIME_PERCENT: u32 = 80;

@@ -4,15 +4,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tokio::io::{AsyncRead, AsyncWrite};
+pub use ottla_http::Transport;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 
 use crate::error::ConnectionError;
-
-/// A stream of bytes to a node and back.
-pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 /// Sizes of a socket's buffers. The operating system chooses missing ones.
 #[derive(Debug, Clone, Copy, Default)]

@@ -34,7 +34,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-txn", &["ottla-wire", "ottla-record", "ottla-config", "ottla-coordinator"]),
     ("ottla-share", &["ottla-wire", "ottla-record", "ottla-config", "ottla-coordinator"]),
     ("ottla-telemetry", &["ottla-wire", "ottla-record", "ottla-config"]),
-    ("ottla-link", &["ottla-java", "ottla-sasl", "ottla-tls", "ottla-wire"]),
+    ("ottla-link", &["ottla-java", "ottla-sasl", "ottla-tls", "ottla-wire", "ottla-http"]),
     (
         "ottla-quorum",
         &[
@@ -61,9 +61,13 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-record",
             "ottla-java",
             "ottla-security",
+            "ottla-http",
         ],
     ),
-    ("ottla-registry", &["ottla-link", "ottla-wire", "ottla-record", "ottla-java", "ottla-client"]),
+    (
+        "ottla-registry",
+        &["ottla-link", "ottla-wire", "ottla-record", "ottla-java", "ottla-client", "ottla-http"],
+    ),
     (
         "ottla-gateway",
         &[
@@ -74,6 +78,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-security",
             "ottla-client",
             "ottla-registry",
+            "ottla-http",
         ],
     ),
     (
@@ -87,6 +92,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connect-core",
             "ottla-client",
             "ottla-registry",
+            "ottla-http",
         ],
     ),
     (
@@ -100,11 +106,20 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connect-data",
             "ottla-java",
             "ottla-tls",
+            "ottla-http",
         ],
     ),
     (
         "ottla-sql",
-        &["ottla-link", "ottla-wire", "ottla-record", "ottla-java", "ottla-client", "ottla-registry"],
+        &[
+            "ottla-link",
+            "ottla-wire",
+            "ottla-record",
+            "ottla-java",
+            "ottla-client",
+            "ottla-registry",
+            "ottla-http",
+        ],
     ),
     (
         "ottla-console",
@@ -119,6 +134,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-security",
             "ottla-connect",
             "ottla-gateway",
+            "ottla-http",
         ],
     ),
     (
@@ -144,8 +160,10 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-txn",
             "ottla-share",
             "ottla-telemetry",
+            "ottla-http",
         ],
     ),
+    ("ottla-http", &["ottla-java", "ottla-tls"]),
     (
         "ottla-testing",
         &[
@@ -184,6 +202,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-quorum",
             "ottla-broker",
             "ottla-testing",
+            "ottla-http",
         ],
     ),
     (

@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use ottla_link::http_server::{ConnectionOptions, Listener};
+use ottla_http::server::{ConnectionOptions, Listener};
 use tokio::sync::watch;
 
 use super::{Format, text};

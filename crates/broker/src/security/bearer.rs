@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use ottla_config::{Endpoint, OAuthBearerConfig, ServerConfig};
-use ottla_link::{ResourceUrl, ResourceUrlError, Security};
+use ottla_http::{ResourceUrl, ResourceUrlError};
+use ottla_link::Security;
 use ottla_record::Timestamp;
 use ottla_sasl::{ALLOWED_URLS, LoginModule, Mechanism, Secret, check_allowed};
 use ottla_security::{BearerIdentity, BearerRules, RefusedToken};

@@ -8,7 +8,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use ottla_link::{HttpRequest, ResourceUrl, Security};
+use ottla_http::{HttpRequest, ResourceUrl};
+use ottla_link::Security;
 use ottla_security::TokenSignature;
 use tracing::{info, warn};
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::Context;
+use ottla_http::server::{ALLOW_HOSTS, Listener};
 use ottla_java::Properties;
-use ottla_link::http_server::{ALLOW_HOSTS, Listener};
 use tokio::runtime::Builder;
 
 use super::server::LogOptions;

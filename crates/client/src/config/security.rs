@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_link::{
-    ClientCredentials, Login, LoginCredentials, ResourceUrl, ResourceUrlError, Security, TokenEndpoint,
-};
+use ottla_http::{ResourceUrl, ResourceUrlError};
+use ottla_link::{ClientCredentials, Login, LoginCredentials, Security, TokenEndpoint};
 use ottla_sasl::{ALLOWED_URLS, Credentials, LoginModule, Mechanism, Secret, check_allowed};
 use ottla_tls::TlsSettings;
 

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_link::{HttpRequest, Security};
+use ottla_http::HttpRequest;
+use ottla_link::Security;
 use ottla_sasl::Secret;
 use ottla_tls::{TlsError, TlsSettings};
 use parking_lot::Mutex;

@@ -14,7 +14,7 @@ pub use client::{RegisteredSchema, RegistryError, SchemaReference, SchemaRegistr
 pub use framing::{
     Framed, SchemaId, Unframed, frame, message_index, split_message_index, unframe, unframe_record,
 };
-pub use ottla_link::{HttpRequest, HttpResponse, HttpStream};
+pub use ottla_http::{HttpRequest, HttpResponse, HttpStream};
 pub use serializer::{
     DeserializeError, Deserialized, Deserializer, Part, Serializer, SerializerConfig, SubjectStrategy,
 };

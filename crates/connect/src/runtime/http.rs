@@ -11,7 +11,7 @@ use ottla_client::admin::DescribeClusterOptions;
 use ottla_connect_core::TaskId;
 use ottla_connect_core::rest::{Answer, JavaView, Outcome, Request, View, handle, offsets_answer};
 use ottla_connect_data::topics::ConfigRecord;
-use ottla_link::http_server::{BodyError, BodyLimits, read_body};
+use ottla_http::server::{BodyError, BodyLimits, read_body};
 use tokio::sync::{Mutex, OnceCell, mpsc, oneshot, watch};
 
 use super::connector_offsets::ConnectorOffsets;

@@ -42,7 +42,7 @@ use std::sync::Arc;
 use ottla_client::producer::{Producer, ProducerConfig};
 use ottla_client::{Admin, ClientConfig, ConfigError};
 use ottla_connect_core::MemoryBudget;
-use ottla_link::http_server::{Service, Threads};
+use ottla_http::server::{Service, Threads};
 use tokio::sync::{Mutex, OnceCell, mpsc, watch};
 use tokio::time::Instant;
 
@@ -54,7 +54,7 @@ pub use http::HAND_OVER;
 use java::{Child, JavaList};
 use membership::Membership;
 pub use metrics::{ConnectMetrics, Sample};
-pub use ottla_link::http_server::{Listener, Server, Standby};
+pub use ottla_http::server::{Listener, Server, Standby};
 pub use ottla_registry::{put_avro_bytes, put_avro_long};
 pub use protected_files::ProtectedFiles;
 use state::State;

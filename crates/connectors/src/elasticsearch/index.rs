@@ -1,7 +1,8 @@
 //! Requests that make sure that an index or a data stream exists, with the types of its fields.
 
 use ottla_connect_data::Schema;
-use ottla_link::{HttpResponse, form_encoded};
+use ottla_http::HttpResponse;
+use ottla_link::form_encoded;
 use serde_json::{Value as Json, json};
 
 use super::mapping::mapping;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_connect_core::TaskError;
 use ottla_connect_data::topics::Settings;
-use ottla_link::{Authorization, HttpClient, HttpOptions};
+use ottla_http::{Authorization, HttpClient, HttpOptions};
 use ottla_tls::rustls::ClientConfig;
 use ottla_tls::{TlsError, TlsSettings};
 

@@ -9,7 +9,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{Schema, SinkRecord};
-use ottla_link::{HttpClient, HttpResponse};
+use ottla_http::{HttpClient, HttpResponse};
 use tokio::time::sleep;
 use tracing::{debug, warn};
 

@@ -1,7 +1,7 @@
 //! URLs and answers as messages show them. The path and the query of a URL often are its secret.
 
 use ottla_connect_core::TaskError;
-use ottla_link::{HttpClient, HttpClientError, HttpOptions};
+use ottla_http::{HttpClient, HttpClientError, HttpOptions};
 
 /// So much of an answer stands in messages.
 const SHOWN_CHARS: usize = 500;

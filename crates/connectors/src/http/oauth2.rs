@@ -4,7 +4,8 @@ use std::io;
 use std::time::{Duration, SystemTime};
 
 use ottla_connect_core::TaskError;
-use ottla_link::{Authorization, HttpClient, HttpOptions, form_encoded};
+use ottla_http::{Authorization, HttpClient, HttpOptions};
+use ottla_link::form_encoded;
 use serde_json::Value;
 
 use super::masking::{client, server};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_connect_core::TaskError;
 use ottla_connect_data::json::{DecimalFormat, JsonConverter, JsonOptions};
 use ottla_connect_data::topics::Settings;
-use ottla_link::{HttpClient, HttpOptions};
+use ottla_http::{HttpClient, HttpOptions};
 use ottla_tls::TlsSettings;
 
 use super::keys::KEYS;

@@ -4,7 +4,7 @@ use std::io;
 use std::time::{Duration, SystemTime};
 
 use ottla_connect_core::TaskError;
-use ottla_link::HttpResponse;
+use ottla_http::HttpResponse;
 
 use super::masking::{server, shown};
 

@@ -4,7 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
-use ottla_link::{SocketOptions, Transport, encrypt, open, resolve};
+use ottla_http::encrypt;
+use ottla_link::{SocketOptions, Transport, open, resolve};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::{Duration, SystemTime};
 
-use ottla_link::HttpResponse;
+use ottla_http::HttpResponse;
 
 use super::lanes::Outcome;
 use crate::http::masking::{server, shown};

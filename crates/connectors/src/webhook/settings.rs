@@ -6,7 +6,7 @@ use std::time::Duration;
 use md5::{Digest as _, Md5};
 use ottla_connect_core::{TaskContext, TaskError};
 use ottla_connect_data::topics::Settings;
-use ottla_link::{HttpClient, HttpOptions};
+use ottla_http::{HttpClient, HttpOptions};
 
 use super::address::is_public;
 use super::keys::{GIVE_UP, KEYS, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, TIMEOUT, URL};

@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use futures_util::future::join_all;
 use ottla_client::schema_registry::SchemaRegistry;
-use ottla_link::http_server::{BodyError, BodyLimits, Listener, read_body};
+use ottla_http::server::{BodyError, BodyLimits, Listener, read_body};
 use ottla_registry::Schemas;
 use ottla_registry::api::{Method as Verb, Request};
 use serde_json::{Value, json};

@@ -16,13 +16,13 @@ pub(crate) mod sessions;
 mod traffic;
 pub(crate) mod view;
 
-use ottla_link::http_server::{ConnectionOptions, Guard, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
 use tokio::sync::watch;
 
 pub use crate::core::masks::{InvalidMasks, Masks};
 pub use crate::core::roles::{InvalidRoles, Role, Roles};
 pub use config::{AclDefaults, ClusterConfig, HostNode, OtherCluster, ServerConfig, SignIn};
-pub use ottla_link::http_server::{Listener, Server, Standby};
+pub use ottla_http::server::{Listener, Server, Standby};
 
 /// Connections at the same time; a browser opens up to six.
 const CONNECTIONS_MAX: usize = 256;

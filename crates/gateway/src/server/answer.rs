@@ -12,7 +12,7 @@ use axum::http::header::{ALLOW, CONTENT_ENCODING, CONTENT_TYPE, HOST, RETRY_AFTE
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use ottla_link::http_server::ClientAddress;
+use ottla_http::server::ClientAddress;
 use ottla_security::AclOperation;
 use tokio::time::Instant;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use futures_util::StreamExt as _;
-use ottla_link::http_server::{BodyError, BodyLimits, read_body};
+use ottla_http::server::{BodyError, BodyLimits, read_body};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;

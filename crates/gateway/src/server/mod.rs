@@ -20,11 +20,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_lc_rs::rand;
 use axum::Router;
-use ottla_link::http_server::{ConnectionOptions, Guard, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
 use tokio::sync::watch;
 use tokio_rustls::rustls;
 
-pub use ottla_link::http_server::{Listener, Server, Standby};
+pub use ottla_http::server::{Listener, Server, Standby};
 
 use crate::HostNode;
 use crate::server::clients::Clients;

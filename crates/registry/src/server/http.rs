@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use ottla_link::http_server::{BodyError, BodyLimits, read_body};
+use ottla_http::server::{BodyError, BodyLimits, read_body};
 
 use super::forward::{Change, FORWARDED};
 use super::store::Store;

@@ -9,11 +9,11 @@ mod topic;
 
 use std::sync::Arc;
 
-use ottla_link::http_server::{Service, Threads};
+use ottla_http::server::{Service, Threads};
 use tokio::sync::watch;
 
 pub use config::{ServerConfig, ServerConfigError, Storage, TopicConfig};
-pub use ottla_link::http_server::{Listener, Server, Standby};
+pub use ottla_http::server::{Listener, Server, Standby};
 use store::Store;
 
 /// The server does not wait for Kafka: requests wait until the registry has read its topic.

@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use ottla_link::http_server::{BodyError, BodyLimits, read_body};
+use ottla_http::server::{BodyError, BodyLimits, read_body};
 use serde_json::{Value, json};
 
 use super::accept::negotiate;

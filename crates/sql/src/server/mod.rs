@@ -25,12 +25,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ottla_link::http_server::{Service, Threads};
+use ottla_http::server::{Service, Threads};
 use tokio::sync::watch;
 
 use self::engine::Engine;
 pub use config::{ServerConfig, ServerConfigError};
-pub use ottla_link::http_server::{Listener, Server, Standby};
+pub use ottla_http::server::{Listener, Server, Standby};
 
 pub use crate::models::ModelConfig;
 

@@ -12,7 +12,7 @@ use ottla_connect::rest::Rest;
 use ottla_connect::runtime::{ALLOW_PRIVATE, HAND_OVER, Listener, WorkerConfig};
 use ottla_connect::settings::Settings;
 use ottla_connectors::RETAINED_LOGS;
-use ottla_link::http_server::ALLOW_HOSTS;
+use ottla_http::server::ALLOW_HOSTS;
 
 use super::PLUGINS;
 use super::worker::{java_setup, port, say_ready};

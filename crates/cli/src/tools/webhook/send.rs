@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{ClientError, OffsetAndMetadata, TopicPartition};
 use ottla_connectors::webhook::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, URL};
-use ottla_link::ResourceUrl;
+use ottla_http::ResourceUrl;
 use ottla_record::Offset;
 use serde_json::{Map, Value, json};
 

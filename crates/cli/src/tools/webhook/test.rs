@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use ottla_client::TopicPartition;
 use ottla_gateway::webhook::{NAME_HEADER, Place, Proof, Sample, Settings, sample};
-use ottla_link::{HttpRequest, ResourceUrl, Security};
+use ottla_http::{HttpRequest, ResourceUrl};
+use ottla_link::Security;
 use ottla_record::Offset;
 
 use super::secret::random_text;

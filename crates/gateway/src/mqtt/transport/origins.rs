@@ -3,7 +3,7 @@
 //! A browser lets any page open one to any server, and only names the page in the header `Origin`. A page can also resolve its own host
 //! name to this machine (DNS rebinding), which the header `Host` reveals.
 
-use ottla_link::http_server::{AllowedOrigins, is_own_origin, is_this_machine};
+use ottla_http::server::{AllowedOrigins, is_own_origin, is_this_machine};
 
 use super::handshake::Refusal;
 

@@ -24,7 +24,7 @@ mod wills;
 
 use std::sync::Arc;
 
-use ottla_link::http_server::{ConnectionOptions, Listener, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Listener, Service, Threads};
 use ottla_mqtt::topic::TopicMap;
 use tokio::sync::watch;
 use tokio_rustls::rustls;

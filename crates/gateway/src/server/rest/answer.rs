@@ -9,8 +9,8 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use ottla_link::HttpResponse;
-use ottla_link::http_server::{ClientAddress, WebPage};
+use ottla_http::HttpResponse;
+use ottla_http::server::{ClientAddress, WebPage};
 use serde_json::Value;
 
 use super::instances::Name;

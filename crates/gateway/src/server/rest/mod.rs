@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use ottla_link::http_server::{AllowedOrigins, ConnectionOptions, Guard, Listener, Service, Threads};
+use ottla_http::server::{AllowedOrigins, ConnectionOptions, Guard, Listener, Service, Threads};
 use tokio::sync::watch;
 use tokio_rustls::rustls;
 

@@ -12,7 +12,7 @@ use ottla_client::admin::{
     ConfigResource, ConfigResourceType, DescribeClusterOptions, DescribeConfigsOptions,
 };
 use ottla_client::{Admin, ClientError};
-use ottla_link::{HttpClient, HttpOptions, HttpResponse};
+use ottla_http::{HttpClient, HttpOptions, HttpResponse};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::rustls::ClientConfig;

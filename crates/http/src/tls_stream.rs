@@ -5,9 +5,25 @@ use std::sync::Arc;
 
 use ottla_tls::rustls::pki_types::ServerName;
 use ottla_tls::rustls::{CertificateError, ClientConfig, Error, InvalidMessage};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
-use crate::Transport;
+/// A stream of bytes to a server and back.
+pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
+/// Settings that may have TLS for a client's connections.
+pub trait ClientTls {
+    /// None for connections without TLS.
+    fn client_tls(&self) -> Option<&Arc<ClientConfig>>;
+}
+
+impl ClientTls for Option<Arc<ClientConfig>> {
+    fn client_tls(&self) -> Option<&Arc<ClientConfig>> {
+        self.as_ref()
+    }
+}
 
 /// Encrypts a new stream to a host, if there are settings of TLS. The caller limits the time.
 ///

@@ -13,9 +13,10 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::{Instant, timeout};
 
-use crate::http_client::{read_answer, too_long};
+use crate::request::{read_answer, too_long};
 use crate::tls_stream::encrypt;
-use crate::{HttpResponse, ResourceUrl, SocketOptions, Transport, open, resolve};
+use crate::{HttpResponse, ResourceUrl, Transport};
+use tokio::net::{TcpStream, lookup_host};
 
 /// So much of a body is written under one time limit, so that a slow network does not end a large request.
 const PIECE_BYTES: usize = 64 << 10;
@@ -273,11 +274,11 @@ impl HttpClient {
         let opened = async {
             let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
             let host = self.host.trim_start_matches('[').trim_end_matches(']');
-            let found = resolve(host, self.port).await.map_err(io::Error::other)?;
+            let found = lookup_host((host, self.port)).await?.collect();
             for target in allowed(host, found, self.options.allows)? {
-                match open(target, SocketOptions::default()).await {
-                    Ok(stream) => return encrypt(stream, host, self.tls.as_ref()).await,
-                    Err(error) => last = io::Error::other(error),
+                match TcpStream::connect(target).await {
+                    Ok(stream) => return encrypt(Box::new(stream), host, self.tls.as_ref()).await,
+                    Err(error) => last = error,
                 }
             }
             Err(last)

@@ -11,7 +11,7 @@ use tokio::io::{
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::{Security, Transport};
+use crate::{ClientTls, Transport, encrypt};
 
 /// The longest answer that is read.
 const RESPONSE_BYTES_MAX: u64 = 64 << 20;
@@ -100,21 +100,25 @@ impl HttpRequest<'_> {
     ///
     /// The host cannot be reached, answers no HTTP, or takes longer than `limit`.
     pub async fn send(&self, limit: Duration) -> io::Result<HttpResponse> {
-        self.send_protected(&Security::default(), limit).await
+        self.send_protected(&None, limit).await
     }
 
-    /// Sends the request, with TLS if `security` has it, and reads the answer.
+    /// Sends the request, with TLS if `tls` has settings for it, and reads the answer.
     ///
     /// # Errors
     ///
     /// As [`send`](Self::send), or the TLS handshake fails.
-    pub async fn send_protected(&self, security: &Security, limit: Duration) -> io::Result<HttpResponse> {
+    pub async fn send_protected(
+        &self,
+        tls: &(impl ClientTls + Sync),
+        limit: Duration,
+    ) -> io::Result<HttpResponse> {
         let late =
             || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} ms", limit.as_millis()));
-        timeout(limit, self.exchange(security)).await.map_err(|_| late())?
+        timeout(limit, self.exchange(tls)).await.map_err(|_| late())?
     }
 
-    async fn exchange(&self, security: &Security) -> io::Result<HttpResponse> {
+    async fn exchange(&self, tls: &(impl ClientTls + Sync)) -> io::Result<HttpResponse> {
         let Self { method, host, target, headers, body } = *self;
         let mut head = format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n");
         for (name, value) in headers {
@@ -130,7 +134,7 @@ impl HttpRequest<'_> {
         let stream: Box<dyn Transport> = Box::new(TcpStream::connect(host).await?);
         let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
         let name = name.trim_start_matches('[').trim_end_matches(']');
-        let mut stream = security.encrypt(stream, name).await.map_err(io::Error::other)?;
+        let mut stream = encrypt(stream, name, tls.client_tls()).await?;
         stream.write_all(head.as_bytes()).await?;
         stream.write_all(body).await?;
         read_response(stream).await

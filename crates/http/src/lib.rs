@@ -1,0 +1,17 @@
+//! HTTP for all of Ottla: single requests ([`HttpRequest`]), many requests to one server ([`HttpClient`]) and, with the feature `server`,
+//! the shell around a node's HTTP servers (`server`).
+//!
+//! The crate knows nothing of Kafka.
+
+mod client;
+mod request;
+mod retry_after;
+#[cfg(feature = "server")]
+pub mod server;
+mod stream;
+mod tls_stream;
+
+pub use client::{Authorization, HttpClient, HttpClientError, HttpOptions};
+pub use request::{HttpRequest, HttpResponse, ResourceUrl, ResourceUrlError};
+pub use stream::HttpStream;
+pub use tls_stream::{ClientTls, Transport, encrypt};
