@@ -6,7 +6,8 @@ use std::time::Duration;
 use anyhow::Context;
 use ottla_client::Address;
 use ottla_client::schema_registry::{SchemaId, SchemaRegistry, unframe_record};
-use ottla_registry::{Form, Schemas};
+use ottla_registry::Schemas;
+use ottla_schema::Form;
 use tokio::time::timeout;
 
 /// The registry that tools use unless an option names another.

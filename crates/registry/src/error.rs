@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::schema::InvalidSchema;
+use ottla_schema::InvalidSchema;
 
 /// An error, which clients receive as `{"error_code": .., "message": ".."}`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

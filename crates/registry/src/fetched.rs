@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_client::schema_registry::{RegistryError, SchemaId, SchemaReference, SchemaRegistry, SchemaText};
 use parking_lot::Mutex;
 
-use crate::schema::{InvalidSchema, Referenced, Schema, SchemaType};
+use ottla_schema::{InvalidSchema, Referenced, Schema, SchemaType};
 
 /// How many schemas one schema may reference, directly or indirectly.
 const REFERENCED_MAX: usize = 1000;

@@ -1,6 +1,6 @@
 //! The checks shared by all schema languages.
 
-use ottla_registry::{Policy, Schema, SchemaType, Sides};
+use ottla_schema::{Policy, Schema, SchemaType, Sides};
 
 /// The input is an old schema, a zero byte and a new schema. Each schema that can be read must stay the same when it is
 /// written and read again, and any two schemas must be comparable.

@@ -66,7 +66,15 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
     (
         "ottla-registry",
-        &["ottla-link", "ottla-wire", "ottla-record", "ottla-java", "ottla-client", "ottla-http"],
+        &[
+            "ottla-link",
+            "ottla-wire",
+            "ottla-record",
+            "ottla-java",
+            "ottla-client",
+            "ottla-http",
+            "ottla-schema",
+        ],
     ),
     (
         "ottla-gateway",
@@ -79,6 +87,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-client",
             "ottla-registry",
             "ottla-http",
+            "ottla-schema",
         ],
     ),
     (
@@ -93,6 +102,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-client",
             "ottla-registry",
             "ottla-http",
+            "ottla-schema",
         ],
     ),
     (
@@ -119,6 +129,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-client",
             "ottla-registry",
             "ottla-http",
+            "ottla-schema",
         ],
     ),
     (
@@ -135,6 +146,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connect",
             "ottla-gateway",
             "ottla-http",
+            "ottla-schema",
         ],
     ),
     (
@@ -164,6 +176,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         ],
     ),
     ("ottla-http", &["ottla-java", "ottla-tls"]),
+    ("ottla-schema", &["ottla-java"]),
     (
         "ottla-testing",
         &[
@@ -203,6 +216,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-broker",
             "ottla-testing",
             "ottla-http",
+            "ottla-schema",
         ],
     ),
     (
@@ -244,6 +258,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-quorum",
             "ottla-broker",
             "ottla-sim",
+            "ottla-schema",
         ],
     ),
     ("ottla-rival", &[]),

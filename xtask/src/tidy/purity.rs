@@ -8,6 +8,7 @@ const PURE: &[&str] = &[
     "record",
     "java",
     "sasl",
+    "schema",
     "config",
     "connect-core",
     "connect-data",

@@ -55,7 +55,7 @@ use java::{Child, JavaList};
 use membership::Membership;
 pub use metrics::{ConnectMetrics, Sample};
 pub use ottla_http::server::{Listener, Server, Standby};
-pub use ottla_registry::{put_avro_bytes, put_avro_long};
+pub use ottla_schema::{put_avro_bytes, put_avro_long};
 pub use protected_files::ProtectedFiles;
 use state::State;
 use topic_log::TopicLog;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_registry::api::Request;
-use ottla_registry::{Form, Schema};
+use ottla_schema::{Form, Schema};
 
 use super::Context;
 use super::schemas::latest_schema;

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::{SchemaId, unframe_record};
-use ottla_registry::{Form, Schemas};
+use ottla_registry::Schemas;
+use ottla_schema::Form;
 use serde_json::{Value, json};
 
 use super::chosen_schema::ChosenSchema;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use ottla_client::producer::ProducerRecord;
 use ottla_client::schema_registry::frame;
 use ottla_record::Header;
-use ottla_registry::Form;
 use ottla_registry::api::Request;
+use ottla_schema::Form;
 use serde_json::{Map, Value, json};
 
 use super::reader::partitions;

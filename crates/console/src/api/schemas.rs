@@ -2,8 +2,8 @@
 
 use ottla_client::schema_registry::SchemaRegistry;
 use ottla_connect::rest::escape;
-use ottla_registry::Schema;
 use ottla_registry::api::{Method, Request};
+use ottla_schema::Schema;
 use serde_json::{Value, json};
 
 use super::rights::{Purpose, allowed, need_subject};

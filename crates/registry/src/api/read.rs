@@ -6,7 +6,7 @@ use super::request::{Method, Request, id, version};
 use super::{Answer, Reply, no_such_path};
 use crate::core::{Format, RegisterRequest, State, Subject, SubjectFilter};
 use crate::error::ApiError;
-use crate::schema::SchemaType;
+use ottla_schema::SchemaType;
 
 pub(super) fn answer(state: &State, request: &Request) -> Answer {
     let (context, path) = request.place();

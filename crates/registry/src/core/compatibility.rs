@@ -5,9 +5,9 @@ use super::register::RegisterRequest;
 use super::settings::Level;
 use super::state::{State, Version};
 use super::subject::Subject;
-use crate::difference::Sides;
 use crate::error::ApiError;
-use crate::schema::Schema;
+use ottla_schema::Schema;
+use ottla_schema::Sides;
 
 /// Characters of an earlier schema that a message includes.
 const OLD_SCHEMA_BYTES_MAX: usize = 10_240;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::metadata::{Metadata, RuleSet};
 use crate::error::ApiError;
-use crate::schema::SchemaType;
+use ottla_schema::SchemaType;
 
 /// References of one schema at most.
 const REFERENCES_MAX: usize = 1000;

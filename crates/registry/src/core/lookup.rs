@@ -9,7 +9,7 @@ use super::register::RegisterRequest;
 use super::state::{Identified, State, Version};
 use super::subject::{DEFAULT_CONTEXT, Subject};
 use crate::error::ApiError;
-use crate::schema::{Referenced, Schema, SchemaType};
+use ottla_schema::{Referenced, Schema, SchemaType};
 
 /// How many schemas one schema may reference, directly or indirectly.
 const REFERENCED_MAX: usize = 1000;

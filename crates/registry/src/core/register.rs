@@ -11,7 +11,7 @@ use super::settings::Mode;
 use super::state::{State, Version};
 use super::subject::{DEFAULT_CONTEXT, Subject};
 use crate::error::ApiError;
-use crate::schema::Schema;
+use ottla_schema::Schema;
 
 /// The body and the parameters of a request with a schema.
 #[derive(Debug, Clone)]

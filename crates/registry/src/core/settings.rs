@@ -7,7 +7,7 @@ use super::record::{Key, Record};
 use super::state::State;
 use super::subject::Subject;
 use crate::error::ApiError;
-use crate::schema::Policy;
+use ottla_schema::Policy;
 
 /// The compatibility level: which earlier versions a new version is checked against, and in which direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

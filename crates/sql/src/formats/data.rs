@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use ottla_registry::Data;
+use ottla_schema::Data;
 
 use super::members::is_upper_case_of;
 use super::{Column, FormatError, json};

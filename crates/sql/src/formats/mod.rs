@@ -11,7 +11,7 @@ pub(crate) mod schema;
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_registry::{DataType, SchemaType};
+use ottla_schema::{DataType, SchemaType};
 
 use crate::types::{SqlType, Value};
 

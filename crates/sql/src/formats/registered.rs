@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ottla_client::schema_registry::{frame, unframe};
-use ottla_registry::{Form, Schema};
+use ottla_schema::{Form, Schema};
 
 use super::data::columns_of;
 use super::{Format, FormatError, Layout, json, schema};

@@ -1,6 +1,6 @@
 //! Formats responses of the server as text.
 
-use ottla_registry::Json;
+use ottla_schema::Json;
 use serde_json::Value;
 
 use super::table::{fit, line, table};
@@ -196,7 +196,7 @@ impl Rows {
 
 #[cfg(test)]
 mod tests {
-    use ottla_registry::Comments;
+    use ottla_schema::Comments;
 
     use super::*;
 

@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use ottla_client::schema_registry::HttpStream;
-use ottla_registry::{Comments, Json};
+use ottla_schema::{Comments, Json};
 use serde_json::{Value, json};
 
 pub use self::completion::completions;

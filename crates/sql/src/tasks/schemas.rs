@@ -7,7 +7,8 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::{
     Part, RegistryError, SchemaId, SchemaRegistry, SchemaText, SubjectStrategy, frame, unframe_record,
 };
-use ottla_registry::{DataType, FetchError, Schema, Schemas};
+use ottla_registry::{FetchError, Schemas};
+use ottla_schema::{DataType, Schema};
 use parking_lot::Mutex;
 
 use super::task::QueuedRecord;

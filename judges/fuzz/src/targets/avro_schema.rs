@@ -1,6 +1,6 @@
 //! Avro schemas: read, written and compared.
 
-use ottla_registry::SchemaType;
+use ottla_schema::SchemaType;
 
 use crate::{Target, schema};
 

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 
 use anyhow::{Context, anyhow};
 use ottla_client::schema_registry::{Part, SchemaId, SchemaText, SerializerConfig, SubjectStrategy, frame};
-use ottla_registry::{Form, Schema, Schemas};
+use ottla_registry::Schemas;
+use ottla_schema::{Form, Schema};
 
 use super::reader::LineReader;
 use super::{LineRecord, RecordReader};

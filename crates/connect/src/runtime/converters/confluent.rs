@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ottla_connect_data::Bytes;
 use ottla_connect_data::json::{JsonConverter, JsonOptions};
-use ottla_registry::{Referenced, Schema as ParsedSchema};
+use ottla_schema::{Referenced, Schema as ParsedSchema};
 
 use super::registry::Format;
 use super::warnings::TopicWarnings;

@@ -7,7 +7,8 @@ use ottla_client::schema_registry::{
     Part, RegistryError, SchemaId, SchemaText, SubjectStrategy, frame, unframe_record,
 };
 use ottla_connect_data::{ByteString, Bytes, DataError, Recent, Schema, SchemaAndValue, Value};
-use ottla_registry::{FetchError, Schema as ParsedSchema, SchemaType, Schemas, registry_of};
+use ottla_registry::{FetchError, Schemas, registry_of};
+use ottla_schema::{Schema as ParsedSchema, SchemaType};
 
 use super::ConverterError;
 use super::options::{Fixed, Options, Registration, keys_without_effect};

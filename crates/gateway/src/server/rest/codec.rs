@@ -6,7 +6,8 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::{
     RegistryError, SchemaId, SchemaRegistry, SchemaText, frame, unframe_record,
 };
-use ottla_registry::{FetchError, Form, Schema, Schemas};
+use ottla_registry::{FetchError, Schemas};
+use ottla_schema::{Form, Schema};
 
 use crate::rest::{Format, Json, RestError, SchemaChoice, Shown, encode, plain_key, show};
 

@@ -4,7 +4,7 @@ mod avro;
 mod json;
 mod protobuf;
 
-use ottla_registry::{Schema, SchemaType};
+use ottla_schema::{Schema, SchemaType};
 
 use super::{Format, FormatError, Layout};
 
@@ -50,7 +50,7 @@ pub(crate) fn read(schema_type: SchemaType, text: &str) -> Result<Schema, Format
 #[cfg(test)]
 mod tests {
     use expect_test::{Expect, expect};
-    use ottla_registry::DataType;
+    use ottla_schema::DataType;
 
     use super::*;
     use crate::formats::Column;

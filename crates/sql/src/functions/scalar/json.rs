@@ -1,6 +1,6 @@
 //! Functions of JSON text. Numbers keep all their digits.
 
-use ottla_registry::{Comments, Json};
+use ottla_schema::{Comments, Json};
 use serde_json::value::RawValue;
 
 use super::super::{Call, Fault, Function};

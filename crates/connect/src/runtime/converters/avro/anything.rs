@@ -1,7 +1,7 @@
 //! Values without a schema: records of the type `Anything`, of which at most one field has a value.
 
 use ottla_connect_data::{DataError, Kind, Value, java_class, sort_as_hash_map_of, with_distinct_keys};
-use ottla_registry::{put_avro_bytes, put_avro_long};
+use ottla_schema::{put_avro_bytes, put_avro_long};
 
 use super::super::integer;
 use super::read_value::Input;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use ottla_connect_data::{Field, Kind, Schema, Struct, Value, java_text};
-use ottla_registry::Json;
-use ottla_registry::avro::{Avro, Kind as AvroKind};
+use ottla_schema::Json;
+use ottla_schema::avro::{Avro, Kind as AvroKind};
 
 use super::names::{has_text_keys, is_union};
 use super::options::AvroOptions;
@@ -118,7 +118,7 @@ pub(super) fn default_value(avro: &Avro, id: usize, schema: &Arc<Schema>, json: 
         }
         (Kind::Struct(fields), Json::Object(entries)) => {
             let AvroKind::Record { fields: types, .. } = kind else { return None };
-            let value = |(field, ty): (&Field, &ottla_registry::avro::Field)| {
+            let value = |(field, ty): (&Field, &ottla_schema::avro::Field)| {
                 let given = entries.get(&ty.name).or(ty.default.as_ref());
                 default_value(avro, ty.schema, &field.schema, given?)
             };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_connect_data::{DataError, Schema, Value};
-use ottla_registry::Schema as ParsedSchema;
+use ottla_schema::Schema as ParsedSchema;
 
 use super::avro_of;
 use super::options::AvroOptions;

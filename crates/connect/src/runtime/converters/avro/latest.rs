@@ -2,8 +2,8 @@
 
 use ottla_connect_data::logical::{Logical, TimeUnit, scale};
 use ottla_connect_data::{DataError, Kind, Schema};
-use ottla_registry::Json;
-use ottla_registry::avro::{Avro, Kind as AvroKind, Type};
+use ottla_schema::Json;
+use ottla_schema::avro::{Avro, Kind as AvroKind, Type};
 
 use super::super::warnings::TopicWarnings;
 use super::names::is_union;

@@ -16,8 +16,8 @@ mod write_value;
 use std::sync::Arc;
 
 use ottla_connect_data::{Bytes, DataError, Schema, SchemaAndValue, Value};
-use ottla_registry::avro::{Avro, Kind};
-use ottla_registry::{Schema as ParsedSchema, SchemaType};
+use ottla_schema::avro::{Avro, Kind};
+use ottla_schema::{Schema as ParsedSchema, SchemaType};
 
 pub use self::file::AvroWriter;
 use self::options::AvroOptions;

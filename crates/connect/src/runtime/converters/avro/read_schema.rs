@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ottla_connect_data::{DataError, Field, Kind, Schema, logical};
-use ottla_registry::Json;
-use ottla_registry::avro::{Avro, Field as AvroField, Kind as AvroKind, Type};
+use ottla_schema::Json;
+use ottla_schema::avro::{Avro, Field as AvroField, Kind as AvroKind, Type};
 
 use super::defaults::default_value;
 use super::names::{

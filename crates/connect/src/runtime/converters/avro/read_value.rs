@@ -6,8 +6,8 @@ use ottla_connect_data::logical::Logical;
 use ottla_connect_data::{
     ByteString, Bytes, DataError, Kind, Schema, Struct, Value, sort_as_hash_map_of, with_distinct_keys,
 };
-use ottla_registry::avro::{Avro, Kind as AvroKind};
-use ottla_registry::{AvroReader, InvalidData};
+use ottla_schema::avro::{Avro, Kind as AvroKind};
+use ottla_schema::{AvroReader, InvalidData};
 
 use super::super::integer;
 use super::anything::read_anything;

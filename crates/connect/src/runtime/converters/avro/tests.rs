@@ -2,8 +2,8 @@ use ottla_client::schema_registry::{Part, SchemaText};
 use ottla_connect_core::TaskError;
 use ottla_connect_data::json::{JsonConverter, JsonOptions};
 use ottla_connect_data::{Field, Kind as ConnectKind, Struct};
-use ottla_registry::SchemaType;
 use ottla_registry::server::{Listener, Server, ServerConfig, Storage};
+use ottla_schema::SchemaType;
 
 use super::super::ConverterError;
 use super::super::registry::RegistryConverter;

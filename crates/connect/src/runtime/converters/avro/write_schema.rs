@@ -3,7 +3,7 @@
 
 use ottla_connect_data::logical::{self, Logical};
 use ottla_connect_data::{DataError, Kind, Schema};
-use ottla_registry::{Json, Schema as ParsedSchema, SchemaType};
+use ottla_schema::{Json, Schema as ParsedSchema, SchemaType};
 
 use super::defaults::default_json;
 use super::names::{

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use ottla_connect_data::logical::Logical;
 use ottla_connect_data::{DataError, Kind, Schema, Struct, Value, java_class};
 use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
-use ottla_registry::avro::{Avro, Field, Kind as AvroKind};
-use ottla_registry::{InvalidData, put_avro_bytes, put_avro_long};
+use ottla_schema::avro::{Avro, Field, Kind as AvroKind};
+use ottla_schema::{InvalidData, put_avro_bytes, put_avro_long};
 
 use super::anything::write_anything;
 use super::names::{DEFAULT_NAME, ENUM, is_union};

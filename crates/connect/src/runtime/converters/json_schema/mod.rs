@@ -11,8 +11,8 @@ use std::sync::Arc;
 use ottla_connect_data::json::json_schema::{read_value, write_value};
 use ottla_connect_data::json::{DecimalFormat, JsonOptions};
 use ottla_connect_data::{Bytes, DataError, Kind, Schema, SchemaAndValue, Value};
-use ottla_registry::json_schema::JsonSchema;
-use ottla_registry::{Policy, Schema as ParsedSchema, SchemaType, Sides};
+use ottla_schema::json_schema::JsonSchema;
+use ottla_schema::{Policy, Schema as ParsedSchema, SchemaType, Sides};
 
 use super::options::{Fixed, is_true, long_numbers};
 use super::registry::Format;

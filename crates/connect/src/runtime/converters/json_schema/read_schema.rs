@@ -6,8 +6,8 @@ use ottla_connect_data::json::JsonOptions;
 use ottla_connect_data::json::json_schema::{UNION, read_value};
 use ottla_connect_data::{Bytes, DataError, Field, Kind, Schema};
 use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
-use ottla_registry::Json;
-use ottla_registry::json_schema::{Criterion, JsonSchema, Kind as ShapeKind, Object, Rest, Shape, Shapes};
+use ottla_schema::Json;
+use ottla_schema::json_schema::{Criterion, JsonSchema, Kind as ShapeKind, Object, Rest, Shape, Shapes};
 
 use super::JsonSchemaOptions;
 

@@ -6,7 +6,7 @@ use ottla_connect_data::json::json_schema::{UNION, write_value};
 use ottla_connect_data::logical::Logical;
 use ottla_connect_data::{DataError, Decimal, Kind, Schema};
 use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
-use ottla_registry::{Comments, Json, Schema as ParsedSchema, SchemaType};
+use ottla_schema::{Comments, Json, Schema as ParsedSchema, SchemaType};
 
 use super::JsonSchemaOptions;
 use super::read_schema::{ENUM, NULL, OWN, VARIANT};

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use ottla_client::schema_registry::split_message_index;
 use ottla_connect_data::{Bytes, DataError, Kind, Schema, SchemaAndValue, Value};
-use ottla_registry::protobuf::Protobuf;
-use ottla_registry::{Schema as ParsedSchema, SchemaType};
+use ottla_schema::protobuf::Protobuf;
+use ottla_schema::{Schema as ParsedSchema, SchemaType};
 
 use self::options::ProtobufOptions;
 use self::read_schema::Reader;
@@ -109,7 +109,7 @@ fn positions(prefix: &[u8]) -> Vec<u32> {
     split_message_index(prefix).map_or_else(|| vec![0], |(positions, _)| positions)
 }
 
-fn invalid(error: ottla_registry::InvalidSchema) -> DataError {
+fn invalid(error: ottla_schema::InvalidSchema) -> DataError {
     DataError::new(error.to_string())
 }
 

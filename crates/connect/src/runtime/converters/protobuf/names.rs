@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use ottla_connect_data::{Kind, Schema};
-use ottla_registry::protobuf::Scalar;
+use ottla_schema::protobuf::Scalar;
 
 use super::options::ProtobufOptions;
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ottla_connect_data::{ByteString, DataError, Field, Kind, Schema, Value, logical};
-use ottla_registry::protobuf::{FieldKind, MessageField, MessageType, Messages, Scalar};
+use ottla_schema::protobuf::{FieldKind, MessageField, MessageType, Messages, Scalar};
 
 use super::super::warnings::TopicWarnings;
 use super::names::{ENTRY, ENUM, PRECISION, TAG, TYPE, UNION, VARIANT, WRAPPER, map_name, short, wrapped};

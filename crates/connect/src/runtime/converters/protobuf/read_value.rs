@@ -7,7 +7,7 @@ use ottla_connect_data::{
     with_distinct_keys,
 };
 use ottla_java::date::{calendar_date, calendar_day};
-use ottla_registry::protobuf::{Raw, Scalar, take, take_varint};
+use ottla_schema::protobuf::{Raw, Scalar, take, take_varint};
 
 use super::super::integer;
 use super::read_schema::Reader;

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use ottla_connect_data::logical::Logical;
 use ottla_connect_data::{DataError, Kind, Schema};
-use ottla_registry::protobuf::Scalar;
-use ottla_registry::{Schema as ParsedSchema, SchemaType};
+use ottla_schema::protobuf::Scalar;
+use ottla_schema::{Schema as ParsedSchema, SchemaType};
 
 use super::names::{
     DEFAULT_NAME, ENTRY, ENUM, PRECISION, TAG, TYPE, VARIANT, WRAPPER, WRAPPERS, entry_name, is_union, short,

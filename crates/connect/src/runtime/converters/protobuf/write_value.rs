@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_connect_data::logical::{TimeUnit, scale};
 use ottla_connect_data::{DataError, Decimal, Kind, Schema, Struct, Value, java_class};
 use ottla_java::date::calendar_date;
-use ottla_registry::protobuf::{FieldKind, MessageField, Messages, Protobuf, Raw, Scalar, put, put_varint};
+use ottla_schema::protobuf::{FieldKind, MessageField, Messages, Protobuf, Raw, Scalar, put, put_varint};
 
 use super::super::warnings::TopicWarnings;
 use super::names::{is_union, wrapped};

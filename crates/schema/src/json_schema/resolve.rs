@@ -125,7 +125,10 @@ fn pointer<'a>(mut json: &'a Json, pointer: &str) -> Option<&'a Json> {
         return Some(json);
     }
     for segment in pointer.strip_prefix('/')?.split('/') {
-        let segment = crate::percent::decode(segment).replace("~1", "/").replace("~0", "~");
+        let segment = percent_encoding::percent_decode_str(segment)
+            .decode_utf8_lossy()
+            .replace("~1", "/")
+            .replace("~0", "~");
         json = match json {
             Json::Array(items) => items.get(segment.parse::<usize>().ok()?)?,
             _ => json.get(&segment)?,
