@@ -103,6 +103,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-registry",
             "ottla-http",
             "ottla-schema",
+            "ottla-connect-formats",
         ],
     ),
     (
@@ -111,12 +112,13 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-link",
             "ottla-wire",
             "ottla-client",
-            "ottla-connect",
             "ottla-connect-core",
             "ottla-connect-data",
             "ottla-java",
             "ottla-tls",
             "ottla-http",
+            "ottla-connect-formats",
+            "ottla-schema",
         ],
     ),
     (
@@ -178,6 +180,17 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-http", &["ottla-java", "ottla-tls"]),
     ("ottla-schema", &["ottla-java"]),
     (
+        "ottla-connect-formats",
+        &[
+            "ottla-client",
+            "ottla-connect-core",
+            "ottla-connect-data",
+            "ottla-java",
+            "ottla-registry",
+            "ottla-schema",
+        ],
+    ),
+    (
         "ottla-testing",
         &[
             "ottla-wire",
@@ -217,6 +230,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-testing",
             "ottla-http",
             "ottla-schema",
+            "ottla-connect-formats",
         ],
     ),
     (

@@ -10,7 +10,6 @@
 mod checks;
 mod config;
 mod connector_offsets;
-mod converters;
 mod dead_letters;
 mod deliveries;
 mod herder;
@@ -47,7 +46,6 @@ use tokio::sync::{Mutex, OnceCell, mpsc, watch};
 use tokio::time::Instant;
 
 pub use config::{ALLOW_PRIVATE, WorkerConfig};
-pub use converters::{AvroWriter, REGISTRY_CONVERTERS};
 use herder::Herder;
 use http::Api;
 pub use http::HAND_OVER;
@@ -55,7 +53,6 @@ use java::{Child, JavaList};
 use membership::Membership;
 pub use metrics::{ConnectMetrics, Sample};
 pub use ottla_http::server::{Listener, Server, Standby};
-pub use ottla_schema::{put_avro_bytes, put_avro_long};
 pub use protected_files::ProtectedFiles;
 use state::State;
 use topic_log::TopicLog;

@@ -9,8 +9,8 @@ use ottla_connect_core::{Stage, TaskError, Warnings};
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{ByteString, Bytes, DataError, Headers, Record, SinkRecord, TimestampType};
 
-use super::converters::{AnyConverter, ConverterError, ConverterWarnings};
 use super::null_check::NullCheck;
+use ottla_connect_formats::{AnyConverter, ConverterError, ConverterWarnings};
 
 /// The parts of a record with the prefixes of their settings, their default classes and their stages.
 const PARTS: [(&str, &str, Option<RecordPart>, Stage); 3] = [

@@ -13,9 +13,9 @@ use ottla_connect::home::Home;
 use ottla_connect::install::Source;
 use ottla_connect::java::{self, JavaError};
 use ottla_connect::java_command::JavaSetup;
-use ottla_connect::runtime::REGISTRY_CONVERTERS;
 use ottla_connect_core::Plugins;
 use ottla_connect_core::transforms::{PREDICATE_NAMES, TRANSFORM_NAMES};
+use ottla_connect_formats::REGISTRY_CONVERTERS;
 use ottla_connectors::CONNECTORS;
 
 pub(super) use self::plugins::similar_connector;

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use md5::{Digest as _, Md5};
-use ottla_connect::runtime::{AvroWriter, put_avro_bytes, put_avro_long};
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Schema, Value};
+use ottla_connect_formats::AvroWriter;
+use ottla_schema::{put_avro_bytes, put_avro_long};
 
 use super::Encoder;
 

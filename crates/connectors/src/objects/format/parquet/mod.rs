@@ -12,9 +12,9 @@ use ::parquet::errors::ParquetError;
 use ::parquet::file::metadata::KeyValue;
 use ::parquet::file::properties::WriterProperties;
 use ::parquet::file::writer::SerializedFileWriter;
-use ottla_connect::runtime::AvroWriter;
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Schema, Value};
+use ottla_connect_formats::AvroWriter;
 
 use super::Encoder;
 use columns::Columns;

@@ -20,7 +20,7 @@ const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799
 
 /// How values of one schema are written.
 #[derive(Debug)]
-pub(in crate::runtime) struct Writer {
+pub(crate) struct Writer {
     /// The place of the message, which stands before the value.
     prefix: Vec<u8>,
     root: Type,

@@ -23,7 +23,7 @@ pub use self::avro::AvroWriter;
 use self::json_schema::JsonSchemaFormat;
 use self::protobuf::ProtobufFormat;
 use self::registry::{Format, RegistryConverter};
-pub(super) use self::warnings::ConverterWarnings;
+pub use self::warnings::ConverterWarnings;
 
 /// The classes that only this module has.
 pub const REGISTRY_CONVERTERS: &[ConverterClass] = &[
@@ -51,7 +51,7 @@ fn integer(number: i64, kind: &Kind) -> Result<Value, DataError> {
 }
 
 /// Converts keys, values or headers.
-pub(super) enum AnyConverter {
+pub enum AnyConverter {
     Plain(Box<dyn Converter>),
     /// `StringConverter`, which reads any bytes.
     Text(ConverterWarnings),
@@ -62,7 +62,7 @@ pub(super) enum AnyConverter {
 
 /// Why a value cannot be converted.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum ConverterError {
+pub enum ConverterError {
     /// The record is the reason.
     Data(DataError),
     /// The registry is: the same record may pass later.
@@ -114,7 +114,7 @@ impl AnyConverter {
     /// # Errors
     ///
     /// The class is not built in, or a setting is wrong.
-    pub(super) fn new<'a>(
+    pub fn new<'a>(
         class: &str,
         part: Option<Part>,
         setting: impl Fn(&str) -> Option<&'a str>,
@@ -147,7 +147,7 @@ impl AnyConverter {
     }
 
     /// Takes the task's warnings.
-    pub(super) fn warn_in(&mut self, warnings: ConverterWarnings) {
+    pub fn warn_in(&mut self, warnings: ConverterWarnings) {
         match self {
             Self::Plain(_) => {}
             Self::Text(own) => *own = warnings,
@@ -158,7 +158,7 @@ impl AnyConverter {
     }
 
     /// The bytes of a value for a topic, or none for a tombstone.
-    pub(super) async fn write(
+    pub async fn write(
         &mut self,
         topic: &ByteString,
         value: &SchemaAndValue,
@@ -174,7 +174,7 @@ impl AnyConverter {
     }
 
     /// The value of bytes from a topic. `header` returns the record's header with this name.
-    pub(super) async fn read<'a>(
+    pub async fn read<'a>(
         &mut self,
         topic: &str,
         header: impl Fn(&str) -> Option<&'a [u8]>,

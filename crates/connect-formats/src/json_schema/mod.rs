@@ -22,7 +22,7 @@ use super::warnings::TopicWarnings;
 pub(super) const CLASS: &str = "io.confluent.connect.json.JsonSchemaConverter";
 
 /// How Connect's data is written in JSON.
-pub(in crate::runtime) struct JsonSchemaFormat {
+pub(crate) struct JsonSchemaFormat {
     options: JsonSchemaOptions,
     values: JsonOptions,
 }

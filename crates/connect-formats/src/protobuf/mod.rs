@@ -28,7 +28,7 @@ use super::warnings::TopicWarnings;
 pub(super) const CLASS: &str = "io.confluent.connect.protobuf.ProtobufConverter";
 
 /// How Connect's data is written in Protobuf.
-pub(in crate::runtime) struct ProtobufFormat {
+pub(crate) struct ProtobufFormat {
     options: ProtobufOptions,
 }
 

@@ -7,15 +7,15 @@ use ottla_connect_data::ByteString;
 
 /// The warnings of a task, for one of its converters.
 #[derive(Debug, Clone, Default)]
-pub(in crate::runtime) struct ConverterWarnings {
-    pub(in crate::runtime) warnings: Warnings,
+pub struct ConverterWarnings {
+    pub warnings: Warnings,
     /// The converter's setting, such as `value.converter`.
-    pub(in crate::runtime) prefix: &'static str,
+    pub prefix: &'static str,
 }
 
 /// The same for the records of one topic.
 #[derive(Debug, Default)]
-pub(in crate::runtime) struct TopicWarnings {
+pub(crate) struct TopicWarnings {
     converter: ConverterWarnings,
     topic: ByteString,
     /// The kinds of the warnings so far.

@@ -15,7 +15,7 @@ use super::options::{Fixed, Options, Registration, keys_without_effect};
 use super::warnings::{ConverterWarnings, TopicWarnings};
 
 /// One of the registry's languages: how Connect's schemas and values are written in it, without IO.
-pub(in crate::runtime) trait Format: Sized {
+pub(crate) trait Format: Sized {
     /// The language.
     const TYPE: SchemaType;
     /// Settings with the only value that is followed here.
@@ -74,7 +74,7 @@ pub(in crate::runtime) trait Format: Sized {
 }
 
 /// Converts keys or values.
-pub(in crate::runtime) struct RegistryConverter<F: Format> {
+pub(crate) struct RegistryConverter<F: Format> {
     part: Part,
     format: F,
     options: Options,

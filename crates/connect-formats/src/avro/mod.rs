@@ -29,12 +29,12 @@ use super::warnings::TopicWarnings;
 pub(super) const CLASS: &str = "io.confluent.connect.avro.AvroConverter";
 
 /// How Connect's data is written in Avro.
-pub(in crate::runtime) struct AvroFormat {
+pub(crate) struct AvroFormat {
     options: AvroOptions,
 }
 
 /// How values are read that were written with a schema.
-pub(in crate::runtime) struct AvroReader {
+pub(crate) struct AvroReader {
     avro: Arc<ParsedSchema>,
     /// None for values without a schema.
     schema: Option<Arc<Schema>>,

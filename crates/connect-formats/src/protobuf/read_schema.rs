@@ -15,7 +15,7 @@ type Result<T> = std::result::Result<T, DataError>;
 
 /// The schema of a message's values, and how they are read.
 #[derive(Debug)]
-pub(in crate::runtime) struct Reader {
+pub(crate) struct Reader {
     pub(super) schema: Arc<Schema>,
     /// The type of a value that is a message of its own.
     pub(super) wrapped: Option<Scalar>,
