@@ -1,0 +1,39 @@
+//! `completion`: prints scripts that complete command lines in a shell. They ask the binary for the proposals, so that
+//! they always match its version.
+
+use crate::frame::{Arguments, COMPLETE, Console, Operand, Run, Stop, Syntax, Tool};
+use crate::tools::TOOLS;
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "completion",
+    script: None,
+    summary: "Print the script that completes command lines in bash, zsh or fish.",
+    description: "Prints a script that makes your shell complete the tools and options of ottla and of Kafka's scripts.",
+    syntax: Syntax::Operands {
+        operands: &[Operand { choices: &["bash", "zsh", "fish"], ..Operand::required("SHELL") }],
+        options: &[],
+        examples: &[
+            (
+                "source <(ottla completion bash)",
+                "In bash, for this session; put it into ~/.bashrc for all sessions.",
+            ),
+            ("source <(ottla completion zsh)", "The same in zsh; put it after compinit in ~/.zshrc."),
+            ("ottla completion fish > ~/.config/fish/completions/ottla.fish", "In fish, for all sessions."),
+        ],
+    },
+    run: Run::Plain(run),
+};
+
+fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let script = match arguments.words()[0].as_str() {
+        "bash" => include_str!("ottla.bash"),
+        "zsh" => include_str!("ottla.zsh"),
+        _ => include_str!("ottla.fish"),
+    };
+    let scripts: Vec<String> = TOOLS.iter().filter_map(|tool| Some(format!("{}.sh", tool.script?))).collect();
+    Ok(write!(
+        console.out(),
+        "{}",
+        script.replace("@COMPLETE@", COMPLETE).replace("@SCRIPTS@", &scripts.join(" "))
+    )?)
+}

@@ -1,0 +1,279 @@
+//! `consume`: prints the records of a topic.
+
+mod printer;
+mod start;
+
+use std::time::Duration;
+
+use jiff::Zoned;
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError};
+use ottla_client::{Address, Admin, TopicPartition};
+use ottla_record::Offset;
+
+use super::topic_names::partitions_of;
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run, Stop,
+    StopSignal, StopSignals, Syntax, TIMEOUT, Tool, reader_gone,
+};
+use crate::schemas::{Decoder, url_beside};
+use printer::Printer;
+use start::{Offsets, Start};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "consume",
+    script: None,
+    summary: "Print the records of a topic.",
+    description: "Prints the values of a topic's records, one per line, from the first to the last, and ends; --follow waits for new ones. It joins no group and commits no offsets. Records of a partition come in order, those of different partitions mixed. Records with a schema in the registry are printed as JSON.",
+    syntax: Syntax::Operands {
+        operands: &[Operand::required("TOPIC")],
+        options: &[
+            FROM,
+            FOLLOW,
+            COUNT,
+            PARTITION,
+            KEY,
+            GREP,
+            JSON,
+            KEY_SEPARATOR,
+            ISOLATION_LEVEL,
+            REGISTRY,
+            RAW,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
+        examples: &[
+            ("ottla consume orders", "All records, then it ends."),
+            ("ottla consume orders --follow --from end", "New records only, until Ctrl-C."),
+            (
+                "ottla consume orders --from 2h --grep refund",
+                "Records of the last two hours that contain a word.",
+            ),
+            (
+                "ottla consume orders --from \"2026-11-21 10:00\" --json",
+                "With keys, headers, timestamps and offsets.",
+            ),
+            ("ottla consume orders --from -10", "The last ten of each partition."),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+const FROM: OptionSpec = OptionSpec::value(
+    "from",
+    "WHERE",
+    "Where to start: an age such as 30m, 2h or 7d; a date such as 2026-11-21 or \"2026-11-21 10:00\", in local time unless Z or an offset such as +02:00 follows; today or yesterday; milliseconds since 1970; an offset, or -10 for ten before the end; beginning or end.",
+)
+.with_default("beginning");
+const FOLLOW: OptionSpec =
+    OptionSpec::flag("follow", "Wait for new records at the end, until Ctrl-C.").short('f');
+const COUNT: OptionSpec =
+    OptionSpec::value("count", "NUMBER", "End after this many records.").short('n').long();
+const PARTITION: OptionSpec =
+    OptionSpec::value("partition", "NUMBER", "Only this partition.").short('p').integer();
+const KEY: OptionSpec = OptionSpec::value("key", "KEY", "Only records with this key.").short('k');
+const GREP: OptionSpec =
+    OptionSpec::value("grep", "TEXT", "Only records whose value contains this text.").short('g');
+const JSON: OptionSpec = OptionSpec::flag(
+    "json",
+    "Print each record as a line of JSON with topic, partition, offset, timestamp, key, value and headers. Data that is not UTF-8 is in key_base64 or value_base64, and data with a schema also in key_decoded or value_decoded. ottla produce --json reads this format.",
+)
+.short('j');
+const KEY_SEPARATOR: OptionSpec =
+    OptionSpec::value("key-separator", "TEXT", "Print the key before the value, with this separator.")
+        .short('K');
+
+const ISOLATION_LEVEL: OptionSpec = OptionSpec::value(
+    "isolation-level",
+    "LEVEL",
+    "read_committed leaves out records of open and aborted transactions, read_uncommitted does not. read_committed by default, unless the file of --command-config says otherwise.",
+)
+.one_of(&["read_committed", "read_uncommitted"]);
+const REGISTRY: OptionSpec = OptionSpec::value(
+    "registry",
+    "URL",
+    "The URL of the schema registry; by default port 8081 of the connected node.",
+);
+const RAW: OptionSpec =
+    OptionSpec::flag("raw", "Print raw keys and values, without decoding them by schemas.");
+
+/// The property that names a schema registry in the files of Confluent's clients.
+const REGISTRY_KEY: &str = "schema.registry.url";
+/// The property of consumers that decides about records of transactions.
+const ISOLATION_KEY: &str = "isolation.level";
+
+/// How long closing may take.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for records before checking again whether the end is reached: the last offsets may hold only
+/// transaction markers, which are no records.
+const POLL_TIMEOUT: Duration = Duration::from_millis(200);
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let start = arguments.value(&FROM)?.unwrap_or_default();
+    let start = Start::parse(start, &Zoned::now()).map_err(Stop::Usage)?;
+    let mut printer = Printer::new(arguments)?;
+    let mut properties = arguments.client_properties()?;
+    let registry_of_file = properties.remove(REGISTRY_KEY);
+    let mut consumer = consumer(arguments, properties)?;
+    let mut signals = StopSignals::listen()?;
+    let work = async {
+        let node = arguments.find_node(consumer.client().config()).await?;
+        if let Some(decoder) = decoder(arguments, registry_of_file, node.as_ref())? {
+            printer.decode_by(decoder);
+        }
+        read(arguments, start, &mut consumer, &mut printer, console).await
+    };
+    let ended = tokio::select! {
+        ended = work => ended,
+        signal = signals.next() => match signal {
+            StopSignal::Interrupt => Ok(()),
+            signal => Err(Stop::Status(signal.exit_status())),
+        },
+        gone = reader_gone() => Err(Stop::Output(gone)),
+    };
+    console.flush()?;
+    // The consumer has no group to leave, so a failed close does no harm.
+    let _ = consumer.close(CLOSE_TIMEOUT).await;
+    ended
+}
+
+/// Decodes keys and values by their schemas. The registry comes from the command line, else from the properties file,
+/// else it is the one that `ottla` without options starts with its node.
+fn decoder(
+    arguments: &Arguments,
+    of_file: Option<String>,
+    node: Option<&Address>,
+) -> Result<Option<Decoder>, Stop> {
+    if arguments.has(&RAW) {
+        return Ok(None);
+    }
+    if let Some(url) = arguments.value(&REGISTRY)? {
+        return Ok(Some(Decoder::new(url)?));
+    }
+    if let Some(url) = of_file {
+        // The file may be for other programs as well, which support more kinds of URLs.
+        let decoder =
+            Decoder::new(&url).inspect_err(|error| tracing::warn!("{error:#}; no schemas are read"));
+        return Ok(decoder.ok());
+    }
+    Ok(node.map(|node| Decoder::new(&url_beside(node))).transpose()?)
+}
+
+fn consumer(arguments: &Arguments, mut properties: ClientProperties) -> Result<Consumer, Stop> {
+    for (key, value) in [("allow.auto.create.topics", "false"), ("enable.auto.commit", "false")] {
+        properties.insert(key.to_owned(), value.to_owned());
+    }
+    if let Some(level) = arguments.value(&ISOLATION_LEVEL)? {
+        properties.insert(ISOLATION_KEY.to_owned(), level.to_owned());
+    }
+    properties.remove("group.id");
+    for (key, value) in [
+        ("client.id", "ottla-consume"),
+        // Most users expect only records of committed transactions.
+        (ISOLATION_KEY, "read_committed"),
+        // In case retention deletes records before they are read.
+        ("auto.offset.reset", "earliest"),
+    ] {
+        properties.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+    }
+    Ok(Consumer::new(ConsumerConfig::new(&properties).map_err(|error| Stop::Failed(error.into()))?))
+}
+
+async fn read(
+    arguments: &Arguments,
+    start: Start,
+    consumer: &mut Consumer,
+    printer: &mut Printer,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let topic = &arguments.words()[0];
+    let admin = Admin::of(consumer.client().clone());
+    let partitions = selected_partitions(&admin, topic, arguments).await?;
+    let ends = consumer.end_offsets(&partitions).await?;
+    let beginnings = consumer.beginning_offsets(&partitions).await?;
+    let open_ends = ends_with_open_transactions(&admin, &partitions).await;
+    let last = ends.values().chain(open_ends.values()).max().copied().unwrap_or(Offset(0));
+    let start = start.within(topic, last).map_err(Stop::Message)?;
+    if let Some(remark) = start.remark(arguments.value(&FROM)?.unwrap_or_default(), &Zoned::now()) {
+        writeln!(console.err()?, "{remark}")?;
+    }
+    let starts = start.offsets(consumer, &beginnings, &ends).await?;
+    // After the end come only new records.
+    let follows = arguments.has(&FOLLOW) || start == Start::End;
+    let unread: Vec<TopicPartition> = partitions
+        .into_iter()
+        .filter(|partition| follows || starts.get(partition) < ends.get(partition))
+        .collect();
+    if !unread.is_empty() {
+        consumer.assign(unread.clone()).await?;
+        for partition in &unread {
+            consumer.seek(partition, starts[partition])?;
+        }
+        if follows {
+            printer.follow(consumer, console).await?;
+        } else {
+            printer.print_until(&ends, &unread, consumer, console).await?;
+        }
+    }
+    let open = ends.iter().find(|(partition, end)| open_ends.get(*partition) > Some(*end));
+    write_summary(topic, printer, open, console)
+}
+
+/// The topic's partitions, or the one that `--partition` selects.
+async fn selected_partitions(
+    admin: &Admin,
+    topic: &str,
+    arguments: &Arguments,
+) -> Result<Vec<TopicPartition>, Stop> {
+    let mut partitions = partitions_of(admin, topic, arguments).await?;
+    if let Some(number) = arguments.integer(&PARTITION)? {
+        let count = partitions.len();
+        partitions.retain(|partition| partition.partition == number);
+        if partitions.is_empty() {
+            let known = if count == 1 { "0".to_owned() } else { format!("0 to {}", count.saturating_sub(1)) };
+            return Err(Stop::Message(format!("{topic} has no partition {number}, only {known}.")));
+        }
+    }
+    Ok(partitions)
+}
+
+/// Names a partition with an `open` transaction, whose records were not printed, and at a terminal the number of
+/// printed records.
+fn write_summary(
+    topic: &str,
+    printer: &Printer,
+    open: Option<(&TopicPartition, &Offset)>,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    if let Some((partition, end)) = open.filter(|_| !printer.is_enough()) {
+        writeln!(
+            console.err()?,
+            "From offset {end} on, {partition} waits for a transaction that is open; --isolation-level read_uncommitted prints what \
+             is there."
+        )?;
+    }
+    if console.terminals().err {
+        let printed = printer.printed;
+        let ending = if printed == 1 { "" } else { "s" };
+        let more = if printer.is_enough() { "" } else { "; --follow waits for more" };
+        writeln!(console.err()?, "{printed} record{ending} of {topic}{more}.")?;
+    }
+    Ok(())
+}
+
+/// The end offsets of partitions that have a leader, including records of open transactions.
+async fn ends_with_open_transactions(admin: &Admin, partitions: &[TopicPartition]) -> Offsets {
+    let asked = partitions.iter().map(|partition| (partition.clone(), OffsetSpec::Latest)).collect();
+    let found = admin.list_offsets(asked, IsolationLevel::ReadUncommitted).await;
+    found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.offset))).collect()
+}
+
+impl From<ConsumerError> for Stop {
+    fn from(error: ConsumerError) -> Self {
+        match error {
+            ConsumerError::Client(error) => error.into(),
+            other => Self::Message(other.to_string()),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! `man`: writes the manual pages, for packages.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context;
+
+use crate::frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool, man_pages};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "man",
+    script: None,
+    summary: "Write the manual pages to a directory.",
+    description: "Writes the manual pages of ottla and its tools to a directory, which it creates if necessary.",
+    syntax: Syntax::Operands {
+        operands: &[Operand::required("DIR")],
+        options: &[],
+        examples: &[(
+            "ottla man ~/.local/share/man/man1",
+            "Then man ottla-topics shows the options of ottla topics.",
+        )],
+    },
+    run: Run::Plain(run),
+};
+
+fn run(arguments: &Arguments, _: &mut Console<'_>) -> Result<(), Stop> {
+    let directory = Path::new(&arguments.words()[0]);
+    fs::create_dir_all(directory).with_context(|| format!("cannot create {}", directory.display()))?;
+    for page in man_pages() {
+        let path = directory.join(page.file);
+        fs::write(&path, page.text).with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::{OsStr, OsString};
+
+    use super::*;
+
+    #[test]
+    fn writes_a_page_for_each_tool() {
+        let directory = tempfile::tempdir().unwrap();
+        let man = directory.path().join("share/man/man1");
+        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let arguments = [OsString::from("man"), man.clone().into()];
+        crate::run(OsStr::new("ottla"), arguments, &mut Console::new(&mut out, &mut err));
+        assert_eq!((out, err), (Vec::new(), Vec::new()));
+        assert_eq!(fs::read_dir(&man).unwrap().count(), crate::tools::TOOLS.len() + 1);
+        assert!(fs::read_to_string(man.join("ottla-topics.1")).unwrap().contains(".SH OPTIONS"));
+    }
+}

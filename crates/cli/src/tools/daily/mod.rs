@@ -1,0 +1,10 @@
+//! Short commands for daily work, which Kafka's scripts lack.
+
+pub(crate) mod completion;
+pub(crate) mod consume;
+pub(crate) mod lag;
+pub(crate) mod man;
+pub(crate) mod produce;
+pub(crate) mod record_json;
+pub(crate) mod top;
+pub(crate) mod topic_names;

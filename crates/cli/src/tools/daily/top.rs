@@ -1,0 +1,210 @@
+//! `top`: repeatedly shows a cluster's problems, its busiest topics, and the groups with the largest lag.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::{Admin, TopicPartition};
+use ottla_console::{ClusterObserver, ClusterSummary};
+use ottla_wire::KafkaString;
+
+use super::lag::{lags_of, sum};
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, OptionSpec, Run, Stop, StopSignals, Syntax,
+    TIMEOUT, Tool, write_columns,
+};
+use crate::times::parse_duration;
+use crate::tools::kafka::consumer_groups::consumer_groups;
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "top",
+    script: None,
+    summary: "Watch topics and groups.",
+    description: "Shows a cluster's problems, its busiest topics, and the groups with the largest lag, until Ctrl-C. Without a terminal, it prints this once.",
+    syntax: Syntax::Operands {
+        operands: &[],
+        options: &[INTERVAL, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        examples: &[
+            ("ottla top", "Every two seconds."),
+            ("ottla top --interval 30s | cat", "Once, measured over half a minute."),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+const INTERVAL: OptionSpec =
+    OptionSpec::value("interval", "DURATION", "How long each measurement takes, such as 500ms, 2s or 1m.")
+        .with_default("2s");
+
+/// The largest number of lines in each table.
+const LINES_MAX: usize = 15;
+
+/// Limits on the partitions and groups that are requested; larger clusters are shown in part.
+const PARTITIONS_MAX: usize = 5000;
+const GROUPS_MAX: usize = 200;
+
+/// Clears the terminal and moves to its top.
+const CLEAR: &str = "\x1b[2J\x1b[H";
+
+type Ends = BTreeMap<TopicPartition, i64>;
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let text = arguments.value(&INTERVAL)?.unwrap_or_default();
+    let wrong =
+        || Stop::Usage(format!("--interval {text} is no length of time: 500ms, 2s or 1m would be right."));
+    let interval = parse_duration(text).filter(|interval| !interval.is_zero()).ok_or_else(wrong)?;
+    let admin = arguments.admin().await?;
+    let mut signals = StopSignals::listen()?;
+    tokio::select! {
+        ended = watch(&admin, interval, console) => ended,
+        _ = signals.next() => Ok(()),
+    }
+}
+
+async fn watch(admin: &Admin, interval: Duration, console: &mut Console<'_>) -> Result<(), Stop> {
+    let is_live = console.terminals().out;
+    let observer = ClusterObserver::default();
+    let mut before = ends(admin, &summary(admin, &observer).await?).await;
+    let mut measured = Instant::now();
+    loop {
+        tokio::time::sleep(interval).await;
+        let summary = summary(admin, &observer).await?;
+        let now = ends(admin, &summary).await;
+        let page = page(&summary, &rates(&before, &now, measured.elapsed()), lags(admin).await?)?;
+        measured = Instant::now();
+        before = now;
+        write!(console.out(), "{}{page}", if is_live { CLEAR } else { "" })?;
+        console.flush()?;
+        if !is_live {
+            return Ok(());
+        }
+    }
+}
+
+async fn summary(admin: &Admin, observer: &ClusterObserver) -> Result<ClusterSummary, Stop> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Ok(observer.look(admin, i64::try_from(now.as_millis()).unwrap_or(i64::MAX)).await?)
+}
+
+async fn ends(admin: &Admin, summary: &ClusterSummary) -> Ends {
+    let asked = summary.partitions(PARTITIONS_MAX).map(|partition| (partition, OffsetSpec::Latest)).collect();
+    let found = admin.list_offsets(asked, IsolationLevel::ReadUncommitted).await;
+    found.into_iter().filter_map(|(partition, end)| Some((partition, end.ok()?.offset.0))).collect()
+}
+
+/// Records per second by topic.
+fn rates(before: &Ends, now: &Ends, elapsed: Duration) -> BTreeMap<KafkaString, f64> {
+    let mut rates = BTreeMap::new();
+    for (partition, end) in now {
+        let grown = before.get(partition).map_or(0, |before| (end - before).max(0));
+        *rates.entry(partition.topic.clone()).or_insert(0.0) += grown as f64 / elapsed.as_secs_f64();
+    }
+    rates
+}
+
+/// The groups with the largest lag: group, state, members and lag.
+async fn lags(admin: &Admin) -> Result<Vec<(String, String, usize, i64)>, Stop> {
+    let groups: Vec<KafkaString> =
+        consumer_groups(admin).await?.into_iter().map(|group| group.group_id).take(GROUPS_MAX).collect();
+    let mut lags = Vec::new();
+    if !groups.is_empty() {
+        let (groups, tails) = lags_of(admin, &groups).await?;
+        for (group, rows) in groups {
+            let lag = sum(&rows, &tails);
+            let (id, state) = (group.group_id.as_str().to_owned(), group.state.as_str().to_owned());
+            lags.push((id, state, group.members.len(), lag));
+        }
+    }
+    lags.sort_by(|one, other| (other.3, &one.0).cmp(&(one.3, &other.0)));
+    Ok(lags)
+}
+
+fn page(
+    summary: &ClusterSummary,
+    rates: &BTreeMap<KafkaString, f64>,
+    lags: Vec<(String, String, usize, i64)>,
+) -> Result<String, Stop> {
+    let mut page = String::new();
+    let (brokers, topics, mebibytes) = (summary.brokers, summary.topics.len(), summary.bytes >> 20);
+    let _ = writeln!(page, "Brokers: {brokers}  Topics: {topics}  Data: {mebibytes} MiB");
+    if summary.concerns.is_empty() {
+        page.push_str("The cluster is healthy.\n");
+    }
+    for (text, remedy) in &summary.concerns {
+        let _ = writeln!(page, "! {text}\n  {remedy}");
+    }
+    let rate = |name: &str| rates.get(name).copied().unwrap_or_default();
+    let mut busiest: Vec<_> = summary.topics.iter().collect();
+    busiest.sort_by(|one, other| rate(&other.0).total_cmp(&rate(&one.0)).then(other.2.cmp(&one.2)));
+    let rows: Vec<_> = busiest
+        .into_iter()
+        .take(LINES_MAX)
+        .map(|(name, partitions, bytes)| {
+            [name.clone(), partitions.to_string(), format!("{:.0}", rate(name)), (bytes >> 20).to_string()]
+        })
+        .collect();
+    let columns = [
+        Column::Left("TOPIC"),
+        Column::Right("PARTITIONS"),
+        Column::Right("RECORDS/S"),
+        Column::Right("MIB"),
+    ];
+    let mut tables = Vec::new();
+    tables.push(b'\n');
+    write_columns(&mut tables, columns, &rows)?;
+    let rows: Vec<_> = lags
+        .into_iter()
+        .take(LINES_MAX)
+        .map(|(group, state, members, lag)| [group, state, members.to_string(), lag.to_string()])
+        .collect();
+    let columns =
+        [Column::Left("GROUP"), Column::Left("STATE"), Column::Right("MEMBERS"), Column::Right("LAG")];
+    tables.push(b'\n');
+    write_columns(&mut tables, columns, &rows)?;
+    page.push_str(&String::from_utf8_lossy(&tables));
+    Ok(page)
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+
+    #[test]
+    fn tables_are_sorted() {
+        let summary = ClusterSummary {
+            brokers: 3,
+            bytes: 30 << 20,
+            topics: vec![("idle".to_owned(), 1, 20 << 20), ("orders".to_owned(), 2, 10 << 20)],
+            concerns: vec![(
+                "The disk of /data on node 1 is nearly full: 7 % is free.".to_owned(),
+                "Free some space.".to_owned(),
+            )],
+        };
+        let ends = |first, second| {
+            let end = |index, end| (TopicPartition::new("orders", index), end);
+            Ends::from([end(0, first), end(1, second)])
+        };
+        let rates = rates(&ends(10, 10), &ends(30, 50), Duration::from_secs(2));
+        let lags = vec![
+            ("billing".to_owned(), "Stable".to_owned(), 2, 1200),
+            ("mail".to_owned(), "Empty".to_owned(), 0, 7),
+        ];
+        expect![[r#"
+            Brokers: 3  Topics: 2  Data: 30 MiB
+            ! The disk of /data on node 1 is nearly full: 7 % is free.
+              Free some space.
+
+            TOPIC   PARTITIONS  RECORDS/S  MIB
+            orders           2         30   10
+            idle             1          0   20
+
+            GROUP    STATE   MEMBERS   LAG
+            billing  Stable        2  1200
+            mail     Empty         0     7
+        "#]]
+        .assert_eq(&page(&summary, &rates, lags).unwrap());
+    }
+}

@@ -1,0 +1,29 @@
+//! Kafka's own command line tools.
+
+pub(crate) mod acls;
+pub(crate) mod broker_api_versions;
+pub(crate) mod cluster;
+pub(crate) mod configs;
+pub(crate) mod console_consumer;
+pub(crate) mod console_producer;
+pub(crate) mod console_share_consumer;
+pub(crate) mod consumer_groups;
+pub(crate) mod consumer_perf_test;
+pub(crate) mod delegation_tokens;
+pub(crate) mod delete_records;
+pub(crate) mod dump_log;
+pub(crate) mod features;
+pub(crate) mod get_offsets;
+pub(crate) mod group_deletion;
+pub(crate) mod group_type;
+pub(crate) mod groups;
+pub(crate) mod leader_election;
+pub(crate) mod log_dirs;
+pub(crate) mod metadata_quorum;
+pub(crate) mod producer_perf_test;
+pub(crate) mod reassign_partitions;
+pub(crate) mod share_groups;
+pub(crate) mod streams_groups;
+pub(crate) mod topic_filter;
+pub(crate) mod topics;
+pub(crate) mod transactions;

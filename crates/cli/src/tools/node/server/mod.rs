@@ -1,0 +1,89 @@
+//! `server`: runs a node by its configuration file, as Kafka's `kafka-server-start` does.
+
+mod check;
+mod configuration;
+mod connect;
+mod console;
+mod console_tls;
+mod logs;
+mod mqtt;
+mod parent;
+mod platform;
+mod registry;
+mod rest;
+mod running;
+mod sql;
+mod supervisor;
+mod webhooks;
+
+use ottla_config::{ConfigErrors, ServerConfig, Written};
+use ottla_io::SystemClock;
+
+pub(crate) use self::configuration::read_configuration;
+pub(crate) use self::logs::{LOG_FORMAT, LOG_LEVEL, LogOptions};
+pub(crate) use self::parent::PARENT;
+pub(crate) use self::running::{Launch, Started, run_until_stopped};
+pub(crate) use self::supervisor::{READY, SOCKET as SUPERVISOR_SOCKET};
+use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "server",
+    script: Some("kafka-server-start"),
+    summary: "Run a node by its configuration file.",
+    description: "USAGE: ottla server server.properties [--override property=value]*",
+    syntax: Syntax::Options(&[OVERRIDE, CHECK, LOG_FORMAT, LOG_LEVEL]),
+    run: Run::Plain(run),
+};
+
+pub(crate) const OVERRIDE: OptionSpec =
+    OptionSpec::value("override", "property=value", "Overrides a value of the configuration file.");
+
+const CHECK: OptionSpec = OptionSpec::flag(
+    "check",
+    "Only say what would stop the node from starting, and what will be different from Apache Kafka's node on the same file and \
+     directories, which may still run. Changes nothing. Ends with status 1 if the node would not start.",
+);
+
+fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let clock = SystemClock::new();
+    let (file, others) = match arguments.words() {
+        [] => return Err(Stop::Usage(TOOL.description.to_owned())),
+        [file, others @ ..] => (file, others),
+    };
+    if !others.is_empty() {
+        return Err(Stop::Usage(format!("Found non argument parameters: {}", others.join(","))));
+    }
+    if arguments.has(&CHECK) {
+        return check::run(file, arguments.values(&OVERRIDE), console);
+    }
+    parent::end_with_parent(console)?;
+    let logs = LogOptions::new(arguments, console)?.with_default_level("info");
+    let written = read_configuration(file, arguments.values(&OVERRIDE))?;
+    let config = resolve(&written)?;
+    let loggers = logs.install(console)?;
+    let launch = Launch { written, config, clock, loggers, ports: "`listeners`", has_file: true };
+    run_until_stopped(launch, console, &mut |_, _| Ok(()))
+}
+
+/// The resolved configuration. The error lists everything that is wrong with it, one line each.
+pub(crate) fn resolve(written: &Written) -> Result<ServerConfig, Stop> {
+    ServerConfig::from_written(written).map_err(|errors| {
+        let lines: Vec<String> =
+            problems(written, &errors).into_iter().map(|problem| format!("  {problem}")).collect();
+        Stop::Failed(anyhow::anyhow!("the configuration is not valid:\n{}", lines.join("\n")))
+    })
+}
+
+/// Everything that is wrong with a configuration, with its probable causes.
+fn problems(written: &Written, errors: &ConfigErrors) -> Vec<String> {
+    let mut problems: Vec<String> = errors.0.iter().map(ToString::to_string).collect();
+    problems.extend(written.misspelt_keys());
+    if written.contains("zookeeper.connect") {
+        problems.push(
+            "zookeeper.connect is of Apache Kafka before 4.0; now process.roles=broker,controller has the node keep its own \
+             metadata"
+                .to_owned(),
+        );
+    }
+    problems
+}

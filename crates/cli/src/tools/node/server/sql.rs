@@ -1,0 +1,108 @@
+//! Streaming SQL in a node: `ottla.sql.listener`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use ottla_broker::BoundListener;
+use ottla_config::{ServerConfig, Written};
+use ottla_sql::server::{Listener, ServerConfig as SqlConfig, Standby};
+
+use super::registry::reachable;
+use crate::tools::node::start::sql_state_of;
+
+/// An SQL server with an open port.
+pub(super) struct WaitingSql {
+    pub(super) server: Standby,
+    /// The topic with the statements. It exists once there was one.
+    pub(super) command_topic: String,
+}
+
+/// The keys `config.providers…`, which limit what statements may use as keys of models.
+pub(super) fn providers(written: &Written) -> BTreeMap<String, String> {
+    let is_provider = |key: &str| key == "config.providers" || key.starts_with("config.providers.");
+    let providers = written.iter().filter(|(key, _)| is_provider(key));
+    providers.map(|(key, value)| (key.to_owned(), value.text.clone())).collect()
+}
+
+/// Opens the port of the SQL server if the configuration has a listener for it. It stores its statements in the node's
+/// own cluster and its schemas in the node's registry. If the port is in use, the node runs without it.
+pub(super) fn open(
+    config: &ServerConfig,
+    listeners: &[BoundListener],
+    providers: BTreeMap<String, String>,
+    registry: Option<&Standby>,
+) -> Option<WaitingSql> {
+    let address = config.keys.network.ottla_sql_listener.as_deref().filter(|address| !address.is_empty())?;
+    let is_controller =
+        |listener: &&BoundListener| config.listeners.controller_listener_names.contains(&listener.name);
+    let Some(broker) = listeners.iter().find(|listener| !is_controller(listener)) else {
+        tracing::warn!("ottla.sql.listener has no effect: a controller alone runs no queries");
+        return None;
+    };
+    let bootstrap = reachable(broker.address).to_string();
+    let mut sql = SqlConfig::new(address, bootstrap);
+    sql.config_providers = providers;
+    if let Some(directory) = state_dir(config) {
+        sql.state_dir = directory;
+    }
+    sql.memory = config.keys.network.ottla_sql_memory.unsigned_abs();
+    sql.schema_registry = registry.map(|registry| format!("http://{}", reachable(registry.address())));
+    let command_topic = sql.command_topic();
+    match Listener::bind(address) {
+        Ok(listener) => Some(WaitingSql { server: listener.stand_by(sql), command_topic }),
+        Err(error) => {
+            let hint = "choose another one with --override ottla.sql.listener=HOST:PORT";
+            tracing::warn!(%error, "no streaming SQL: {address} cannot be listened on; {hint}");
+            None
+        }
+    }
+}
+
+/// The directory for the state of queries: the configured one, or else one beside the data. Temporary directories would
+/// be emptied when the machine or even the service restarts. `None` if the directory cannot be created.
+fn state_dir(config: &ServerConfig) -> Option<PathBuf> {
+    if let Some(directory) = &config.keys.network.ottla_sql_state_dir {
+        return Some(directory.into());
+    }
+    let directory = sql_state_of(config.log_dirs.first()?);
+    match fs::create_dir_all(&directory) {
+        Ok(()) => Some(directory.into()),
+        Err(error) => {
+            let hint = "until ottla.sql.state.dir names a directory, queries read all they remember again after a restart";
+            tracing::warn!(%error, "{directory} cannot be created: {hint}");
+            None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn providers_of_the_node_count_for_models() {
+        let file = "config.providers=env\nconfig.providers.env.class=Env\nlog.dirs=/data\n";
+        let written = Written::from_file("server.properties", file.as_bytes()).unwrap();
+        let env = [("config.providers", "env"), ("config.providers.env.class", "Env")];
+        assert_eq!(providers(&written), env.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
+    }
+
+    #[test]
+    fn state_is_kept_beside_the_records() {
+        let directory = tempfile::tempdir().unwrap();
+        let data = directory.path().join("data");
+        let state = |more: &str| {
+            let file = format!(
+                "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
+                 listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n\
+                 controller.quorum.bootstrap.servers=localhost:9093\nlog.dirs={}\n{more}",
+                data.display()
+            );
+            state_dir(&ServerConfig::from_properties("server.properties", file.as_bytes()).unwrap())
+        };
+        assert_eq!(state("ottla.sql.state.dir=/srv/sql"), Some("/srv/sql".into()));
+        assert_eq!(state(""), Some(directory.path().join("data-sql")));
+        assert!(directory.path().join("data-sql").is_dir());
+    }
+}

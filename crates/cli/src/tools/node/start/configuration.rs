@@ -1,0 +1,148 @@
+//! The configuration of a node that has no configuration file.
+
+use std::net::IpAddr;
+
+use ottla_config::{Origin, Written};
+
+/// The settings that options can change.
+pub(super) struct Configuration {
+    pub(super) directory: String,
+    pub(super) host: String,
+    pub(super) port: u16,
+}
+
+const EVERY_INTERFACE: [&str; 2] = ["0.0.0.0", "::"];
+
+/// The usual port of a schema registry.
+pub(super) const REGISTRY_PORT: u16 = 8081;
+
+/// The usual port of ksqlDB.
+pub(super) const SQL_PORT: u16 = 8088;
+
+/// The port of the console.
+const CONSOLE_PORT: u16 = 8080;
+
+/// The address for webhooks. A proxy with a certificate makes it known to the outside.
+pub(super) const WEBHOOKS: &str = "127.0.0.1:8084";
+
+/// The address of the REST proxy, at the usual port. It has no passwords, so it is on this machine only.
+pub(super) const REST_PROXY: &str = "127.0.0.1:8082";
+
+/// The address for MQTT, at the usual port. It has no passwords, so it is on this machine only.
+pub(super) const MQTT_BROKER: &str = "127.0.0.1:1883";
+
+/// The REST API of Kafka Connect, at the usual port. It has no passwords, so it is on this machine only.
+pub(super) const CONNECT_WORKER: &str = "127.0.0.1:8083";
+
+impl Configuration {
+    /// The host by which clients on this machine reach the node, also if it listens on all interfaces.
+    pub(super) fn reachable_host(&self) -> &str {
+        reachable(&self.host)
+    }
+
+    /// The configuration, as a file would have it.
+    pub(super) fn to_written(&self) -> Written {
+        let (port, controller_port) = (self.port, self.port + 1);
+        let (host, reachable) = (bracketed(&self.host), bracketed(self.reachable_host()));
+        let values = [
+            ("process.roles", "broker,controller".to_owned()),
+            ("node.id", "1".to_owned()),
+            ("controller.quorum.bootstrap.servers", format!("localhost:{controller_port}")),
+            ("controller.listener.names", "CONTROLLER".to_owned()),
+            ("listeners", format!("PLAINTEXT://{host}:{port},CONTROLLER://localhost:{controller_port}")),
+            (
+                "advertised.listeners",
+                format!("PLAINTEXT://{reachable}:{port},CONTROLLER://localhost:{controller_port}"),
+            ),
+            ("log.dirs", self.directory.clone()),
+            // A single node holds one replica.
+            ("offsets.topic.replication.factor", "1".to_owned()),
+            ("share.coordinator.state.topic.replication.factor", "1".to_owned()),
+            ("share.coordinator.state.topic.min.isr", "1".to_owned()),
+            ("transaction.state.log.replication.factor", "1".to_owned()),
+            ("transaction.state.log.min.isr", "1".to_owned()),
+            ("ottla.registry.listener", format!("{host}:{REGISTRY_PORT}")),
+            ("ottla.sql.listener", format!("{host}:{SQL_PORT}")),
+            ("ottla.console.listener", console_of(&self.host)),
+            ("ottla.connect.listener", CONNECT_WORKER.to_owned()),
+            ("ottla.console.connect", CONNECT_WORKER.to_owned()),
+            ("ottla.webhook.listener", WEBHOOKS.to_owned()),
+            ("ottla.rest.listener", REST_PROXY.to_owned()),
+            ("ottla.mqtt.listener", MQTT_BROKER.to_owned()),
+            ("ottla.sql.state.dir", sql_state_of(&self.directory)),
+            // The first consumer of a group need not wait for others.
+            ("group.initial.rebalance.delay.ms", "0".to_owned()),
+        ];
+        let mut written = Written::default();
+        for (index, (key, value)) in values.into_iter().enumerate() {
+            let origin = Origin::File { name: "ottla start".to_owned(), line: index + 1 };
+            written.set(key, value, origin);
+        }
+        written
+    }
+}
+
+/// The directory for the state of SQL queries. It is beside the data, since Apache Kafka accepts no other directories
+/// among the logs.
+pub(in crate::tools) fn sql_state_of(data: &str) -> String {
+    format!("{}-sql", data.trim_end_matches('/'))
+}
+
+/// The console's address for a node that listens on `host`. It is on this machine only, since it has no sign-in.
+pub(super) fn console_of(host: &str) -> String {
+    let is_loopback = host.parse::<IpAddr>().map_or(host == "localhost", |address| address.is_loopback());
+    let host = if is_loopback { bracketed(host) } else { "127.0.0.1".to_owned() };
+    format!("{host}:{CONSOLE_PORT}")
+}
+
+/// The host by which clients on this machine reach a server on `host`.
+pub(super) fn reachable(host: &str) -> &str {
+    if EVERY_INTERFACE.contains(&host) { "localhost" } else { host }
+}
+
+/// Puts an IPv6 address in brackets.
+pub(super) fn bracketed(host: &str) -> String {
+    if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_config::ServerConfig;
+
+    use super::*;
+
+    #[test]
+    fn configuration_is_valid_for_any_host() {
+        for host in ["127.0.0.1", "0.0.0.0", "::1", "::", "kafka.example"] {
+            let configuration =
+                Configuration { directory: "/data/ottla".to_owned(), host: host.to_owned(), port: 9092 };
+            let config = ServerConfig::from_written(&configuration.to_written());
+            let config = config.unwrap_or_else(|errors| panic!("{host}: {errors}"));
+            assert_eq!(config.warnings, [""; 0], "{host}");
+            assert_eq!(config.log_dirs, ["/data/ottla"]);
+            assert_eq!(config.keys.network.ottla_sql_state_dir.as_deref(), Some("/data/ottla-sql"));
+            let console = config.keys.network.ottla_console_listener.as_deref();
+            assert_eq!(console, Some(if host == "::1" { "[::1]:8080" } else { "127.0.0.1:8080" }));
+            let advertised = &config.listeners.advertised_broker[0];
+            assert_eq!(advertised.host.as_deref(), Some(configuration.reachable_host()), "{host}");
+        }
+    }
+
+    #[test]
+    fn package_has_single_node_replication() {
+        let packaged = include_str!("../../../../../../packaging/debian/server.properties");
+        let configuration =
+            Configuration { directory: "/data".to_owned(), host: "::1".to_owned(), port: 9092 };
+        let written = configuration.to_written();
+        for key in [
+            "offsets.topic.replication.factor",
+            "share.coordinator.state.topic.replication.factor",
+            "share.coordinator.state.topic.min.isr",
+            "transaction.state.log.replication.factor",
+            "transaction.state.log.min.isr",
+        ] {
+            assert_eq!(written.text(key), Some("1"), "{key}");
+            assert!(packaged.lines().any(|line| line == format!("{key}=1")), "{key}");
+        }
+    }
+}

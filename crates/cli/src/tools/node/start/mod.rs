@@ -1,0 +1,153 @@
+//! `start`, or the binary without arguments: runs a node without a configuration file.
+//!
+//! The node is broker and controller in one, listens on 127.0.0.1:9092 and keeps its data in `./ottla-data`, which it
+//! formats at the first start. With `--nodes` it is a [`cluster`] of such nodes.
+
+mod cluster;
+mod configuration;
+mod page;
+
+use std::path::{Path, PathBuf, absolute};
+
+use anyhow::{Context, anyhow};
+use ottla_config::ServerConfig;
+use ottla_io::{Clock, RealDisk, SystemClock};
+use ottla_quorum::storage::{Formatter, InitialControllers, LogDirectories};
+use ottla_record::Timestamp;
+
+use self::configuration::Configuration;
+pub(crate) use self::configuration::sql_state_of;
+use self::page::Page;
+use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions, OVERRIDE, run_until_stopped};
+use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
+use crate::random::{random_bytes, random_uuid};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "start",
+    script: None,
+    summary: "Run a node without a configuration file; so does ottla alone.",
+    description: "Runs a node, broker and controller in one, without a configuration file. Formats its data directory at the first start.",
+    syntax: Syntax::Options(&[NODES, DIRECTORY, HOST, PORT, OVERRIDE, LOG_FORMAT, LOG_LEVEL]),
+    run: Run::Plain(run),
+};
+
+const NODES: OptionSpec = OptionSpec::value(
+    "nodes",
+    "number",
+    "The number of nodes. Several form a cluster on this machine, each as a process of its own.",
+)
+.with_default("1")
+.integer();
+const DIRECTORY: OptionSpec = OptionSpec::value(
+    "dir",
+    "directory",
+    "The data directory; with several nodes ottla-data-NUMBER by default.",
+)
+.with_default("ottla-data");
+const HOST: OptionSpec =
+    OptionSpec::value("host", "host", "The address to listen on for clients.").with_default("127.0.0.1");
+const PORT: OptionSpec = OptionSpec::value(
+    "port",
+    "port",
+    "The port for clients. The controller uses the next port, and further nodes use the ports after that.",
+)
+.with_default("9092")
+.integer();
+
+fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    if let Some(word) = arguments.words().first() {
+        return Err(Stop::Usage(format!("{word:?} is no option")));
+    }
+    let nodes = nodes(arguments)?;
+    let directory = arguments.value(&DIRECTORY)?.unwrap_or_default();
+    match nodes {
+        1 => run_alone(directory, arguments, console),
+        _ if arguments.has(&DIRECTORY) => cluster::run(nodes, directory, arguments, console),
+        _ => cluster::run(nodes, &format!("{directory}-{nodes}"), arguments, console),
+    }
+}
+
+fn run_alone(directory: &str, arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let clock = SystemClock::new();
+    let logs = LogOptions::new(arguments, console)?.with_default_level("warn");
+    let full_path = absolute(directory).with_context(|| format!("--dir: invalid path {directory:?}"))?;
+    cluster::Found::read(&full_path)?.must_be(1, directory)?;
+    let configuration = Configuration {
+        directory: text_of(&full_path)?,
+        host: arguments.value(&HOST)?.unwrap_or_default().to_owned(),
+        port: port(arguments, 1)?,
+    };
+    let written = configuration.to_written().with_overrides(arguments.values(&OVERRIDE));
+    let config = server::resolve(&written)?;
+    let shows_page = !logs.is_for_programs();
+    let loggers = logs.install(console)?;
+    let new_cluster = format_unless_formatted(&config, &clock)?;
+    let page = Page {
+        host: configuration.reachable_host().to_owned(),
+        directories: config.log_dirs.iter().map(PathBuf::from).collect(),
+        new_cluster,
+        is_plain: !console.terminals().out
+            || console.variable("NO_COLOR").is_some_and(|text| !text.is_empty()),
+    };
+    let ports = "--port; the controller uses the next one";
+    let launch = Launch { written, config, clock, loggers, ports, has_file: false };
+    run_until_stopped(launch, console, &mut |started, console| {
+        if shows_page { page.write(console.out(), started) } else { Ok(()) }
+    })
+}
+
+fn text_of(directory: &Path) -> anyhow::Result<String> {
+    let text = directory.to_str().with_context(|| format!("--dir: {directory:?} is not valid UTF-8"))?;
+    if text.contains(',') {
+        return Err(anyhow!("--dir: {text:?} has a comma, which separates directories in a configuration"));
+    }
+    Ok(text.to_owned())
+}
+
+fn nodes(arguments: &Arguments) -> Result<u16, Stop> {
+    let nodes = arguments.integer(&NODES)?.unwrap_or_default();
+    match u16::try_from(nodes) {
+        Ok(nodes @ 1..=cluster::NODES_MAX) => Ok(nodes),
+        _ => Err(anyhow!(
+            "--nodes: a cluster on one machine cannot have {nodes} nodes, 1 to {} would be right",
+            cluster::NODES_MAX
+        )
+        .into()),
+    }
+}
+
+/// The port of the first node. Each node also uses the next port for its controller.
+fn port(arguments: &Arguments, nodes: u16) -> Result<u16, Stop> {
+    let port = arguments.integer(&PORT)?.unwrap_or_default();
+    let last = u16::MAX - (2 * nodes - 1);
+    let what = if nodes == 1 { "a node".to_owned() } else { format!("the first of {nodes} nodes") };
+    match u16::try_from(port) {
+        Ok(port) if (1..=last).contains(&port) => Ok(port),
+        _ => Err(anyhow!("--port: {port} is no port for {what}, one from 1 to {last} would be right").into()),
+    }
+}
+
+/// Formats the directories for a new cluster unless they are formatted. Returns the id of a new cluster.
+fn format_unless_formatted(config: &ServerConfig, clock: &SystemClock) -> anyhow::Result<Option<String>> {
+    let found = LogDirectories::read(&RealDisk, config.log_dirs.iter().map(String::as_str));
+    if !found.formatted.is_empty() || !found.failed.is_empty() {
+        // The node reports problems with them when it starts.
+        return Ok(None);
+    }
+    let cluster_id = random_uuid().to_string();
+    format(config, &cluster_id, clock)?;
+    tracing::info!(cluster_id, "formatted the data directory for a new cluster");
+    Ok(Some(cluster_id))
+}
+
+fn format(config: &ServerConfig, cluster_id: &str, clock: &SystemClock) -> anyhow::Result<()> {
+    let mut formatter =
+        Formatter::for_config(config, cluster_id).context("cannot format the data directory")?;
+    if formatter.dynamic_quorum {
+        formatter.initial_controllers = Some(InitialControllers::standalone(config, random_uuid())?);
+    }
+    let now = Timestamp(clock.now_ms());
+    formatter
+        .run(&RealDisk, now, &mut random_bytes, &mut |line| tracing::debug!("{line}"))
+        .context("cannot format the data directory")
+}

@@ -1,0 +1,148 @@
+//! `test-server`: runs a node for tests in any language. The test starts it, reads its address, and stops it.
+//!
+//! The node is that of `ottla_testing`. Its data is in memory, so there is nothing to clean up, however the process ends.
+
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use ottla_broker::{BindError, StartError};
+use ottla_registry::server::{Listener, Server as Registry, ServerConfig, Storage, TopicConfig};
+use ottla_testing::{StartTestServerError, TestServer, TestServerBuilder};
+use rustix::process::{Pid, getppid};
+
+use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, StopSignals, Syntax, Tool};
+use crate::open_files::allow_all_open_files;
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "test-server",
+    script: None,
+    summary: "Run a node for tests, in memory.",
+    description: "Runs a node for tests. Once it serves clients, it prints bootstrap.servers=HOST:PORT. Its port is free and its data in memory, so that several can run at once and nothing is left. It ends with the process that started it.",
+    syntax: Syntax::Operands {
+        operands: &[],
+        options: &[PORT, TOPIC, REGISTRY, OVERRIDE, KEEP_RUNNING],
+        examples: &[
+            ("ottla test-server --topic orders:3 --registry", "With a topic and a schema registry."),
+            (
+                "ottla test-server --port 9092 --keep-running &",
+                "For the tests that a script or a CI job runs later.",
+            ),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+const PORT: OptionSpec =
+    OptionSpec::value("port", "PORT", "The port for clients. By default the system chooses a free one.")
+        .integer();
+const TOPIC: OptionSpec = OptionSpec::value(
+    "topic",
+    "NAME[:PARTITIONS]",
+    "A topic that exists before the address is printed. Can be repeated.",
+)
+.repeated();
+const REGISTRY: OptionSpec = OptionSpec::flag(
+    "registry",
+    "Serve a schema registry, too, and print schema.registry.url=URL as the second line.",
+);
+const OVERRIDE: OptionSpec =
+    OptionSpec::value("override", "KEY=VALUE", "Sets a key of the node's configuration. Can be repeated.")
+        .repeated();
+const KEEP_RUNNING: OptionSpec = OptionSpec::flag(
+    "keep-running",
+    "Continue after the process that started the node has ended, until a signal comes.",
+);
+
+/// Interval of checks whether the parent process still runs.
+const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let parent = getppid();
+    let mut signals = StopSignals::listen_with_hangup().context("cannot listen to signals")?;
+    allow_all_open_files();
+    let server = builder(arguments)?.start().map_err(|error| explained(&error))?;
+    writeln!(console.out(), "bootstrap.servers={}", server.bootstrap_servers())?;
+    // Declared after the node, whose client it is, so that it stops first.
+    let registry = arguments.has(&REGISTRY).then(|| start_registry(&server)).transpose()?;
+    if let Some(registry) = &registry {
+        writeln!(console.out(), "schema.registry.url={}", registry.url())?;
+    }
+    console.flush()?;
+    tokio::select! {
+        _ = signals.next() => Ok(()),
+        () = end_of(parent), if !arguments.has(&KEEP_RUNNING) => Ok(()),
+        cause = server.failed() => Err(anyhow!("the node had to stop: {cause}").into()),
+    }
+}
+
+fn builder(arguments: &Arguments) -> Result<TestServerBuilder, Stop> {
+    let port = arguments.integer(&PORT)?.unwrap_or_default();
+    let port = u16::try_from(port)
+        .map_err(|_| anyhow!("--port: {port} is no port, one from 1 to {} would be right", u16::MAX))?;
+    let mut builder = TestServer::builder().port(port);
+    for topic in arguments.values(&TOPIC) {
+        let (name, partitions) = parse_topic(topic).with_context(|| {
+            format!("--topic: {topic:?} is no topic, a name such as orders or orders:3 would be right")
+        })?;
+        builder = builder.topic(name, partitions);
+    }
+    for text in arguments.values(&OVERRIDE) {
+        let (key, value) = text
+            .split_once('=')
+            .with_context(|| format!("--override: {text:?} has no value, {text}=VALUE would be right"))?;
+        builder = builder.config(key, value);
+    }
+    Ok(builder)
+}
+
+/// The name and the number of partitions, if there is one.
+fn parse_topic(topic: &str) -> Option<(&str, Option<i32>)> {
+    let (name, partitions) = match topic.split_once(':') {
+        None => (topic, None),
+        Some((name, partitions)) => (name, Some(partitions.parse().ok().filter(|count| *count > 0)?)),
+    };
+    Some((name, partitions)).filter(|(name, _)| !name.is_empty())
+}
+
+fn explained(error: &StartTestServerError) -> anyhow::Error {
+    let remedy = match error {
+        StartTestServerError::Node(StartError::Listener(BindError::InUse { .. })) => {
+            "\nwithout --port, the system chooses a free one"
+        }
+        _ => "",
+    };
+    // The text already includes the causes.
+    anyhow!("{error}{remedy}")
+}
+
+fn start_registry(server: &TestServer) -> anyhow::Result<Registry> {
+    let listener = Listener::bind("127.0.0.1:0").context("no free port for the schema registry")?;
+    let storage = Storage::Topic(TopicConfig::new(server.bootstrap_servers()));
+    let config = ServerConfig::new(listener.address().to_string(), storage);
+    listener.serve(config).context("cannot start the schema registry")
+}
+
+/// Waits for the end of the process that started this one, if it is known.
+///
+/// The kernel can send a signal instead, but does so when the *thread* ends that started this process. Test runners end
+/// threads while their tests go on.
+async fn end_of(parent: Option<Pid>) {
+    let mut check = tokio::time::interval(PARENT_CHECK_INTERVAL);
+    while getppid() == parent {
+        check.tick().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn topics_have_a_name_and_partitions() {
+        assert_eq!(parse_topic("orders"), Some(("orders", None)));
+        assert_eq!(parse_topic("orders:3"), Some(("orders", Some(3))));
+        for wrong in ["", ":3", "orders:", "orders:0", "orders:many"] {
+            assert_eq!(parse_topic(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! `connect`: runs a worker for built-in connectors, or Apache Kafka's with any connector, and installs connectors for that.
+
+mod built_in;
+mod plugins;
+mod scripts;
+mod worker;
+
+use std::path::{Path, absolute};
+
+use anyhow::{Context, anyhow};
+use ottla_connect::command::Program;
+use ottla_connect::home::Home;
+use ottla_connect::install::Source;
+use ottla_connect::java::{self, JavaError};
+use ottla_connect::java_command::JavaSetup;
+use ottla_connect_core::Plugins;
+use ottla_connect_core::transforms::{PREDICATE_NAMES, TRANSFORM_NAMES};
+use ottla_connect_formats::REGISTRY_CONVERTERS;
+use ottla_connectors::CONNECTORS;
+
+pub(crate) use self::plugins::similar_connector;
+pub(crate) use self::scripts::{DISTRIBUTED, MIRROR_MAKER, PLUGIN_PATH, STANDALONE};
+use crate::frame::{Arguments, BOOTSTRAP_SERVER, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool};
+use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, OVERRIDE};
+
+/// What runs without Java.
+pub(crate) const PLUGINS: Plugins = Plugins {
+    connectors: CONNECTORS,
+    converters: REGISTRY_CONVERTERS,
+    transforms: TRANSFORM_NAMES,
+    predicates: PREDICATE_NAMES,
+};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "connect",
+    script: None,
+    summary: "Install and run connectors.",
+    description: "USAGE: ottla connect [worker.properties [connector.properties…]] | --distributed worker.properties | \
+                  install NAME|GROUP:ARTIFACT:VERSION|DIR… | list | remove NAME… | download DIR [NAME…]",
+    syntax: Syntax::Options(&[
+        BOOTSTRAP_SERVER,
+        PORT,
+        JAVA,
+        BUILT_IN,
+        DISTRIBUTED_FILE,
+        HEAP,
+        OVERRIDE,
+        FROM,
+        DIRECTORY,
+        TIMEOUT,
+        LOG_FORMAT,
+        LOG_LEVEL,
+    ]),
+    run: Run::Service(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+const PORT: OptionSpec =
+    OptionSpec::value("port", "port", "The port of the worker's REST API.").with_default("8083").integer();
+const JAVA: OptionSpec =
+    OptionSpec::flag("java", "Run Apache Kafka's worker. This is the default if Java is installed.");
+const BUILT_IN: OptionSpec = OptionSpec::flag(
+    "built-in",
+    "Run the worker for built-in connectors, which nodes also have. This is the default if Java is missing.",
+);
+const DISTRIBUTED_FILE: OptionSpec = OptionSpec::value(
+    "distributed",
+    "file",
+    "The properties of a distributed worker, which stores its connectors in Kafka and shares them with the workers of its group.",
+);
+const HEAP: OptionSpec =
+    OptionSpec::value("heap", "MiB", "Java's heap size; 256 unless KAFKA_HEAP_OPTS says otherwise.")
+        .integer();
+const FROM: OptionSpec =
+    OptionSpec::value("from", "directory", "The files of `download`, for a machine without network access.");
+const DIRECTORY: OptionSpec = OptionSpec::value(
+    "dir",
+    "directory",
+    "The installation of the worker and its connectors; by default ottla/connect below XDG_DATA_HOME or ~/.local/share.",
+);
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let home = home(arguments, console)?;
+    let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
+    match (arguments.value(&DISTRIBUTED_FILE)?, &*words) {
+        (Some(file), []) => {
+            worker::run_file(arguments, console, &home, Program::Distributed, file, &[]).await
+        }
+        (Some(_), _) => Err(Stop::Usage(TOOL.description.to_owned())),
+        (None, []) if is_built_in(arguments, console) => built_in::run(arguments, console, home).await,
+        (None, []) => worker::run_local(arguments, console, &home).await,
+        (None, ["list"]) => plugins::list(console, &home),
+        (None, ["install", names @ ..]) if !names.is_empty() => {
+            plugins::install(arguments, console, &home, names)
+        }
+        (None, ["remove", names @ ..]) if !names.is_empty() => plugins::remove(console, &home, names),
+        (None, ["download", folder, names @ ..]) => plugins::download(console, folder, names),
+        (None, ["install" | "remove" | "download"]) => Err(Stop::Usage(TOOL.description.to_owned())),
+        (None, [file, ..]) => {
+            let connectors = &arguments.words()[1..];
+            worker::run_file(arguments, console, &home, Program::Standalone, file, connectors).await
+        }
+    }
+}
+
+/// Which worker runs without a properties file. If Java is missing, only one of them can.
+fn is_built_in(arguments: &Arguments, console: &Console<'_>) -> bool {
+    let lacks_java = || {
+        let found = java::find(console.variable("JAVA_HOME").as_deref());
+        matches!(found, Err(JavaError::Missing))
+    };
+    arguments.has(&BUILT_IN) || (!arguments.has(&JAVA) && lacks_java())
+}
+
+/// How the worker of a node starts Apache's beside it; none if the user has no home folder.
+pub(crate) fn java_setup(console: &Console<'_>) -> Option<JavaSetup> {
+    JavaSetup::of_user(|name| console.variable(name), console.binary()?.to_owned())
+}
+
+fn home(arguments: &Arguments, console: &Console<'_>) -> anyhow::Result<Home> {
+    if let Some(directory) = arguments.value(&DIRECTORY)? {
+        let path = absolute(directory).with_context(|| format!("--dir: invalid path {directory:?}"))?;
+        return Ok(Home::new(path));
+    }
+    let (data, home) = (console.variable("XDG_DATA_HOME"), console.variable("HOME"));
+    Home::of_user(data.as_deref(), home.as_deref())
+        .ok_or_else(|| anyhow!("the variable HOME is missing; name a folder for connectors with --dir"))
+}
+
+fn source(arguments: &Arguments) -> Result<Source<'_>, Stop> {
+    Ok(arguments.value(&FROM)?.map_or(Source::Maven, |folder| Source::Folder(Path::new(folder))))
+}

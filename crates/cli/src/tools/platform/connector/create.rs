@@ -1,0 +1,260 @@
+//! `connector create` and `validate`.
+
+use std::path::Path;
+
+use anyhow::anyhow;
+use ottla_client::admin::DescribeClusterOptions;
+use ottla_connect::cause::refusal;
+use ottla_connect::connector_config::ConnectorConfig;
+use ottla_connect::rest::{RestError, escape};
+use ottla_connect::worker_variables::{KnownVariables, PROBE};
+use serde_json::{Value, json};
+
+use super::advice::{first_problem, has_failed, misspelt, unreadable_decimals};
+use super::file::read;
+use super::{WITH_SCHEMAS, Worker, failed, show};
+use crate::frame::{Arguments, BOOTSTRAP_SERVER, Console, Stop};
+use crate::tools::platform::connect::similar_connector;
+
+/// Part of the worker's error if a connector has checked only some of its settings, in place of the actual errors.
+/// Debezium's connectors for MySQL and `MariaDB` do this.
+const HIDDEN_ERRORS: &str = "ConfigValueInfo.errors()";
+
+pub(super) async fn create(
+    worker: &Worker,
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+    words: &[&str],
+) -> Result<(), Stop> {
+    let config = complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?).await?;
+    // If this request fails, the next one says why.
+    let found = checked(worker, &config).await.unwrap_or_default();
+    let name = &config.name;
+    if let Some(cause) = found["refusal"].as_str() {
+        return Err(Stop::Message(format!("{name} was not created: {cause}")));
+    }
+    let body = json!({ "name": name, "config": config.settings });
+    match worker.rest.request("POST", "/connectors", Some(&body), worker.wait).await {
+        Err(RestError::Refused { message, .. }) if message.contains(HIDDEN_ERRORS) => {
+            return Err(Stop::Message(refusal(&errors(&found).join("\n"))));
+        }
+        answer => answer.map_err(|error| with_similar_class(failed(error), &config))?,
+    };
+    writeln!(console.out(), "{name}: created. Check it with: ottla connector status {name}")?;
+    if let Some(hint) = unreadable_decimals(&config) {
+        writeln!(console.out(), "{hint}")?;
+    }
+    console.flush()?;
+    let shown = warn(&config, &found);
+    let problem = first_problem(worker, &config).await;
+    // The connector exists now, so a failure of this request does not matter.
+    let status =
+        worker.ask("GET", &format!("/connectors/{}/status", escape(name)), None).await.unwrap_or_default();
+    for warning in show::warnings(&status).filter(|warning| !shown.iter().any(|shown| shown == warning)) {
+        tracing::warn!("{name}: {warning}");
+    }
+    match problem {
+        Some(cause) if has_failed(&status) => {
+            return Err(Stop::Message(format!("{name} has failed: {cause}")));
+        }
+        Some(advice) => tracing::warn!("{name}: {advice}"),
+        None => {}
+    }
+    Ok(())
+}
+
+/// Has the worker check a configuration, without creating the connector.
+pub(super) async fn validate(
+    worker: &Worker,
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+    words: &[&str],
+) -> Result<(), Stop> {
+    let config = complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?).await?;
+    let found = checked(worker, &config).await.map_err(|error| with_similar_class(error, &config))?;
+    let warnings = warn(&config, &found);
+    let errors = found["refusal"].as_str().map_or_else(|| errors(&found), |cause| vec![cause.to_owned()]);
+    if errors.is_empty() {
+        let but = if warnings.is_empty() { "" } else { ", with warnings" };
+        writeln!(console.out(), "{}: valid{but}", config.name)?;
+        return Ok(());
+    }
+    writeln!(console.out(), "{}", refusal(&errors.join("\n")))?;
+    Err(Stop::Status(1))
+}
+
+/// Prints and returns the warnings of a validation.
+fn warn(config: &ConnectorConfig, found: &Value) -> Vec<String> {
+    let of_worker = found["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let mut warnings = misspelt(&config.settings, found);
+    warnings.extend(of_worker.map(str::to_owned));
+    for warning in &warnings {
+        tracing::warn!("{}: {warning}", config.name);
+    }
+    warnings
+}
+
+/// A worker takes each class that it does not know for one of Java.
+fn with_similar_class(error: Stop, config: &ConnectorConfig) -> Stop {
+    let class = config.class().unwrap_or_default();
+    match (error, similar_connector(class)) {
+        (Stop::Message(message), Some(similar)) if message.contains(class) => Stop::Message(format!(
+            "there is no connector {class}; did you mean {similar}?\nOtherwise: {message}"
+        )),
+        (error, _) => error,
+    }
+}
+
+/// Adds the default settings of the connector, as far as the worker supports them.
+async fn complete(
+    worker: &Worker,
+    arguments: &Arguments,
+    mut config: ConnectorConfig,
+) -> Result<ConnectorConfig, Stop> {
+    let is_ours = worker.ask("GET", "/", None).await?["commit"] == "ottla";
+    if is_ours {
+        config.complete(KnownVariables { servers: true, decimal_format: true }, "");
+        add_dead_letters(&mut config);
+        return Ok(config);
+    }
+    if !config.depends_on_worker() {
+        config.complete(KnownVariables { servers: true, decimal_format: true }, "");
+        return Ok(config);
+    }
+    // A worker replaces variables in all settings and returns the `name`, which shows what it supports.
+    let class = config.class().unwrap_or_default();
+    let probe = json!({ "connector.class": class, "name": PROBE });
+    let found = worker.ask("PUT", &validation(class), Some(&probe)).await?;
+    let values = found["configs"].as_array().into_iter().flatten().map(|config| &config["value"]);
+    let name = values.into_iter().find(|value| value["name"] == "name");
+    let known = KnownVariables::of_probe(name.and_then(|name| name["value"].as_str()).unwrap_or(PROBE));
+    let servers = if known.servers { String::new() } else { servers(worker, arguments).await? };
+    config.complete(known, &servers);
+    Ok(config)
+}
+
+/// Has a sink go on after records that it cannot write, and keep them in a topic, unless the user has chosen otherwise.
+fn add_dead_letters(config: &mut ConnectorConfig) {
+    const DEAD_LETTERS: &str = "errors.deadletterqueue.topic.name";
+    let settings = &mut config.settings;
+    let is_sink = settings.contains_key("topics") || settings.contains_key("topics.regex");
+    if is_sink && !settings.contains_key("errors.tolerance") && !settings.contains_key(DEAD_LETTERS) {
+        let topic = format!("{}-dead-letters", config.name);
+        for (key, value) in [
+            ("errors.tolerance", "all"),
+            (DEAD_LETTERS, &*topic),
+            ("errors.deadletterqueue.context.headers.enable", "true"),
+            // The cluster's default.
+            ("errors.deadletterqueue.topic.replication.factor", "-1"),
+        ] {
+            settings.entry(key).or_insert_with(|| value.into());
+        }
+    }
+}
+
+/// The bootstrap servers for a worker that does not provide them: from the command line, or else from the cluster
+/// itself.
+async fn servers(worker: &Worker, arguments: &Arguments) -> Result<String, Stop> {
+    if let Some(servers) = arguments.value(&BOOTSTRAP_SERVER)? {
+        return Ok(servers.to_owned());
+    }
+    let wanted = worker.ask("GET", "/", None).await?;
+    let found = match arguments.admin().await {
+        Ok(admin) => admin.describe_cluster(DescribeClusterOptions::default()).await.ok(),
+        Err(_) => None,
+    };
+    let found = found.filter(|cluster| cluster.cluster_id.as_deref() == wanted["kafka_cluster_id"].as_str());
+    let Some(cluster) = found else {
+        let host = worker.rest.host();
+        return Err(Stop::Message(format!(
+            "this connector keeps the history of tables in Kafka, and the worker at {host} does not tell where its nodes are; name \
+             them with --bootstrap-server HOST:PORT"
+        )));
+    };
+    let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.address.to_string()).collect();
+    Ok(addresses.join(","))
+}
+
+fn validation(class: &str) -> String {
+    format!("/connector-plugins/{}/config/validate", escape(class))
+}
+
+/// The result of the worker's validation, setting by setting.
+async fn checked(worker: &Worker, config: &ConnectorConfig) -> Result<Value, Stop> {
+    let mut settings = config.settings.clone();
+    settings.insert("name".to_owned(), config.name.clone().into());
+    let target = validation(config.class().unwrap_or_default());
+    worker.ask("PUT", &target, Some(&Value::Object(settings))).await
+}
+
+/// The errors in a validation, each with the setting's name before it.
+fn errors(found: &Value) -> Vec<String> {
+    let values = found["configs"].as_array().into_iter().flatten().map(|config| &config["value"]);
+    let mut errors = Vec::new();
+    for value in values {
+        let key = value["name"].as_str().unwrap_or_default();
+        let said = value["errors"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        errors.extend(said.map(|error| format!("{key}: {}", error.trim())));
+    }
+    // Debezium repeats some errors.
+    errors.dedup();
+    errors
+}
+
+/// Parses `[NAME] CONNECTOR|CLASS|FILE [KEY=VALUE…]`. The name can be left out if the file has it.
+fn configuration(words: &[&str], with_schemas: bool) -> anyhow::Result<ConnectorConfig> {
+    let is_file = |word: &str| !word.contains('=') && Path::new(word).is_file();
+    let (mut config, settings) = match words {
+        [file, settings @ ..] if is_file(file) => (read(file)?, settings),
+        [name, file, settings @ ..] if is_file(file) => (read(file)?.with_name(name), settings),
+        [name, kind, settings @ ..] if !kind.contains('=') => {
+            (ConnectorConfig::of_kind(name, kind), settings)
+        }
+        [name, settings @ ..] => (ConnectorConfig::default().with_name(name), settings),
+        [] => return Err(anyhow!("a name is missing")),
+    };
+    settings.iter().try_for_each(|word| config.add(word))?;
+    if with_schemas {
+        config.add_schemas();
+    }
+    config.check()?;
+    Ok(config)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn sink_keeps_records_that_it_cannot_write() {
+        let of = |words: &[&str]| {
+            let mut config = configuration(words, false).unwrap();
+            add_dead_letters(&mut config);
+            let setting = |key: &str| config.settings.get(key).and_then(Value::as_str).map(str::to_owned);
+            (setting("errors.tolerance"), setting("errors.deadletterqueue.topic.name"))
+        };
+        let added = (Some("all".to_owned()), Some("a-dead-letters".to_owned()));
+        assert_eq!(of(&["a", "FileStreamSink", "topics=x"]), added);
+        let chosen = of(&["a", "FileStreamSink", "topics=x", "errors.tolerance=none"]);
+        assert_eq!(chosen, (Some("none".to_owned()), None));
+        assert_eq!(of(&["a", "FileStreamSource", "topic=x"]), (None, None));
+    }
+
+    #[test]
+    fn connector_by_name_class_or_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("sink.properties");
+        fs::write(&file, "name=files\nconnector.class=FileStreamSink\ntopics=a\n").unwrap();
+        let file = file.to_str().unwrap();
+        let of =
+            |words: &[&str]| configuration(words, false).map(|config| (config.name.clone(), config.settings));
+        let (name, settings) = of(&[file, "topics=b"]).unwrap();
+        assert_eq!((&*name, &settings["topics"]), ("files", &json!("b")));
+        assert_eq!(of(&["other", file]).unwrap().0, "other");
+        assert_eq!(of(&["x", "FileStreamSink", "file=/a"]).unwrap().1["connector.class"], "FileStreamSink");
+        assert_eq!(of(&["x", "connector.class=FileStreamSink"]).unwrap().0, "x");
+        assert!(of(&["x"]).unwrap_err().to_string().starts_with("connector.class is missing"));
+    }
+}

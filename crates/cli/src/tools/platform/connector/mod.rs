@@ -1,0 +1,156 @@
+//! `connector`: controls the connectors of any Connect worker through its REST API.
+
+mod advice;
+mod create;
+mod file;
+mod show;
+mod snapshot;
+
+use std::time::Duration;
+
+use ottla_connect::cause::refusal;
+use ottla_connect::replication_slot::ReplicationSlot;
+use ottla_connect::rest::{Rest, RestError, escape};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+pub(crate) use self::file::read as read_connector;
+pub(crate) use self::show::retained_logs;
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool,
+};
+use crate::times::parse_duration;
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "connector",
+    script: None,
+    summary: "Create and control connectors.",
+    description: "USAGE: ottla connector create NAME CONNECTOR|CLASS|FILE [KEY=VALUE…] | validate (as create) | list | \
+                  status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings NAME | snapshot NAME TABLE…",
+    syntax: Syntax::Options(&[WORKER, WITH_SCHEMAS, BOOTSTRAP_SERVER, COMMAND_CONFIG, TRACE, DROP, TIMEOUT]),
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+const WORKER: OptionSpec = OptionSpec::value("worker", "url", "The REST API of a Connect worker.")
+    .with_default("http://127.0.0.1:8083");
+const WITH_SCHEMAS: OptionSpec = OptionSpec::flag(
+    "with-schemas",
+    "With create: records include their schemas, which sinks such as jdbc need.",
+);
+const TRACE: OptionSpec =
+    OptionSpec::flag("trace", "With status: show the whole stack trace of a failure, not only its cause.");
+
+const DROP: OptionSpec = OptionSpec::flag(
+    "drop",
+    "With delete: also remove the connector's offsets, and its replication slot and publication in the database.",
+);
+
+/// A worker's REST API, and how long to wait for a worker that is starting.
+struct Worker {
+    rest: Rest,
+    wait: Duration,
+}
+
+impl Worker {
+    async fn ask(&self, method: &str, target: &str, body: Option<&Value>) -> Result<Value, Stop> {
+        self.rest.request(method, target, body, self.wait).await.map_err(failed)
+    }
+}
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let rest = Rest::new(arguments.value(&WORKER)?.unwrap_or_default());
+    let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
+    let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
+    let worker = Worker { rest, wait: wait.ok_or_else(wrong)? };
+    let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
+    match words[..] {
+        ["create", ref words @ ..] if !words.is_empty() => {
+            create::create(&worker, arguments, console, words).await
+        }
+        ["validate", ref words @ ..] if !words.is_empty() => {
+            create::validate(&worker, arguments, console, words).await
+        }
+        ["list"] => show::list(&worker, console).await,
+        ["status", name] => show::status(&worker, console, name, arguments).await,
+        ["snapshot", name, ref tables @ ..] if !tables.is_empty() => {
+            snapshot::snapshot(&worker, arguments, console, name, tables).await
+        }
+        ["offsets", name] => show::offsets(&worker, console, name).await,
+        ["delete", name] if arguments.has(&DROP) => delete_and_drop(&worker, console, name).await,
+        [verb, name] => {
+            let Some((method, path, done)) = request(verb) else {
+                return Err(Stop::Usage(TOOL.description.to_owned()));
+            };
+            let target = format!("/connectors/{}", escape(name));
+            let slot = match verb {
+                "delete" | "stop" | "pause" => {
+                    ReplicationSlot::of(&worker.ask("GET", &format!("{target}/config"), None).await?)
+                }
+                _ => None,
+            };
+            worker.ask(method, &format!("{target}{path}"), None).await?;
+            writeln!(console.out(), "{name}: {done}")?;
+            if let Some(slot) = slot {
+                let hint = if verb == "delete" { slot.after_deletion() } else { slot.while_stopped() };
+                writeln!(console.out(), "{hint}")?;
+            }
+            Ok(())
+        }
+        _ => Err(Stop::Usage(TOOL.description.to_owned())),
+    }
+}
+
+/// Deletes the connector last: until then the command can be repeated, since the worker has the connector's settings.
+async fn delete_and_drop(worker: &Worker, console: &mut Console<'_>, name: &str) -> Result<(), Stop> {
+    let target = format!("/connectors/{}", escape(name));
+    if worker.ask("GET", "/", None).await?["commit"] != "ottla" {
+        return Err(Stop::Message(
+            "--drop needs Ottla's own worker; delete the connector without it".to_owned(),
+        ));
+    }
+    worker.ask("PUT", &format!("{target}/stop"), None).await?;
+    let deadline = Instant::now() + worker.wait;
+    // The leader of the workers takes the tasks away.
+    while worker.ask("GET", &format!("{target}/tasks"), None).await?.get(0).is_some()
+        && Instant::now() < deadline
+    {
+        sleep(Duration::from_millis(100)).await;
+    }
+    let dropped = worker.ask("DELETE", &format!("{target}/resources"), None).await?;
+    for message in dropped["messages"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        writeln!(console.out(), "{message}")?;
+    }
+    worker.ask("DELETE", &format!("{target}/offsets"), None).await?;
+    let is_source = worker.ask("GET", &target, None).await?["type"] == "source";
+    worker.ask("DELETE", &target, None).await?;
+    writeln!(console.out(), "{name}: deleted, with its offsets")?;
+    if is_source {
+        let advice = "A new connector has no events for rows that are deleted until it starts: before it writes to the same topics, \
+                      delete them, and empty their copies.";
+        writeln!(console.out(), "Its topics stay. {advice}")?;
+    }
+    Ok(())
+}
+
+/// The HTTP method, path and final message of a command that needs only a connector's name.
+fn request(verb: &str) -> Option<(&'static str, &'static str, &'static str)> {
+    Some(match verb {
+        "restart" => ("POST", "/restart?includeTasks=true", "restarted"),
+        "pause" => ("PUT", "/pause", "paused"),
+        "resume" => ("PUT", "/resume", "resumed"),
+        "stop" => ("PUT", "/stop", "stopped"),
+        "delete" => ("DELETE", "", "deleted"),
+        "reset-offsets" => ("DELETE", "/offsets", "begins anew when it is resumed"),
+        "clear-warnings" => ("DELETE", "/warnings", "warnings of past events are cleared"),
+        _ => return None,
+    })
+}
+
+fn failed(error: RestError) -> Stop {
+    Stop::Message(match &error {
+        RestError::Unreachable { .. } => format!(
+            "{error}\nRun ottla in another terminal to start one, or name another with --worker. --timeout 30s waits longer."
+        ),
+        RestError::Refused { message, .. } => refusal(message),
+    })
+}

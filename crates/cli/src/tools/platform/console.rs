@@ -1,0 +1,108 @@
+//! `console`: serves the console for any Kafka cluster, as a process of its own.
+
+use anyhow::{Context, anyhow};
+use ottla_console::server::{ClusterConfig, Listener, Masks, Roles, ServerConfig, SignIn};
+use tokio::runtime::Builder;
+
+use super::console_clusters::{host_of, read_clusters};
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Stop, StopSignals, Syntax, Tool,
+};
+use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "console",
+    script: None,
+    summary: "Show a cluster in the browser.",
+    description: "Serves a web page for a cluster's topics, messages, groups, schemas, connectors and SQL. A node that was started with ottla alone includes it.",
+    syntax: Syntax::Operands {
+        operands: &[],
+        options: &[
+            LISTEN,
+            REGISTRY,
+            SQL,
+            WORKER,
+            CLUSTER,
+            ALLOW_EVERYONE,
+            ALLOW_HOSTS,
+            BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
+            LOG_FORMAT,
+            LOG_LEVEL,
+        ],
+        examples: &[
+            ("ottla console -b kafka-1:9092", "A page for this broker's cluster, at http://127.0.0.1:8080."),
+            (
+                "ottla console --command-config client.properties --registry http://localhost:8081",
+                "With a login, and with schemas.",
+            ),
+            (
+                "ottla console -b kafka-1:9092 --cluster test=test.properties",
+                "With a second cluster, whose file has bootstrap.servers.",
+            ),
+        ],
+    },
+    run: Run::Plain(run),
+};
+
+const LISTEN: OptionSpec = OptionSpec::value("listen", "HOST:PORT", "The address of the page.")
+    .with_default("127.0.0.1:8080")
+    .short('l');
+const REGISTRY: OptionSpec = OptionSpec::value("registry", "URL", "The cluster's schema registry.");
+const SQL: OptionSpec = OptionSpec::value("sql", "HOST:PORT", "A server for streaming SQL.");
+const WORKER: OptionSpec = OptionSpec::value("worker", "HOST:PORT", "A Connect worker, for its connectors.");
+const CLUSTER: OptionSpec = OptionSpec::value(
+    "cluster",
+    "NAME=FILE",
+    "Another cluster for the page, with a file of client properties. Its schema.registry.url, ottla.console.connect and ottla.console.sql are optional. Repeat it for more clusters.",
+)
+.repeated();
+const ALLOW_HOSTS: OptionSpec = OptionSpec::value(
+    "allow-hosts",
+    "NAMES",
+    "Public names by which browsers may open the page, such as kafka.example or *.corp.example, separated by commas.",
+);
+const ALLOW_EVERYONE: OptionSpec = OptionSpec::flag(
+    "allow-everyone",
+    "Allow other machines to use the page without sign-in. Their users have the rights of the console's own login.",
+);
+
+fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    LogOptions::new(arguments, console)?.with_default_level("warn").install(console)?;
+    let mut settings = arguments.client_properties()?;
+    let bootstrap_servers = settings.remove("bootstrap.servers").unwrap_or_default();
+    let host = |option: &OptionSpec| {
+        let text = arguments.value(option)?;
+        Ok::<_, Stop>(text.map(host_of))
+    };
+    let config = ServerConfig {
+        cluster: ClusterConfig { bootstrap_servers, settings: settings.into_iter().collect() },
+        sign_in: SignIn::None,
+        schema_registry: arguments.value(&REGISTRY)?.map(str::to_owned),
+        sql: host(&SQL)?,
+        connect: host(&WORKER)?,
+        tls: None,
+        roles: Roles::default(),
+        masks: Masks::default(),
+        node: None,
+        others: read_clusters(arguments.values(&CLUSTER).into_iter(), '=').context("--cluster")?,
+    };
+    let address = arguments.value(&LISTEN)?.unwrap_or_default();
+    let mut listener =
+        Listener::bind(address).with_context(|| format!("cannot listen on {address} (--listen)"))?;
+    listener.allow_hosts(arguments.value(&ALLOW_HOSTS)?.unwrap_or_default());
+    let bound = listener.address();
+    if !bound.ip().is_loopback() && !arguments.has(&ALLOW_EVERYONE) {
+        let problem = "--listen: other machines can connect to this address, and it has no sign-in; --allow-everyone permits that";
+        return Err(anyhow!(problem).into());
+    }
+    let runtime = Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.context("cannot start the runtime that waits for signals")?;
+    let mut signals = runtime.block_on(async { StopSignals::listen() })?;
+    let server = listener.serve(config).context("cannot start the console")?;
+    writeln!(console.out(), "The console is at http://{bound}")?;
+    console.flush()?;
+    runtime.block_on(signals.next());
+    drop(server);
+    Ok(())
+}

@@ -1,0 +1,214 @@
+//! `mirror`: lets this cluster follow another one with the same offsets, and take its place.
+
+mod cluster;
+mod cut;
+mod offsets;
+mod promote;
+mod records;
+mod start;
+mod status;
+mod users;
+
+use anyhow::{Context, anyhow};
+use ottla_mirror::messages::{Action, MirrorRequest, SourceTopic};
+use ottla_mirror::{Phase, check_name};
+
+use crate::config_units::without_unit;
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
+    Tool,
+};
+use cluster::Mirror;
+
+const TOPICS: OptionSpec =
+    OptionSpec::value("topics", "REGEX", "With start and promote: only the topics whose whole name matches.");
+const YES: OptionSpec = OptionSpec::flag("yes", "Do not ask.").short('y');
+
+/// The options that only some commands take.
+const OPTIONS_OF_COMMANDS: [(&OptionSpec, &[&str]); 12] = [
+    (&start::FROM, &["start"]),
+    (&start::FROM_CONFIG, &["start"]),
+    (&TOPICS, &["start", "promote"]),
+    (&start::EXCLUDE, &["start"]),
+    (&start::GROUPS, &["start"]),
+    (&start::WITHOUT, &["start"]),
+    (&start::THROTTLE, &["start"]),
+    (&users::USERS, &["start"]),
+    (&status::JSON, &["status"]),
+    (&promote::NOW, &["promote"]),
+    (&promote::WAIT, &["promote"]),
+    (&cut::SAVE_TO, &["accept-cut"]),
+];
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "mirror",
+    script: None,
+    summary: "Follow another cluster with the same offsets, and take its place.",
+    description: "Lets this cluster follow any Kafka cluster, the source. Topics arrive with the same offsets, with their configurations, ACLs and the committed offsets of groups, and are read-only here. start says what it will copy, and begins; for a mirror that exists it replaces the settings. status shows the lag, and what waits for a decision. promote waits until the source is quiet and all is copied, and opens the topics. pause, resume and throttle control the copy. If the source has lost records, accept-cut saves them to files and removes them here, and copy-anew deletes a topic here to copy it again.",
+    syntax: Syntax::Operands {
+        operands: &[
+            Operand {
+                choices: &[
+                    "start",
+                    "status",
+                    "promote",
+                    "pause",
+                    "resume",
+                    "throttle",
+                    "accept-cut",
+                    "copy-anew",
+                ],
+                ..Operand::required("COMMAND")
+            },
+            Operand::optional("NAME"),
+            Operand::optional("TOPIC_OR_BYTES"),
+        ],
+        options: &[
+            start::FROM,
+            start::FROM_CONFIG,
+            TOPICS,
+            start::EXCLUDE,
+            start::GROUPS,
+            start::WITHOUT,
+            start::THROTTLE,
+            users::USERS,
+            status::JSON,
+            promote::NOW,
+            promote::WAIT,
+            cut::SAVE_TO,
+            YES,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
+        examples: &[
+            ("ottla mirror start old --from old:9092", "This cluster follows all topics of old:9092."),
+            ("ottla mirror status", "The lag of each topic."),
+            ("ottla mirror throttle old 50MiB", "Each broker copies at most 50 MiB a second."),
+            (
+                "ottla mirror promote old",
+                "After the producers have stopped or moved: the topics take writes.",
+            ),
+            ("ottla mirror promote old --now", "The same without waiting, for a source that is gone."),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
+    let Some((&command, operands)) = words.split_first() else {
+        return Err(Stop::Usage("A command is missing.".to_owned()));
+    };
+    // An option without effect could promote or copy more than the user meant.
+    if let Some((option, commands)) =
+        OPTIONS_OF_COMMANDS.iter().find(|(option, of)| arguments.has(option) && !of.contains(&command))
+    {
+        return Err(Stop::Usage(format!(
+            "--{} is for {}, not for {command}.",
+            option.name,
+            commands.join(" and ")
+        )));
+    }
+    let (name, third) = match (command, operands) {
+        ("status", []) => return status::show(arguments, None, console).await,
+        (_, []) => return Err(Stop::Usage(format!("{command} needs the name of the mirror, such as old."))),
+        (_, [name]) => (*name, None),
+        (_, [name, third, ..]) => (*name, Some(*third)),
+    };
+    check_name(name).map_err(Stop::Usage)?;
+    match (command, third) {
+        ("start", None) => start::start(arguments, name, console).await,
+        ("status", None) => status::show(arguments, Some(name), console).await,
+        ("promote", None) => promote::promote(arguments, name, console).await,
+        ("pause", None) => pause(arguments, name, console).await,
+        ("resume", None) => resume(arguments, name, console).await,
+        ("throttle", Some(bytes)) => throttle(arguments, name, bytes_per_second(bytes)?, console).await,
+        ("throttle", None) => Err(Stop::Usage(
+            "throttle needs the bytes per second, such as 50MiB, or 0 for no limit.".to_owned(),
+        )),
+        ("accept-cut", topic) => cut::accept(arguments, name, topic, console).await,
+        ("copy-anew", Some(topic)) => copy_anew(arguments, name, topic, console).await,
+        ("copy-anew", None) => Err(Stop::Usage("copy-anew needs a topic.".to_owned())),
+        _ => Err(Stop::Usage(format!("{command} takes only the name of the mirror."))),
+    }
+}
+
+async fn pause(arguments: &Arguments, name: &str, console: &mut Console<'_>) -> Result<(), Stop> {
+    Mirror::open(arguments, name).await?.command(Action::Pause, Vec::new()).await?;
+    Ok(writeln!(console.out(), "The mirror {name} is paused. Its topics stay read-only.")?)
+}
+
+/// Also lets topics follow again whose promotion has not come to the transactions.
+async fn resume(arguments: &Arguments, name: &str, console: &mut Console<'_>) -> Result<(), Stop> {
+    let mirror = Mirror::open(arguments, name).await?;
+    mirror.command(Action::Resume, mirror.overview().await?.topics_in(Phase::Stopped)).await?;
+    Ok(writeln!(console.out(), "The mirror {name} copies again.")?)
+}
+
+async fn throttle(
+    arguments: &Arguments,
+    name: &str,
+    bytes_per_second: i64,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let request = MirrorRequest { bytes_per_second, ..MirrorRequest::new(Action::Throttle, name) };
+    Mirror::open(arguments, name).await?.send(&request).await?;
+    Ok(writeln!(console.out(), "The mirror {name} copies {}.", status::speed(bytes_per_second))?)
+}
+
+async fn copy_anew(
+    arguments: &Arguments,
+    name: &str,
+    topic: &str,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let mirror = Mirror::open(arguments, name).await?;
+    let source = mirror.overview().await?.source;
+    confirm(
+        arguments,
+        console,
+        &format!("Delete {topic} here with its records, and copy it again from {source}?"),
+    )?;
+    mirror
+        .command(Action::CopyAnew, vec![SourceTopic { name: topic.into(), ..SourceTopic::default() }])
+        .await?;
+    Ok(writeln!(console.out(), "{topic} is copied anew, if the source has it and the mirror selects it.")?)
+}
+
+fn bytes_per_second(text: &str) -> Result<i64, Stop> {
+    let number = without_unit("throttle.bytes", text).ok().and_then(|number| number.trim().parse().ok());
+    let wrong = || {
+        Stop::Usage(format!(
+            "{text} is no number of bytes per second; 50MiB, 500KiB, 1000000 or 0 would be right."
+        ))
+    };
+    number.filter(|number| *number >= 0).ok_or_else(wrong)
+}
+
+/// Asks the user, unless the command line has `--yes`.
+fn confirm(arguments: &Arguments, console: &mut Console<'_>, question: &str) -> Result<(), Stop> {
+    if arguments.has(&YES) {
+        return Ok(());
+    }
+    write!(console.out(), "{question} (y/n) ")?;
+    console.flush()?;
+    let mut answer = String::new();
+    console.take_input().read_line(&mut answer).context("cannot read the answer")?;
+    match answer.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        "" => Err(anyhow!("nothing has changed, since there was no answer; scripts use --yes").into()),
+        _ => Err(anyhow!("nothing has changed").into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn throttle_takes_units() {
+        let parsed = ["50MiB", "1000", "0", "50MB", "-1", "fast"].map(|text| bytes_per_second(text).ok());
+        assert_eq!(parsed, [Some(50 << 20), Some(1000), Some(0), None, None, None]);
+    }
+}

@@ -1,0 +1,12 @@
+//! The services beside Kafka, and the tools that call them.
+
+pub(crate) mod connect;
+pub(crate) mod connector;
+pub(crate) mod console;
+pub(crate) mod console_clusters;
+pub(crate) mod mirror;
+pub(crate) mod registry;
+pub(crate) mod schema;
+pub(crate) mod sql;
+pub(crate) mod standalone;
+pub(crate) mod webhook;

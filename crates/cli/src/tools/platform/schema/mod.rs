@@ -1,0 +1,118 @@
+//! `schema`: lists, shows, checks and registers schemas.
+
+mod files;
+
+use anyhow::{Context, anyhow};
+use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
+use serde_json::Value;
+
+use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool, write_table};
+use crate::schemas::DEFAULT_URL;
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "schema",
+    script: None,
+    summary: "List, show, register and check schemas.",
+    description: "USAGE: ottla schema list [PREFIX] | show SUBJECT [VERSION] | register SUBJECT FILE [--dry-run]",
+    syntax: Syntax::Options(&[REGISTRY, TYPE, REFERENCE, NORMALIZE, DRY_RUN]),
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+const REGISTRY: OptionSpec =
+    OptionSpec::value("registry", "url", "The URL of the schema registry.").with_default(DEFAULT_URL);
+const TYPE: OptionSpec = OptionSpec::value(
+    "type",
+    "AVRO|JSON|PROTOBUF",
+    "The schema type, if the file's extension (.avsc, .json, .proto) does not tell.",
+);
+const REFERENCE: OptionSpec = OptionSpec::value(
+    "reference",
+    "name=subject:version",
+    "A registered schema that the file refers to. Can be repeated.",
+);
+const NORMALIZE: OptionSpec = OptionSpec::flag(
+    "normalize",
+    "Normalize the schema first, so that the order of unordered parts does not matter.",
+);
+const DRY_RUN: OptionSpec = OptionSpec::flag(
+    "dry-run",
+    "Only check whether the schema could be registered; the exit status is 1 if not.",
+);
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let registry = SchemaRegistry::new(arguments.value(&REGISTRY)?.unwrap_or(DEFAULT_URL)).map_err(failed)?;
+    let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
+    match words[..] {
+        ["list"] => list(&registry, "", console).await,
+        ["list", prefix] => list(&registry, prefix, console).await,
+        ["show", subject] => show(&registry, subject, "latest", console).await,
+        ["show", subject, version] => show(&registry, subject, version, console).await,
+        ["register", subject, file] => {
+            let schema = files::read(file, arguments.value(&TYPE)?, &arguments.values(&REFERENCE))?;
+            let normalizes = arguments.has(&NORMALIZE);
+            if arguments.has(&DRY_RUN) {
+                return files::check(&registry, subject, &schema, normalizes, console).await;
+            }
+            let id = registry.id(subject, &schema, true, normalizes).await.map_err(failed)?;
+            writeln!(console.out(), "{subject}: registered with id {id}")?;
+            Ok(())
+        }
+        _ => Err(Stop::Usage(TOOL.description.to_owned())),
+    }
+}
+
+fn failed(error: RegistryError) -> Stop {
+    Stop::Failed(error.into())
+}
+
+async fn list(registry: &SchemaRegistry, prefix: &str, console: &mut Console<'_>) -> Result<(), Stop> {
+    let schemas = registry.request("GET", "/schemas?latestOnly=true", None).await.map_err(failed)?;
+    let text = |schema: &Value, key: &str| match &schema[key] {
+        Value::String(text) => text.clone(),
+        Value::Null => "AVRO".to_owned(),
+        other => other.to_string(),
+    };
+    let mut rows = Vec::new();
+    for schema in schemas.as_array().into_iter().flatten() {
+        let row = ["subject", "version", "id", "schemaType"].map(|key| text(schema, key));
+        if row[0].starts_with(prefix) {
+            rows.push(row.to_vec());
+        }
+    }
+    write_table(console.out(), &["SUBJECT", "VERSION", "ID", "TYPE"], &rows)?;
+    Ok(())
+}
+
+async fn show(
+    registry: &SchemaRegistry,
+    subject: &str,
+    version: &str,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let found = registry.version(subject, version).await.map_err(failed)?;
+    writeln!(
+        console.err()?,
+        "{subject}, version {}, id {}, {}",
+        found.version,
+        found.id,
+        found.schema.schema_type
+    )?;
+    for reference in &found.schema.references {
+        writeln!(
+            console.err()?,
+            "uses {} ({}, version {})",
+            reference.name,
+            reference.subject,
+            reference.version
+        )?;
+    }
+    let text = &found.schema.text;
+    let shown = if found.schema.schema_type == "PROTOBUF" {
+        text.clone()
+    } else {
+        let json: Value = serde_json::from_str(text).with_context(|| anyhow!("the schema is no JSON"))?;
+        serde_json::to_string_pretty(&json).with_context(|| anyhow!("the schema cannot be shown"))?
+    };
+    writeln!(console.out(), "{}", shown.trim_end())?;
+    Ok(())
+}

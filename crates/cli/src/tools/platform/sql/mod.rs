@@ -1,0 +1,104 @@
+//! `sql`: a shell for streaming SQL. `sql-server`: its server for any Kafka cluster, as a process of its own, like
+//! ksqlDB's `ksql-server-start`.
+
+mod prompt;
+mod script;
+
+use anyhow::Context;
+use ottla_sql::server::ServerConfig;
+use ottla_sql::shell::{Session, ShellError};
+
+use self::prompt::{Prompt, is_exit};
+use self::script::{run_input, run_text};
+use super::standalone;
+use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool, read_text};
+use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL};
+
+pub(crate) const SHELL: Tool = Tool {
+    name: "sql",
+    script: None,
+    summary: "Query and transform streams with SQL.",
+    description: "Runs ksqlDB statements. Without -e and -f they come from standard input; each ends with a semicolon.",
+    syntax: Syntax::Operands {
+        operands: &[],
+        options: &[EXECUTE, FILE, SERVER],
+        examples: &[("ottla sql", "A shell."), ("ottla sql -e 'SHOW TOPICS;'", "The topics of the cluster.")],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+pub(crate) const SERVE: Tool = Tool {
+    name: "sql-server",
+    script: None,
+    summary: "Run an SQL server for any Kafka cluster.",
+    description: "USAGE: ottla sql-server ksql-server.properties",
+    syntax: Syntax::Options(&[LOG_FORMAT, LOG_LEVEL]),
+    run: Run::Plain(serve),
+};
+
+const SERVER: OptionSpec = OptionSpec::value("server", "url", "The REST API of an SQL server.")
+    .with_default("http://127.0.0.1:8088");
+const EXECUTE: OptionSpec =
+    OptionSpec::value("execute", "statement", "Run these statements and exit.").short('e');
+const FILE: OptionSpec =
+    OptionSpec::value("file", "file", "Run the statements in a file and exit.").short('f');
+
+/// The width of output whose terminal does not tell its own. A file or pipe has no limit.
+const WIDTH: usize = 120;
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let default = if console.terminals().out { WIDTH } else { usize::MAX };
+    let width = console.variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(default);
+    let mut session = Session::new(arguments.value(&SERVER)?.unwrap_or_default(), width);
+    let text = match (arguments.value(&EXECUTE)?, arguments.value(&FILE)?) {
+        (Some(_), Some(_)) => return Err(Stop::Usage("-e and -f exclude each other".to_owned())),
+        (Some(text), None) => text.to_owned(),
+        (None, Some(file)) => read_text(file).map_err(anyhow::Error::msg)?,
+        (None, None) if console.terminals().input => return run_interactive(&mut session, console).await,
+        (None, None) => return run_input(&mut session, console).await,
+    };
+    run_text(&text, &mut session, console.out()).await
+}
+
+fn failed(error: ShellError) -> Stop {
+    match error {
+        ShellError::Output(error) => Stop::Output(error),
+        ShellError::Unreachable { .. } => Stop::Message(format!(
+            "{error}\nA node started with ottla alone has one; name another with --server, or run ottla sql-server FILE."
+        )),
+        ShellError::Refused(message) => Stop::Message(message),
+    }
+}
+
+/// Runs the shell at a terminal. A wrong statement does not end it, and Ctrl-C ends only the running query.
+async fn run_interactive(session: &mut Session, console: &mut Console<'_>) -> Result<(), Stop> {
+    let mut prompt = Prompt::new(|name| console.variable(name))?;
+    loop {
+        prompt.set_names(session.names().await);
+        // Blocks the thread, which has nothing else to do.
+        let Some(text) = prompt.read()?.filter(|text| !is_exit(text)) else { break };
+        let result = tokio::select! {
+            result = session.run(&text, console.out()) => result,
+            _ = tokio::signal::ctrl_c() => Ok(()),
+        };
+        if let Err(Stop::Message(message)) = result.map_err(failed) {
+            writeln!(console.err()?, "{message}")?;
+        }
+        console.flush()?;
+    }
+    if let Err(error) = prompt.save() {
+        writeln!(console.err()?, "{error:#}")?;
+    }
+    Ok(())
+}
+
+fn serve(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    standalone::run(&SERVE, "SQL server", arguments, console, |file, entries, listen| {
+        let config = ServerConfig::from_properties(entries.iter().copied());
+        let config = config.with_context(|| format!("{file} is not valid"))?;
+        let listener = listen(&config.listener)?;
+        let server = listener.serve(config).context("cannot start the SQL server")?;
+        let address = server.address();
+        Ok((server, address))
+    })
+}

@@ -1,0 +1,152 @@
+//! `webhook`: creates, shows and tests webhooks. Other services write their events to topics by them, and get the records of topics.
+
+mod create;
+mod options;
+mod outgoing;
+mod secret;
+mod send;
+mod settings_topic;
+mod show;
+mod test;
+mod worker;
+
+use ottla_gateway::webhook::check_name;
+use settings_topic::SettingsTopic;
+use worker::Worker;
+
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, Run, Stop, Syntax, TIMEOUT, Tool,
+};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "webhook",
+    script: None,
+    summary: "Let other services write their events to topics, and send them records.",
+    description: "Creates and shows webhooks. Stripe, GitHub and others send their events to a URL, and a node with a listener for webhooks (ottla.webhook.listener) checks their signatures and writes them to a topic. create asks for the secret, or reads it from standard input. secret changes it, and accepts the old one for another day. test sends a signed event. send lets a Connect worker, such as that of a node with ottla.connect.listener, send the records of a topic to a URL, signed as Standard Webhooks.",
+    syntax: Syntax::Operands {
+        operands: &[
+            Operand {
+                choices: &["create", "send", "list", "show", "test", "secret", "delete"],
+                ..Operand::required("COMMAND")
+            },
+            Operand::optional("NAME"),
+        ],
+        options: &[
+            options::TOPIC,
+            options::PRESET,
+            options::REPLACE,
+            options::SECRET_FILE,
+            options::SECRET_ENV,
+            options::PUBLIC_URL,
+            options::VERIFY_TOKEN,
+            options::KEY,
+            options::ID,
+            options::MAX_BYTES,
+            options::RATE,
+            options::SIGNATURE,
+            options::PREFIX,
+            options::SIGNED,
+            options::HASH,
+            options::ENCODING,
+            options::TIME,
+            options::TOLERANCE,
+            options::BEARER,
+            options::BASIC,
+            options::UNSIGNED,
+            test::TO,
+            send::GIVE_UP,
+            send::FROM_BEGINNING,
+            send::NO_KEY,
+            send::FORMAT,
+            send::REGISTRY,
+            worker::WORKER,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
+        examples: &[
+            ("ottla webhook create stripe --topic payments", "Stripe's events go to the topic payments."),
+            ("ottla webhook create shop --preset shopify --topic orders", "Another name than the sender's."),
+            ("ottla webhook test stripe", "Sends a signed event and shows its record."),
+            ("ottla webhook show stripe", "The last events, and why others were refused."),
+            (
+                "ottla webhook send shop --topic orders --to https://shop.example/hook",
+                "New records of orders go to the shop, which may be slow or away for a day.",
+            ),
+            (
+                "ottla webhook create billing --topic bills --signature header:X-Sign --signed '{header:X-Time}.{body}' --time header:X-Time",
+                "A sender without a preset.",
+            ),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
+    match words[..] {
+        ["list"] => list(arguments, console).await,
+        ["list", _] => Err(Stop::Usage("list takes no name; show does.".to_owned())),
+        [command, name] => {
+            check_name(name).map_err(|error| Stop::Usage(error.to_string()))?;
+            match command {
+                "create" => create::create(arguments, name, console).await,
+                "send" => send::send(arguments, name, console).await,
+                _ => of_existing(arguments, command, name, console).await,
+            }
+        }
+        [command, ..] => Err(Stop::Usage(format!("{command} needs the name of a webhook."))),
+        [] => Err(Stop::Usage("A command is missing.".to_owned())),
+    }
+}
+
+/// Lists the webhooks that receive, then those that send.
+async fn list(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let topics = SettingsTopic::open(arguments).await?;
+    let state = topics.read().await?;
+    let sending = match Worker::find(arguments, &topics.admin).await? {
+        Some(worker) => worker.webhooks().await?,
+        None => Vec::new(),
+    };
+    if state.webhooks.is_empty() && sending.is_empty() {
+        let hint = "There are no webhooks. ottla webhook create stripe --topic payments makes one.";
+        return Ok(writeln!(console.err()?, "{hint}")?);
+    }
+    if !state.webhooks.is_empty() {
+        show::list(&state, console)?;
+    }
+    if !state.webhooks.is_empty() && !sending.is_empty() {
+        writeln!(console.out())?;
+    }
+    if !sending.is_empty() {
+        outgoing::list(&topics, &sending, console).await?;
+    }
+    Ok(())
+}
+
+/// Runs a command for a webhook of either direction.
+async fn of_existing(
+    arguments: &Arguments,
+    command: &str,
+    name: &str,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let topics = SettingsTopic::open(arguments).await?;
+    if !topics.read().await?.webhooks.contains_key(name)
+        && let Some(worker) = Worker::find(arguments, &topics.admin).await?
+        && let Some(webhook) = worker.webhooks().await?.into_iter().find(|webhook| webhook.name == name)
+    {
+        return match command {
+            "secret" => send::change_secret(arguments, &worker, webhook, console).await,
+            "delete" => outgoing::delete(&worker, &webhook, console).await,
+            "test" => outgoing::test(arguments, &webhook, console).await,
+            _ => outgoing::show(&topics, &webhook, console).await,
+        };
+    }
+    match command {
+        "secret" => create::change_secret(arguments, name, console).await,
+        "delete" => create::delete(arguments, name, console).await,
+        "test" => test::test(arguments, name, console).await,
+        _ => show::show(arguments, name, console).await,
+    }
+}
