@@ -51,7 +51,9 @@ fn integer(number: i64, kind: &Kind) -> Result<Value, DataError> {
 }
 
 /// Converts keys, values or headers.
-pub enum AnyConverter {
+pub struct AnyConverter(Converters);
+
+enum Converters {
     Plain(Box<dyn Converter>),
     /// `StringConverter`, which reads any bytes.
     Text(ConverterWarnings),
@@ -121,18 +123,21 @@ impl AnyConverter {
     ) -> Result<(&'static str, Self), String> {
         match (class, part) {
             (avro::CLASS, Some(part)) => {
-                return Ok((avro::CLASS, Self::Avro(Box::new(RegistryConverter::new(part, setting)?))));
+                return Ok((
+                    avro::CLASS,
+                    Self(Converters::Avro(Box::new(RegistryConverter::new(part, setting)?))),
+                ));
             }
             (protobuf::CLASS, Some(part)) => {
                 return Ok((
                     protobuf::CLASS,
-                    Self::Protobuf(Box::new(RegistryConverter::new(part, setting)?)),
+                    Self(Converters::Protobuf(Box::new(RegistryConverter::new(part, setting)?))),
                 ));
             }
             (json_schema::CLASS, Some(part)) => {
                 return Ok((
                     json_schema::CLASS,
-                    Self::JsonSchema(Box::new(RegistryConverter::new(part, setting)?)),
+                    Self(Converters::JsonSchema(Box::new(RegistryConverter::new(part, setting)?))),
                 ));
             }
             _ => {}
@@ -141,19 +146,19 @@ impl AnyConverter {
         let converter = converter(class, setting).ok_or_else(unknown)?.map_err(|error| error.to_string())?;
         let class = full_class(class).ok_or_else(unknown)?;
         Ok(match class.ends_with(".StringConverter") {
-            true => (class, Self::Text(ConverterWarnings::default())),
-            false => (class, Self::Plain(converter)),
+            true => (class, Self(Converters::Text(ConverterWarnings::default()))),
+            false => (class, Self(Converters::Plain(converter))),
         })
     }
 
     /// Takes the task's warnings.
     pub fn warn_in(&mut self, warnings: ConverterWarnings) {
-        match self {
-            Self::Plain(_) => {}
-            Self::Text(own) => *own = warnings,
-            Self::Avro(converter) => converter.warn_in(warnings),
-            Self::Protobuf(converter) => converter.warn_in(warnings),
-            Self::JsonSchema(converter) => converter.warn_in(warnings),
+        match &mut self.0 {
+            Converters::Plain(_) => {}
+            Converters::Text(own) => *own = warnings,
+            Converters::Avro(converter) => converter.warn_in(warnings),
+            Converters::Protobuf(converter) => converter.warn_in(warnings),
+            Converters::JsonSchema(converter) => converter.warn_in(warnings),
         }
     }
 
@@ -164,12 +169,12 @@ impl AnyConverter {
         value: &SchemaAndValue,
     ) -> Result<Option<Bytes>, ConverterError> {
         let SchemaAndValue { schema, value } = value;
-        match self {
-            Self::Plain(converter) => Ok(converter.write(schema.as_ref(), value)?),
-            Self::Text(_) => Ok(PlainConverter::String.write(schema.as_ref(), value)?),
-            Self::Avro(converter) => converter.write(topic, schema.as_ref(), value).await,
-            Self::Protobuf(converter) => converter.write(topic, schema.as_ref(), value).await,
-            Self::JsonSchema(converter) => converter.write(topic, schema.as_ref(), value).await,
+        match &mut self.0 {
+            Converters::Plain(converter) => Ok(converter.write(schema.as_ref(), value)?),
+            Converters::Text(_) => Ok(PlainConverter::String.write(schema.as_ref(), value)?),
+            Converters::Avro(converter) => converter.write(topic, schema.as_ref(), value).await,
+            Converters::Protobuf(converter) => converter.write(topic, schema.as_ref(), value).await,
+            Converters::JsonSchema(converter) => converter.write(topic, schema.as_ref(), value).await,
         }
     }
 
@@ -180,9 +185,9 @@ impl AnyConverter {
         header: impl Fn(&str) -> Option<&'a [u8]>,
         bytes: Option<&Bytes>,
     ) -> Result<SchemaAndValue, ConverterError> {
-        match self {
-            Self::Plain(converter) => Ok(converter.read(bytes)?),
-            Self::Text(warnings) => {
+        match &mut self.0 {
+            Converters::Plain(converter) => Ok(converter.read(bytes)?),
+            Converters::Text(warnings) => {
                 if bytes.is_some_and(|bytes| str::from_utf8(bytes).is_err()) {
                     warnings.of_topic(topic).add("not-text", |prefix| {
                         format!("bytes that are not UTF-8 become U+FFFD; set {prefix} to the topic's format, or to ByteArrayConverter")
@@ -190,9 +195,9 @@ impl AnyConverter {
                 }
                 Ok(PlainConverter::String.read(bytes)?)
             }
-            Self::Avro(converter) => converter.read(topic, header, bytes).await,
-            Self::Protobuf(converter) => converter.read(topic, header, bytes).await,
-            Self::JsonSchema(converter) => converter.read(topic, header, bytes).await,
+            Converters::Avro(converter) => converter.read(topic, header, bytes).await,
+            Converters::Protobuf(converter) => converter.read(topic, header, bytes).await,
+            Converters::JsonSchema(converter) => converter.read(topic, header, bytes).await,
         }
     }
 }

@@ -8,6 +8,7 @@ use ottla_connect_data::ByteString;
 /// The warnings of a task, for one of its converters.
 #[derive(Debug, Clone, Default)]
 pub struct ConverterWarnings {
+    /// The task's warnings.
     pub warnings: Warnings,
     /// The converter's setting, such as `value.converter`.
     pub prefix: &'static str,

@@ -1,6 +1,6 @@
 //! Dates as Java prints them.
 
-use ottla_java::java_date::{civil_date, day_of, text};
+use ottla_java::date::{civil_date, day_of, text};
 
 #[test]
 fn dates_have_javas_format() {

@@ -1,6 +1,6 @@
 //! Floating-point numbers as Java prints them.
 
-use ottla_java::java_number::{double, float};
+use ottla_java::number::{double, float};
 
 #[test]
 fn numbers_equal_javas() {

@@ -1,6 +1,6 @@
 //! The order of Java's hash maps.
 
-use ottla_java::java_order::{hash_code, sort_as_map};
+use ottla_java::order::{hash_code, sort_as_map};
 
 #[test]
 fn hashes_match_javas() {

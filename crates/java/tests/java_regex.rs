@@ -1,6 +1,6 @@
 //! Regular expressions: the results are those of Java.
 
-use ottla_java::java_regex::{JavaRegex, Replacement, UnknownGroup};
+use ottla_java::regex::{JavaRegex, Replacement, UnknownGroup};
 
 /// The expected results are those of Java's `String.replaceAll`.
 #[track_caller]

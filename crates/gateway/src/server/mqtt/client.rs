@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use ottla_http::server;
+use ottla_http::server as http_server;
 use ottla_http::server::PlaceKey;
 use ottla_mqtt::Message;
 use ottla_mqtt::codec::{Qos, Reason};
