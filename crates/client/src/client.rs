@@ -376,7 +376,7 @@ impl<'a> Attempts<'a> {
 
     async fn wait(&mut self) -> bool {
         self.failures = self.failures.saturating_add(1);
-        let due = Instant::now() + self.backoff.after(self.failures);
+        let due = Instant::now() + self.backoff.jittered(self.failures);
         if self.failures > self.client.config().retries || due >= self.deadline {
             return false;
         }

@@ -7,6 +7,7 @@
 //! Start with [`Disk`]. [`RealDisk`] is the machine's file system; [`MemoryDisk`] is in memory and ends with its process;
 //! [`sim::SimDisk`] is in memory, too, and loses power, fills up and fails on request.
 
+mod backoff;
 mod clock;
 mod disk;
 mod image;
@@ -14,7 +15,8 @@ mod memory;
 mod real;
 pub mod sim;
 
-pub use clock::{Clock, SystemClock};
+pub use backoff::Backoff;
+pub use clock::{Clock, SystemClock, now_ms};
 pub use disk::{DirEntry, Disk, DiskFile, DiskLock, DiskSpace, EntryKind, OpenMode, is_out_of_files};
 pub use memory::MemoryDisk;
 pub use real::RealDisk;

@@ -62,6 +62,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-java",
             "ottla-security",
             "ottla-http",
+            "ottla-io",
         ],
     ),
     (

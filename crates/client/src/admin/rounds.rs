@@ -24,7 +24,7 @@ impl Rounds {
     /// Waits for the backoff; returns false if the time limit is reached.
     pub(super) async fn wait(&mut self) -> bool {
         self.done = self.done.saturating_add(1);
-        let due = Instant::now() + self.backoff.after(self.done);
+        let due = Instant::now() + self.backoff.jittered(self.done);
         if due >= self.deadline || self.done > self.retries {
             return false;
         }

@@ -167,7 +167,7 @@ impl Consumer {
         }
         let config = &self.config.client;
         let backoff = Backoff::new(config.retry_backoff, config.retry_backoff_max);
-        let pause = backoff.after(group.topic_names.failures);
+        let pause = backoff.jittered(group.topic_names.failures);
         let client = self.client.clone();
         self.tasks.spawn(async move {
             sleep(pause).await;

@@ -38,7 +38,7 @@ impl Updater {
             self.wait(last_attempt).await;
             if let Some(last) = last_attempt {
                 let was_quiet = last.elapsed() > self.config.retry_backoff_max;
-                if was_quiet || !self.put_off(last + backoff.after(fruitless.max(1)), goal).await {
+                if was_quiet || !self.put_off(last + backoff.jittered(fruitless.max(1)), goal).await {
                     fruitless = 0;
                 }
             }

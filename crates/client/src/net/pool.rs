@@ -9,8 +9,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use super::addresses::HostAddresses;
-use super::backoff::{Backoff, shuffled};
 use super::transport::Connector;
+use super::{Backoff, shuffled};
 use crate::config::{Address, ClientConfig};
 
 /// What a connection is used for. Nodes respond to the requests of a connection in order, so a slow request would delay all later
@@ -160,7 +160,7 @@ impl Pool {
         *slot.last_failure.lock() = Some(at);
         attempts.failures = attempts.failures.saturating_add(1);
         let backoff = Backoff::new(self.config.reconnect_backoff, self.config.reconnect_backoff_max);
-        attempts.not_before = Some(at + backoff.after(attempts.failures));
+        attempts.not_before = Some(at + backoff.jittered(attempts.failures));
     }
 
     /// Connects to the next IP address of the host.
@@ -172,7 +172,7 @@ impl Pool {
         let config = &*self.config;
         let setup = Backoff::new(config.connection_setup_timeout, config.connection_setup_timeout_max);
         attempts.setup_failures = attempts.setup_failures.saturating_add(1);
-        let limit = setup.after(attempts.setup_failures);
+        let limit = setup.jittered(attempts.setup_failures);
         let connecting = async {
             let target = attempts.addresses.next(&*self.connector, address).await?;
             let stream = self.connector.connect(target, config).await?;

@@ -390,7 +390,7 @@ impl Batches {
         if self.may_retry(position, &verdict, code, now, rules) {
             let batch = &mut self.in_flight[position];
             batch.attempts += 1;
-            batch.retry_at = Some(now + rules.backoff.after(batch.attempts));
+            batch.retry_at = Some(now + rules.backoff.jittered(batch.attempts));
             if let Verdict::Refused { error, .. } = verdict {
                 self.note_refusal(position, error);
             }
