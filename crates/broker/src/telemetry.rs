@@ -28,8 +28,7 @@ struct State {
 
 impl Telemetry {
     pub(crate) fn new(config: &ServerConfig) -> Self {
-        let listeners =
-            [&config.keys.metrics.ottla_metrics_listener, &config.keys.network.ottla_console_listener];
+        let listeners = [&config.keys.metrics.ottla_metrics_listener, &config.keys.platform.console_listener];
         let is_exported = listeners.into_iter().flatten().any(|address| !address.is_empty());
         Self { is_exported, state: Mutex::default() }
     }

@@ -46,8 +46,8 @@ pub use alter::{AlterError, Change, Operation, apply_alter, validate_alter};
 pub use broker::{
     BrokerConfig, CleanerConfig, ConsumerGroupConfig, DelegationTokenConfig, GeneralConfig,
     GroupCoordinatorConfig, KRaftConfig, LogDefaultsConfig, MetadataLogConfig, MetricsConfig, NetworkConfig,
-    OAuthBearerConfig, QuorumConfig, QuotaConfig, RemoteLogConfig, ReplicationConfig, SaslConfig,
-    ShareCoordinatorConfig, ShareGroupConfig, SslConfig, StreamsGroupConfig, ThrottleConfig,
+    OAuthBearerConfig, PlatformConfig, QuorumConfig, QuotaConfig, RemoteLogConfig, ReplicationConfig,
+    SaslConfig, ShareCoordinatorConfig, ShareGroupConfig, SslConfig, StreamsGroupConfig, ThrottleConfig,
     TransactionConfig,
 };
 pub use client_metrics::ClientMetricsConfig;

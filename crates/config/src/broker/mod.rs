@@ -11,6 +11,7 @@ mod metadata_log;
 mod metrics;
 mod network;
 mod oauthbearer;
+mod platform;
 mod quorum;
 mod quota;
 mod remote_log;
@@ -34,6 +35,7 @@ pub use metadata_log::MetadataLogConfig;
 pub use metrics::MetricsConfig;
 pub use network::NetworkConfig;
 pub use oauthbearer::OAuthBearerConfig;
+pub use platform::PlatformConfig;
 pub use quorum::QuorumConfig;
 pub use quota::QuotaConfig;
 pub use remote_log::RemoteLogConfig;
@@ -75,6 +77,8 @@ sections! {
     kraft: KRaftConfig,
     /// Listeners, sockets, limits on connections.
     network: NetworkConfig,
+    /// The services beside Kafka.
+    platform: PlatformConfig,
     /// Threads, limits of requests, plug-ins.
     general: GeneralConfig,
     /// Log directories and defaults of topics.

@@ -12,7 +12,7 @@ impl ServerConfig {
     pub fn http_hosts(&self) -> String {
         let advertised =
             self.listeners.advertised_broker.iter().filter_map(|endpoint| endpoint.host.as_deref());
-        advertised.chain([&*self.keys.network.ottla_http_allow_hosts]).collect::<Vec<_>>().join(",")
+        advertised.chain([&*self.keys.platform.http_allow_hosts]).collect::<Vec<_>>().join(",")
     }
 
     /// Hosts or addresses with their own connection limits, which replace `max.connections.per.ip`. The last entry of a

@@ -30,8 +30,7 @@ pub(super) fn open(
     java: Option<JavaSetup>,
     monitor: &Monitor,
 ) -> Option<WaitingConnect> {
-    let address =
-        config.keys.network.ottla_connect_listener.as_deref().filter(|address| !address.is_empty())?;
+    let address = config.keys.platform.connect_listener.as_deref().filter(|address| !address.is_empty())?;
     let is_controller =
         |listener: &&BoundListener| config.listeners.controller_listener_names.contains(&listener.name);
     let Some(broker) = listeners.iter().find(|listener| !is_controller(listener)) else {
@@ -48,13 +47,13 @@ pub(super) fn open(
     };
     let mut settings = Settings::of_local_worker(&reachable(broker.address).to_string(), 0);
     settings.set("listeners", &format!("http://{}", listener.address()));
-    settings.set("ottla.connect.memory", &config.keys.network.ottla_connect_memory.to_string());
+    settings.set("ottla.connect.memory", &config.keys.platform.connect_memory.to_string());
     if let Some(registry) = registry {
         settings.set_registry(&format!("http://{}", reachable(registry)));
     }
     // Users on this machine reach its other servers without a webhook.
     let is_local = listeners.iter().all(|listener| listener.address.ip().is_loopback());
-    let allows_private = is_local || config.keys.network.ottla_webhook_allow_private;
+    let allows_private = is_local || config.keys.platform.webhook_allow_private;
     settings.set(ALLOW_PRIVATE, &allows_private.to_string());
     let configs_topic = settings.value("config.storage.topic").unwrap_or_default().to_owned();
     let instance = format!("node-{}", config.node_id);
@@ -82,7 +81,7 @@ pub(super) fn open(
 pub(super) fn own_files(config: &ServerConfig, written: &Written) -> Vec<PathBuf> {
     let mut files: Vec<&str> = config.log_dirs.iter().map(String::as_str).collect();
     files.extend([&*config.metadata_log_dir, "/proc"]);
-    files.extend(config.keys.network.ottla_sql_state_dir.as_deref());
+    files.extend(config.keys.platform.sql_state_dir.as_deref());
     for (key, value) in written.iter() {
         if let Origin::File { name, .. } = &value.origin {
             files.push(name);

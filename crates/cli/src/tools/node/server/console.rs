@@ -78,8 +78,7 @@ pub(super) fn open(
     stores: Stores,
     neighbours: Neighbours,
 ) -> Option<Standby> {
-    let address =
-        config.keys.network.ottla_console_listener.as_deref().filter(|address| !address.is_empty())?;
+    let address = config.keys.platform.console_listener.as_deref().filter(|address| !address.is_empty())?;
     let opened = open_at(config, listeners, address, stores, neighbours);
     opened.inspect_err(|reason| tracing::warn!("no console at {address}: {reason}")).ok()
 }
@@ -91,7 +90,7 @@ fn open_at(
     stores: Stores,
     neighbours: Neighbours,
 ) -> Result<Standby, String> {
-    let keys = &config.keys.network;
+    let keys = &config.keys.platform;
     let (host, tls) = stores.page(address)?;
     let in_use = |error: io::Error| {
         let hint = "choose another one with --override ottla.console.listener=HOST:PORT";
@@ -99,22 +98,21 @@ fn open_at(
     };
     let listener = Listener::bind(host).map_err(in_use)?;
     let bound = listener.address();
-    let is_open = keys.ottla_console_allow_everyone || bound.ip().is_loopback();
+    let is_open = keys.console_allow_everyone || bound.ip().is_loopback();
     let access = NodeAccess::choose(config, listeners, is_open)?;
-    let (roles, masks) =
-        read_rules(keys.ottla_console_roles.as_deref(), keys.ottla_console_masks.as_deref())?;
+    let (roles, masks) = read_rules(keys.console_roles.as_deref(), keys.console_masks.as_deref())?;
     let Neighbours { registry, sql, node } = neighbours;
     let console = ConsoleConfig {
         cluster: access.cluster(config, &stores),
         sign_in: access.sign_in,
         schema_registry: registry.map(|address| format!("http://{}", reachable(address))),
         sql: sql.map(|address| reachable(address).to_string()),
-        connect: keys.ottla_console_connect.clone().filter(|address| !address.is_empty()),
+        connect: keys.console_connect.clone().filter(|address| !address.is_empty()),
         tls,
         roles,
         masks,
         node: Some(Arc::new(node)),
-        others: others(keys.ottla_console_clusters.as_deref()),
+        others: others(keys.console_clusters.as_deref()),
     };
     Ok(listener.stand_by(console))
 }

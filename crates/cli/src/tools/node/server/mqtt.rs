@@ -13,14 +13,14 @@ use super::webhooks::{RunningNode, own_address};
 
 /// Opens the port for MQTT if the configuration has a listener for it. If that fails, the node runs without it.
 pub(super) fn open(node: &Node, config: &ServerConfig, stores: &Stores) -> Option<Standby> {
-    let address = config.keys.network.ottla_mqtt_listener.as_deref().filter(|address| !address.is_empty())?;
+    let address = config.keys.platform.mqtt_listener.as_deref().filter(|address| !address.is_empty())?;
     let opened = open_at(node, config, address, stores);
     opened.inspect_err(|reason| tracing::warn!("no MQTT at {address}: {reason}")).ok()
 }
 
 fn open_at(node: &Node, config: &ServerConfig, address: &str, stores: &Stores) -> Result<Standby, String> {
-    let keys = &config.keys.network;
-    let topics = keys.ottla_mqtt_topics.parse().map_err(|error| format!("ottla.mqtt.topics: {error}"))?;
+    let keys = &config.keys.platform;
+    let topics = keys.mqtt_topics.parse().map_err(|error| format!("ottla.mqtt.topics: {error}"))?;
     let Port { host, tls, needs_certificate } = stores.mqtt(address, config)?;
     let bootstrap_servers =
         own_address(config, node.listeners()).ok_or("a controller alone has no topics for it")?;
@@ -36,9 +36,9 @@ fn open_at(node: &Node, config: &ServerConfig, address: &str, stores: &Stores) -
         node_id: config.node_id,
         topics,
         needs_login,
-        allowed_origins: keys.ottla_rest_allow_origins.clone().unwrap_or_default(),
-        connections_max: usize::try_from(keys.ottla_mqtt_connections).unwrap_or_default(),
-        offline_bytes_max: usize::try_from(keys.ottla_mqtt_offline_bytes).unwrap_or(usize::MAX),
+        allowed_origins: keys.rest_allow_origins.clone().unwrap_or_default(),
+        connections_max: usize::try_from(keys.mqtt_connections).unwrap_or_default(),
+        offline_bytes_max: usize::try_from(keys.mqtt_offline_bytes).unwrap_or(usize::MAX),
         tls,
     }))
 }

@@ -13,7 +13,7 @@ pub(super) fn open(
     listeners: &[BoundListener],
     is_optional: bool,
 ) -> anyhow::Result<Option<Standby>> {
-    let address = config.keys.network.ottla_registry_listener.as_deref();
+    let address = config.keys.platform.registry_listener.as_deref();
     let Some(address) = address.filter(|address| !address.is_empty()) else { return Ok(None) };
     let is_controller =
         |listener: &&BoundListener| config.listeners.controller_listener_names.contains(&listener.name);

@@ -20,7 +20,7 @@ pub(super) fn open(
     stores: &Stores,
     registry: Option<SocketAddr>,
 ) -> Option<Standby> {
-    let address = config.keys.network.ottla_rest_listener.as_deref().filter(|address| !address.is_empty())?;
+    let address = config.keys.platform.rest_listener.as_deref().filter(|address| !address.is_empty())?;
     let opened = open_at(node, config, address, stores, registry);
     opened.inspect_err(|reason| tracing::warn!("no REST proxy at {address}: {reason}")).ok()
 }
@@ -48,7 +48,7 @@ fn open_at(
         peer_tls: stores.rest_peers(),
         schema_registry: registry.map(|address| format!("http://{}", reachable(address))),
         needs_login,
-        allowed_origins: config.keys.network.ottla_rest_allow_origins.clone().unwrap_or_default(),
+        allowed_origins: config.keys.platform.rest_allow_origins.clone().unwrap_or_default(),
         tls,
     }))
 }

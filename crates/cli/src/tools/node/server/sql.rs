@@ -33,7 +33,7 @@ pub(super) fn open(
     providers: BTreeMap<String, String>,
     registry: Option<&Standby>,
 ) -> Option<WaitingSql> {
-    let address = config.keys.network.ottla_sql_listener.as_deref().filter(|address| !address.is_empty())?;
+    let address = config.keys.platform.sql_listener.as_deref().filter(|address| !address.is_empty())?;
     let is_controller =
         |listener: &&BoundListener| config.listeners.controller_listener_names.contains(&listener.name);
     let Some(broker) = listeners.iter().find(|listener| !is_controller(listener)) else {
@@ -46,7 +46,7 @@ pub(super) fn open(
     if let Some(directory) = state_dir(config) {
         sql.state_dir = directory;
     }
-    sql.memory = config.keys.network.ottla_sql_memory.unsigned_abs();
+    sql.memory = config.keys.platform.sql_memory.unsigned_abs();
     sql.schema_registry = registry.map(|registry| format!("http://{}", reachable(registry.address())));
     let command_topic = sql.command_topic();
     match Listener::bind(address) {
@@ -62,7 +62,7 @@ pub(super) fn open(
 /// The directory for the state of queries: the configured one, or else one beside the data. Temporary directories would
 /// be emptied when the machine or even the service restarts. `None` if the directory cannot be created.
 fn state_dir(config: &ServerConfig) -> Option<PathBuf> {
-    if let Some(directory) = &config.keys.network.ottla_sql_state_dir {
+    if let Some(directory) = &config.keys.platform.sql_state_dir {
         return Some(directory.into());
     }
     let directory = sql_state_of(config.log_dirs.first()?);

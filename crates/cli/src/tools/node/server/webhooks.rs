@@ -50,8 +50,7 @@ pub(super) fn open(
     stores: &Stores,
     protected: ProtectedFiles,
 ) -> Option<Standby> {
-    let address =
-        config.keys.network.ottla_webhook_listener.as_deref().filter(|address| !address.is_empty())?;
+    let address = config.keys.platform.webhook_listener.as_deref().filter(|address| !address.is_empty())?;
     let opened = open_at(node, config, address, stores, protected);
     opened.inspect_err(|reason| tracing::warn!("no webhooks at {address}: {reason}")).ok()
 }
@@ -66,7 +65,7 @@ fn open_at(
     let Port { host, tls, .. } = stores.webhooks(address)?;
     let bootstrap_servers =
         own_address(config, node.listeners()).ok_or("a controller alone has no topics for them")?;
-    let proxies = config.keys.network.ottla_webhook_proxies.as_deref().unwrap_or_default();
+    let proxies = config.keys.platform.webhook_proxies.as_deref().unwrap_or_default();
     let proxies = proxies.parse().map_err(|error| format!("ottla.webhook.proxies: {error}"))?;
     let listener = Listener::bind(host).map_err(|error| {
         let hint = "choose another one with --override ottla.webhook.listener=HOST:PORT";

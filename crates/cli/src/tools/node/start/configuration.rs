@@ -120,8 +120,8 @@ mod tests {
             let config = config.unwrap_or_else(|errors| panic!("{host}: {errors}"));
             assert_eq!(config.warnings, [""; 0], "{host}");
             assert_eq!(config.log_dirs, ["/data/ottla"]);
-            assert_eq!(config.keys.network.ottla_sql_state_dir.as_deref(), Some("/data/ottla-sql"));
-            let console = config.keys.network.ottla_console_listener.as_deref();
+            assert_eq!(config.keys.platform.sql_state_dir.as_deref(), Some("/data/ottla-sql"));
+            let console = config.keys.platform.console_listener.as_deref();
             assert_eq!(console, Some(if host == "::1" { "[::1]:8080" } else { "127.0.0.1:8080" }));
             let advertised = &config.listeners.advertised_broker[0];
             assert_eq!(advertised.host.as_deref(), Some(configuration.reachable_host()), "{host}");
