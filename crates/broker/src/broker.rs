@@ -19,7 +19,7 @@ use crate::coordinator::share::ShareCoordinators;
 use crate::coordinator::transaction::{MarkerWriter, Membership, TransactionCoordinators};
 use crate::fetch_sessions::FetchSessions;
 use crate::loggers::Loggers;
-use crate::metrics::{ConnectorMetrics, IdleShare, RequestMetrics};
+use crate::metrics::{IdleShare, RequestMetrics, ServiceMetrics};
 use crate::mirror::Mirrors;
 use crate::net::Gates;
 use crate::partitions::Partitions;
@@ -64,8 +64,8 @@ pub(crate) struct Broker {
     pub(crate) requests: RequestMetrics,
     /// Metrics that clients push.
     pub(crate) telemetry: Telemetry,
-    /// Metrics of connectors that run in the process.
-    pub(crate) connectors: ConnectorMetrics,
+    /// Metrics of connectors and other services that run in the process.
+    pub(crate) services: ServiceMetrics,
     /// Mirrors of other clusters.
     pub(crate) mirrors: Mirrors,
     /// Measures how busy the IO threads are.
@@ -82,6 +82,8 @@ pub(crate) struct Broker {
     pub(crate) quotas: Arc<Quotas>,
     /// The authorizer; none if all clients may do everything.
     pub(crate) access: Option<Arc<AccessControl>>,
+    /// Signs the tickets by which the services of this node name their callers to other services. Random for each start.
+    pub(crate) ticket_key: [u8; 16],
 }
 
 impl Broker {

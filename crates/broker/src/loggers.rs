@@ -28,7 +28,11 @@ const NAMES: &[&str] = &[
     "ottla_broker.share",
     "ottla_broker.telemetry",
     "ottla_cli",
+    "ottla_connect",
+    "ottla_connectors",
+    "ottla_console",
     "ottla_controller",
+    "ottla_gateway",
     "ottla_group",
     "ottla_log",
     "ottla_log.cleaner",
@@ -42,7 +46,10 @@ const NAMES: &[&str] = &[
     "ottla_quorum.registration",
     "ottla_quorum.storage",
     "ottla_raft",
+    "ottla_registry",
     "ottla_replica",
+    "ottla_service",
+    "ottla_sql",
     "ottla_txn",
 ];
 

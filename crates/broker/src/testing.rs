@@ -40,7 +40,7 @@ use crate::coordinator::transaction::{
 };
 use crate::fetch_sessions::FetchSessions;
 use crate::internode::{AskError, Asked, Peer, Peers, RemoteBrokers};
-use crate::metrics::{ConnectorMetrics, IdleShare, RequestMetrics};
+use crate::metrics::{IdleShare, RequestMetrics, ServiceMetrics};
 use crate::mirror::Mirrors;
 use crate::net::Gates;
 use crate::partitions::{
@@ -158,10 +158,11 @@ impl Rig {
         let broker = Broker {
             gates: Gates::new(&config, &node_clock),
             telemetry: Telemetry::new(&config),
-            connectors: ConnectorMetrics::default(),
+            services: ServiceMetrics::default(),
             mirrors: Mirrors::default(),
             quotas: Arc::new(Quotas::new(&config, &node_clock)),
             access: AccessControl::new(&config, &node_clock).expect("users").map(Arc::new),
+            ticket_key: [7; 16],
             groups,
             membership: Arc::clone(&transactions) as Arc<dyn Membership>,
             transactions,

@@ -23,7 +23,7 @@ pub use frame::{FrameReader, RequestFrame};
 pub use negotiate::{first_answer, first_request, login_answer, login_request, negotiate};
 pub use older_nodes::fit_to_version;
 pub use protocol::OtherProtocol;
-pub use security::{Login, LoginCredentials, Security};
+pub use security::{Delegation, Login, LoginCredentials, Security};
 pub use token_endpoint::{ClientCredentials, TokenEndpoint, form_encoded};
 pub use transport::{SocketOptions, Transport, open, resolve};
 pub use versions::{NodeVersions, UnsupportedVersion};

@@ -56,6 +56,38 @@ pub enum LoginCredentials {
 pub struct Security {
     tls: Option<(TlsSettings, Arc<rustls::ClientConfig>)>,
     login: Option<Login>,
+    delegation: Option<Delegation>,
+}
+
+/// A message by which a node, after its own login, gives a connection the rights of a user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Delegation {
+    /// The caller, as the brokers read it.
+    pub caller: Bytes,
+    /// Whether a broker that does not know such messages may be used all the same. That is safe only in a cluster without ACLs.
+    pub is_optional: bool,
+}
+
+impl Delegation {
+    /// The first bytes of the message. It is a SaslAuthenticate request, so that a node has no API that Apache Kafka lacks.
+    pub const PREFIX: &[u8] = b"\0ottla.act-for\0";
+
+    async fn send(&self, connection: &Connection, limit: Duration) -> Result<(), ConnectionError> {
+        let request = SaslAuthenticateRequest {
+            auth_bytes: [Self::PREFIX, &self.caller].concat().into(),
+            ..SaslAuthenticateRequest::default()
+        };
+        let answer = call(connection.call(&request, Versions::ALL, limit).await)?;
+        let problem = match ErrorCode::from(answer.error_code) {
+            ErrorCode::None => return Ok(()),
+            ErrorCode::IllegalSaslState if self.is_optional => return Ok(()),
+            ErrorCode::IllegalSaslState => {
+                "the broker cannot act for a user, since it is Apache Kafka or an older Ottla: upgrade all brokers"
+            }
+            code => answer.error_message.as_deref().unwrap_or_else(|| code.message()),
+        };
+        Err(ConnectionError::Authentication(problem.to_owned()))
+    }
 }
 
 impl fmt::Debug for Security {
@@ -68,7 +100,7 @@ impl fmt::Debug for Security {
 impl PartialEq for Security {
     fn eq(&self, other: &Self) -> bool {
         let settings = |security: &Self| security.tls.as_ref().map(|(settings, _)| settings.clone());
-        settings(self) == settings(other) && self.login == other.login
+        settings(self) == settings(other) && self.login == other.login && self.delegation == other.delegation
     }
 }
 
@@ -88,7 +120,13 @@ impl Security {
     /// A store cannot be read.
     pub fn new(tls: Option<TlsSettings>, login: Option<Login>) -> Result<Self, TlsError> {
         let with_config = |settings: TlsSettings| settings.client().map(|config| (settings, config));
-        Ok(Self { tls: tls.map(with_config).transpose()?, login })
+        Ok(Self { tls: tls.map(with_config).transpose()?, login, delegation: None })
+    }
+
+    /// The same settings for connections that act for a user. They must be those of a node.
+    #[must_use]
+    pub fn delegated(&self, delegation: Delegation) -> Self {
+        Self { delegation: Some(delegation), ..self.clone() }
     }
 
     /// Whether the stream is encrypted.
@@ -125,6 +163,14 @@ impl Security {
     ///
     /// The node refuses, or the connection ended.
     pub async fn log_in(&self, connection: &Connection, limit: Duration) -> Result<(), ConnectionError> {
+        self.authenticate(connection, limit).await?;
+        match &self.delegation {
+            Some(delegation) => delegation.send(connection, limit).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn authenticate(&self, connection: &Connection, limit: Duration) -> Result<(), ConnectionError> {
         let Some(login) = &self.login else { return Ok(()) };
         let refused = ConnectionError::Authentication;
         let credentials = login.credentials.current(limit).await.map_err(refused)?;

@@ -11,6 +11,7 @@
 
 mod access;
 mod bearer;
+mod caller;
 mod principal;
 mod principal_rules;
 mod quota;
@@ -18,9 +19,10 @@ mod session;
 
 pub use access::{
     AccessFilter, AccessRule, AccessRules, AclOperation, Authorizer, Operations, PatternFilter, PatternType,
-    Permission, ResourceType, UnknownFilter,
+    Permission, ResourceType, ServiceResource, UnknownFilter,
 };
 pub use bearer::{BearerRules, RefusedToken, TokenSignature};
+pub use caller::Caller;
 pub use principal::{MalformedPrincipal, Principal};
 pub use principal_rules::{NoRuleApplies, PrincipalRules, PrincipalRulesError};
 pub use quota::{

@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use ottla_config::Endpoint;
 use ottla_quorum::hosts;
-use ottla_security::Principal;
+use ottla_security::{Caller, Principal, ServiceResource};
 use ottla_wire::KafkaString;
 use ottla_wire::api::{ApiKey, Listener};
 
 use super::RequestError;
+use crate::broker::Broker;
 use crate::metrics::RequestType;
 use crate::quotas::Account;
+use crate::security::Access;
 use crate::share::ShareConnection;
 
 /// A client's connection.
@@ -35,6 +37,10 @@ pub(crate) struct Connection {
     pub(crate) is_of_follower: AtomicBool,
     /// Whether it represents a client of another broker, which has forwarded the client's request in an envelope.
     pub(crate) is_envelope: bool,
+    /// Whether a service of a node uses it for one of its callers.
+    pub(crate) acts_for_user: bool,
+    /// What that service adds to the caller's rights.
+    grants: Option<Arc<[ServiceResource]>>,
     /// Whether a request has failed because this node's controller is not the active one.
     pub(crate) found_no_controller: AtomicBool,
     /// Time of the last traffic, in milliseconds since the node's start.
@@ -55,6 +61,8 @@ impl Connection {
             principal: OnceLock::new(),
             is_of_follower: AtomicBool::new(false),
             is_envelope: false,
+            acts_for_user: false,
+            grants: None,
             found_no_controller: AtomicBool::new(false),
             last_active_ms: AtomicU64::new(0),
             share: OnceLock::new(),
@@ -67,6 +75,25 @@ impl Connection {
         let connection = Self { is_envelope: true, ..Self::new(endpoint, carrier.listener, client) };
         connection.set_principal(Arc::new(principal));
         connection
+    }
+
+    /// Replaces the connection of a node's service, which acts for a caller from now on.
+    pub(crate) fn acting_for(carrier: &Self, caller: Caller) -> Self {
+        let client = SocketAddr::new(caller.address, carrier.client_address.port());
+        let connection = Self {
+            acts_for_user: true,
+            grants: Some(caller.grants).filter(|grants| !grants.is_empty()),
+            software: carrier.software.clone(),
+            ..Self::new(Arc::clone(&carrier.endpoint), carrier.listener, client)
+        };
+        connection.set_principal(Arc::new(caller.principal));
+        connection
+    }
+
+    /// The client's permissions; `None` if it may do everything.
+    pub(crate) fn access(&self, broker: &Broker) -> Option<Access> {
+        let access = broker.access.as_ref()?.of(self.principal(), self.client_address.ip())?;
+        Some(access.with_grants(self.grants.clone()))
     }
 
     /// Whether the client's principal is known.

@@ -1,6 +1,5 @@
 //! Checks a request against ACLs before it is handled. [`rules`](super::rules) has one rule for each request.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_wire::api::{Request, ResponseBody};
@@ -49,8 +48,7 @@ pub(super) trait Guarded: Request {
 impl RequestContext {
     /// The client's permissions; `None` if it may do everything.
     pub(super) fn access(&self, broker: &Broker) -> Option<Access> {
-        let host: IpAddr = self.connection.client_address.ip();
-        broker.access.as_ref()?.of(self.connection.principal(), host)
+        self.connection.access(broker)
     }
 }
 

@@ -1,7 +1,6 @@
 //! A node's metrics, under the names that the usual exporter gives to Kafka's metrics.
 
 mod clients;
-mod connectors;
 mod controller;
 mod endpoint;
 mod exposition;
@@ -14,12 +13,11 @@ mod partitions;
 mod per_thread;
 mod reference;
 mod requests;
+mod services;
 mod sockets;
 pub(crate) mod table;
 mod text;
 
-pub(crate) use connectors::ConnectorMetrics;
-pub use connectors::{ReadSamples, Sample};
 pub use endpoint::EndpointError;
 pub(crate) use endpoint::MetricsEndpoint;
 pub(crate) use exposition::{Format, Summary};
@@ -30,4 +28,6 @@ pub use monitor::Monitor;
 pub(crate) use per_thread::PerThread;
 pub use reference::{alert_rules, dashboard, reference_page};
 pub(crate) use requests::{HandledRequest, RequestMetrics, RequestTimes, RequestType};
+pub(crate) use services::ServiceMetrics;
+pub use services::{ReadSamples, Sample};
 pub(crate) use text::text;

@@ -32,10 +32,10 @@ impl Monitor {
         self.0.upgrade().map_or_else(Vec::new, |broker| numbers(&broker))
     }
 
-    /// Shows the metrics of connectors with those of the node.
-    pub fn add_connectors(&self, samples: ReadSamples) {
+    /// Shows the metrics of a service with those of the node.
+    pub fn add_service(&self, samples: ReadSamples) {
         if let Some(broker) = self.0.upgrade() {
-            broker.connectors.read_from(samples);
+            broker.services.read_from(samples);
         }
     }
 

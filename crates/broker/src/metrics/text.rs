@@ -16,7 +16,7 @@ pub(crate) fn text(broker: &Broker, format: Format) -> String {
     sockets::encode(&mut out, &broker.gates, now);
     clients::encode(&mut out, broker);
     partitions::encode(&mut out, broker);
-    broker.connectors.encode(&mut out);
+    broker.services.encode(&mut out);
     mirrors::encode(&mut out, &mirror::status(broker));
     out.finish()
 }
@@ -41,7 +41,7 @@ mod tests {
 
     use super::*;
     use crate::metrics::metric::{Kind, Metric};
-    use crate::metrics::table::{FAMILIES, connections, connectors};
+    use crate::metrics::table::{FAMILIES, connections, connectors, services};
     use crate::metrics::{HandledRequest, RequestTimes};
     use crate::testing::Rig;
 
@@ -67,8 +67,10 @@ mod tests {
             let labels = metric.labels.iter().map(|label| (*label, "a".to_owned())).collect();
             (&*metric.exported().leak(), labels, 1.0)
         };
-        let samples = move || connectors::FAMILY.metrics.iter().map(of_connectors).collect();
-        rig.broker.connectors.read_from(Box::new(samples));
+        let samples = move || {
+            connectors::FAMILY.metrics.iter().chain(services::FAMILY.metrics).map(of_connectors).collect()
+        };
+        rig.broker.services.read_from(Box::new(samples));
         mirror::tests::follow(&rig);
         let text = text(&rig.broker, Format::Text);
         let metrics: Vec<&Metric> =

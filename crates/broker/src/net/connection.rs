@@ -8,7 +8,9 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use ottla_coordinator::Now;
 use ottla_record::Timestamp;
+use ottla_wire::Message;
 use ottla_wire::api::ApiKey;
+use ottla_wire::api::sasl_authenticate::SaslAuthenticateRequest;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::yield_now;
@@ -31,7 +33,7 @@ use super::throttle::Throttle;
 use crate::api::{self, Connection, Piece, Reply, RequestContext, RequestError, Started};
 use crate::broker::Broker;
 use crate::metrics::RequestTimes;
-use crate::security::{ListenerSecurity, is_gateway};
+use crate::security::{ListenerSecurity, answer_service, is_gateway};
 
 /// The most produce requests of one connection that are handled at once.
 const PIPELINED_MAX: usize = 64;
@@ -382,6 +384,11 @@ impl ConnectionTask {
         if !self.serves(api_key, version) {
             return self.refuse(request, &context);
         }
+        if api_key == ApiKey::SaslAuthenticate
+            && let Some(reply) = self.answer_service(version, &body)
+        {
+            return self.answer_in_turn(request, reply);
+        }
         if let Some(login) = &mut self.login {
             let now = now(&self.broker);
             let step = login.take_request(now, api_key, version, &body).map_err(RequestError::from)?;
@@ -413,6 +420,16 @@ impl ConnectionTask {
             }
         }
         Ok(())
+    }
+
+    /// Answers a SaslAuthenticate request if a service of a node has sent it after its login.
+    fn answer_service(&mut self, version: i16, body: &[u8]) -> Option<Reply> {
+        if !self.is_authenticated() || self.login.as_ref().is_some_and(|login| !login.is_complete()) {
+            return None;
+        }
+        let request = SaslAuthenticateRequest::decode(Bytes::copy_from_slice(body), version).ok()?;
+        answer_service(&self.broker, &mut self.connection, self.security.as_deref(), &request.auth_bytes)
+            .map(Reply::message)
     }
 
     /// Sends the response of the login, if there is one. Returns whether to handle the request.

@@ -48,6 +48,11 @@ impl Login {
         self.session.principal()
     }
 
+    /// Whether the client has logged in, and is not doing so again.
+    pub(super) fn is_complete(&self) -> bool {
+        self.session.expects() == Expects::Requests
+    }
+
     /// Whether the next frame is a bare message of the SASL mechanism, not a Kafka request.
     pub(super) fn expects_bare_token(&self) -> bool {
         self.session.expects() == Expects::BareToken

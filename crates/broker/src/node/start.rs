@@ -45,7 +45,7 @@ use crate::coordinator::transaction::{
 use crate::fetch_sessions::FetchSessions;
 use crate::internode::{ClusterPeers, Links, Peers, RemoteBrokers};
 use crate::loggers::Loggers;
-use crate::metrics::{ConnectorMetrics, IdleShare, MetricsEndpoint, Monitor, RequestMetrics};
+use crate::metrics::{IdleShare, MetricsEndpoint, Monitor, RequestMetrics, ServiceMetrics};
 use crate::mirror::{MirrorPublisher, Mirrors};
 use crate::net::{self, BindError, BoundSocket, Gates};
 use crate::partitions::{
@@ -291,7 +291,7 @@ fn broker(
         fetch_sessions: FetchSessions::new(usize::try_from(slots).unwrap_or(0)),
         requests: RequestMetrics::new(),
         telemetry: Telemetry::new(config),
-        connectors: ConnectorMetrics::default(),
+        services: ServiceMetrics::default(),
         mirrors: Mirrors::default(),
         idle_share: IdleShare::default(),
         client_log_limiter: ClientLogLimiter::default(),
@@ -300,6 +300,7 @@ fn broker(
         quotas: Arc::new(Quotas::new(config, &parts.clock)),
         gates: Gates::new(&parts.dynamic_config.current(), &parts.clock),
         access: access.map(Arc::new),
+        ticket_key: ottla_quorum::storage::random_bytes(),
     }
 }
 

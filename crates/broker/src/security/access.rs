@@ -4,9 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use ottla_config::ServerConfig;
+use ottla_config::{PlatformConfig, ServerConfig};
 use ottla_io::Clock;
-use ottla_security::{AccessRules, AclOperation, Authorizer, MalformedPrincipal, Principal, ResourceType};
+use ottla_security::{
+    AccessRules, AclOperation, Authorizer, MalformedPrincipal, Principal, ResourceType, ServiceResource,
+};
 use tracing::info;
 
 use crate::client_log_limiter::ClientLogLimiter;
@@ -38,6 +40,7 @@ impl AccessControl {
         let allows_all = config.other("allow.everyone.if.no.acl.found");
         let allows_all = allows_all.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         let authorizer = Authorizer::new(config.other("super.users").unwrap_or_default(), allows_all)?;
+        let authorizer = authorizer.with_reserved(service_resources(&config.keys.platform));
         Ok(Some(Self {
             authorizer: ArcSwap::from_pointee(authorizer),
             log_limiter: ClientLogLimiter::default(),
@@ -60,8 +63,50 @@ impl AccessControl {
     pub(crate) fn of(self: &Arc<Self>, principal: Arc<Principal>, host: IpAddr) -> Option<Access> {
         let authorizer = self.authorizer.load_full();
         let control = Arc::clone(self);
-        (!authorizer.is_super_user(&principal)).then_some(Access { control, authorizer, principal, host })
+        (!authorizer.is_super_user(&principal)).then_some(Access {
+            control,
+            authorizer,
+            principal,
+            host,
+            grants: None,
+        })
     }
+}
+
+/// Where the services of this node keep their state, by the names that Confluent's and Apache's servers use.
+fn service_resources(keys: &PlatformConfig) -> Vec<ServiceResource> {
+    use ResourceType::{Group, Topic, TransactionalId};
+    let runs = |listener: &Option<String>| listener.as_ref().is_some_and(|address| !address.is_empty());
+    let mut resources = Vec::new();
+    if runs(&keys.registry_listener) {
+        resources.extend([
+            ServiceResource::literal(Topic, "_schemas"),
+            ServiceResource::literal(Group, "schema-registry"),
+        ]);
+    }
+    if runs(&keys.sql_listener) {
+        resources.extend(
+            [Topic, Group, TransactionalId]
+                .map(|of| ServiceResource::prefixed(of, "_confluent-ksql-default_")),
+        );
+        resources.extend([
+            ServiceResource::literal(TransactionalId, "default_"),
+            ServiceResource::literal(Topic, "_ottla_model_calls"),
+        ]);
+    }
+    if runs(&keys.connect_listener) {
+        let topics = [
+            "connect-configs",
+            "connect-offsets",
+            "connect-status",
+            "connect-configs-java",
+            "connect-status-java",
+        ];
+        resources.extend(topics.map(|topic| ServiceResource::literal(Topic, topic)));
+        resources.extend([Group, TransactionalId].map(|of| ServiceResource::prefixed(of, "ottla-connect")));
+        resources.push(ServiceResource::prefixed(TransactionalId, "connect-cluster-ottla-connect"));
+    }
+    resources
 }
 
 /// The permissions of one client.
@@ -71,9 +116,19 @@ pub(crate) struct Access {
     authorizer: Arc<Authorizer>,
     principal: Arc<Principal>,
     host: IpAddr,
+    grants: Option<Arc<[ServiceResource]>>,
 }
 
 impl Access {
+    /// Adds what a service of a node allows this client beside its ACLs.
+    pub(crate) fn with_grants(self, grants: Option<Arc<[ServiceResource]>>) -> Self {
+        Self { grants, ..self }
+    }
+
+    fn grants(&self) -> impl Iterator<Item = &ServiceResource> {
+        self.grants.as_deref().unwrap_or_default().iter()
+    }
+
     /// Whether the client may do this. Logs a denial.
     pub(crate) fn allows(&self, operation: AclOperation, resource: ResourceType, name: &str) -> bool {
         let allows = self.hides_nothing(operation, resource, name);
@@ -88,6 +143,7 @@ impl Access {
     /// The same without a log line, for lists that silently omit what the client may not see.
     pub(crate) fn hides_nothing(&self, operation: AclOperation, resource: ResourceType, name: &str) -> bool {
         self.authorizer.allows(&self.principal, self.host, operation, resource, name)
+            || self.grants().any(|grant| grant.covers(resource, name))
     }
 
     pub(crate) fn topic(&self, operation: AclOperation, name: &str) -> bool {
@@ -109,10 +165,51 @@ impl Access {
     /// Whether the client may do this to at least one topic.
     pub(crate) fn any_topic(&self, operation: AclOperation) -> bool {
         self.authorizer.allows_any(&self.principal, self.host, operation, ResourceType::Topic)
+            || self.grants().any(|grant| grant.resource_type == ResourceType::Topic)
     }
 
     /// The authorized operations on a resource, as Kafka's bit field.
     pub(crate) fn operations(&self, resource: ResourceType, name: &str) -> i32 {
         self.authorizer.authorized_operations(&self.principal, self.host, resource, name).bits()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use ottla_security::{AccessRule, PatternType, Permission};
+
+    use super::*;
+    use crate::testing::Rig;
+
+    /// Whether ann may write, and describe, the registry's topic with these ACLs.
+    fn may_use_schemas(listener: &str, resources: &[(ResourceType, &str)]) -> [bool; 2] {
+        let rig = Rig::with_config(&format!(
+            "authorizer.class.name={AUTHORIZER_CLASS}\nottla.registry.listener={listener}\n"
+        ));
+        let control = rig.broker.access.as_ref().unwrap();
+        control.set_rules(AccessRules::new(resources.iter().map(|(resource_type, name)| AccessRule {
+            resource_type: *resource_type,
+            pattern_type: PatternType::Literal,
+            resource_name: (*name).into(),
+            principal: "User:ann".into(),
+            host: "*".into(),
+            operation: AclOperation::All,
+            permission: Permission::Allow,
+        })));
+        let access = control.of(Arc::new(Principal::user("ann")), Ipv4Addr::LOCALHOST.into()).unwrap();
+        [AclOperation::Write, AclOperation::Describe].map(|operation| access.topic(operation, "_schemas"))
+    }
+
+    #[test]
+    fn topic_of_a_service_needs_an_acl_with_its_name() {
+        let (all, cluster) =
+            ((ResourceType::Topic, "*"), (ResourceType::Cluster, ResourceType::CLUSTER_NAME));
+        assert_eq!(may_use_schemas("", &[all]), [true, true]);
+        assert_eq!(may_use_schemas(":8081", &[all]), [false, true]);
+        assert_eq!(may_use_schemas(":8081", &[all, cluster]), [true, true]);
+        assert_eq!(may_use_schemas(":8081", &[cluster]), [false, false]);
+        assert_eq!(may_use_schemas(":8081", &[(ResourceType::Topic, "_schemas")]), [true, true]);
     }
 }

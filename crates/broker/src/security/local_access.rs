@@ -1,15 +1,15 @@
 //! Passwords, rights and quotas for the servers in this process that act for clients without Kafka's protocol.
 
-use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use ottla_link::Security;
 use ottla_sasl::{Mechanism, ScramCredential, ScramMechanism, Secret};
-use ottla_security::{AclOperation, Principal, QuotaKind, ResourceType};
+use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceType};
 
-use super::{ListenerSecurity, NodeLogins, SecurityError};
+use super::delegation::node_principal;
+use super::{Access, ListenerSecurity, NodeLogins, SecurityError};
 use crate::api::Connection;
 use crate::broker::Broker;
 
@@ -34,8 +34,7 @@ pub(crate) fn is_gateway(
     let is_node = || {
         let (principal, host) = (connection.principal(), connection.client_address.ip());
         let Some(control) = &broker.access else {
-            let own = listener.and_then(|listener| listener.node_user.as_ref());
-            return *principal == own.map_or_else(Principal::anonymous, |own| Principal::user(own.expose()));
+            return *principal == node_principal(listener);
         };
         let access = control.of(principal, host);
         access.is_none_or(|access| {
@@ -48,12 +47,16 @@ pub(crate) fn is_gateway(
     };
     client_id.is_some_and(|id| id.starts_with(LocalAccess::CLIENT_ID_PREFIX))
         && connection.endpoint.listener == broker.config.listeners.inter_broker_listener
+        && !connection.acts_for_user
         && is_node()
 }
 
 impl LocalAccess {
     /// How the client ids of a gateway begin. Brokers apply no quotas to such clients with the [login](Self::login) of a node.
     pub const CLIENT_ID_PREFIX: &str = "ottla-gateway-";
+
+    /// The message of a SaslAuthenticate request by which a node asks another for its [key](Self::ticket_key).
+    pub const TICKET_KEY_REQUEST: &[u8] = b"\0ottla.ticket-key\0";
 
     /// The clients of a node, as long as it runs.
     pub(crate) fn new(
@@ -97,33 +100,57 @@ impl LocalAccess {
             || listener.node_user.as_ref().is_some_and(|own| own.expose() == user)
     }
 
-    /// Whether a client may do this to a topic. Logs a denial, as for Kafka's clients.
-    pub fn allows(&self, principal: &Principal, host: IpAddr, operation: AclOperation, topic: &str) -> bool {
-        self.allows_on(principal, host, operation, (ResourceType::Topic, topic))
+    /// The user of a bearer token that one of the node's listeners for clients accepts.
+    ///
+    /// # Errors
+    ///
+    /// None does. The text is for the log.
+    pub fn user_of_token(&self, token: &str) -> Result<String, String> {
+        let broker = self.broker.upgrade().ok_or("the node has stopped")?;
+        let inter_broker = &broker.config.listeners.inter_broker_listener;
+        let with_sasl: Vec<_> = self.listeners.iter().filter(|listener| listener.sasl.is_some()).collect();
+        let mut outcome = Err("no listener has OAUTHBEARER".to_owned());
+        for listener in &with_sasl {
+            let is_internal = with_sasl.len() > 1 && listener.endpoint.listener == *inter_broker;
+            let mut mechanisms = listener.sasl.iter().flat_map(|sasl| &sasl.mechanisms);
+            if is_internal || !mechanisms.any(|(mechanism, _)| *mechanism == Mechanism::Oauthbearer) {
+                continue;
+            }
+            outcome = match listener.credentials.check_bearer_token(broker.now(), &token.into()) {
+                Ok(identity) if identity.expires > broker.now() => return Ok(identity.name),
+                Ok(_) => Err("the token has expired".to_owned()),
+                Err(refused) => Err(refused.reason),
+            };
+        }
+        outcome
     }
 
-    /// The same for a consumer group.
-    pub fn allows_group(
-        &self,
-        principal: &Principal,
-        host: IpAddr,
-        operation: AclOperation,
-        group: &str,
-    ) -> bool {
-        self.allows_on(principal, host, operation, (ResourceType::Group, group))
+    /// Whether a caller may do this to a resource. Logs a denial, as for Kafka's clients.
+    pub fn allows(&self, caller: &Caller, operation: AclOperation, kind: ResourceType, name: &str) -> bool {
+        self.decide(caller, |access| access.allows(operation, kind, name))
     }
 
-    fn allows_on(
+    /// The same without a log line, for lists that leave out what the caller may not see.
+    pub fn allows_silently(
         &self,
-        principal: &Principal,
-        host: IpAddr,
+        caller: &Caller,
         operation: AclOperation,
-        (kind, name): (ResourceType, &str),
+        kind: ResourceType,
+        name: &str,
     ) -> bool {
+        self.decide(caller, |access| access.hides_nothing(operation, kind, name))
+    }
+
+    fn decide(&self, caller: &Caller, decide: impl FnOnce(Access) -> bool) -> bool {
         let Some(broker) = self.broker.upgrade() else { return false };
         let Some(control) = &broker.access else { return true };
-        let access = control.of(Arc::new(principal.clone()), host);
-        access.is_none_or(|access| access.allows(operation, kind, name))
+        let access = control.of(Arc::new(caller.principal.clone()), caller.address);
+        access.is_none_or(|access| decide(access.with_grants(Some(Arc::clone(&caller.grants)))))
+    }
+
+    /// The random key by which the node's services sign tickets; none once the node has stopped.
+    pub fn ticket_key(&self) -> Option<[u8; 16]> {
+        self.broker.upgrade().map(|broker| broker.ticket_key)
     }
 
     /// Charges a client's quota for bytes that it has produced or fetched. Returns how long it must pause.
@@ -155,7 +182,7 @@ fn is_of_password(credential: &ScramCredential, mechanism: ScramMechanism, passw
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
+    use std::net::{IpAddr, Ipv4Addr};
 
     use ottla_config::Endpoint;
     use ottla_security::{
@@ -242,7 +269,12 @@ mod tests {
     fn topics_need_rules_only_with_an_authorizer() {
         let allows = |rig: &Rig, user: &str, topic: &str| {
             let access = LocalAccess::new(&rig.broker, []);
-            access.allows(&Principal::user(user), HOST, AclOperation::Write, topic)
+            access.allows(
+                &Caller::new(Principal::user(user), HOST),
+                AclOperation::Write,
+                ResourceType::Topic,
+                topic,
+            )
         };
         assert!(allows(&Rig::new(), "webhook.a", "payments"));
         let rig = Rig::with_config(
@@ -290,7 +322,7 @@ mod tests {
         let rig = Rig::new();
         let access = LocalAccess::new(&rig.broker, []);
         drop(rig);
-        assert!(!access.allows(&Principal::user("a"), HOST, AclOperation::Write, "t"));
+        assert!(!access.allows(&Caller::local_anonymous(), AclOperation::Write, ResourceType::Topic, "t"));
         assert_eq!(access.login().err().as_deref(), Some("the node has stopped"));
     }
 }

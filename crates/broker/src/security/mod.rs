@@ -3,6 +3,7 @@
 mod access;
 mod bearer;
 mod credentials;
+mod delegation;
 mod jwks;
 mod listener;
 mod local_access;
@@ -10,6 +11,7 @@ mod node_logins;
 mod signing_keys;
 
 pub(crate) use access::{AUTHORIZER_CLASS, Access, AccessControl};
+pub(crate) use delegation::answer_service;
 pub(crate) use listener::{ListenerSecurity, SecurityError};
 pub use local_access::LocalAccess;
 pub(crate) use local_access::is_gateway;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 
 use super::operation::{AclOperation, Operations};
-use super::{AccessRules, ResourceType};
+use super::{AccessRules, ResourceType, ServiceResource};
 use crate::{MalformedPrincipal, Principal};
 
 /// A name without ACLs. It is the one that Kafka uses here, so an ACL for it has the same effect.
@@ -21,6 +21,7 @@ pub struct Authorizer {
     super_users: Arc<HashSet<Box<str>>>,
     allows_unless_ruled: bool,
     rules: Option<Arc<AccessRules>>,
+    reserved: Arc<[ServiceResource]>,
 }
 
 impl Authorizer {
@@ -36,6 +37,7 @@ impl Authorizer {
             super_users: Arc::new(principals.collect::<Result<_, _>>()?),
             allows_unless_ruled: allow_everyone_if_no_acl_found,
             rules: None,
+            reserved: Arc::default(),
         })
     }
 
@@ -43,6 +45,13 @@ impl Authorizer {
     #[must_use]
     pub fn with_rules(&self, rules: Arc<AccessRules>) -> Self {
         Self { rules: Some(rules), ..self.clone() }
+    }
+
+    /// The same authorizer for a node whose services keep their state in these resources. A record there says as which user a
+    /// query runs, so only administrators of the cluster get more than a description by an ACL for `*`, or by the lack of ACLs.
+    #[must_use]
+    pub fn with_reserved(self, reserved: impl IntoIterator<Item = ServiceResource>) -> Self {
+        Self { reserved: reserved.into_iter().collect(), ..self }
     }
 
     /// The ACLs, once they are loaded.
@@ -103,11 +112,22 @@ impl Authorizer {
             return Operations::EVERY;
         }
         let Some(rules) = &self.rules else { return Operations::NONE };
-        match rules.verdict(principal.as_str(), host.to_canonical(), resource_type, name) {
+        let (principal, host) = (principal.as_str(), host.to_canonical());
+        let by_rules = |resource_type, name| match rules.verdict(principal, host, resource_type, name) {
             Some(verdict) => verdict.allowed.without(verdict.denied),
             None if self.allows_unless_ruled => Operations::EVERY,
             None => Operations::NONE,
+        };
+        let allowed = by_rules(resource_type, name);
+        if !self.reserved.iter().any(|reserved| reserved.covers(resource_type, name)) {
+            return allowed;
         }
+        let on_cluster = by_rules(ResourceType::Cluster, ResourceType::CLUSTER_NAME);
+        if on_cluster.contains(AclOperation::Alter) || on_cluster.contains(AclOperation::ClusterAction) {
+            return allowed;
+        }
+        let descriptions = Operations::of(&[AclOperation::Describe, AclOperation::DescribeConfigs]);
+        allowed.and(rules.allowed_by_name(principal, host, resource_type, name).with(descriptions))
     }
 }
 

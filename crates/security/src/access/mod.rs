@@ -10,6 +10,7 @@ mod reference;
 mod resource;
 mod rule;
 mod rules;
+mod service_resource;
 
 pub use authorizer::Authorizer;
 pub use filter::{AccessFilter, PatternFilter, UnknownFilter};
@@ -17,3 +18,4 @@ pub use operation::{AclOperation, Operations};
 pub use resource::{PatternType, ResourceType};
 pub use rule::{AccessRule, Permission};
 pub use rules::AccessRules;
+pub use service_resource::ServiceResource;

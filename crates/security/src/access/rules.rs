@@ -7,7 +7,7 @@ use hashbrown::{HashMap, HashSet};
 use ottla_wire::KafkaString;
 
 use super::grants::{Grants, Verdict};
-use super::operation::AclOperation;
+use super::operation::{AclOperation, Operations};
 use super::prefixes::Prefixes;
 use super::rule::AccessRule;
 use super::{PatternType, ResourceType};
@@ -79,6 +79,22 @@ impl AccessRules {
             patterns.add_verdicts(name, host, &mut verdict);
         }
         (verdict != Verdict::default() || rules.is_about(name)).then_some(verdict)
+    }
+
+    /// The operations that ACLs with the resource's name or a prefix of it allow, without those for all names.
+    pub(super) fn allowed_by_name(
+        &self,
+        principal: &str,
+        host: IpAddr,
+        resource_type: ResourceType,
+        name: &str,
+    ) -> Operations {
+        let rules = &self.by_type[index(resource_type)];
+        let mut verdict = Verdict::default();
+        for patterns in rules.principals.get(principal).into_iter().chain([&rules.all_users]) {
+            patterns.add_verdicts_by_name(name, host, &mut verdict);
+        }
+        verdict.allowed
     }
 
     /// Whether a client may perform an operation on at least one resource, existing or possible.
@@ -173,6 +189,10 @@ impl Patterns {
 
     fn add_verdicts(&self, name: &str, host: IpAddr, verdict: &mut Verdict) {
         verdict.add(self.wildcard.verdict(host));
+        self.add_verdicts_by_name(name, host, verdict);
+    }
+
+    fn add_verdicts_by_name(&self, name: &str, host: IpAddr, verdict: &mut Verdict) {
         if let Some(grants) = self.literals.get(name) {
             verdict.add(grants.verdict(host));
         }

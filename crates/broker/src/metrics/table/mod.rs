@@ -14,6 +14,7 @@ pub(crate) mod mirrors;
 pub(crate) mod node;
 pub(crate) mod replicas;
 pub(crate) mod requests;
+pub(crate) mod services;
 pub(crate) mod topics;
 
 use super::metric::Family;
@@ -30,5 +31,6 @@ pub(super) const FAMILIES: &[Family] = &[
     clients::FAMILY,
     cleaner::FAMILY,
     connectors::FAMILY,
+    services::FAMILY,
     mirrors::FAMILY,
 ];

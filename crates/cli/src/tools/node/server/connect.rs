@@ -67,7 +67,7 @@ pub(super) fn open(
                 let samples = metrics.samples().into_iter();
                 samples.map(|Sample { name, labels, value }| (name, labels, value)).collect()
             };
-            monitor.add_connectors(Box::new(samples));
+            monitor.add_service(Box::new(samples));
             Some(WaitingConnect { server: listener.stand_by(worker), configs_topic })
         }
         Err(error) => {

@@ -23,11 +23,21 @@ impl HostNode for RunningNode {
     }
 
     fn allows(&self, caller: &Caller, operation: AclOperation, topic: &str) -> bool {
-        self.0.allows(&caller.principal, caller.address, operation, topic)
+        self.0.allows(
+            &ottla_security::Caller::new(caller.principal.clone(), caller.address),
+            operation,
+            ottla_security::ResourceType::Topic,
+            topic,
+        )
     }
 
     fn allows_group(&self, caller: &Caller, operation: AclOperation, group: &str) -> bool {
-        self.0.allows_group(&caller.principal, caller.address, operation, group)
+        self.0.allows(
+            &ottla_security::Caller::new(caller.principal.clone(), caller.address),
+            operation,
+            ottla_security::ResourceType::Group,
+            group,
+        )
     }
 
     fn charge(&self, caller: &Caller, kind: QuotaKind, bytes: usize) -> Duration {

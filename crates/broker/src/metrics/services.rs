@@ -1,11 +1,12 @@
-//! The metrics of connectors that run in the process. They come from Kafka Connect, which is a client of the node.
+//! The metrics of connectors and other services that run in the process. They are clients of the node, and report their own values.
 
 use std::fmt;
-use std::sync::OnceLock;
+
+use parking_lot::Mutex;
 
 use super::exposition::{Exposition, Labels};
-use super::metric::{Kind, Metric};
-use super::table::connectors::FAMILY;
+use super::metric::Kind;
+use super::table::{connectors, services};
 
 /// A value of a metric: its name as Prometheus shows it, its labels, and the value.
 pub type Sample = (&'static str, Vec<(&'static str, String)>, f64);
@@ -13,32 +14,30 @@ pub type Sample = (&'static str, Vec<(&'static str, String)>, f64);
 /// Returns the current values.
 pub type ReadSamples = Box<dyn Fn() -> Vec<Sample> + Send + Sync>;
 
-/// Where the values come from, if connectors run in the process.
+/// Where the values come from.
 #[derive(Default)]
-pub(crate) struct ConnectorMetrics(OnceLock<ReadSamples>);
+pub(crate) struct ServiceMetrics(Mutex<Vec<ReadSamples>>);
 
-impl fmt::Debug for ConnectorMetrics {
+impl fmt::Debug for ServiceMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ConnectorMetrics").field(&self.0.get().is_some()).finish()
+        f.debug_struct("ServiceMetrics").finish_non_exhaustive()
     }
 }
 
-impl ConnectorMetrics {
-    /// Shows these values from now on. Only the first call counts.
+impl ServiceMetrics {
+    /// Shows these values, too, from now on.
     pub(crate) fn read_from(&self, samples: ReadSamples) {
-        // A process has one worker.
-        let _ = self.0.set(samples);
+        self.0.lock().push(samples);
     }
 
     pub(super) fn encode(&self, out: &mut Exposition) {
-        let samples = self.0.get().map_or_else(Vec::new, |read| read());
-        let of = |metric: &Metric| -> Vec<(Labels, f64)> {
+        let samples: Vec<Sample> = self.0.lock().iter().flat_map(|read| read()).collect();
+        for metric in connectors::FAMILY.metrics.iter().chain(services::FAMILY.metrics) {
             let name = metric.exported();
             let found = samples.iter().filter(|(found, ..)| *found == name);
-            found.map(|(_, labels, value)| (labels.clone(), *value)).collect()
-        };
-        for metric in FAMILY.metrics {
-            let values = of(metric).into_iter();
+            let values: Vec<(Labels, f64)> =
+                found.map(|(_, labels, value)| (labels.clone(), *value)).collect();
+            let values = values.into_iter();
             match metric.kind {
                 Kind::Counter => {
                     out.counters(metric, values.map(|(labels, value)| (labels, value as u64)));
