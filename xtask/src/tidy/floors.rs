@@ -192,6 +192,19 @@ const FLOORS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "ottla-service",
+        &[
+            "ottla-client",
+            "ottla-http",
+            "ottla-io",
+            "ottla-link",
+            "ottla-record",
+            "ottla-security",
+            "ottla-tls",
+            "ottla-wire",
+        ],
+    ),
+    (
         "ottla-testing",
         &[
             "ottla-wire",

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_http::HttpRequest;
-use ottla_link::Security;
 use ottla_sasl::Secret;
+use ottla_tls::rustls::ClientConfig;
 use ottla_tls::{TlsError, TlsSettings};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -107,7 +107,7 @@ struct Inner {
     /// The header `Authorization`.
     authorization: Option<Secret>,
     /// For addresses with `https`.
-    security: Security,
+    tls: Option<Arc<ClientConfig>>,
     schemas: Mutex<HashMap<SchemaId, Arc<SchemaText>>>,
     ids: Mutex<HashMap<(String, SchemaText), i32>>,
 }
@@ -185,7 +185,7 @@ impl SchemaRegistry {
     ///
     /// An address is not an `http://` address.
     pub fn new(urls: &str) -> Result<Self, RegistryError> {
-        Self::with_security(urls, None, Security::default())
+        Self::with_tls(urls, None, None)
     }
 
     /// The same for registries that may want a login and may have `https://` addresses. `authorization` is the header of this
@@ -201,21 +201,25 @@ impl SchemaRegistry {
     ) -> Result<Self, RegistryError> {
         // Without a trust store there may be no certificates at all, which plain addresses do not need.
         if !urls.split(',').any(|url| url.trim().starts_with("https://")) {
-            return Self::with_security(urls, authorization, Security::default());
+            return Self::with_tls(urls, authorization, None);
         }
         let settings = TlsSettings::from_keys(|key| Ok::<_, TlsError>(ssl(key)))?;
-        Self::with_security(urls, authorization, Security::new(Some(settings), None)?)
+        Self::with_tls(urls, authorization, Some(settings.client()?))
     }
 
-    fn with_security(
+    /// The same with settings of TLS that are read already.
+    ///
+    /// # Errors
+    ///
+    /// An address is wrong.
+    pub fn with_tls(
         urls: &str,
         authorization: Option<Secret>,
-        security: Security,
+        tls: Option<Arc<ClientConfig>>,
     ) -> Result<Self, RegistryError> {
-        let places =
-            urls.split(',').map(|url| Place::read(url, security.has_tls())).collect::<Result<_, _>>()?;
+        let places = urls.split(',').map(|url| Place::read(url, tls.is_some())).collect::<Result<_, _>>()?;
         let (schemas, ids) = (Mutex::default(), Mutex::default());
-        Ok(Self { inner: Arc::new(Inner { places, authorization, security, schemas, ids }) })
+        Ok(Self { inner: Arc::new(Inner { places, authorization, tls, schemas, ids }) })
     }
 
     /// Sends any request of the API; `target` is an escaped path with its query.
@@ -230,10 +234,9 @@ impl SchemaRegistry {
         body: Option<&Value>,
     ) -> Result<Value, RegistryError> {
         let body = body.map(ToString::to_string).unwrap_or_default();
-        let Inner { places, authorization, security, .. } = &*self.inner;
+        let Inner { places, authorization, tls, .. } = &*self.inner;
         let mut headers = vec![("Content-Type", MEDIA_TYPE), ("Accept", MEDIA_TYPE)];
         headers.extend(authorization.iter().map(|value| ("Authorization", value.expose())));
-        let plain = Security::default();
         let mut failure = RegistryError::Address(String::new());
         for place in places {
             let target = format!("{}{target}", place.path);
@@ -244,8 +247,8 @@ impl SchemaRegistry {
                 headers: &headers,
                 body: body.as_bytes(),
             };
-            let security = if place.is_encrypted { security } else { &plain };
-            match request.send_protected(security, TIMEOUT).await {
+            let tls = if place.is_encrypted { tls } else { &None };
+            match request.send_protected(tls, TIMEOUT).await {
                 Err(error) => failure = RegistryError::Unreachable { url: place.url(), error },
                 Ok(response) => {
                     let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();

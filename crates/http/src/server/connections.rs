@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, rustls};
 
@@ -41,17 +42,22 @@ pub struct ConnectionOptions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClientAddress(pub SocketAddr);
 
+/// The certificate that the client of a request has shown, as an extension of the request. The server's trust store accepts it.
+#[derive(Debug, Clone)]
+pub struct ClientCertificate(pub Arc<CertificateDer<'static>>);
+
 /// What the requests of a connection know about it.
 #[derive(Clone)]
 pub(super) struct Accepted {
     pub(super) client: SocketAddr,
     pub(super) place: Option<PlaceKey>,
+    pub(super) certificate: Option<ClientCertificate>,
 }
 
 impl Connected<IncomingStream<'_, Connections>> for Accepted {
     fn connect_info(stream: IncomingStream<'_, Connections>) -> Self {
         let place = stream.io().place.as_ref().map(|place| place.key.clone());
-        Self { client: *stream.remote_addr(), place }
+        Self { client: *stream.remote_addr(), place, certificate: stream.io().certificate() }
     }
 }
 
@@ -76,6 +82,12 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// The certificate that the client has shown.
+    pub fn certificate(&self) -> Option<ClientCertificate> {
+        let Stream::Tls(stream) = &self.stream else { return None };
+        Some(ClientCertificate(Arc::new(stream.get_ref().1.peer_certificates()?.first()?.clone())))
+    }
+
     /// Its place, if the server has a limited number of them.
     pub fn place(&self) -> Option<PlaceKey> {
         self.place.as_ref().map(|place| place.key.clone())

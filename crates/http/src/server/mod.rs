@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 pub use body::{BodyError, BodyLimits, read_body};
 use connections::{Accepted, Connections};
-pub use connections::{ClientAddress, Connection, ConnectionOptions};
+pub use connections::{ClientAddress, ClientCertificate, Connection, ConnectionOptions};
 use guard::PortGuard;
 pub use guard::{ALLOW_HOSTS, AllowedOrigins, Guard, WebPage};
 pub use own_page::{is_own_origin, is_this_machine};

@@ -189,7 +189,10 @@ pub(super) async fn note_exchange(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let Accepted { client, place } = accepted;
+    let Accepted { client, place, certificate } = accepted;
+    if let Some(certificate) = certificate {
+        request.extensions_mut().insert(certificate);
+    }
     request.extensions_mut().insert(ConnectInfo(ClientAddress(client)));
     let Some(place) = place else { return next.run(request).await };
     if request.body().is_end_stream() {

@@ -1,0 +1,186 @@
+//! The Kafka cluster of a service: clients for the service and for its callers, and the callers' rights.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_link::Delegation;
+use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceType};
+
+use crate::{HostNode, KafkaLogin};
+
+/// The cluster that a service works on. Cheap to clone.
+#[derive(Clone)]
+pub struct Cluster(Arc<Inner>);
+
+struct Inner {
+    own: KafkaLogin,
+    /// None for a standalone service, whose callers all have its own rights.
+    node: Option<Arc<dyn HostNode>>,
+    /// A listener without TLS and SASL.
+    open_listener: Option<KafkaLogin>,
+}
+
+/// A caller lacks a right. The text names the ACL that would give it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{principal} lacks the right {operation} on {}", resource(*.kind, .name))]
+pub struct Denied {
+    /// The caller.
+    pub principal: Principal,
+    /// What it wanted to do.
+    pub operation: AclOperation,
+    /// The type of the resource.
+    pub kind: ResourceType,
+    /// The name of the resource.
+    pub name: String,
+}
+
+fn resource(kind: ResourceType, name: &str) -> String {
+    match kind {
+        ResourceType::Cluster => "the cluster".to_owned(),
+        _ => format!("the {} {name}", kind.name().to_lowercase().replace('_', " ")),
+    }
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Cluster").field(&self.0.own.servers()).finish()
+    }
+}
+
+impl Cluster {
+    /// For a service in a process of its own. It cannot act for other users.
+    pub fn standalone(own: KafkaLogin) -> Self {
+        Self(Arc::new(Inner { own, node: None, open_listener: None }))
+    }
+
+    /// For a service in a node, whose login at the inter-broker listener is `own`. `open_listener` is the node's first listener if
+    /// that has neither TLS nor SASL.
+    pub fn of_node(node: Arc<dyn HostNode>, own: KafkaLogin, open_listener: Option<KafkaLogin>) -> Self {
+        Self(Arc::new(Inner { own, node: Some(node), open_listener }))
+    }
+
+    /// The node that the service runs in.
+    pub fn node(&self) -> Option<&Arc<dyn HostNode>> {
+        self.0.node.as_ref()
+    }
+
+    /// Whether callers can have different rights.
+    pub fn has_acls(&self) -> bool {
+        self.node().is_some_and(|node| node.has_authorizer())
+    }
+
+    /// The service's own login, for its own topics. What it does with it for a caller, it must [check](Self::require) first.
+    pub fn own(&self) -> &KafkaLogin {
+        &self.0.own
+    }
+
+    /// A login with the rights, grants and quotas of a caller. The brokers decide each request by the ACLs of that moment.
+    ///
+    /// Grants do not count for requests that a broker passes on to the controller, such as CreateTopics.
+    pub fn acting_for(&self, caller: &Caller) -> KafkaLogin {
+        let Inner { own, node, open_listener } = &*self.0;
+        if node.is_none() {
+            return own.clone();
+        }
+        // This way needs nothing of other brokers, which may be older or Apache Kafka.
+        if let Some(open) = open_listener.as_ref().filter(|_| caller.is_anonymous())
+            && (!self.has_acls() || self.needs_no_grants(caller))
+        {
+            return open.clone();
+        }
+        let delegation = Delegation { caller: caller.to_bytes().into(), is_optional: !self.has_acls() };
+        KafkaLogin::new(own.servers(), own.security().delegated(delegation))
+    }
+
+    /// Whether the caller is on this machine, and has by its ACLs what its grants would give it.
+    fn needs_no_grants(&self, caller: &Caller) -> bool {
+        let plain = caller.with_grants([]);
+        let has = |grant: &ottla_security::ServiceResource| {
+            let operation = if grant.resource_type == ResourceType::Group {
+                AclOperation::Read
+            } else {
+                AclOperation::Write
+            };
+            [operation, AclOperation::Read]
+                .iter()
+                .all(|operation| self.allows(&plain, *operation, grant.resource_type, &grant.name))
+        };
+        caller.address.is_loopback() && caller.grants.iter().all(has)
+    }
+
+    /// Whether the caller may do this. For lists that leave out what the caller may not see.
+    pub fn allows(&self, caller: &Caller, operation: AclOperation, kind: ResourceType, name: &str) -> bool {
+        self.node().is_none_or(|node| node.allows_silently(caller, operation, kind, name))
+    }
+
+    /// Checks that the caller may do this.
+    ///
+    /// # Errors
+    ///
+    /// It may not. The node logs that, as for Kafka's clients.
+    pub fn require(
+        &self,
+        caller: &Caller,
+        operation: AclOperation,
+        kind: ResourceType,
+        name: &str,
+    ) -> Result<(), Denied> {
+        if self.node().is_none_or(|node| node.allows(caller, operation, kind, name)) {
+            return Ok(());
+        }
+        Err(Denied { principal: caller.principal.clone(), operation, kind, name: name.to_owned() })
+    }
+
+    /// Whether the caller may alter the cluster, and so could give itself any right.
+    pub fn is_administrator(&self, caller: &Caller) -> bool {
+        self.allows(caller, AclOperation::Alter, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
+    }
+
+    /// Checks that the caller is an [administrator](Self::is_administrator).
+    ///
+    /// # Errors
+    ///
+    /// It is not.
+    pub fn require_administrator(&self, caller: &Caller) -> Result<(), Denied> {
+        self.require(caller, AclOperation::Alter, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
+    }
+
+    /// Charges the caller for bytes that a client of the service itself has moved. Returns how long the caller must pause.
+    pub fn charge(&self, caller: &Caller, kind: QuotaKind, bytes: usize) -> Duration {
+        self.node().map_or(Duration::ZERO, |node| node.charge(caller, kind, bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_security::ServiceResource;
+
+    use super::*;
+    use crate::testing::{FakeNode, caller};
+
+    #[test]
+    fn denial_names_the_missing_right() {
+        let cluster = FakeNode::with_acls(&["ann READ TOPIC orders"]).cluster();
+        let require = |operation| cluster.require(&caller("ann"), operation, ResourceType::Topic, "orders");
+        assert_eq!(require(AclOperation::Describe), Ok(()));
+        assert_eq!(
+            require(AclOperation::Write).unwrap_err().to_string(),
+            "User:ann lacks the right WRITE on the topic orders"
+        );
+        assert!(cluster.is_administrator(&caller("admin")) && !cluster.is_administrator(&caller("ann")));
+    }
+
+    #[test]
+    fn open_listener_only_for_local_anonymous_callers() {
+        let node = Arc::new(FakeNode::with_acls(&["ANONYMOUS ALL TOPIC a"]));
+        let cluster =
+            Cluster::of_node(node, KafkaLogin::plain("internal:1"), Some(KafkaLogin::plain("open:1")));
+        let granted = |topic| {
+            Caller::local_anonymous().with_grants([ServiceResource::literal(ResourceType::Topic, topic)])
+        };
+        let callers = [granted("a"), granted("b"), caller("ANONYMOUS"), caller("ann")];
+        let servers = callers.map(|caller| cluster.acting_for(&caller).servers().to_owned());
+        assert_eq!(servers, ["open:1", "internal:1", "internal:1", "internal:1"]);
+    }
+}

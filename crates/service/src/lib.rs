@@ -1,0 +1,36 @@
+//! What registry, SQL, Connect, gateway and console stand on. It holds one rule: a caller may do what a Kafka client of the same user
+//! may do, and no more.
+//!
+//! Start with [`ServiceContext`], which each service gets. Its [`Logins`] turn a request into a [`Caller`]. Its [`Cluster`] makes clients
+//! that act for a caller, so that the brokers decide, and answers the questions about ACLs that the brokers are never asked. A [`Peer`]
+//! is another service that is called for a caller.
+//!
+//! The crate never decides what a route of a service needs: that service does.
+
+mod cluster;
+mod context;
+mod host_node;
+mod kafka_login;
+mod logins;
+mod metrics;
+mod passwords;
+mod peer;
+pub mod testing;
+mod tickets;
+
+pub use cluster::{Cluster, Denied};
+pub use context::ServiceContext;
+pub use host_node::HostNode;
+pub use kafka_login::KafkaLogin;
+pub use logins::{LoginError, LoginRules, Logins};
+pub use metrics::{Metrics, Sample};
+pub use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceType, ServiceResource};
+pub use peer::Peer;
+
+/// So many random bytes as hexadecimal digits.
+pub fn random_text<const N: usize>() -> String {
+    let mut bytes = [0; N];
+    // It fails only if the operating system has no random numbers, and then TLS does not work either.
+    let _ = aws_lc_rs::rand::fill(&mut bytes);
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

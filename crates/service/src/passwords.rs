@@ -1,0 +1,69 @@
+//! Checks of passwords, which take a millisecond or more each.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::hmac;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+use crate::{HostNode, LoginError, random_text};
+
+/// Passwords that are checked at the same time, each on a thread of its own.
+const CHECKS_MAX: usize = 4;
+
+/// How long a login waits for its turn.
+const WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// How long a checked password counts. A changed one does so no later than this.
+const CACHE_TIME: Duration = Duration::from_secs(60);
+
+/// Logins in the cache; when they are more, all are checked again.
+const CACHE_MAX: usize = 10_000;
+
+pub(crate) struct Passwords {
+    /// Only keyed hashes of passwords are kept. The key never leaves this process.
+    key: hmac::Key,
+    /// When each login was last found right.
+    cache: Mutex<HashMap<Vec<u8>, Instant>>,
+    places: Semaphore,
+}
+
+impl Passwords {
+    pub(crate) fn new() -> Self {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, random_text::<32>().as_bytes());
+        Self { key, cache: Mutex::default(), places: Semaphore::new(CHECKS_MAX) }
+    }
+
+    /// Checks that the user has this password. One that was right a moment ago is not checked again.
+    pub(crate) async fn check(
+        &self,
+        node: &Arc<dyn HostNode>,
+        user: &str,
+        password: &str,
+    ) -> Result<(), LoginError> {
+        let hash =
+            hmac::sign(&self.key, format!("{}:{user}{password}", user.len()).as_bytes()).as_ref().to_vec();
+        let is_cached = || self.cache.lock().get(&hash).is_some_and(|checked| checked.elapsed() < CACHE_TIME);
+        if is_cached() {
+            return Ok(());
+        }
+        let _place = timeout(WAIT_MAX, self.places.acquire()).await.map_err(|_| LoginError::Busy)?;
+        // Many requests of one user may have waited together.
+        if is_cached() {
+            return Ok(());
+        }
+        let (node, user, password) = (Arc::clone(node), user.to_owned(), password.to_owned());
+        if !tokio::task::spawn_blocking(move || node.has_password(&user, &password)).await.unwrap_or(false) {
+            return Err(LoginError::WrongPassword);
+        }
+        let mut cache = self.cache.lock();
+        if cache.len() >= CACHE_MAX {
+            cache.clear();
+        }
+        cache.insert(hash, Instant::now());
+        Ok(())
+    }
+}
