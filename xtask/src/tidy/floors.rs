@@ -245,6 +245,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-http",
             "ottla-schema",
             "ottla-connect-formats",
+            "ottla-service",
         ],
     ),
     (

@@ -2,19 +2,11 @@
 
 mod check;
 mod configuration;
-mod connect;
-mod console;
-mod console_tls;
 mod logs;
-mod mqtt;
 mod parent;
 mod platform;
-mod registry;
-mod rest;
 mod running;
-mod sql;
 mod supervisor;
-mod webhooks;
 
 use ottla_config::{ConfigErrors, ServerConfig, Written};
 use ottla_io::SystemClock;

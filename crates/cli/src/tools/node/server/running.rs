@@ -15,7 +15,6 @@ use ottla_quorum::storage::OpenStorageError;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
-use super::console_tls::Stores;
 use super::platform::Platform;
 use super::supervisor::Supervisor;
 use crate::frame::{Console, Stop, StopSignal, StopSignals};
@@ -45,8 +44,8 @@ pub(crate) struct Started<'a> {
     pub(crate) listeners: &'a [BoundListener],
     /// How long the start took.
     pub(crate) elapsed: Duration,
-    /// The console's URL, if there is one.
-    pub(crate) console: Option<String>,
+    /// The services beside Kafka, each with its name and URL.
+    pub(crate) services: Vec<(&'static str, String)>,
 }
 
 /// Prints the start page.
@@ -81,12 +80,12 @@ pub(crate) fn run_until_stopped(
     };
     tracing::info!(node_id, version = env!("CARGO_PKG_VERSION"), "starting");
     let platform_config = config.clone();
-    let stores = Stores::new(&written);
     let platform_written = written.clone();
     let options =
         NodeOptions { written, config, disk: Arc::new(RealDisk), clock: Arc::new(clock.clone()), loggers };
     let node = start(options, &runtime, &mut signals)?.map_err(|error| advice.on(&error))?;
-    let mut started = Started { listeners: node.listeners(), elapsed: clock.monotonic(), console: None };
+    let mut started =
+        Started { listeners: node.listeners(), elapsed: clock.monotonic(), services: Vec::new() };
     for listener in started.listeners {
         tracing::info!(listener = listener.name, address = %listener.address, "listening");
     }
@@ -94,8 +93,8 @@ pub(crate) fn run_until_stopped(
     supervisor.ready();
     tracing::info!(node_id, elapsed_ms = started.elapsed.as_millis(), "Kafka Server started");
     let platform =
-        Platform::open(&node, &platform_config, stores, &platform_written, !has_file, java_setup(console))?;
-    started.console = platform.console_url();
+        Platform::open(&node, &platform_config, &platform_written, !has_file, java_setup(console))?;
+    started.services = platform.urls();
     write_start_page(&started, console)?;
     console.flush()?;
     runtime.block_on(wait_and_stop(node, platform, &mut signals, &supervisor))

@@ -32,7 +32,7 @@ impl Page {
         writeln!(out, "  {} {}", self.styled(BOLD, "Ottla"), env!("CARGO_PKG_VERSION"))?;
         writeln!(out)?;
         writeln!(out, "  {}  {}", self.styled(DIM, "Clients"), self.styled(GREEN, &address))?;
-        if let Some(url) = &started.console {
+        if let Some((_, url)) = started.services.iter().find(|(name, _)| *name == "console") {
             writeln!(out, "  {}  {}", self.styled(DIM, "Console"), self.styled(GREEN, url))?;
         }
         for directory in &self.directories {

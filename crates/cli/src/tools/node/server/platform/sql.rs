@@ -4,59 +4,35 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use ottla_broker::BoundListener;
 use ottla_config::{ServerConfig, Written};
-use ottla_sql::server::{Listener, ServerConfig as SqlConfig, Standby};
+use ottla_http::server::{Listener, Standby};
+use ottla_service::ServiceContext;
+use ottla_sql::server::ServerConfig as SqlConfig;
 
-use super::registry::reachable;
+use super::{Need, Site};
 use crate::tools::node::start::sql_state_of;
 
-/// An SQL server with an open port.
-pub(super) struct WaitingSql {
-    pub(super) server: Standby,
-    /// The topic with the statements. It exists once there was one.
-    pub(super) command_topic: String,
+pub(super) fn open(
+    site: &Site<'_>,
+    listener: Listener,
+    context: ServiceContext,
+) -> Result<(Standby, Need), String> {
+    let mut sql = SqlConfig::new(listener.address().to_string(), context.cluster.own().servers());
+    sql.config_providers = providers(site.written);
+    if let Some(directory) = state_dir(site.config) {
+        sql.state_dir = directory;
+    }
+    sql.memory = site.config.keys.platform.sql_memory.unsigned_abs();
+    sql.schema_registry = context.registry.map(|registry| registry.url);
+    let need = Need::Topic(sql.command_topic());
+    Ok((listener.stand_by(sql), need))
 }
 
 /// The keys `config.providers…`, which limit what statements may use as keys of models.
-pub(super) fn providers(written: &Written) -> BTreeMap<String, String> {
+fn providers(written: &Written) -> BTreeMap<String, String> {
     let is_provider = |key: &str| key == "config.providers" || key.starts_with("config.providers.");
     let providers = written.iter().filter(|(key, _)| is_provider(key));
     providers.map(|(key, value)| (key.to_owned(), value.text.clone())).collect()
-}
-
-/// Opens the port of the SQL server if the configuration has a listener for it. It stores its statements in the node's
-/// own cluster and its schemas in the node's registry. If the port is in use, the node runs without it.
-pub(super) fn open(
-    config: &ServerConfig,
-    listeners: &[BoundListener],
-    providers: BTreeMap<String, String>,
-    registry: Option<&Standby>,
-) -> Option<WaitingSql> {
-    let address = config.keys.platform.sql_listener.as_deref().filter(|address| !address.is_empty())?;
-    let is_controller =
-        |listener: &&BoundListener| config.listeners.controller_listener_names.contains(&listener.name);
-    let Some(broker) = listeners.iter().find(|listener| !is_controller(listener)) else {
-        tracing::warn!("ottla.sql.listener has no effect: a controller alone runs no queries");
-        return None;
-    };
-    let bootstrap = reachable(broker.address).to_string();
-    let mut sql = SqlConfig::new(address, bootstrap);
-    sql.config_providers = providers;
-    if let Some(directory) = state_dir(config) {
-        sql.state_dir = directory;
-    }
-    sql.memory = config.keys.platform.sql_memory.unsigned_abs();
-    sql.schema_registry = registry.map(|registry| format!("http://{}", reachable(registry.address())));
-    let command_topic = sql.command_topic();
-    match Listener::bind(address) {
-        Ok(listener) => Some(WaitingSql { server: listener.stand_by(sql), command_topic }),
-        Err(error) => {
-            let hint = "choose another one with --override ottla.sql.listener=HOST:PORT";
-            tracing::warn!(%error, "no streaming SQL: {address} cannot be listened on; {hint}");
-            None
-        }
-    }
 }
 
 /// The directory for the state of queries: the configured one, or else one beside the data. Temporary directories would

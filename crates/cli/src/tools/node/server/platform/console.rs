@@ -1,45 +1,42 @@
 //! The console of a node: `ottla.console.listener`.
 
-use std::io;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use ottla_broker::{BoundListener, LocalAccess, LocalLogs, Monitor};
 use ottla_client::TopicPartition;
-use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
+use ottla_config::{Endpoint, SecurityProtocol, ServerConfig, Written};
 use ottla_console::server::{
     AclDefaults, ClusterConfig, HostNode, Listener, Masks, OtherCluster, Roles,
     ServerConfig as ConsoleConfig, SignIn, Standby,
 };
 use ottla_link::Security;
 use ottla_record::Offset;
+use ottla_service::ServiceContext;
+use ottla_tls::TlsSettings;
 
-use super::console_tls::Stores;
-use super::registry::reachable;
+use super::host_node::reachable;
+use super::{Need, Site};
 use crate::tools::platform::console_clusters::read_clusters;
 
 /// Mechanisms with a user name and a password, the strongest first.
 const MECHANISMS: [&str; 3] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
 
-/// The other servers of this process, which the console shows.
-pub(super) struct Neighbours {
-    pub(super) registry: Option<SocketAddr>,
-    pub(super) sql: Option<SocketAddr>,
-    pub(super) node: RunningNode,
-}
-
 /// The node, for the console's metrics and searches.
-pub(super) struct RunningNode {
-    pub(super) monitor: Monitor,
-    pub(super) logs: LocalLogs,
-    pub(super) acl_defaults: AclDefaults,
+struct RunningNode {
+    monitor: Monitor,
+    logs: LocalLogs,
+    acl_defaults: AclDefaults,
     /// `bootstrap.servers`
-    pub(super) servers: String,
-    pub(super) access: LocalAccess,
+    servers: String,
+    access: LocalAccess,
 }
 
 /// What the configuration says about ACLs.
-pub(super) fn acl_defaults(config: &ServerConfig) -> AclDefaults {
+fn acl_defaults(config: &ServerConfig) -> AclDefaults {
     let super_users = config.other("super.users").unwrap_or_default();
     let names = super_users.split(';').map(str::trim).filter(|name| !name.is_empty());
     let allows = config.other("allow.everyone.if.no.acl.found");
@@ -71,50 +68,62 @@ impl HostNode for RunningNode {
     }
 }
 
-/// Opens the console's port if the configuration has a listener for it. If that fails, the node runs without it.
+/// It also starts once clients send records, since its graphs show the traffic before a visit.
 pub(super) fn open(
-    config: &ServerConfig,
-    listeners: &[BoundListener],
-    stores: Stores,
-    neighbours: Neighbours,
-) -> Option<Standby> {
-    let address = config.keys.platform.console_listener.as_deref().filter(|address| !address.is_empty())?;
-    let opened = open_at(config, listeners, address, stores, neighbours);
-    opened.inspect_err(|reason| tracing::warn!("no console at {address}: {reason}")).ok()
-}
-
-fn open_at(
-    config: &ServerConfig,
-    listeners: &[BoundListener],
-    address: &str,
-    stores: Stores,
-    neighbours: Neighbours,
-) -> Result<Standby, String> {
-    let keys = &config.keys.platform;
-    let (host, tls) = stores.page(address)?;
-    let in_use = |error: io::Error| {
-        let hint = "choose another one with --override ottla.console.listener=HOST:PORT";
-        format!("it cannot be listened on: {error}; {hint}")
-    };
-    let listener = Listener::bind(host).map_err(in_use)?;
-    let bound = listener.address();
-    let is_open = keys.console_allow_everyone || bound.ip().is_loopback();
-    let access = NodeAccess::choose(config, listeners, is_open)?;
+    site: &Site<'_>,
+    listener: Listener,
+    context: ServiceContext,
+) -> Result<(Standby, Need), String> {
+    let (config, keys) = (site.config, &site.config.keys.platform);
+    let is_open = !context.logins.rules().is_required
+        && (keys.console_allow_everyone || listener.address().ip().is_loopback());
+    let access = NodeAccess::choose(config, site.node.listeners(), is_open)?;
     let (roles, masks) = read_rules(keys.console_roles.as_deref(), keys.console_masks.as_deref())?;
-    let Neighbours { registry, sql, node } = neighbours;
+    let node = RunningNode {
+        monitor: site.node.monitor(),
+        logs: site.node.local_logs(),
+        acl_defaults: acl_defaults(config),
+        servers: context.cluster.own().servers().to_owned(),
+        access: site.node.local_access(),
+    };
     let console = ConsoleConfig {
-        cluster: access.cluster(config, &stores),
+        cluster: access.cluster(config, site.written),
         sign_in: access.sign_in,
-        schema_registry: registry.map(|address| format!("http://{}", reachable(address))),
-        sql: sql.map(|address| reachable(address).to_string()),
+        schema_registry: context.registry.map(|registry| registry.url),
+        sql: site.peer("sql").map(|sql| sql.host().to_owned()),
         connect: keys.console_connect.clone().filter(|address| !address.is_empty()),
-        tls,
+        tls: context.tls,
         roles,
         masks,
         node: Some(Arc::new(node)),
         others: others(keys.console_clusters.as_deref()),
     };
-    Ok(listener.stand_by(console))
+    Ok((listener.stand_by(console), Need::Records))
+}
+
+/// The trust store of the console's clients: the configured one, or else the node's own certificate.
+fn trust(written: &Written) -> Vec<(String, String)> {
+    let is_trust =
+        |key: &str| key.starts_with("ssl.truststore.") || key == "ssl.endpoint.identification.algorithm";
+    let mut trust: Vec<_> = written
+        .iter()
+        .filter(|(key, _)| is_trust(key))
+        .map(|(key, value)| (key.to_owned(), value.text.clone()))
+        .collect();
+    let Ok(own) = TlsSettings::from_keys(|key| Ok::<_, Infallible>(written.text(key).map(str::to_owned)));
+    if !trust.iter().any(|(key, _)| key.starts_with("ssl.truststore."))
+        && let Ok(Some(pair)) = own.key_pair()
+    {
+        let pem = |certificate| {
+            format!(
+                "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+                BASE64_STANDARD.encode(certificate)
+            )
+        };
+        trust.push(("ssl.truststore.type".to_owned(), "PEM".to_owned()));
+        trust.push(("ssl.truststore.certificates".to_owned(), pair.chain.iter().map(pem).collect()));
+    }
+    trust
 }
 
 /// The clusters of `ottla.console.clusters`. Without them the console shows its own.
@@ -188,11 +197,11 @@ impl NodeAccess {
     }
 
     /// The connection to the node. With TLS it uses the advertised host name, since the certificate is for that.
-    fn cluster(&self, config: &ServerConfig, stores: &Stores) -> ClusterConfig {
+    fn cluster(&self, config: &ServerConfig, written: &Written) -> ClusterConfig {
         let mut settings = vec![("security.protocol".to_owned(), self.protocol.name().to_owned())];
         let mut bootstrap_servers = reachable(self.address).to_string();
         if self.protocol.uses_tls() {
-            settings.extend(stores.trust());
+            settings.extend(trust(written));
             let mut endpoints = config.listeners.advertised_broker.iter();
             let endpoint = endpoints.find(|endpoint| endpoint.listener.to_string() == self.listener);
             if let Some(Endpoint { host: Some(host), port: port @ 1.., .. }) = endpoint {

@@ -1,0 +1,128 @@
+//! The node, as its services see it.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_broker::{BoundListener, LocalAccess, Node};
+use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
+use ottla_service::{AclOperation, Caller, Cluster, HostNode, KafkaLogin, QuotaKind, ResourceType};
+
+struct RunningNode {
+    id: i32,
+    has_authorizer: bool,
+    ticket_key: [u8; 16],
+    access: LocalAccess,
+}
+
+/// The cluster of a node that is a broker.
+pub(super) fn cluster(node: &Node, config: &ServerConfig) -> Result<Cluster, String> {
+    let (access, bound) = (node.local_access(), node.listeners());
+    let inter_broker = config
+        .listeners
+        .broker_listeners()
+        .find(|endpoint| endpoint.listener == config.listeners.inter_broker_listener);
+    let servers = inter_broker
+        .and_then(|endpoint| address_of(config, bound, endpoint))
+        .ok_or("the node has no inter-broker listener")?;
+    let own = KafkaLogin::new(servers, access.login()?);
+    let first = config
+        .listeners
+        .broker_listeners()
+        .next()
+        .filter(|first| first.security_protocol == SecurityProtocol::Plaintext);
+    let open = first.and_then(|first| address_of(config, bound, first)).map(KafkaLogin::plain);
+    let ticket_key = access.ticket_key().ok_or("the node has stopped")?;
+    let has_authorizer = !config.keys.general.authorizer_class_name.is_empty();
+    Ok(Cluster::of_node(
+        Arc::new(RunningNode { id: config.node_id, has_authorizer, ticket_key, access }),
+        own,
+        open,
+    ))
+}
+
+/// The address at which the node reaches one of its own listeners. With TLS that is the advertised one, since the certificate is for
+/// its name.
+pub(super) fn address_of(
+    config: &ServerConfig,
+    bound: &[BoundListener],
+    listener: &Endpoint,
+) -> Option<String> {
+    if listener.security_protocol.uses_tls()
+        && let Some(Endpoint { host: Some(host), port: port @ 1.., .. }) =
+            config.listeners.advertised_broker.iter().find(|endpoint| endpoint.listener == listener.listener)
+    {
+        return Some(format!("{}:{port}", bracketed(host)));
+    }
+    let bound = bound.iter().find(|bound| bound.name == listener.listener.to_string())?;
+    Some(reachable(bound.address).to_string())
+}
+
+/// The host by which other nodes reach a port that was opened as `written`. For a port on all interfaces it is that of the brokers.
+pub(super) fn advertised_host(config: &ServerConfig, written: &str, bound: SocketAddr) -> String {
+    if !bound.ip().is_unspecified() {
+        return written.rsplit_once(':').map_or(written, |(host, _)| host).to_owned();
+    }
+    let mut advertised = config.listeners.advertised_broker.iter();
+    let host = advertised
+        .find(|endpoint| endpoint.listener == config.listeners.inter_broker_listener)
+        .and_then(|endpoint| endpoint.host.as_deref());
+    host.map_or_else(|| rustix::system::uname().nodename().to_string_lossy().into_owned(), bracketed)
+}
+
+fn bracketed(host: &str) -> String {
+    if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
+}
+
+/// The address by which this machine reaches a listener, also if that listens on all interfaces.
+pub(super) fn reachable(address: SocketAddr) -> SocketAddr {
+    if address.ip().is_unspecified() { (Ipv4Addr::LOCALHOST, address.port()).into() } else { address }
+}
+
+impl HostNode for RunningNode {
+    fn id(&self) -> i32 {
+        self.id
+    }
+
+    fn has_authorizer(&self) -> bool {
+        self.has_authorizer
+    }
+
+    fn has_password(&self, user: &str, password: &str) -> bool {
+        self.access.has_password(user, password)
+    }
+
+    fn user_of_token(&self, token: &str) -> Result<String, String> {
+        self.access.user_of_token(token)
+    }
+
+    fn allows(&self, caller: &Caller, operation: AclOperation, kind: ResourceType, name: &str) -> bool {
+        self.access.allows(caller, operation, kind, name)
+    }
+
+    fn allows_silently(
+        &self,
+        caller: &Caller,
+        operation: AclOperation,
+        kind: ResourceType,
+        name: &str,
+    ) -> bool {
+        self.access.allows_silently(caller, operation, kind, name)
+    }
+
+    fn charge(&self, caller: &Caller, kind: QuotaKind, bytes: usize) -> Duration {
+        self.access.charge(&caller.principal, kind, bytes)
+    }
+
+    fn shared_client_prefix(&self) -> &'static str {
+        LocalAccess::CLIENT_ID_PREFIX
+    }
+
+    fn ticket_key(&self) -> [u8; 16] {
+        self.ticket_key
+    }
+
+    fn ticket_key_request(&self) -> &'static [u8] {
+        LocalAccess::TICKET_KEY_REQUEST
+    }
+}

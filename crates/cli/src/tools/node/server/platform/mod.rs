@@ -1,0 +1,260 @@
+//! The services beside Kafka that run in a node: one line of [`SERVICES`] and one file each.
+//!
+//! Their ports are open from the start, but most nodes serve only Kafka's clients. So each service starts with its first
+//! connection, or when it has [work](Need) that needs no request.
+
+mod admission;
+mod connect;
+mod console;
+mod host_node;
+mod mqtt;
+mod registry;
+mod rest;
+mod sql;
+mod stores;
+mod webhooks;
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use anyhow::bail;
+use futures_util::future::join_all;
+use ottla_broker::Node;
+use ottla_config::{PlatformConfig, ServerConfig, Written};
+use ottla_connect::java_command::JavaSetup;
+use ottla_connect::runtime::ProtectedFiles;
+use ottla_http::server::{Listener, Standby};
+use ottla_service::{Cluster, Peer, ServiceContext};
+
+use self::admission::Admission;
+use self::host_node::reachable;
+use self::stores::{HTTP, MQTT, Stores};
+
+/// How often to check whether a service of another node has stored the first statement or connector.
+const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How often to check whether clients have sent records. The console's graphs have a point every ten seconds.
+const TRAFFIC_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A service beside Kafka.
+struct Service {
+    /// Its name in `ottla.NAME.listener`, in `listener.name.NAME.ssl.*` and in metrics.
+    name: &'static str,
+    /// Its name in the log.
+    title: &'static str,
+    address: fn(&PlatformConfig) -> &Option<String>,
+    /// The prefixes of an address with TLS and of one without.
+    schemes: [&'static str; 2],
+    admission: Admission,
+    open: fn(&Site<'_>, Listener, ServiceContext) -> Result<(Standby, Need), String>,
+}
+
+/// A service may call those above it, and stops before them.
+const SERVICES: [Service; 7] = [
+    Service {
+        name: "registry",
+        title: "schema registry",
+        address: |keys| &keys.registry_listener,
+        schemes: HTTP,
+        admission: Admission::FirstListener,
+        open: registry::open,
+    },
+    Service {
+        name: "sql",
+        title: "streaming SQL",
+        address: |keys| &keys.sql_listener,
+        schemes: HTTP,
+        admission: Admission::FirstListener,
+        open: sql::open,
+    },
+    Service {
+        name: "connect",
+        title: "Kafka Connect",
+        address: |keys| &keys.connect_listener,
+        schemes: HTTP,
+        admission: Admission::FirstListener,
+        open: connect::open,
+    },
+    Service {
+        name: "mqtt",
+        title: "MQTT",
+        address: |keys| &keys.mqtt_listener,
+        schemes: MQTT,
+        admission: Admission::AllListeners,
+        open: mqtt::open,
+    },
+    Service {
+        name: "rest",
+        title: "REST proxy",
+        address: |keys| &keys.rest_listener,
+        schemes: HTTP,
+        admission: Admission::AllListeners,
+        open: rest::open,
+    },
+    Service {
+        name: "webhook",
+        title: "webhooks",
+        address: |keys| &keys.webhook_listener,
+        schemes: HTTP,
+        admission: Admission::Own,
+        open: webhooks::open,
+    },
+    Service {
+        name: "console",
+        title: "console",
+        address: |keys| &keys.console_listener,
+        schemes: HTTP,
+        admission: Admission::Own,
+        open: console::open,
+    },
+];
+
+/// What starts a service, besides a connection.
+enum Need {
+    Nothing,
+    /// This topic exists, in which it has stored work.
+    Topic(String),
+    /// Clients send records.
+    Records,
+}
+
+/// The node, and the services that are open so far.
+struct Site<'a> {
+    node: &'a Node,
+    config: &'a ServerConfig,
+    written: &'a Written,
+    stores: Stores<'a>,
+    /// Files that connectors must neither read nor write.
+    protected: ProtectedFiles,
+    java: Option<JavaSetup>,
+    peers: Vec<(&'static str, Peer)>,
+}
+
+struct OpenService {
+    service: &'static Service,
+    server: Standby,
+    need: Need,
+}
+
+/// The services that have a port.
+pub(super) struct Platform(Vec<OpenService>);
+
+impl Site<'_> {
+    /// The service with this name, if it is open.
+    fn peer(&self, name: &str) -> Option<Peer> {
+        self.peers.iter().find(|(known, _)| *known == name).map(|(_, peer)| peer.clone())
+    }
+
+    fn open(
+        &mut self,
+        service: &'static Service,
+        address: &str,
+        cluster: Cluster,
+    ) -> Result<OpenService, String> {
+        let name = service.name;
+        let port = self.stores.port(
+            name,
+            address,
+            service.schemes,
+            service.admission.inherits_client_auth(self.config),
+        )?;
+        let mut listener = Listener::bind(port.host).map_err(|error| {
+            format!("it cannot be listened on: {error}; choose another one with --override ottla.{name}.listener=HOST:PORT")
+        })?;
+        listener.allow_hosts(&self.config.http_hosts());
+        let address = listener.address();
+        let rules = service.admission.rules(self.config, self.node.listeners(), name, address, &port)?;
+        let mut context = ServiceContext::new(name, cluster.clone(), rules);
+        context.advertised_host = Some(host_node::advertised_host(self.config, port.host, address));
+        (context.tls, context.peer_tls, context.registry) = (port.tls, port.peer_tls, self.peer("registry"));
+        let url = format!("{}://{}", context.scheme(), reachable(address));
+        let (peer, metrics) = (Peer { url, tls: context.peer_tls.clone(), cluster }, context.metrics.clone());
+        let (server, need) = (service.open)(self, listener, context)?;
+        self.peers.push((name, peer));
+        self.node.monitor().add_service(Box::new(move || metrics.samples()));
+        Ok(OpenService { service, server, need })
+    }
+}
+
+impl Platform {
+    /// Opens the ports that the configuration has listeners for. The node runs without a service that cannot be opened, except for a
+    /// registry that a configuration file names.
+    pub(super) fn open(
+        node: &Node,
+        config: &ServerConfig,
+        written: &Written,
+        is_without_file: bool,
+        java: Option<JavaSetup>,
+    ) -> anyhow::Result<Self> {
+        let protected = ProtectedFiles::default();
+        connect::own_files(config, written).into_iter().for_each(|file| protected.add(file));
+        let mut site =
+            Site { node, config, written, stores: Stores::new(written), protected, java, peers: Vec::new() };
+        let (mut platform, mut cluster) = (Self(Vec::new()), None);
+        for service in &SERVICES {
+            let Service { name, title, .. } = service;
+            let Some(address) =
+                (service.address)(&config.keys.platform).as_deref().filter(|address| !address.is_empty())
+            else {
+                continue;
+            };
+            if !config.process_roles.broker {
+                tracing::warn!("ottla.{name}.listener has no effect on a node that is only a controller");
+                continue;
+            }
+            let cluster = cluster.get_or_insert_with(|| host_node::cluster(node, config)).clone();
+            match cluster.and_then(|cluster| site.open(service, address, cluster)) {
+                Ok(open) => platform.0.push(open),
+                Err(reason) if *name == "registry" && !is_without_file => {
+                    bail!("no {title} at {address} (ottla.registry.listener): {reason}")
+                }
+                Err(reason) => tracing::warn!("no {title} at {address}: {reason}"),
+            }
+        }
+        platform.0.reverse();
+        Ok(platform)
+    }
+
+    /// The name and the URL of each service.
+    pub(super) fn urls(&self) -> Vec<(&'static str, String)> {
+        let url = |OpenService { service, server, .. }: &OpenService| {
+            let [encrypted, plain] = service.schemes;
+            (service.name, server.url().replace(HTTP[0], encrypted).replace(HTTP[1], plain))
+        };
+        self.0.iter().map(url).collect()
+    }
+
+    /// Starts each service when it is needed.
+    pub(super) async fn serve(&mut self, node: &Node) -> Infallible {
+        let start = async |OpenService { service: Service { title, .. }, server, need }: &mut OpenService| {
+            tracing::info!(listener = title, address = %server.address(), "listening");
+            match server.start_when(need.arises(node)).await {
+                Ok(()) => tracing::info!("{title} has started"),
+                Err(error) => tracing::error!(%error, "{title} cannot start"),
+            }
+        };
+        join_all(self.0.iter_mut().map(|open| start(open))).await;
+        pending().await
+    }
+}
+
+impl Need {
+    async fn arises(&self, node: &Node) {
+        let has_records = || {
+            node.monitor()
+                .numbers()
+                .iter()
+                .any(|(name, number)| *name == "messages-in-total" && *number > 0.0)
+        };
+        loop {
+            let pause = match self {
+                Self::Nothing => return pending().await,
+                Self::Topic(name) if !node.has_topic(name) => TOPIC_CHECK_INTERVAL,
+                Self::Records if !has_records() => TRAFFIC_CHECK_INTERVAL,
+                Self::Topic(_) | Self::Records => return,
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+}
