@@ -7,6 +7,8 @@ use ottla_link::Security;
 
 const SERVERS: &str = "bootstrap.servers";
 
+type Settings<'a> = Vec<(&'a str, &'a str)>;
+
 /// The address of a cluster with a login. It makes the clients of a service; they must be made within a runtime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KafkaLogin {
@@ -63,7 +65,7 @@ impl KafkaLogin {
     pub fn configure<'a, C>(
         &'a self,
         settings: &[(&'a str, &'a str)],
-        read: fn(Vec<(&'a str, &'a str)>) -> Result<C, ConfigError>,
+        read: fn(Settings<'a>) -> Result<C, ConfigError>,
         client: fn(&mut C) -> &mut ClientConfig,
     ) -> Result<C, ConfigError> {
         let mut config = read([&[(SERVERS, self.servers())], settings].concat())?;

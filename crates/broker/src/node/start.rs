@@ -300,7 +300,7 @@ fn broker(
         quotas: Arc::new(Quotas::new(config, &parts.clock)),
         gates: Gates::new(&parts.dynamic_config.current(), &parts.clock),
         access: access.map(Arc::new),
-        ticket_key: ottla_quorum::storage::random_bytes(),
+        ticket_key: random_bytes(),
     }
 }
 

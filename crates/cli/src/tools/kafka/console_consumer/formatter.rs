@@ -15,7 +15,7 @@ use default::Default;
 
 /// Why a message could not be printed.
 #[derive(Debug)]
-pub(in crate::tools) enum FormatError {
+pub(crate) enum FormatError {
     Output(io::Error),
     /// The formatter does not understand the message.
     Record(String),
@@ -28,7 +28,7 @@ impl From<io::Error> for FormatError {
 }
 
 /// Prints messages.
-pub(in crate::tools) trait Formatter {
+pub(crate) trait Formatter {
     fn write(&mut self, record: &ConsumerRecord<'_>, out: &mut dyn Write) -> Result<(), FormatError>;
 }
 
@@ -42,7 +42,7 @@ impl Formatter for NoOp {
 }
 
 /// The formatter that stands for one of Kafka's classes.
-pub(in crate::tools) fn by_class(
+pub(crate) fn by_class(
     class: &str,
     settings: &ClientProperties,
     console: &mut Console<'_>,

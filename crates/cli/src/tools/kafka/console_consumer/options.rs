@@ -54,7 +54,7 @@ const OFFSET: OptionSpec =
 const FROM_BEGINNING: OptionSpec =
     OptionSpec::flag("from-beginning", "Start with the first message if the group has no committed offset.");
 const GROUP: OptionSpec = OptionSpec::value("group", "consumer group id", "Consumer group of the consumer.");
-pub(in crate::tools) const MAX_MESSAGES: OptionSpec =
+pub(crate) const MAX_MESSAGES: OptionSpec =
     OptionSpec::value("max-messages", "num_messages", "End after this many messages.").integer();
 const TIMEOUT_MS: OptionSpec =
     OptionSpec::value("timeout-ms", "timeout_ms", "End if no message arrives for this long.").long();
@@ -66,36 +66,36 @@ const ISOLATION_LEVEL: OptionSpec = OptionSpec::value(
     "read_committed leaves out messages of open and aborted transactions, read_uncommitted does not.",
 )
 .with_default("read_uncommitted");
-pub(in crate::tools) const FORMATTER: OptionSpec =
+pub(crate) const FORMATTER: OptionSpec =
     OptionSpec::value("formatter", "class", "The class that prints messages.")
         .with_default("org.apache.kafka.tools.consumer.DefaultMessageFormatter");
-pub(in crate::tools) const FORMATTER_PROPERTY: OptionSpec = OptionSpec::value(
+pub(crate) const FORMATTER_PROPERTY: OptionSpec = OptionSpec::value(
     "formatter-property",
     "prop",
     "A setting key=value of the formatter. The default one knows print.timestamp, print.key, print.offset, print.epoch, \
      print.partition, print.headers and print.value (true or false), key.separator, line.separator, headers.separator, \
      null.literal, key.deserializer, value.deserializer and headers.deserializer.",
 );
-pub(in crate::tools) const PROPERTY: OptionSpec =
+pub(crate) const PROPERTY: OptionSpec =
     OptionSpec::value("property", "prop", "(DEPRECATED) The former name of --formatter-property.");
-pub(in crate::tools) const FORMATTER_CONFIG: OptionSpec =
+pub(crate) const FORMATTER_CONFIG: OptionSpec =
     OptionSpec::value("formatter-config", "config file", "A properties file with settings of the formatter.");
-pub(in crate::tools) const KEY_DESERIALIZER: OptionSpec =
+pub(crate) const KEY_DESERIALIZER: OptionSpec =
     OptionSpec::value("key-deserializer", "deserializer for keys", "The class that reads keys.");
-pub(in crate::tools) const VALUE_DESERIALIZER: OptionSpec =
+pub(crate) const VALUE_DESERIALIZER: OptionSpec =
     OptionSpec::value("value-deserializer", "deserializer for values", "The class that reads values.");
-pub(in crate::tools) const COMMAND_PROPERTY: OptionSpec =
+pub(crate) const COMMAND_PROPERTY: OptionSpec =
     OptionSpec::value("command-property", "consumer_prop", "A setting key=value of the consumer.");
 const CONSUMER_PROPERTY: OptionSpec = OptionSpec::value(
     "consumer-property",
     "consumer_prop",
     "(DEPRECATED) The former name of --command-property.",
 );
-pub(in crate::tools) const COMMAND_CONFIG: OptionSpec =
+pub(crate) const COMMAND_CONFIG: OptionSpec =
     OptionSpec::value("command-config", "config file", "A properties file with settings of the consumer.");
 const CONSUMER_CONFIG: OptionSpec =
     OptionSpec::value("consumer.config", "config file", "(DEPRECATED) The former name of --command-config.");
-pub(in crate::tools) const ENABLE_SYSTEST_EVENTS: OptionSpec =
+pub(crate) const ENABLE_SYSTEST_EVENTS: OptionSpec =
     OptionSpec::flag("enable-systest-events", "Also print when the consumer has shut down.");
 
 /// Where to start in the partition of `--partition`.
@@ -228,7 +228,7 @@ fn group(
 }
 
 /// The group id of options and properties. If several name one, they must agree.
-pub(in crate::tools) fn named_group(
+pub(crate) fn named_group(
     named: Option<&str>,
     from_file: &ClientProperties,
     extra: &ClientProperties,
@@ -263,7 +263,7 @@ fn start(arguments: &Arguments) -> Result<Start, Stop> {
     }
 }
 
-pub(in crate::tools) fn formatter_properties(
+pub(crate) fn formatter_properties(
     arguments: &Arguments,
     console: &mut Console<'_>,
 ) -> Result<ClientProperties, Stop> {

@@ -14,19 +14,19 @@ use crate::java::exception_class;
 
 /// The record that a line stands for.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::tools) struct LineRecord<'a> {
-    pub(in crate::tools) key: Option<Cow<'a, [u8]>>,
-    pub(in crate::tools) value: Option<Cow<'a, [u8]>>,
-    pub(in crate::tools) headers: Vec<LineHeader<'a>>,
+pub(crate) struct LineRecord<'a> {
+    pub(crate) key: Option<Cow<'a, [u8]>>,
+    pub(crate) value: Option<Cow<'a, [u8]>>,
+    pub(crate) headers: Vec<LineHeader<'a>>,
     /// `None` stands for the current time.
-    pub(in crate::tools) timestamp: Option<Timestamp>,
+    pub(crate) timestamp: Option<Timestamp>,
 }
 
 /// The name and value of a header.
-pub(in crate::tools) type LineHeader<'a> = (Cow<'a, [u8]>, Option<Cow<'a, [u8]>>);
+pub(crate) type LineHeader<'a> = (Cow<'a, [u8]>, Option<Cow<'a, [u8]>>);
 
 /// Parses lines into records.
-pub(in crate::tools) trait RecordReader {
+pub(crate) trait RecordReader {
     /// Parses the next line, or returns what is wrong with it.
     fn read<'a>(&mut self, line: &'a [u8]) -> Result<LineRecord<'a>, String>;
 
@@ -41,7 +41,7 @@ pub(in crate::tools) trait RecordReader {
 
 /// How errors are phrased, and how Ctrl-C ends the tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::tools) enum ToolStyle {
+pub(crate) enum ToolStyle {
     /// As Kafka's tools: errors name Java's exceptions, and Ctrl-C ends the tool with the status of the signal.
     Kafka,
     /// As our own tools: errors are plain sentences, and Ctrl-C ends the input like Ctrl-D.
@@ -49,18 +49,18 @@ pub(in crate::tools) enum ToolStyle {
 }
 
 /// Sends an input to a topic.
-pub(in crate::tools) struct Session {
-    pub(in crate::tools) producer: Producer,
-    pub(in crate::tools) topic: String,
-    pub(in crate::tools) reader: Box<dyn RecordReader>,
-    pub(in crate::tools) style: ToolStyle,
+pub(crate) struct Session {
+    pub(crate) producer: Producer,
+    pub(crate) topic: String,
+    pub(crate) reader: Box<dyn RecordReader>,
+    pub(crate) style: ToolStyle,
     /// Whether to wait for each record before the next is sent.
-    pub(in crate::tools) is_sync: bool,
+    pub(crate) is_sync: bool,
 }
 
 impl Session {
     /// Sends a record for each line of the input, and returns how many arrived.
-    pub(in crate::tools) async fn send_input(self, console: &mut Console<'_>) -> Result<u64, Stop> {
+    pub(crate) async fn send_input(self, console: &mut Console<'_>) -> Result<u64, Stop> {
         let terminals = console.terminals();
         let prompts = terminals.input && terminals.out;
         let style = self.style;

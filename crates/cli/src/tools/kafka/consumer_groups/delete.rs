@@ -54,7 +54,7 @@ pub(super) async fn delete_offsets(
 }
 
 /// Deletes offsets of topics such as `topic` and `topic:0,1`.
-pub(in crate::tools) async fn delete_offsets_of_topics(
+pub(crate) async fn delete_offsets_of_topics(
     admin: &Admin,
     console: &mut Console<'_>,
     group: &KafkaString,
@@ -79,7 +79,7 @@ pub(in crate::tools) async fn delete_offsets_of_topics(
 }
 
 /// Deletes offsets of partitions.
-pub(in crate::tools) async fn delete_offsets_of(
+pub(crate) async fn delete_offsets_of(
     admin: &Admin,
     console: &mut Console<'_>,
     group: &KafkaString,

@@ -58,17 +58,17 @@ fn shows(console: &mut Console<'_>, group: &GroupDescription, rows: usize) -> Re
 
 /// A partition that a group reads or has read.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::tools) struct OffsetRow {
-    pub(in crate::tools) partition: TopicPartition,
-    pub(in crate::tools) leader_epoch: Option<i32>,
+pub(crate) struct OffsetRow {
+    pub(crate) partition: TopicPartition,
+    pub(crate) leader_epoch: Option<i32>,
     /// The committed offset.
-    pub(in crate::tools) offset: Option<i64>,
+    pub(crate) offset: Option<i64>,
     /// The start offset of the partition, if the tool has asked for it.
-    pub(in crate::tools) start: Option<i64>,
+    pub(crate) start: Option<i64>,
     /// The end offset of the partition, if it has a leader.
-    pub(in crate::tools) end: Option<i64>,
+    pub(crate) end: Option<i64>,
     /// The member that reads it: its id, host and client id.
-    pub(in crate::tools) member: Option<[String; 3]>,
+    pub(crate) member: Option<[String; 3]>,
 }
 
 impl OffsetRow {
@@ -79,14 +79,14 @@ impl OffsetRow {
     }
 
     /// The number of records that the group has not read yet, if the partition has a leader.
-    pub(in crate::tools) fn unread(&self) -> Option<i64> {
+    pub(crate) fn unread(&self) -> Option<i64> {
         let (start, end) = (self.start.or(self.offset)?, self.end?);
         Some(end - self.valid_offset().unwrap_or(start))
     }
 
     /// The committed offset; `None` if there is none, or if the partition no longer has that offset.
     /// `auto.offset.reset` then decides where the group continues.
-    pub(in crate::tools) fn begins_anew(&self) -> bool {
+    pub(crate) fn begins_anew(&self) -> bool {
         self.end.is_some() && self.valid_offset().is_none()
     }
 
@@ -155,11 +155,11 @@ async fn offsets(
     found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.offset.0))).collect()
 }
 
-pub(in crate::tools) fn width<'a>(minimum: usize, texts: impl Iterator<Item = &'a str>) -> usize {
+pub(crate) fn width<'a>(minimum: usize, texts: impl Iterator<Item = &'a str>) -> usize {
     texts.map(|text| text.chars().count()).fold(minimum, usize::max)
 }
 
-pub(in crate::tools) fn text(number: Option<impl ToString>) -> String {
+pub(crate) fn text(number: Option<impl ToString>) -> String {
     number.map_or_else(|| MISSING.to_owned(), |number| number.to_string())
 }
 
@@ -220,7 +220,7 @@ fn write_offsets(
 }
 
 /// Partitions by topic, as `t:0,1;u:3`.
-pub(in crate::tools) fn assignment_text(partitions: &BTreeSet<TopicPartition>) -> String {
+pub(crate) fn assignment_text(partitions: &BTreeSet<TopicPartition>) -> String {
     let mut topics: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for partition in partitions {
         topics.entry(partition.topic.as_str()).or_default().push(partition.partition.to_string());

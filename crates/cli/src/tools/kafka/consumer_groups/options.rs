@@ -34,100 +34,95 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
     VALIDATE_REGEX,
 ];
 
-pub(in crate::tools) const BOOTSTRAP_SERVER: OptionSpec =
-    OptionSpec::bootstrap_server("server to connect to");
-pub(in crate::tools) const GROUP: OptionSpec =
-    OptionSpec::value("group", "consumer group", "The group to act on.");
-pub(in crate::tools) const TOPIC: OptionSpec = OptionSpec::value(
+pub(crate) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
+pub(crate) const GROUP: OptionSpec = OptionSpec::value("group", "consumer group", "The group to act on.");
+pub(crate) const TOPIC: OptionSpec = OptionSpec::value(
     "topic",
     "topic",
     "The topic whose offsets to delete or reset; topic1:0,1,2 for some partitions only. Can be repeated.",
 );
-pub(in crate::tools) const ALL_TOPICS: OptionSpec =
+pub(crate) const ALL_TOPICS: OptionSpec =
     OptionSpec::flag("all-topics", "Reset the offsets of all topics for which the group has committed some.");
-pub(in crate::tools) const LIST: OptionSpec = OptionSpec::flag("list", "List all consumer groups.");
-pub(in crate::tools) const DESCRIBE: OptionSpec = OptionSpec::flag(
+pub(crate) const LIST: OptionSpec = OptionSpec::flag("list", "List all consumer groups.");
+pub(crate) const DESCRIBE: OptionSpec = OptionSpec::flag(
     "describe",
     "Describe a group: its offsets with their lag, unless --members or --state is given.",
 );
-pub(in crate::tools) const ALL_GROUPS: OptionSpec = OptionSpec::flag("all-groups", "Act on all groups.");
-pub(in crate::tools) const DELETE: OptionSpec =
+pub(crate) const ALL_GROUPS: OptionSpec = OptionSpec::flag("all-groups", "Act on all groups.");
+pub(crate) const DELETE: OptionSpec =
     OptionSpec::flag("delete", "Delete groups with their offsets: --group g1 --group g2.");
-pub(in crate::tools) const TIMEOUT: OptionSpec = OptionSpec::value(
+pub(crate) const TIMEOUT: OptionSpec = OptionSpec::value(
     "timeout",
     "timeout (ms)",
     "How long to wait for the cluster, in milliseconds or such as 30s.",
 )
 .with_default("30000")
 .long();
-pub(in crate::tools) const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
+pub(crate) const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "command config property file",
     "A properties file with settings of the admin client.",
 );
-pub(in crate::tools) const RESET_OFFSETS: OptionSpec = OptionSpec::flag(
+pub(crate) const RESET_OFFSETS: OptionSpec = OptionSpec::flag(
     "reset-offsets",
     "Reset the offsets of a group without active members. --dry-run (the default) only shows the new offsets, --execute commits them, --export prints them as CSV. One of --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, \
      --to-current and --to-offset selects the new offsets, and --all-topics or --topic the topics, except with --from-file.",
 );
-pub(in crate::tools) const DELETE_OFFSETS: OptionSpec =
+pub(crate) const DELETE_OFFSETS: OptionSpec =
     OptionSpec::flag("delete-offsets", "Delete the committed offsets of some topics.");
-pub(in crate::tools) const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Only show the new offsets.");
-pub(in crate::tools) const EXECUTE: OptionSpec = OptionSpec::flag("execute", "Commit the new offsets.");
-pub(in crate::tools) const EXPORT: OptionSpec = OptionSpec::flag("export", "Print the new offsets as CSV.");
-pub(in crate::tools) const TO_OFFSET: OptionSpec =
+pub(crate) const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Only show the new offsets.");
+pub(crate) const EXECUTE: OptionSpec = OptionSpec::flag("execute", "Commit the new offsets.");
+pub(crate) const EXPORT: OptionSpec = OptionSpec::flag("export", "Print the new offsets as CSV.");
+pub(crate) const TO_OFFSET: OptionSpec =
     OptionSpec::value("to-offset", "offset", "Reset to this offset.").long();
-pub(in crate::tools) const FROM_FILE: OptionSpec =
+pub(crate) const FROM_FILE: OptionSpec =
     OptionSpec::value("from-file", "path to CSV file", "Reset to the offsets in a CSV file.");
-pub(in crate::tools) const TO_DATETIME: OptionSpec = OptionSpec::value(
+pub(crate) const TO_DATETIME: OptionSpec = OptionSpec::value(
     "to-datetime",
     "datetime",
     "Reset to the first record at or after YYYY-MM-DDThh:mm:ss.sss, 2026-11-21 or \"2026-11-21 10:00\", in UTC unless an offset such as +02:00 follows.",
 );
-pub(in crate::tools) const BY_DURATION: OptionSpec = OptionSpec::value(
+pub(crate) const BY_DURATION: OptionSpec = OptionSpec::value(
     "by-duration",
     "duration",
     "Reset to the first record that is at most this old: PnDTnHnMnS, or such as 2h or 7d.",
 );
-pub(in crate::tools) const TO_EARLIEST: OptionSpec =
-    OptionSpec::flag("to-earliest", "Reset to the first record.");
-pub(in crate::tools) const TO_LATEST: OptionSpec =
-    OptionSpec::flag("to-latest", "Reset to after the last record.");
-pub(in crate::tools) const TO_CURRENT: OptionSpec =
-    OptionSpec::flag("to-current", "Reset to the current offsets.");
-pub(in crate::tools) const SHIFT_BY: OptionSpec = OptionSpec::value(
+pub(crate) const TO_EARLIEST: OptionSpec = OptionSpec::flag("to-earliest", "Reset to the first record.");
+pub(crate) const TO_LATEST: OptionSpec = OptionSpec::flag("to-latest", "Reset to after the last record.");
+pub(crate) const TO_CURRENT: OptionSpec = OptionSpec::flag("to-current", "Reset to the current offsets.");
+pub(crate) const SHIFT_BY: OptionSpec = OptionSpec::value(
     "shift-by",
     "number-of-offsets",
     "Shift the offsets by this number, which may be negative.",
 )
 .long();
-pub(in crate::tools) const MEMBERS: OptionSpec =
+pub(crate) const MEMBERS: OptionSpec =
     OptionSpec::flag("members", "Describe the members of a group.").available_if(&["describe"]);
-pub(in crate::tools) const VERBOSE: OptionSpec =
+pub(crate) const VERBOSE: OptionSpec =
     OptionSpec::flag("verbose", "Describe it in more detail.").available_if(&["describe"]);
-pub(in crate::tools) const OFFSETS: OptionSpec =
+pub(crate) const OFFSETS: OptionSpec =
     OptionSpec::flag("offsets", "Describe the offsets of a group, the default.").available_if(&["describe"]);
-pub(in crate::tools) const STATE: OptionSpec = OptionSpec::optional_value(
+pub(crate) const STATE: OptionSpec = OptionSpec::optional_value(
     "state",
     "states",
     "Describe the state of a group. With --list, show states, or only groups in one of these.",
 )
 .available_if(&["describe", "list"]);
-pub(in crate::tools) const TYPE: OptionSpec =
+pub(crate) const TYPE: OptionSpec =
     OptionSpec::optional_value("type", "types", "With --list, show types, or only groups of these types.")
         .available_if(&["list"]);
-pub(in crate::tools) const VALIDATE_REGEX: OptionSpec =
+pub(crate) const VALIDATE_REGEX: OptionSpec =
     OptionSpec::value("validate-regex", "regex", "Check a regular expression of the RE2 kind.");
 
 /// The ways to reset offsets.
-pub(in crate::tools) const SCENARIOS: [&OptionSpec; 8] =
+pub(crate) const SCENARIOS: [&OptionSpec; 8] =
     [&TO_OFFSET, &SHIFT_BY, &TO_DATETIME, &BY_DURATION, &TO_EARLIEST, &TO_LATEST, &TO_CURRENT, &FROM_FILE];
 
 const ACTIONS: [&OptionSpec; 6] =
     [&LIST, &DESCRIBE, &DELETE, &RESET_OFFSETS, &DELETE_OFFSETS, &VALIDATE_REGEX];
 
 /// An error about options, with the text of Kafka's tool.
-pub(in crate::tools) fn takes(option: &OptionSpec, what: &str, others: &[&OptionSpec]) -> Stop {
+pub(crate) fn takes(option: &OptionSpec, what: &str, others: &[&OptionSpec]) -> Stop {
     Stop::Usage(format!("Option [{}] takes {what}: {}", option.name, names(others)))
 }
 
@@ -195,7 +190,7 @@ fn check_reset(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), S
 }
 
 /// Checks that `--describe` has only one kind of output.
-pub(in crate::tools) fn check_details(arguments: &Arguments) -> Result<(), Stop> {
+pub(crate) fn check_details(arguments: &Arguments) -> Result<(), Stop> {
     let exclusive = [&MEMBERS, &OFFSETS, &STATE];
     if exclusive.iter().filter(|option| arguments.has(option)).count() > 1 {
         return Err(takes(&DESCRIBE, "at most one of these options", &exclusive));

@@ -10,10 +10,10 @@ use crate::frame::Console;
 use crate::java::{CAPACITY, hash_of_partition, sort_as_map};
 
 /// New offsets of one group.
-pub(in crate::tools) type Plan = BTreeMap<TopicPartition, i64>;
+pub(crate) type Plan = BTreeMap<TopicPartition, i64>;
 
 /// A group's new offsets in the order of Java's map.
-pub(in crate::tools) fn plan_lines(plan: &Plan) -> Vec<(TopicPartition, i64)> {
+pub(crate) fn plan_lines(plan: &Plan) -> Vec<(TopicPartition, i64)> {
     let mut lines: Vec<_> = plan.iter().map(|(partition, offset)| (partition.clone(), *offset)).collect();
     sort_as_map(&mut lines, CAPACITY, |(partition, _)| {
         hash_of_partition(&partition.topic, partition.partition)
@@ -22,7 +22,7 @@ pub(in crate::tools) fn plan_lines(plan: &Plan) -> Vec<(TopicPartition, i64)> {
 }
 
 /// Formats new offsets as CSV, without the group if there is only one.
-pub(in crate::tools) fn export_plans(
+pub(crate) fn export_plans(
     console: &mut Console<'_>,
     plans: &[(KafkaString, Plan)],
     is_single: bool,
@@ -37,11 +37,7 @@ pub(in crate::tools) fn export_plans(
 }
 
 /// Prints the new offsets of one group.
-pub(in crate::tools) fn write_plan(
-    console: &mut Console<'_>,
-    group: KafkaString,
-    plan: Plan,
-) -> std::io::Result<()> {
+pub(crate) fn write_plan(console: &mut Console<'_>, group: KafkaString, plan: Plan) -> std::io::Result<()> {
     write_plans(console, &[(group, plan)])
 }
 

@@ -75,11 +75,7 @@ async fn reset_group(
 }
 
 /// Commits the new offsets.
-pub(in crate::tools) async fn alter_offsets(
-    admin: &Admin,
-    group: &KafkaString,
-    plan: &Plan,
-) -> Result<(), Failure> {
+pub(crate) async fn alter_offsets(admin: &Admin, group: &KafkaString, plan: &Plan) -> Result<(), Failure> {
     let offset = |(partition, offset): (&TopicPartition, &i64)| {
         (partition.clone(), OffsetAndMetadata::new(Offset(*offset)))
     };
@@ -109,7 +105,7 @@ async fn partitions_to_reset(
 }
 
 /// The partitions of texts such as `topic` and `topic:0,1`.
-pub(in crate::tools) async fn partitions_of_topics(
+pub(crate) async fn partitions_of_topics(
     admin: &Admin,
     texts: &[&str],
 ) -> Result<BTreeSet<TopicPartition>, Failure> {
@@ -181,7 +177,7 @@ async fn check_partitions(admin: &Admin, partitions: &BTreeSet<TopicPartition>) 
 }
 
 /// The new offsets of a group in these partitions, by the options of a reset.
-pub(in crate::tools) async fn plan_for(
+pub(crate) async fn plan_for(
     admin: &Admin,
     arguments: &Arguments,
     console: &mut Console<'_>,

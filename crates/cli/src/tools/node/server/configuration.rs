@@ -9,7 +9,7 @@ use ottla_config::Written;
 use crate::frame::{JavaOptions, Stop};
 
 /// The file's configuration with the overrides of the command line, and with variables resolved.
-pub(in crate::tools) fn read_configuration<'a>(
+pub(crate) fn read_configuration<'a>(
     file: &str,
     overrides: impl IntoIterator<Item = &'a str>,
 ) -> Result<Written, Stop> {

@@ -84,7 +84,7 @@ impl Configuration {
 
 /// The directory for the state of SQL queries. It is beside the data, since Apache Kafka accepts no other directories
 /// among the logs.
-pub(in crate::tools) fn sql_state_of(data: &str) -> String {
+pub(crate) fn sql_state_of(data: &str) -> String {
     format!("{}-sql", data.trim_end_matches('/'))
 }
 

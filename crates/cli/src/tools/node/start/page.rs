@@ -83,7 +83,11 @@ mod tests {
         };
         let listeners = [listener("PLAINTEXT", 9092), listener("CONTROLLER", 9093)];
         let console = Some("http://127.0.0.1:8080".to_owned());
-        let started = Started { listeners: &listeners, elapsed: Duration::from_millis(7), console };
+        let started = Started {
+            listeners: &listeners,
+            elapsed: Duration::from_millis(7),
+            services: Vec::from_iter(console.map(|url| ("console", url))),
+        };
         let mut out = Vec::new();
         page.write(&mut out, &started).unwrap();
         String::from_utf8(out).unwrap()

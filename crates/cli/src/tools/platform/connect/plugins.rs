@@ -87,7 +87,7 @@ fn check_name(name: &str) -> anyhow::Result<()> {
 }
 
 /// The name that a misspelt or quoted connector may stand for; none if it is a name or a class that exists.
-pub(in crate::tools) fn similar_connector(given: &str) -> Option<&'static str> {
+pub(crate) fn similar_connector(given: &str) -> Option<&'static str> {
     let is_known = PLUGINS.connector(given).is_some() || catalog::by_class(given).is_some();
     if is_known || catalog::needs_feature(given).is_some() {
         return None;

@@ -12,7 +12,7 @@ use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, OVERRIDE};
 
 const OPTIONS: &[OptionSpec] = &[HEAP, OVERRIDE, FROM, DIRECTORY, LOG_FORMAT, LOG_LEVEL];
 
-pub(in crate::tools) const STANDALONE: Tool = Tool {
+pub(crate) const STANDALONE: Tool = Tool {
     name: "connect-standalone",
     script: Some("connect-standalone"),
     summary: "Run a standalone Connect worker.",
@@ -21,7 +21,7 @@ pub(in crate::tools) const STANDALONE: Tool = Tool {
     run: Run::Service(|arguments, console| Box::pin(standalone(arguments, console))),
 };
 
-pub(in crate::tools) const DISTRIBUTED: Tool = Tool {
+pub(crate) const DISTRIBUTED: Tool = Tool {
     name: "connect-distributed",
     script: Some("connect-distributed"),
     summary: "Run a distributed Connect worker.",
@@ -30,7 +30,7 @@ pub(in crate::tools) const DISTRIBUTED: Tool = Tool {
     run: Run::Service(|arguments, console| Box::pin(distributed(arguments, console))),
 };
 
-pub(in crate::tools) const MIRROR_MAKER: Tool = Tool {
+pub(crate) const MIRROR_MAKER: Tool = Tool {
     name: "connect-mirror-maker",
     script: Some("connect-mirror-maker"),
     summary: "Copy topics and groups between clusters.",
@@ -41,7 +41,7 @@ pub(in crate::tools) const MIRROR_MAKER: Tool = Tool {
 
 const CLUSTERS: OptionSpec = OptionSpec::value("clusters", "CLUSTER", "The target clusters; all by default.");
 
-pub(in crate::tools) const PLUGIN_PATH: Tool = Tool {
+pub(crate) const PLUGIN_PATH: Tool = Tool {
     name: "connect-plugin-path",
     script: Some("connect-plugin-path"),
     summary: "List the plugins of Connect workers, or add missing manifests.",

@@ -11,7 +11,7 @@ use crate::frame::parse_json;
 
 /// Reads JSON or properties in any common encoding. Java would read the bytes of properties as ISO 8859-1, which
 /// garbles files in UTF-8.
-pub(in crate::tools) fn read(file: &str) -> anyhow::Result<ConnectorConfig> {
+pub(crate) fn read(file: &str) -> anyhow::Result<ConnectorConfig> {
     let bytes = fs::read(file).with_context(|| format!("cannot read {file}"))?;
     let text = decode(&bytes);
     let begins_with = |signs: [char; 2]| match &text {

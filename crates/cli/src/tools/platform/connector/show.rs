@@ -115,7 +115,7 @@ fn runtime(status: &Value) -> String {
 }
 
 /// The bytes of log that databases keep for connectors, the most first. None from Apache's workers, which do not tell.
-pub(in crate::tools) async fn retained_logs(rest: &Rest, only: Option<&str>) -> Vec<(String, i64)> {
+pub(crate) async fn retained_logs(rest: &Rest, only: Option<&str>) -> Vec<(String, i64)> {
     let only = only.map(|name| format!("?connector={}", escape(name))).unwrap_or_default();
     let target = format!("/ottla/retained-logs{only}");
     let found = rest.exchange("GET", &target, None, RETAINED_LOGS_TIMEOUT).await.unwrap_or_default();

@@ -37,7 +37,7 @@ impl Admission {
         let mechanisms: Vec<String> =
             (config.listeners.broker_listeners().filter(|endpoint| endpoint.security_protocol.uses_sasl()))
                 .filter_map(|endpoint| config.for_listener(&endpoint.listener).ok())
-                .flat_map(|keys| keys.sasl.sasl_enabled_mechanisms.clone())
+                .flat_map(|keys| keys.sasl.sasl_enabled_mechanisms)
                 .collect();
         let has_certificates = config
             .listeners
@@ -91,7 +91,7 @@ fn client_auth(config: &ServerConfig, endpoint: &Endpoint) -> Option<String> {
         .for_listener(&endpoint.listener)
         .ok()
         .filter(|_| endpoint.security_protocol == SecurityProtocol::Ssl)?;
-    Some(keys.ssl.ssl_client_auth.clone())
+    Some(keys.ssl.ssl_client_auth)
 }
 
 /// Whether clients on other machines reach Kafka without a login. Beside a listener that requires certificates, the inter-broker

@@ -47,8 +47,11 @@ struct Service {
     /// The prefixes of an address with TLS and of one without.
     schemes: [&'static str; 2],
     admission: Admission,
-    open: fn(&Site<'_>, Listener, ServiceContext) -> Result<(Standby, Need), String>,
+    open: Open,
 }
+
+/// Prepares a service at its port.
+type Open = fn(&Site<'_>, Listener, ServiceContext) -> Result<(Standby, Need), String>;
 
 /// A service may call those above it, and stops before them.
 const SERVICES: [Service; 7] = [
@@ -227,15 +230,19 @@ impl Platform {
 
     /// Starts each service when it is needed.
     pub(super) async fn serve(&mut self, node: &Node) -> Infallible {
-        let start = async |OpenService { service: Service { title, .. }, server, need }: &mut OpenService| {
-            tracing::info!(listener = title, address = %server.address(), "listening");
-            match server.start_when(need.arises(node)).await {
-                Ok(()) => tracing::info!("{title} has started"),
-                Err(error) => tracing::error!(%error, "{title} cannot start"),
-            }
-        };
-        join_all(self.0.iter_mut().map(|open| start(open))).await;
+        join_all(self.0.iter_mut().map(|open| open.start_when_needed(node))).await;
         pending().await
+    }
+}
+
+impl OpenService {
+    async fn start_when_needed(&mut self, node: &Node) {
+        let title = self.service.title;
+        tracing::info!(listener = title, address = %self.server.address(), "listening");
+        match self.server.start_when(self.need.arises(node)).await {
+            Ok(()) => tracing::info!("{title} has started"),
+            Err(error) => tracing::error!(%error, "{title} cannot start"),
+        }
     }
 }
 
