@@ -13,26 +13,38 @@ pub(super) struct Configuration {
 
 const EVERY_INTERFACE: [&str; 2] = ["0.0.0.0", "::"];
 
-/// The usual port of a schema registry.
-pub(super) const REGISTRY_PORT: u16 = 8081;
+/// A service beside Kafka, on a node without a configuration file.
+pub(super) struct UsualPort {
+    /// Its name in `ottla.NAME.listener`.
+    pub(super) name: &'static str,
+    /// Its name on the start page.
+    pub(super) title: &'static str,
+    pub(super) port: u16,
+}
 
-/// The usual port of ksqlDB.
-pub(super) const SQL_PORT: u16 = 8088;
+/// The services, in the order of the start page. Each has the port that its clients expect.
+pub(super) const SERVICES: [UsualPort; 7] = [
+    UsualPort { name: "console", title: "Console", port: 8080 },
+    UsualPort { name: "registry", title: "Registry", port: 8081 },
+    UsualPort { name: "sql", title: "SQL", port: 8088 },
+    UsualPort { name: "connect", title: "Connect", port: 8083 },
+    UsualPort { name: "rest", title: "REST", port: 8082 },
+    UsualPort { name: "webhook", title: "Webhooks", port: 8084 },
+    UsualPort { name: "mqtt", title: "MQTT", port: 1883 },
+];
 
-/// The port of the console.
-const CONSOLE_PORT: u16 = 8080;
+impl UsualPort {
+    pub(super) fn key(&self) -> String {
+        format!("ottla.{}.listener", self.name)
+    }
 
-/// The address for webhooks. A proxy with a certificate makes it known to the outside.
-pub(super) const WEBHOOKS: &str = "127.0.0.1:8084";
-
-/// The address of the REST proxy, at the usual port. It has no passwords, so it is on this machine only.
-pub(super) const REST_PROXY: &str = "127.0.0.1:8082";
-
-/// The address for MQTT, at the usual port. It has no passwords, so it is on this machine only.
-pub(super) const MQTT_BROKER: &str = "127.0.0.1:1883";
-
-/// The REST API of Kafka Connect, at the usual port. It has no passwords, so it is on this machine only.
-pub(super) const CONNECT_WORKER: &str = "127.0.0.1:8083";
+    /// Its address on a node without logins that listens on `host`. Only registry and SQL follow Kafka to other machines.
+    pub(super) fn address(&self, host: &str) -> String {
+        let is_loopback = host.parse::<IpAddr>().map_or(host == "localhost", |address| address.is_loopback());
+        let follows = matches!(self.name, "registry" | "sql") || self.name == "console" && is_loopback;
+        format!("{}:{}", if follows { bracketed(host) } else { "127.0.0.1".to_owned() }, self.port)
+    }
+}
 
 impl Configuration {
     /// The host by which clients on this machine reach the node, also if it listens on all interfaces.
@@ -61,22 +73,17 @@ impl Configuration {
             ("share.coordinator.state.topic.min.isr", "1".to_owned()),
             ("transaction.state.log.replication.factor", "1".to_owned()),
             ("transaction.state.log.min.isr", "1".to_owned()),
-            ("ottla.registry.listener", format!("{host}:{REGISTRY_PORT}")),
-            ("ottla.sql.listener", format!("{host}:{SQL_PORT}")),
-            ("ottla.console.listener", console_of(&self.host)),
-            ("ottla.connect.listener", CONNECT_WORKER.to_owned()),
-            ("ottla.console.connect", CONNECT_WORKER.to_owned()),
-            ("ottla.webhook.listener", WEBHOOKS.to_owned()),
-            ("ottla.rest.listener", REST_PROXY.to_owned()),
-            ("ottla.mqtt.listener", MQTT_BROKER.to_owned()),
+            ("ottla.console.connect", "127.0.0.1:8083".to_owned()),
             ("ottla.sql.state.dir", sql_state_of(&self.directory)),
             // The first consumer of a group need not wait for others.
             ("group.initial.rebalance.delay.ms", "0".to_owned()),
         ];
         let mut written = Written::default();
-        for (index, (key, value)) in values.into_iter().enumerate() {
+        let values = values.map(|(key, value)| (key.to_owned(), value));
+        let services = SERVICES.map(|service| (service.key(), service.address(&self.host)));
+        for (index, (key, value)) in values.into_iter().chain(services).enumerate() {
             let origin = Origin::File { name: "ottla start".to_owned(), line: index + 1 };
-            written.set(key, value, origin);
+            written.set(&key, value, origin);
         }
         written
     }
@@ -86,13 +93,6 @@ impl Configuration {
 /// among the logs.
 pub(crate) fn sql_state_of(data: &str) -> String {
     format!("{}-sql", data.trim_end_matches('/'))
-}
-
-/// The console's address for a node that listens on `host`. It is on this machine only, since it has no sign-in.
-pub(super) fn console_of(host: &str) -> String {
-    let is_loopback = host.parse::<IpAddr>().map_or(host == "localhost", |address| address.is_loopback());
-    let host = if is_loopback { bracketed(host) } else { "127.0.0.1".to_owned() };
-    format!("{host}:{CONSOLE_PORT}")
 }
 
 /// The host by which clients on this machine reach a server on `host`.

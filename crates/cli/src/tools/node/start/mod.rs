@@ -27,7 +27,7 @@ pub(crate) const TOOL: Tool = Tool {
     script: None,
     summary: "Run a node without a configuration file; so does ottla alone.",
     description: "Runs a node, broker and controller in one, without a configuration file. Formats its data directory at the first start.",
-    syntax: Syntax::Options(&[NODES, DIRECTORY, HOST, PORT, OVERRIDE, LOG_FORMAT, LOG_LEVEL]),
+    syntax: Syntax::Options(&[NODES, SECURE, DIRECTORY, HOST, PORT, OVERRIDE, LOG_FORMAT, LOG_LEVEL]),
     run: Run::Plain(run),
 };
 
@@ -38,6 +38,11 @@ const NODES: OptionSpec = OptionSpec::value(
 )
 .with_default("1")
 .integer();
+const SECURE: OptionSpec = OptionSpec::value(
+    "secure",
+    "certificates",
+    "TLS, logins and ACLs on every port, with the certificates that ottla tls has written to this directory.",
+);
 const DIRECTORY: OptionSpec = OptionSpec::value(
     "dir",
     "directory",
@@ -61,7 +66,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let nodes = nodes(arguments)?;
     let directory = arguments.value(&DIRECTORY)?.unwrap_or_default();
     match nodes {
-        1 => run_alone(directory, arguments, console),
+        1 if !arguments.has(&SECURE) => run_alone(directory, arguments, console),
         _ if arguments.has(&DIRECTORY) => cluster::run(nodes, directory, arguments, console),
         _ => cluster::run(nodes, &format!("{directory}-{nodes}"), arguments, console),
     }
@@ -71,7 +76,7 @@ fn run_alone(directory: &str, arguments: &Arguments, console: &mut Console<'_>) 
     let clock = SystemClock::new();
     let logs = LogOptions::new(arguments, console)?.with_default_level("warn");
     let full_path = absolute(directory).with_context(|| format!("--dir: invalid path {directory:?}"))?;
-    cluster::Found::read(&full_path)?.must_be(1, directory)?;
+    cluster::Found::read(&full_path)?.must_be(1, false, directory)?;
     let configuration = Configuration {
         directory: text_of(&full_path)?,
         host: arguments.value(&HOST)?.unwrap_or_default().to_owned(),
@@ -135,14 +140,21 @@ fn format_unless_formatted(config: &ServerConfig, clock: &SystemClock) -> anyhow
         return Ok(None);
     }
     let cluster_id = random_uuid().to_string();
-    format(config, &cluster_id, clock)?;
+    format(config, &cluster_id, Vec::new(), clock)?;
     tracing::info!(cluster_id, "formatted the data directory for a new cluster");
     Ok(Some(cluster_id))
 }
 
-fn format(config: &ServerConfig, cluster_id: &str, clock: &SystemClock) -> anyhow::Result<()> {
+/// `users` are as `ottla storage format --add-scram` takes them.
+fn format(
+    config: &ServerConfig,
+    cluster_id: &str,
+    users: Vec<String>,
+    clock: &SystemClock,
+) -> anyhow::Result<()> {
     let mut formatter =
         Formatter::for_config(config, cluster_id).context("cannot format the data directory")?;
+    formatter.scram_arguments = users;
     if formatter.dynamic_quorum {
         formatter.initial_controllers = Some(InitialControllers::standalone(config, random_uuid())?);
     }

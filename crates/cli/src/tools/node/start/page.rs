@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 
+use super::configuration::SERVICES;
 use crate::tools::node::server::Started;
 
 pub(super) struct Page {
@@ -31,17 +32,24 @@ impl Page {
         writeln!(out)?;
         writeln!(out, "  {} {}", self.styled(BOLD, "Ottla"), env!("CARGO_PKG_VERSION"))?;
         writeln!(out)?;
-        writeln!(out, "  {}  {}", self.styled(DIM, "Clients"), self.styled(GREEN, &address))?;
-        if let Some((_, url)) = started.services.iter().find(|(name, _)| *name == "console") {
-            writeln!(out, "  {}  {}", self.styled(DIM, "Console"), self.styled(GREEN, url))?;
+        let mut line =
+            |title: &str, text: &str| writeln!(out, "  {}  {text}", self.styled(DIM, &format!("{title:10}")));
+        line("Clients", &self.styled(GREEN, &address))?;
+        for service in SERVICES {
+            if let Some((_, url)) = started.services.iter().find(|(name, _)| *name == service.name) {
+                line(service.title, &self.styled(GREEN, url))?;
+            }
+        }
+        for controller in started.listeners.iter().filter(|listener| listener.name == CONTROLLER) {
+            line("Controller", &controller.address.to_string())?;
         }
         for directory in &self.directories {
-            writeln!(out, "  {}     {}", self.styled(DIM, "Data"), directory.display())?;
+            line("Data", &directory.display().to_string())?;
         }
         if let Some(cluster) = &self.new_cluster {
-            writeln!(out, "  {}  {cluster}, created now", self.styled(DIM, "Cluster"))?;
+            line("Cluster", &format!("{cluster}, created now"))?;
         }
-        writeln!(out, "  {}    in {milliseconds} ms", self.styled(DIM, "Ready"))?;
+        line("Ready", &format!("in {milliseconds} ms"))?;
         writeln!(out)?;
         writeln!(out, "  Try it from another terminal:")?;
         for command in [
@@ -82,11 +90,13 @@ mod tests {
             address: ([127, 0, 0, 1], port).into(),
         };
         let listeners = [listener("PLAINTEXT", 9092), listener("CONTROLLER", 9093)];
-        let console = Some("http://127.0.0.1:8080".to_owned());
         let started = Started {
             listeners: &listeners,
             elapsed: Duration::from_millis(7),
-            services: Vec::from_iter(console.map(|url| ("console", url))),
+            services: vec![
+                ("mqtt", "mqtt://127.0.0.1:1883".to_owned()),
+                ("console", "http://127.0.0.1:8080".to_owned()),
+            ],
         };
         let mut out = Vec::new();
         page.write(&mut out, &started).unwrap();
@@ -99,11 +109,13 @@ mod tests {
             page:
               Ottla 0.1.0
 
-              Clients  127.0.0.1:9092
-              Console  http://127.0.0.1:8080
-              Data     /srv/ottla-data
-              Cluster  5L6g3nShT-eMCtK--X86sw, created now
-              Ready    in 7 ms
+              Clients     127.0.0.1:9092
+              Console     http://127.0.0.1:8080
+              MQTT        mqtt://127.0.0.1:1883
+              Controller  127.0.0.1:9093
+              Data        /srv/ottla-data
+              Cluster     5L6g3nShT-eMCtK--X86sw, created now
+              Ready       in 7 ms
 
               Try it from another terminal:
                 ottla topics --bootstrap-server 127.0.0.1:9092 --create --topic hello

@@ -1,15 +1,15 @@
 //! The configuration of each node in a local cluster.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::ensure;
 use ottla_config::{Origin, Written};
+use ottla_java::Writer;
 
 use super::directory::data_of;
-use crate::tools::node::start::configuration::{
-    CONNECT_WORKER, MQTT_BROKER, REGISTRY_PORT, REST_PROXY, SQL_PORT, WEBHOOKS, bracketed, console_of,
-    reachable, sql_state_of,
-};
+use super::secure::Secure;
+use crate::tools::node::start::configuration::{SERVICES, UsualPort, bracketed, reachable, sql_state_of};
 
 /// The settings that the nodes share.
 pub(super) struct Configuration {
@@ -20,8 +20,9 @@ pub(super) struct Configuration {
     pub(super) port: u16,
     pub(super) count: u16,
     pub(super) overrides: Vec<String>,
-    /// Whether the first node runs a schema registry.
-    pub(super) has_registry: bool,
+    pub(super) secure: Option<Secure>,
+    /// The listeners of the services that run, each with its name and the id of its node.
+    pub(super) services: BTreeMap<(&'static str, u16), String>,
 }
 
 /// Each node uses a port for clients and the next one for its controller.
@@ -29,14 +30,6 @@ pub(super) const PORTS_PER_NODE: u16 = 2;
 
 /// The replication factor of Kafka's internal topics.
 const REPLICAS: u16 = 3;
-
-const REGISTRY: &str = "ottla.registry.listener";
-const SQL: &str = "ottla.sql.listener";
-const CONSOLE: &str = "ottla.console.listener";
-const CONNECT: &str = "ottla.connect.listener";
-const WEBHOOK: &str = "ottla.webhook.listener";
-const REST: &str = "ottla.rest.listener";
-const MQTT: &str = "ottla.mqtt.listener";
 
 /// Keys that differ between nodes.
 const OWN_KEYS: [&str; 5] =
@@ -64,17 +57,56 @@ impl Configuration {
         format!("{}:{}", bracketed(reachable(&self.host)), self.port_of(id))
     }
 
-    /// The address of the first node's schema registry, if it has one.
-    pub(super) fn registry(&self) -> Option<String> {
-        let written = self.of_node(1);
-        written.text(REGISTRY).filter(|listener| !listener.is_empty()).map(str::to_owned)
+    /// The address of a node's controller. Only with a certificate for another name does it listen there.
+    pub(super) fn controller(&self, id: u16) -> String {
+        let host = self.secure.as_ref().map_or("localhost", |secure| &secure.host);
+        format!("{}:{}", bracketed(host), self.port_of(id) + 1)
+    }
+
+    /// The listener that the first node should have for a service; empty for none.
+    pub(super) fn wanted_listener(&self, service: &UsualPort) -> String {
+        let key = service.key();
+        let overridden = Written::default().with_overrides(self.overrides.iter().map(String::as_str));
+        match (overridden.text(&key), &self.secure) {
+            (Some(listener), _) => listener.to_owned(),
+            (None, None) => service.address(&self.host),
+            (None, Some(_)) => {
+                let scheme = if service.name == "mqtt" { "mqtts" } else { "https" };
+                format!("{scheme}://{}:{}", bracketed(&self.host), service.port)
+            }
+        }
+    }
+
+    /// The URL of a node's service for clients on this machine, if it runs.
+    pub(super) fn url(&self, name: &'static str, id: u16) -> Option<String> {
+        let listener = self.services.get(&(name, id))?;
+        let (scheme, address) =
+            listener.split_once("://").unwrap_or((if name == "mqtt" { "mqtt" } else { "http" }, listener));
+        let (host, port) = address.rsplit_once(':')?;
+        Some(format!("{scheme}://{}:{port}", bracketed(reachable(host.trim_matches(['[', ']'])))))
+    }
+
+    /// The properties of the administrator's clients and tools, in a secured cluster.
+    pub(super) fn of_admin(&self) -> Option<String> {
+        let mut writer = Writer::new();
+        writer.comment(" Written anew by every start of ottla --secure.");
+        let servers: Vec<String> = (1..=self.count).map(|id| self.address(id)).collect();
+        writer.entry("bootstrap.servers", &servers.join(","));
+        self.secure.as_ref()?.of_admin().iter().for_each(|(key, value)| writer.entry(key, value));
+        for (key, name) in
+            [("schema.registry.url", "registry"), ("ottla.sql.url", "sql"), ("ottla.connect.url", "connect")]
+        {
+            self.url(name, 1).inspect(|url| writer.entry(key, url));
+        }
+        Some(writer.into_text())
     }
 
     /// The configuration of a node, as its file has it.
     pub(super) fn of_node(&self, id: u16) -> Written {
         let host = bracketed(&self.host);
-        let controller = |id: u16| format!("localhost:{}", self.port_of(id) + 1);
-        let voters: Vec<String> = (1..=self.count).map(|id| format!("{id}@{}", controller(id))).collect();
+        let protocol = if self.secure.is_some() { "SASL_SSL" } else { "PLAINTEXT" };
+        let voters: Vec<String> =
+            (1..=self.count).map(|id| format!("{id}@{}", self.controller(id))).collect();
         let data = data_of(&self.directory, id);
         let replicas = self.count.min(REPLICAS).to_string();
         // One replica may be missing while producers continue.
@@ -86,11 +118,11 @@ impl Configuration {
             ("controller.listener.names", "CONTROLLER"),
             (
                 "listeners",
-                &format!("PLAINTEXT://{host}:{},CONTROLLER://{}", self.port_of(id), controller(id)),
+                &format!("{protocol}://{host}:{},CONTROLLER://{}", self.port_of(id), self.controller(id)),
             ),
             (
                 "advertised.listeners",
-                &format!("PLAINTEXT://{},CONTROLLER://{}", self.address(id), controller(id)),
+                &format!("{protocol}://{},CONTROLLER://{}", self.address(id), self.controller(id)),
             ),
             ("log.dirs", &data.to_string_lossy()),
             ("default.replication.factor", &replicas),
@@ -100,33 +132,25 @@ impl Configuration {
             ("share.coordinator.state.topic.min.isr", in_sync),
             ("transaction.state.log.replication.factor", &replicas),
             ("transaction.state.log.min.isr", in_sync),
-            (REGISTRY, &format!("{host}:{REGISTRY_PORT}")),
-            (SQL, &format!("{host}:{SQL_PORT}")),
-            (CONSOLE, &console_of(&self.host)),
-            (CONNECT, CONNECT_WORKER),
-            ("ottla.console.connect", CONNECT_WORKER),
-            (WEBHOOK, WEBHOOKS),
-            (REST, REST_PROXY),
-            (MQTT, MQTT_BROKER),
             ("ottla.sql.state.dir", &sql_state_of(&data.to_string_lossy())),
             // The first consumer of a group need not wait for others.
             ("group.initial.rebalance.delay.ms", "0"),
         ];
+        let mut values: Vec<_> = values.map(|(key, value)| (key, value.to_owned())).into();
+        values.extend(self.secure.iter().flat_map(Secure::of_nodes));
+        let connect = self.services.get(&("connect", id)).and_then(|listener| listener.rsplit("://").next());
+        values.extend(connect.map(|address| ("ottla.console.connect", address.to_owned())));
+        let origin = |line| Origin::File { name: "ottla --nodes".to_owned(), line };
         let mut written = Written::default();
         for (index, (key, value)) in values.into_iter().enumerate() {
-            written.set(key, value, Origin::File { name: "ottla --nodes".to_owned(), line: index + 1 });
+            written.set(key, value, origin(index + 1));
         }
         let mut written = written.with_overrides(self.overrides.iter().map(String::as_str));
-        if id > 1 || !self.has_registry {
-            written.remove(REGISTRY);
-        }
-        if id > 1 {
-            written.remove(SQL);
-            written.remove(CONSOLE);
-            written.remove(CONNECT);
-            written.remove(WEBHOOK);
-            written.remove(REST);
-            written.remove(MQTT);
+        for service in SERVICES {
+            written.remove(&service.key());
+            if let Some(listener) = self.services.get(&(service.name, id)) {
+                written.set(service.key(), listener, origin(0));
+            }
         }
         written
     }
@@ -145,7 +169,8 @@ mod tests {
             port: 9092,
             count,
             overrides: overrides.iter().map(|text| (*text).to_owned()).collect(),
-            has_registry: true,
+            secure: None,
+            services: [(("registry", 2), "0.0.0.0:8181".to_owned())].into(),
         }
     }
 
@@ -159,7 +184,11 @@ mod tests {
             assert_eq!(config.log_dirs, [format!("/data/node-{id}")]);
             assert_eq!(configuration.address(id), format!("localhost:{port}"));
             assert_eq!(config.quorum_voters.keys().copied().collect::<Vec<_>>(), [1, 2, 3]);
-            assert_eq!(written.contains(REGISTRY), id == 1);
+            assert_eq!(written.contains("ottla.registry.listener"), id == 2);
+            assert_eq!(
+                configuration.url("registry", id).as_deref(),
+                (id == 2).then_some("http://localhost:8181")
+            );
         }
     }
 
@@ -177,7 +206,7 @@ mod tests {
         let all = configuration(3, &["num.partitions=4", "ottla.registry.listener="]);
         all.check_overrides().unwrap();
         assert_eq!(all.of_node(3).text("num.partitions"), Some("4"));
-        assert_eq!(all.registry(), None);
+        assert_eq!([1, 2].map(|index| all.wanted_listener(&SERVICES[index])), ["", "0.0.0.0:8088"]);
         assert!(configuration(3, &["node.id=4"]).check_overrides().is_err());
     }
 }

@@ -1,6 +1,8 @@
 //! The directory of a local cluster.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -27,13 +29,23 @@ impl Directory {
         self.0.join(format!("node-{id}.log"))
     }
 
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+
     pub(super) fn write_configuration(&self, id: u16, written: &Written) -> anyhow::Result<()> {
         let mut writer = Writer::new();
         writer.comment(" Written anew by every start of ottla --nodes; --override changes a value.");
         written.iter().for_each(|(key, value)| writer.entry(key, &value.text));
-        let (path, text) = (self.configuration(id), writer.into_text());
+        self.write(&format!("node-{id}.properties"), &writer.into_text())
+    }
+
+    /// Only the owner may read the file, since it may have a password.
+    pub(super) fn write(&self, name: &str, text: &str) -> anyhow::Result<()> {
+        let path = self.file(name);
         fs::create_dir_all(&self.0)
-            .and_then(|()| fs::write(&path, text))
+            .and_then(|()| File::options().write(true).create(true).truncate(true).mode(0o600).open(&path))
+            .and_then(|mut file| file.write_all(text.as_bytes()))
             .with_context(|| format!("cannot write {}", path.display()))
     }
 }
@@ -54,6 +66,8 @@ pub(in crate::tools::node::start) enum Found {
     Node,
     /// A cluster of this many nodes.
     Cluster(usize),
+    /// The same, started with `--secure`.
+    SecureCluster(usize),
 }
 
 impl Found {
@@ -65,13 +79,26 @@ impl Found {
             Err(_) => return Ok(Self::Nothing),
         };
         let written = Written::from_file(&path.to_string_lossy(), &bytes)?;
-        Ok(written.text(VOTERS).map_or(Self::Nothing, |voters| Self::Cluster(voters.split(',').count())))
+        let cluster =
+            if directory.join("node.password").exists() { Self::SecureCluster } else { Self::Cluster };
+        Ok(written.text(VOTERS).map_or(Self::Nothing, |voters| cluster(voters.split(',').count())))
     }
 
     /// Fails unless `count` nodes can use the data; 1 stands for a start without `--nodes`.
-    pub(in crate::tools::node::start) fn must_be(self, count: u16, path: &str) -> anyhow::Result<()> {
+    pub(in crate::tools::node::start) fn must_be(
+        self,
+        count: u16,
+        is_secure: bool,
+        path: &str,
+    ) -> anyhow::Result<()> {
         match self {
-            Self::Cluster(nodes) if nodes != usize::from(count) => bail!(
+            Self::SecureCluster(_) if !is_secure => bail!(
+                "{path} has the data of a secured cluster: start it with --secure, or choose another directory with --dir"
+            ),
+            Self::Node | Self::Cluster(_) if is_secure => bail!(
+                "{path} has the data of a cluster without users: start it without --secure, or choose another directory with --dir"
+            ),
+            Self::Cluster(nodes) | Self::SecureCluster(nodes) if nodes != usize::from(count) => bail!(
                 "{path} has the data of {nodes} nodes: start them with --nodes {nodes}, or choose another directory with --dir"
             ),
             Self::Node if count > 1 => bail!(
@@ -99,12 +126,16 @@ mod tests {
         directory.write_configuration(1, &written).unwrap();
         let found = Found::read(temporary.path()).unwrap();
         assert_eq!(found, Found::Cluster(3));
-        assert!(found.must_be(3, "data").is_ok());
+        assert!(found.must_be(3, false, "data").is_ok());
         assert_eq!(
-            found.must_be(5, "data").unwrap_err().to_string(),
+            found.must_be(5, false, "data").unwrap_err().to_string(),
             "data has the data of 3 nodes: start them with --nodes 3, or choose another directory with --dir"
         );
-        assert!(found.must_be(1, "data").is_err());
+        assert!(found.must_be(1, false, "data").is_err() && found.must_be(3, true, "data").is_err());
+
+        directory.write("node.password", "a").unwrap();
+        let found = Found::read(temporary.path()).unwrap();
+        assert_eq!([true, false].map(|is_secure| found.must_be(3, is_secure, "data").is_ok()), [true, false]);
     }
 
     #[test]
@@ -113,7 +144,7 @@ mod tests {
         fs::write(temporary.path().join("meta.properties"), "version=1\n").unwrap();
         let found = Found::read(temporary.path()).unwrap();
         assert_eq!(found, Found::Node);
-        assert!(found.must_be(1, "data").is_ok());
-        assert!(found.must_be(3, "data").is_err());
+        assert!(found.must_be(1, false, "data").is_ok());
+        assert!(found.must_be(3, false, "data").is_err());
     }
 }

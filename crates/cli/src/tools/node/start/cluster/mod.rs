@@ -9,8 +9,10 @@ mod directory;
 mod node;
 mod page;
 mod ports;
+mod secure;
 mod watch;
 
+use std::collections::BTreeMap;
 use std::path::{Path, absolute};
 
 use anyhow::{Context, anyhow};
@@ -22,8 +24,11 @@ use self::configuration::Configuration;
 use self::directory::Directory;
 pub(super) use self::directory::Found;
 use self::node::Node;
+use self::page::Page;
+use self::secure::Secure;
 use self::watch::Watch;
-use super::{HOST, format, port, text_of};
+use super::configuration::{SERVICES, reachable};
+use super::{HOST, SECURE, format, port, text_of};
 use crate::frame::{Arguments, Console, Stop};
 use crate::random::random_uuid;
 use crate::tools::node::server;
@@ -31,6 +36,9 @@ use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions, OVERRIDE};
 
 /// More nodes are of no use on one machine: all are voters of the quorum.
 pub(super) const NODES_MAX: u16 = 9;
+
+/// The file with the client properties of the administrator.
+const ADMIN: &str = "admin.properties";
 
 /// Runs `count` nodes with their data in `path`, until a signal stops them.
 pub(super) fn run(
@@ -50,16 +58,20 @@ pub(super) fn run(
         port: port(arguments, count)?,
         count,
         overrides: arguments.values(&OVERRIDE).into_iter().map(str::to_owned).collect(),
-        has_registry: true,
+        secure: None,
+        services: BTreeMap::new(),
     };
     configuration.check_overrides()?;
-    Found::read(&full_path)?.must_be(count, path)?;
+    let certificates = arguments.value(&SECURE)?;
+    Found::read(&full_path)?.must_be(count, certificates.is_some(), path)?;
     ports::must_be_free(&configuration)?;
-    if let Some(taken) = ports::registry_taken(&configuration) {
-        configuration.has_registry = false;
-        writeln!(console.err()?, "ottla: no schema registry: {taken}")?;
-    }
     let directory = Directory::new(Path::new(path));
+    let secure = certificates
+        .map(|certificates| Secure::new(certificates, reachable(&configuration.host), &directory));
+    configuration.secure = secure.transpose()?;
+    for problem in ports::assign_services(&mut configuration) {
+        writeln!(console.err()?, "ottla: {problem}")?;
+    }
     prepare(&configuration, &directory, &clock)?;
 
     let binary = console.binary().ok_or_else(|| anyhow!("cannot tell where the ottla binary is"))?;
@@ -70,7 +82,19 @@ pub(super) fn run(
         .collect();
     let binary = binary.to_owned();
     let start = |id| Node::start(id, configuration.address(id), &binary, &options, &directory);
-    Watch::new(clock, (1..=count).map(start))?.run(console)
+    Watch::new(clock, (1..=count).map(start), page(&configuration, &directory))?.run(console)
+}
+
+fn page(configuration: &Configuration, directory: &Directory) -> Page {
+    let ids = || 1..=configuration.count;
+    let services = SERVICES
+        .map(|service| (service.title, ids().filter_map(|id| configuration.url(service.name, id)).collect()));
+    let controllers = ("Controller", ids().map(|id| configuration.controller(id)).collect());
+    let file = |name| directory.file(name).display().to_string();
+    Page {
+        ports: services.into_iter().chain([controllers]).collect(),
+        admin: configuration.secure.as_ref().map(|_| [file(ADMIN), file("admin.password")]),
+    }
 }
 
 /// Writes the configuration files and formats new data directories.
@@ -84,6 +108,9 @@ fn prepare(configuration: &Configuration, directory: &Directory, clock: &SystemC
     for (id, written) in &written {
         directory.write_configuration(*id, written)?;
     }
+    if let Some(properties) = configuration.of_admin() {
+        directory.write(ADMIN, &properties)?;
+    }
     let found: Vec<_> = configs.iter().map(|config| (config, directories_of(config))).collect();
     let mut formatted = found.iter().flat_map(|(_, found)| found.formatted.values());
     let cluster_id = formatted.find_map(|properties| properties.cluster_id.clone());
@@ -92,7 +119,7 @@ fn prepare(configuration: &Configuration, directory: &Directory, clock: &SystemC
     // the node.
     for (config, _) in found.iter().filter(|(_, found)| found.formatted.is_empty() && found.failed.is_empty())
     {
-        format(config, &cluster_id, clock)?;
+        format(config, &cluster_id, configuration.secure.iter().flat_map(Secure::users).collect(), clock)?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 use tokio::time::Instant;
 
 use super::node::Node;
-use super::page::{Line, write_page};
+use super::page::{Line, Page};
 use crate::frame::{Console, Stop, StopSignal, StopSignals};
 
 /// How often to check nodes that are starting.
@@ -32,6 +32,7 @@ struct Nodes {
     /// SIGCHLD. One signal may stand for several nodes that have ended.
     ends: Signals,
     clock: SystemClock,
+    page: Page,
 }
 
 impl Watch {
@@ -39,6 +40,7 @@ impl Watch {
     pub(super) fn new(
         clock: SystemClock,
         start: impl Iterator<Item = anyhow::Result<Node>>,
+        page: Page,
     ) -> anyhow::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.context("cannot start the runtime that waits for signals")?;
@@ -47,7 +49,7 @@ impl Watch {
         });
         let (stops, ends) = signals.context("cannot listen to signals")?;
         let nodes = start.collect::<anyhow::Result<_>>()?;
-        Ok(Self { runtime, nodes: Nodes { nodes, stops, ends, clock } })
+        Ok(Self { runtime, nodes: Nodes { nodes, stops, ends, clock, page } })
     }
 
     /// Returns when all nodes have ended.
@@ -70,7 +72,7 @@ impl Nodes {
             }
         }
         let lines: Vec<Line> = self.nodes.iter().map(Node::line).collect();
-        write_page(console.out(), &lines, self.clock.monotonic())?;
+        self.page.write(console.out(), &lines, self.clock.monotonic())?;
         console.flush()?;
         loop {
             tokio::select! {
