@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use ottla_wire::api::{ApiKey, Request};
 use ottla_wire::{EncodeError, ErrorCode, KafkaString, Versions};
 use parking_lot::Mutex;
@@ -213,27 +214,33 @@ impl Client {
     /// # Errors
     ///
     /// The node is unknown or cannot be reached.
-    pub async fn connection(&self, target: &Target, deadline: Instant) -> Result<Connection, ClientError> {
-        match target {
-            Target::Any if !self.inner.config.bootstrap.is_controllers() => {
-                self.any_connection(deadline).await
-            }
-            Target::Any | Target::Controller => {
-                let cluster = self.inner.metadata.known(deadline).await?;
-                match cluster.controller {
-                    Some(id) => self.connect(&cluster, id, Purpose::General).await,
-                    None => {
-                        self.inner.metadata.request_update();
-                        Err(ErrorCode::NotController.into())
+    pub fn connection<'a>(
+        &'a self,
+        target: &'a Target,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            match target {
+                Target::Any if !self.inner.config.bootstrap.is_controllers() => {
+                    self.any_connection(deadline).await
+                }
+                Target::Any | Target::Controller => {
+                    let cluster = self.inner.metadata.known(deadline).await?;
+                    match cluster.controller {
+                        Some(id) => self.connect(&cluster, id, Purpose::General).await,
+                        None => {
+                            self.inner.metadata.request_update();
+                            Err(ErrorCode::NotController.into())
+                        }
                     }
                 }
+                Target::Broker(id) => self.broker_connection(*id, Purpose::General, deadline).await,
+                Target::Coordinator { kind, key } => {
+                    let id = find(self, *kind, key, deadline).await?;
+                    self.broker_connection(id, Purpose::Coordinator, deadline).await
+                }
             }
-            Target::Broker(id) => self.broker_connection(*id, Purpose::General, deadline).await,
-            Target::Coordinator { kind, key } => {
-                let id = find(self, *kind, key, deadline).await?;
-                self.broker_connection(id, Purpose::Coordinator, deadline).await
-            }
-        }
+        })
     }
 
     /// A connection to a node that is reserved for one purpose.
@@ -241,14 +248,16 @@ impl Client {
     /// # Errors
     ///
     /// The node is unknown or cannot be reached.
-    pub async fn broker_connection(
+    pub fn broker_connection(
         &self,
         id: i32,
         purpose: Purpose,
         deadline: Instant,
-    ) -> Result<Connection, ClientError> {
-        let cluster = self.inner.metadata.known(deadline).await?;
-        self.connect(&cluster, id, purpose).await
+    ) -> BoxFuture<'_, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let cluster = self.inner.metadata.known(deadline).await?;
+            self.connect(&cluster, id, purpose).await
+        })
     }
 
     /// The open connection to a node, if there is one. Never waits.

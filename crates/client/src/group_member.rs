@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use ottla_wire::api::Request;
 use ottla_wire::api::heartbeat::HeartbeatRequest;
 use ottla_wire::api::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
@@ -67,21 +68,24 @@ impl GroupMember {
     /// # Errors
     ///
     /// The coordinator refuses, such as with `INCONSISTENT_GROUP_PROTOCOL` if the members have no protocol in common.
-    pub async fn join(&mut self, metadata: Bytes) -> Result<JoinedGroup, ClientError> {
-        let mut joined = self.send_join(&metadata).await?;
-        if ErrorCode::from(joined.error_code) == ErrorCode::MemberIdRequired {
-            // The first response only assigns the member id.
+    pub fn join(&mut self, metadata: Bytes) -> BoxFuture<'_, Result<JoinedGroup, ClientError>> {
+        Box::pin(async move {
+            let mut joined = self.send_join(&metadata).await?;
+            if ErrorCode::from(joined.error_code) == ErrorCode::MemberIdRequired {
+                // The first response only assigns the member id.
+                self.member_id = joined.member_id.detach();
+                joined = self.send_join(&metadata).await?;
+            }
             self.member_id = joined.member_id.detach();
-            joined = self.send_join(&metadata).await?;
-        }
-        self.member_id = joined.member_id.detach();
-        self.generation_id = joined.generation_id;
-        let members = joined.members.into_iter().map(|member| (member.member_id.detach(), member.metadata));
-        Ok(JoinedGroup {
-            generation_id: joined.generation_id,
-            is_leader: joined.leader == joined.member_id,
-            keeps_assignments: joined.skip_assignment,
-            members: members.collect(),
+            self.generation_id = joined.generation_id;
+            let members =
+                joined.members.into_iter().map(|member| (member.member_id.detach(), member.metadata));
+            Ok(JoinedGroup {
+                generation_id: joined.generation_id,
+                is_leader: joined.leader == joined.member_id,
+                keeps_assignments: joined.skip_assignment,
+                members: members.collect(),
+            })
         })
     }
 
@@ -113,24 +117,29 @@ impl GroupMember {
     /// # Errors
     ///
     /// The group rebalances again, or has removed the member.
-    pub async fn sync(&mut self, assignments: Vec<(KafkaString, Bytes)>) -> Result<Bytes, ClientError> {
-        let assign = |(member_id, assignment)| SyncGroupRequestAssignment {
-            member_id,
-            assignment,
-            ..SyncGroupRequestAssignment::default()
-        };
-        let request = SyncGroupRequest {
-            group_id: self.config.group_id.clone(),
-            generation_id: self.generation_id,
-            member_id: self.member_id.clone(),
-            group_instance_id: self.config.group_instance_id.clone(),
-            protocol_type: Some(self.config.protocol_type.clone()),
-            protocol_name: Some(self.config.protocol.clone()),
-            assignments: assignments.into_iter().map(assign).collect(),
-            ..SyncGroupRequest::default()
-        };
-        let synced = self.call(request, |response| response.error_code.into()).await?;
-        Ok(synced.assignment)
+    pub fn sync(
+        &mut self,
+        assignments: Vec<(KafkaString, Bytes)>,
+    ) -> BoxFuture<'_, Result<Bytes, ClientError>> {
+        Box::pin(async move {
+            let assign = |(member_id, assignment)| SyncGroupRequestAssignment {
+                member_id,
+                assignment,
+                ..SyncGroupRequestAssignment::default()
+            };
+            let request = SyncGroupRequest {
+                group_id: self.config.group_id.clone(),
+                generation_id: self.generation_id,
+                member_id: self.member_id.clone(),
+                group_instance_id: self.config.group_instance_id.clone(),
+                protocol_type: Some(self.config.protocol_type.clone()),
+                protocol_name: Some(self.config.protocol.clone()),
+                assignments: assignments.into_iter().map(assign).collect(),
+                ..SyncGroupRequest::default()
+            };
+            let synced = self.call(request, |response| response.error_code.into()).await?;
+            Ok(synced.assignment)
+        })
     }
 
     /// Says that the member lives.
@@ -139,24 +148,28 @@ impl GroupMember {
     ///
     /// `REBALANCE_IN_PROGRESS` asks the member to join again. After `UNKNOWN_MEMBER_ID` or `ILLEGAL_GENERATION` its
     /// assignment is void.
-    pub async fn heartbeat(&mut self) -> Result<(), ClientError> {
-        let request = HeartbeatRequest {
-            group_id: self.config.group_id.clone(),
-            generation_id: self.generation_id,
-            member_id: self.member_id.clone(),
-            group_instance_id: self.config.group_instance_id.clone(),
-            ..HeartbeatRequest::default()
-        };
-        self.call(request, |response| response.error_code.into()).await.map(drop)
+    pub fn heartbeat(&mut self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let request = HeartbeatRequest {
+                group_id: self.config.group_id.clone(),
+                generation_id: self.generation_id,
+                member_id: self.member_id.clone(),
+                group_instance_id: self.config.group_instance_id.clone(),
+                ..HeartbeatRequest::default()
+            };
+            self.call(request, |response| response.error_code.into()).await.map(drop)
+        })
     }
 
     /// Leaves the group, also as a static member, so that others can take over the work at once.
-    pub async fn leave(&mut self) {
-        if !self.member_id.is_empty() {
-            let instance_id = self.config.group_instance_id.clone();
-            leave_group(&self.client, &self.config.group_id, &self.member_id, instance_id).await;
-            self.member_id = KafkaString::EMPTY;
-        }
+    pub fn leave(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if !self.member_id.is_empty() {
+                let instance_id = self.config.group_instance_id.clone();
+                leave_group(&self.client, &self.config.group_id, &self.member_id, instance_id).await;
+                self.member_id = KafkaString::EMPTY;
+            }
+        })
     }
 
     async fn call<R: Request>(

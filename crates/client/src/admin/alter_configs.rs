@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use ottla_wire::KafkaString;
 use ottla_wire::api::{ApiKey, alter_configs, incremental_alter_configs};
@@ -50,32 +51,38 @@ type Altered<'a, C> = Vec<(&'a ConfigResource, &'a C)>;
 impl Admin {
     /// Changes single keys. Each resource has its own result. The configuration of a single broker is changed at that broker,
     /// unless the client is connected to controllers.
-    pub async fn incremental_alter_configs(
-        &self,
-        changes: &BTreeMap<ConfigResource, Vec<ConfigChange>>,
+    pub fn incremental_alter_configs<'a>(
+        &'a self,
+        changes: &'a BTreeMap<ConfigResource, Vec<ConfigChange>>,
         options: AlterConfigsOptions,
-    ) -> Results<ConfigResource, ()> {
-        let nodes = by_node(changes, &self.client.config().bootstrap);
-        let sent = nodes.iter().map(|(node, resources)| async move {
-            let request = incremental(resources, options);
-            let response = self
-                .call(&target(*node), request, |response| {
-                    not_controller(response.responses.iter().map(|resource| resource.error_code))
-                })
-                .await;
-            match response {
-                Err(error) => failed(resources, &error),
-                Ok(response) => {
-                    let parts = response.responses.iter().map(|r| {
-                        (r.resource_type, &r.resource_name, outcome(r.error_code, r.error_message.as_ref()))
-                    });
-                    taken(parts)
+    ) -> BoxFuture<'a, Results<ConfigResource, ()>> {
+        Box::pin(async move {
+            let nodes = by_node(changes, &self.client.config().bootstrap);
+            let sent = nodes.iter().map(|(node, resources)| async move {
+                let request = incremental(resources, options);
+                let response = self
+                    .call(&target(*node), request, |response| {
+                        not_controller(response.responses.iter().map(|resource| resource.error_code))
+                    })
+                    .await;
+                match response {
+                    Err(error) => failed(resources, &error),
+                    Ok(response) => {
+                        let parts = response.responses.iter().map(|r| {
+                            (
+                                r.resource_type,
+                                &r.resource_name,
+                                outcome(r.error_code, r.error_message.as_ref()),
+                            )
+                        });
+                        taken(parts)
+                    }
                 }
-            }
-        });
-        let results = join_all(sent).await.into_iter().flatten().collect();
-        let missing = || missing(ApiKey::IncrementalAlterConfigs);
-        complete(results, changes.keys().cloned(), missing)
+            });
+            let results = join_all(sent).await.into_iter().flatten().collect();
+            let missing = || missing(ApiKey::IncrementalAlterConfigs);
+            complete(results, changes.keys().cloned(), missing)
+        })
     }
 
     /// Replaces the whole configuration of each resource: keys that are not named get the value of the next level.

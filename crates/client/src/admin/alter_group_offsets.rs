@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use ottla_wire::api::ApiKey;
 use ottla_wire::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
@@ -20,25 +21,27 @@ impl Admin {
     /// # Errors
     ///
     /// The whole request failed.
-    pub async fn alter_group_offsets(
-        &self,
-        group_id: &KafkaString,
-        offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>,
-    ) -> Result<Results<TopicPartition, ()>, ClientError> {
-        let request = request(group_id, offsets);
-        let call = CallOptions { versions: Versions::new(0, 9), ..self.options() };
-        let target = Target::group(group_id.clone());
-        let response = self.client.call(&target, call, |_| request.clone(), first_retriable).await?;
-        let mut results = Results::new();
-        for topic in response.topics {
-            for result in topic.partitions {
-                let partition = TopicPartition::new(topic.name.clone(), result.partition_index);
-                results.insert(partition, outcome(result.error_code, None));
+    pub fn alter_group_offsets<'a>(
+        &'a self,
+        group_id: &'a KafkaString,
+        offsets: &'a BTreeMap<TopicPartition, OffsetAndMetadata>,
+    ) -> BoxFuture<'a, Result<Results<TopicPartition, ()>, ClientError>> {
+        Box::pin(async move {
+            let request = request(group_id, offsets);
+            let call = CallOptions { versions: Versions::new(0, 9), ..self.options() };
+            let target = Target::group(group_id.clone());
+            let response = self.client.call(&target, call, |_| request.clone(), first_retriable).await?;
+            let mut results = Results::new();
+            for topic in response.topics {
+                for result in topic.partitions {
+                    let partition = TopicPartition::new(topic.name.clone(), result.partition_index);
+                    results.insert(partition, outcome(result.error_code, None));
+                }
             }
-        }
-        let missing =
-            || ClientError::Incomplete { api: ApiKey::OffsetCommit, missing: "a partition".to_owned() };
-        Ok(complete(results, offsets.keys().cloned(), missing))
+            let missing =
+                || ClientError::Incomplete { api: ApiKey::OffsetCommit, missing: "a partition".to_owned() };
+            Ok(complete(results, offsets.keys().cloned(), missing))
+        })
     }
 }
 

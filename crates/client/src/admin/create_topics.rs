@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::BoxFuture;
 use ottla_wire::api::ApiKey;
 use ottla_wire::api::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatableTopicConfigs,
@@ -110,30 +111,32 @@ impl Admin {
     /// # Errors
     ///
     /// The whole request failed.
-    pub async fn create_topics(
-        &self,
-        topics: &[NewTopic],
+    pub fn create_topics<'a>(
+        &'a self,
+        topics: &'a [NewTopic],
         options: CreateTopicsOptions,
-    ) -> Result<Results<KafkaString, CreatedTopic>, ClientError> {
-        let mut rounds = Rounds::new(self, topics.iter().map(|topic| topic.name.clone()));
-        loop {
-            let left = topics.iter().filter(|topic| rounds.left.contains(&topic.name));
-            let request = CreateTopicsRequest {
-                topics: left.map(NewTopic::creatable).collect(),
-                timeout_ms: self.timeout_ms(),
-                validate_only: options.validate_only,
-                ..CreateTopicsRequest::default()
-            };
-            let check = |response: &CreateTopicsResponse| {
-                not_controller(response.topics.iter().map(|topic| topic.error_code))
-            };
-            let call =
-                self.client.call(&Target::Controller, rounds.options(), |_| request.clone(), check).await;
-            let round = call.map(|response| results(&response, &rounds.left));
-            if let Some(results) = rounds.take(round).await? {
-                return Ok(results);
+    ) -> BoxFuture<'a, Result<Results<KafkaString, CreatedTopic>, ClientError>> {
+        Box::pin(async move {
+            let mut rounds = Rounds::new(self, topics.iter().map(|topic| topic.name.clone()));
+            loop {
+                let left = topics.iter().filter(|topic| rounds.left.contains(&topic.name));
+                let request = CreateTopicsRequest {
+                    topics: left.map(NewTopic::creatable).collect(),
+                    timeout_ms: self.timeout_ms(),
+                    validate_only: options.validate_only,
+                    ..CreateTopicsRequest::default()
+                };
+                let check = |response: &CreateTopicsResponse| {
+                    not_controller(response.topics.iter().map(|topic| topic.error_code))
+                };
+                let call =
+                    self.client.call(&Target::Controller, rounds.options(), |_| request.clone(), check).await;
+                let round = call.map(|response| results(&response, &rounds.left));
+                if let Some(results) = rounds.take(round).await? {
+                    return Ok(results);
+                }
             }
-        }
+        })
     }
 }
 

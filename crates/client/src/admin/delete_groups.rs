@@ -1,5 +1,6 @@
 //! DeleteGroups.
 
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use ottla_wire::api::delete_groups::DeleteGroupsRequest;
 use ottla_wire::{ErrorCode, KafkaString};
@@ -10,9 +11,14 @@ use crate::error::ClientError;
 
 impl Admin {
     /// Deletes groups without members, with their offsets. Each group has its own result.
-    pub async fn delete_groups(&self, group_ids: &[KafkaString]) -> Results<KafkaString, ()> {
-        let asked = group_ids.iter().map(|id| async move { (id.clone(), self.delete_group(id).await) });
-        join_all(asked).await.into_iter().collect()
+    pub fn delete_groups<'a>(
+        &'a self,
+        group_ids: &'a [KafkaString],
+    ) -> BoxFuture<'a, Results<KafkaString, ()>> {
+        Box::pin(async move {
+            let asked = group_ids.iter().map(|id| async move { (id.clone(), self.delete_group(id).await) });
+            join_all(asked).await.into_iter().collect()
+        })
     }
 
     async fn delete_group(&self, id: &KafkaString) -> Result<(), ClientError> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use ottla_record::Offset;
 use ottla_wire::api::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
@@ -15,11 +16,11 @@ use crate::topic_partition::{TopicPartition, by_topic};
 impl Admin {
     /// Deletes the records before an offset; -1 stands for the high watermark. Each partition has its own result: its new start
     /// offset.
-    pub async fn delete_records(
+    pub fn delete_records(
         &self,
         before: BTreeMap<TopicPartition, Offset>,
-    ) -> Results<TopicPartition, Offset> {
-        self.by_leader(&Deletion { timeout_ms: self.timeout_ms() }, before).await
+    ) -> BoxFuture<'_, Results<TopicPartition, Offset>> {
+        Box::pin(async move { self.by_leader(&Deletion { timeout_ms: self.timeout_ms() }, before).await })
     }
 }
 

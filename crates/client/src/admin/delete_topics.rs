@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::BoxFuture;
 use ottla_wire::api::ApiKey;
 use ottla_wire::api::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
 use ottla_wire::{KafkaString, Uuid, Versions};
@@ -26,25 +27,27 @@ impl Admin {
     /// # Errors
     ///
     /// The whole request failed; nodes before version 6 do not support ids.
-    pub async fn delete_topics(
-        &self,
-        topics: &[TopicSelector],
-    ) -> Result<Results<TopicSelector, ()>, ClientError> {
-        let needs_ids = topics.iter().any(|topic| matches!(topic, TopicSelector::Id(_)));
-        let versions = if needs_ids { Versions::new(6, i16::MAX) } else { Versions::ALL };
-        let mut rounds = Rounds::new(self, topics.iter().cloned());
-        loop {
-            let options = CallOptions { versions, ..rounds.options() };
-            let check = |response: &DeleteTopicsResponse| {
-                not_controller(response.responses.iter().map(|topic| topic.error_code))
-            };
-            let body = |version| self.deletion(&rounds.left, version);
-            let call = self.client.call(&Target::Controller, options, body, check).await;
-            let round = call.map(|response| results(&response, &rounds.left));
-            if let Some(results) = rounds.take(round).await? {
-                return Ok(results);
+    pub fn delete_topics<'a>(
+        &'a self,
+        topics: &'a [TopicSelector],
+    ) -> BoxFuture<'a, Result<Results<TopicSelector, ()>, ClientError>> {
+        Box::pin(async move {
+            let needs_ids = topics.iter().any(|topic| matches!(topic, TopicSelector::Id(_)));
+            let versions = if needs_ids { Versions::new(6, i16::MAX) } else { Versions::ALL };
+            let mut rounds = Rounds::new(self, topics.iter().cloned());
+            loop {
+                let options = CallOptions { versions, ..rounds.options() };
+                let check = |response: &DeleteTopicsResponse| {
+                    not_controller(response.responses.iter().map(|topic| topic.error_code))
+                };
+                let body = |version| self.deletion(&rounds.left, version);
+                let call = self.client.call(&Target::Controller, options, body, check).await;
+                let round = call.map(|response| results(&response, &rounds.left));
+                if let Some(results) = rounds.take(round).await? {
+                    return Ok(results);
+                }
             }
-        }
+        })
     }
 
     /// In version 6 the names moved to a list that also takes ids (KIP-516).

@@ -1,5 +1,6 @@
 //! DescribeCluster (KIP-700), or Metadata for nodes without it.
 
+use futures_util::future::BoxFuture;
 use ottla_wire::api::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use ottla_wire::api::metadata::MetadataRequest;
 use ottla_wire::{ErrorCode, Versions};
@@ -50,26 +51,28 @@ impl Admin {
     /// # Errors
     ///
     /// The request failed, or the node is too old to return fenced brokers.
-    pub async fn describe_cluster(
+    pub fn describe_cluster(
         &self,
         options: DescribeClusterOptions,
-    ) -> Result<ClusterDescription, ClientError> {
-        let is_controllers = self.client.config().bootstrap.is_controllers();
-        let first = if options.include_fenced_brokers { 2 } else { i16::from(is_controllers) };
-        let request = DescribeClusterRequest {
-            include_cluster_authorized_operations: options.include_authorized_operations,
-            endpoint_type: if is_controllers { 2 } else { 1 },
-            include_fenced_brokers: options.include_fenced_brokers,
-            ..DescribeClusterRequest::default()
-        };
-        let call = CallOptions { versions: Versions::new(first, i16::MAX), ..self.options() };
-        let check = |response: &DescribeClusterResponse| ErrorCode::from(response.error_code);
-        let response = self.client.call(&Target::Any, call, |_| request.clone(), check).await;
-        match response {
-            Ok(response) => described(response),
-            Err(error) if is_unsupported(&error) && first == 0 => self.cluster_by_metadata(options).await,
-            Err(error) => Err(error),
-        }
+    ) -> BoxFuture<'_, Result<ClusterDescription, ClientError>> {
+        Box::pin(async move {
+            let is_controllers = self.client.config().bootstrap.is_controllers();
+            let first = if options.include_fenced_brokers { 2 } else { i16::from(is_controllers) };
+            let request = DescribeClusterRequest {
+                include_cluster_authorized_operations: options.include_authorized_operations,
+                endpoint_type: if is_controllers { 2 } else { 1 },
+                include_fenced_brokers: options.include_fenced_brokers,
+                ..DescribeClusterRequest::default()
+            };
+            let call = CallOptions { versions: Versions::new(first, i16::MAX), ..self.options() };
+            let check = |response: &DescribeClusterResponse| ErrorCode::from(response.error_code);
+            let response = self.client.call(&Target::Any, call, |_| request.clone(), check).await;
+            match response {
+                Ok(response) => described(response),
+                Err(error) if is_unsupported(&error) && first == 0 => self.cluster_by_metadata(options).await,
+                Err(error) => Err(error),
+            }
+        })
     }
 
     async fn cluster_by_metadata(

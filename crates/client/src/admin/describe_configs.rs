@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use ottla_wire::api::ApiKey;
 use ottla_wire::api::describe_configs::{
@@ -110,20 +111,22 @@ impl Admin {
     /// broker.
     ///
     /// If the request to one node fails, only the resources that it was asked for get an error.
-    pub async fn describe_configs(
-        &self,
-        resources: &[ConfigResource],
-        options: &DescribeConfigsOptions,
-    ) -> Results<ConfigResource, Vec<ConfigEntry>> {
-        let mut nodes: BTreeMap<Option<i32>, Vec<&ConfigResource>> = BTreeMap::new();
-        for resource in resources {
-            nodes.entry(resource.node()).or_default().push(resource);
-        }
-        let asked = nodes.iter().map(|(node, resources)| self.describe_at(*node, resources, options));
-        let results = join_all(asked).await.into_iter().flatten().collect();
-        let missing =
-            || ClientError::Incomplete { api: ApiKey::DescribeConfigs, missing: "a resource".to_owned() };
-        complete(results, resources.iter().cloned(), missing)
+    pub fn describe_configs<'a>(
+        &'a self,
+        resources: &'a [ConfigResource],
+        options: &'a DescribeConfigsOptions,
+    ) -> BoxFuture<'a, Results<ConfigResource, Vec<ConfigEntry>>> {
+        Box::pin(async move {
+            let mut nodes: BTreeMap<Option<i32>, Vec<&ConfigResource>> = BTreeMap::new();
+            for resource in resources {
+                nodes.entry(resource.node()).or_default().push(resource);
+            }
+            let asked = nodes.iter().map(|(node, resources)| self.describe_at(*node, resources, options));
+            let results = join_all(asked).await.into_iter().flatten().collect();
+            let missing =
+                || ClientError::Incomplete { api: ApiKey::DescribeConfigs, missing: "a resource".to_owned() };
+            complete(results, resources.iter().cloned(), missing)
+        })
     }
 
     async fn describe_at(

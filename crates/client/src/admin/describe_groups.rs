@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::{Buf, Bytes};
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use ottla_wire::api::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
 use ottla_wire::api::describe_groups::{self, DescribeGroupsRequest};
@@ -75,15 +76,17 @@ pub struct GroupMember {
 
 impl Admin {
     /// Describes classic and consumer groups. Each group has its own result.
-    pub async fn describe_groups(
-        &self,
-        group_ids: &[KafkaString],
+    pub fn describe_groups<'a>(
+        &'a self,
+        group_ids: &'a [KafkaString],
         include_authorized_operations: bool,
-    ) -> Results<KafkaString, GroupDescription> {
-        let asked = group_ids.iter().map(|id| async move {
-            (id.clone(), self.describe_group(id, include_authorized_operations).await)
-        });
-        join_all(asked).await.into_iter().collect()
+    ) -> BoxFuture<'a, Results<KafkaString, GroupDescription>> {
+        Box::pin(async move {
+            let asked = group_ids.iter().map(|id| async move {
+                (id.clone(), self.describe_group(id, include_authorized_operations).await)
+            });
+            join_all(asked).await.into_iter().collect()
+        })
     }
 
     async fn describe_group(

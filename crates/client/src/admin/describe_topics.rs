@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use ottla_record::LeaderEpoch;
 use ottla_wire::api::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponsePartition,
@@ -74,25 +75,28 @@ impl Admin {
     /// # Errors
     ///
     /// The whole request failed.
-    pub async fn describe_topics(
-        &self,
-        topics: &[TopicSelector],
+    pub fn describe_topics<'a>(
+        &'a self,
+        topics: &'a [TopicSelector],
         options: DescribeTopicsOptions,
-    ) -> Result<Results<TopicSelector, TopicDescription>, ClientError> {
-        let unnamed = TopicSelector::Name(KafkaString::default());
-        if !topics.contains(&unnamed) {
-            return self.describe_named(topics, options).await;
-        }
-        // An empty name is never valid, and nodes answer it with a misleading error.
-        let named: Vec<TopicSelector> = topics.iter().filter(|topic| **topic != unnamed).cloned().collect();
-        let mut results = match named.is_empty() {
-            true => Results::new(),
-            false => self.describe_named(&named, options).await?,
-        };
-        let message = Some("the name of a topic may not be empty".to_owned());
-        let error = ApiError { code: ErrorCode::InvalidTopicException, message };
-        results.insert(unnamed, Err(error.into()));
-        Ok(results)
+    ) -> BoxFuture<'a, Result<Results<TopicSelector, TopicDescription>, ClientError>> {
+        Box::pin(async move {
+            let unnamed = TopicSelector::Name(KafkaString::default());
+            if !topics.contains(&unnamed) {
+                return self.describe_named(topics, options).await;
+            }
+            // An empty name is never valid, and nodes answer it with a misleading error.
+            let named: Vec<TopicSelector> =
+                topics.iter().filter(|topic| **topic != unnamed).cloned().collect();
+            let mut results = match named.is_empty() {
+                true => Results::new(),
+                false => self.describe_named(&named, options).await?,
+            };
+            let message = Some("the name of a topic may not be empty".to_owned());
+            let error = ApiError { code: ErrorCode::InvalidTopicException, message };
+            results.insert(unnamed, Err(error.into()));
+            Ok(results)
+        })
     }
 
     async fn describe_named(

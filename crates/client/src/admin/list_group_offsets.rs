@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use ottla_wire::api::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponseTopics,
@@ -23,30 +24,32 @@ impl Admin {
     /// # Errors
     ///
     /// The whole request failed.
-    pub async fn list_group_offsets(
-        &self,
-        group_id: &KafkaString,
-        partitions: Option<&[TopicPartition]>,
+    pub fn list_group_offsets<'a>(
+        &'a self,
+        group_id: &'a KafkaString,
+        partitions: Option<&'a [TopicPartition]>,
         require_stable: bool,
-    ) -> Result<Results<TopicPartition, Option<OffsetAndMetadata>>, ClientError> {
-        let first = match (require_stable, partitions) {
-            (true, _) => 7,
-            (false, None) => 2,
-            (false, Some(_)) => 0,
-        };
-        // From version 10 on, topics are identified by id, which neither this operation nor Kafka's supports.
-        let call = CallOptions { versions: Versions::new(first, 9), ..self.options() };
-        let response = self
-            .client
-            .call(
-                &Target::group(group_id.clone()),
-                call,
-                |version| request(group_id, partitions, require_stable, version),
-                error_of,
-            )
-            .await?;
-        ApiError::check(error_of(&response).number(), None)?;
-        Ok(results(response))
+    ) -> BoxFuture<'a, Result<Results<TopicPartition, Option<OffsetAndMetadata>>, ClientError>> {
+        Box::pin(async move {
+            let first = match (require_stable, partitions) {
+                (true, _) => 7,
+                (false, None) => 2,
+                (false, Some(_)) => 0,
+            };
+            // From version 10 on, topics are identified by id, which neither this operation nor Kafka's supports.
+            let call = CallOptions { versions: Versions::new(first, 9), ..self.options() };
+            let response = self
+                .client
+                .call(
+                    &Target::group(group_id.clone()),
+                    call,
+                    |version| request(group_id, partitions, require_stable, version),
+                    error_of,
+                )
+                .await?;
+            ApiError::check(error_of(&response).number(), None)?;
+            Ok(results(response))
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! ListGroups (KIP-518, KIP-848).
 
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use ottla_wire::api::ApiKey;
 use ottla_wire::api::list_groups::{ListGroupsRequest, ListGroupsResponse};
@@ -33,28 +34,30 @@ pub struct GroupListing {
     pub group_type: KafkaString,
 }
 
+/// The groups that brokers have listed, and the errors of the others.
+type GroupLists = Result<(Vec<GroupListing>, Vec<ClientError>), ClientError>;
+
 impl Admin {
     /// The groups of all brokers, by id, and the errors of brokers that did not respond.
     ///
     /// # Errors
     ///
     /// No node returned the cluster's metadata.
-    pub async fn list_groups(
-        &self,
-        filter: &GroupFilter,
-    ) -> Result<(Vec<GroupListing>, Vec<ClientError>), ClientError> {
-        let cluster = self.client.metadata().refresh(self.deadline()).await?;
-        let asked = cluster.brokers.keys().map(|broker| self.groups_of(*broker, filter));
-        let (mut groups, mut errors) = (Vec::new(), Vec::new());
-        for result in join_all(asked).await {
-            match result {
-                Ok(response) => groups.extend(listings(response, filter)),
-                Err(error) => errors.push(error),
+    pub fn list_groups<'a>(&'a self, filter: &'a GroupFilter) -> BoxFuture<'a, GroupLists> {
+        Box::pin(async move {
+            let cluster = self.client.metadata().refresh(self.deadline()).await?;
+            let asked = cluster.brokers.keys().map(|broker| self.groups_of(*broker, filter));
+            let (mut groups, mut errors) = (Vec::new(), Vec::new());
+            for result in join_all(asked).await {
+                match result {
+                    Ok(response) => groups.extend(listings(response, filter)),
+                    Err(error) => errors.push(error),
+                }
             }
-        }
-        groups.sort();
-        groups.dedup_by(|a, b| a.group_id == b.group_id);
-        Ok((groups, errors))
+            groups.sort();
+            groups.dedup_by(|a, b| a.group_id == b.group_id);
+            Ok((groups, errors))
+        })
     }
 
     async fn groups_of(&self, broker: i32, filter: &GroupFilter) -> Result<ListGroupsResponse, ClientError> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::Versions;
 use ottla_wire::api::list_offsets::{
@@ -82,22 +83,24 @@ pub struct ListedOffset {
 
 impl Admin {
     /// Looks up offsets at the partitions' leaders. Each partition has its own result.
-    pub async fn list_offsets(
+    pub fn list_offsets(
         &self,
         partitions: BTreeMap<TopicPartition, OffsetSpec>,
         isolation: IsolationLevel,
-    ) -> Results<TopicPartition, ListedOffset> {
-        let timeout_ms = self.timeout_ms();
-        // Grouped by version: a leader that does not support the lookup of one partition would refuse the others, too.
-        let mut by_version: BTreeMap<i16, BTreeMap<TopicPartition, OffsetSpec>> = BTreeMap::new();
-        for (partition, spec) in partitions {
-            by_version.entry(spec.first_version()).or_default().insert(partition, spec);
-        }
-        let mut results = Results::new();
-        for partitions in by_version.into_values() {
-            results.extend(self.by_leader(&Listing { isolation, timeout_ms }, partitions).await);
-        }
-        results
+    ) -> BoxFuture<'_, Results<TopicPartition, ListedOffset>> {
+        Box::pin(async move {
+            let timeout_ms = self.timeout_ms();
+            // Grouped by version: a leader that does not support the lookup of one partition would refuse the others, too.
+            let mut by_version: BTreeMap<i16, BTreeMap<TopicPartition, OffsetSpec>> = BTreeMap::new();
+            for (partition, spec) in partitions {
+                by_version.entry(spec.first_version()).or_default().insert(partition, spec);
+            }
+            let mut results = Results::new();
+            for partitions in by_version.into_values() {
+                results.extend(self.by_leader(&Listing { isolation, timeout_ms }, partitions).await);
+            }
+            results
+        })
     }
 }
 

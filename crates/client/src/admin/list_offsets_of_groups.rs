@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use ottla_wire::api::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse};
 use ottla_wire::{ErrorCode, KafkaString, Versions};
@@ -25,37 +26,39 @@ type GroupOffsets = Results<TopicPartition, Option<OffsetAndMetadata>>;
 impl Admin {
     /// All committed offsets of these groups. Each coordinator gets one request for all of its groups, which is much faster than
     /// calling [`list_group_offsets`](Self::list_group_offsets) for each group.
-    pub async fn list_offsets_of_groups(
-        &self,
-        group_ids: &[KafkaString],
-    ) -> Results<KafkaString, GroupOffsets> {
-        let deadline = self.deadline();
-        let mut rounds = Rounds::new(&self.client, deadline);
-        let mut pending: BTreeSet<KafkaString> = group_ids.iter().cloned().collect();
-        let mut results = Results::new();
-        let mut last: BTreeMap<KafkaString, ClientError> = BTreeMap::new();
-        while !pending.is_empty() {
-            for (group, result) in self.ask_coordinators(&pending, deadline).await {
-                match result {
-                    Err(error) if error.is_retriable() => {
-                        self.client.heed(&Target::group(group.clone()), error.code());
-                        last.insert(group, error);
-                    }
-                    result => {
-                        pending.remove(&group);
-                        results.insert(group, result);
+    pub fn list_offsets_of_groups<'a>(
+        &'a self,
+        group_ids: &'a [KafkaString],
+    ) -> BoxFuture<'a, Results<KafkaString, GroupOffsets>> {
+        Box::pin(async move {
+            let deadline = self.deadline();
+            let mut rounds = Rounds::new(&self.client, deadline);
+            let mut pending: BTreeSet<KafkaString> = group_ids.iter().cloned().collect();
+            let mut results = Results::new();
+            let mut last: BTreeMap<KafkaString, ClientError> = BTreeMap::new();
+            while !pending.is_empty() {
+                for (group, result) in self.ask_coordinators(&pending, deadline).await {
+                    match result {
+                        Err(error) if error.is_retriable() => {
+                            self.client.heed(&Target::group(group.clone()), error.code());
+                            last.insert(group, error);
+                        }
+                        result => {
+                            pending.remove(&group);
+                            results.insert(group, result);
+                        }
                     }
                 }
+                if !pending.is_empty() && !rounds.wait().await {
+                    break;
+                }
             }
-            if !pending.is_empty() && !rounds.wait().await {
-                break;
+            for group in pending {
+                let error = last.remove(&group).unwrap_or_else(|| ErrorCode::RequestTimedOut.into());
+                results.insert(group, Err(error));
             }
-        }
-        for group in pending {
-            let error = last.remove(&group).unwrap_or_else(|| ErrorCode::RequestTimedOut.into());
-            results.insert(group, Err(error));
-        }
-        results
+            results
+        })
     }
 
     async fn ask_coordinators(

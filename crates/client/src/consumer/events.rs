@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use futures_util::future::BoxFuture;
 use ottla_record::Timestamp;
 use ottla_wire::api::join_group::JoinGroupResponse;
 use ottla_wire::api::sync_group::SyncGroupResponse;
@@ -97,39 +98,41 @@ impl Consumer {
     /// # Errors
     ///
     /// There is no subscription, the consumer was woken up, or a permanent error occurred. The next poll continues.
-    pub async fn poll(&mut self, timeout: Duration) -> Result<ConsumerRecords, ConsumerError> {
-        self.check_open()?;
-        if self.subscription.is_empty() {
-            return Err(ConsumerError::NothingSubscribed);
-        }
-        // Gives connections and heartbeats time to run, even if the user never waits.
-        tokio::task::yield_now().await;
-        let deadline = later(Instant::now(), timeout);
-        loop {
-            self.check_woken()?;
-            let now = Instant::now();
-            if let Some(group) = self.group.as_ref().filter(|_| self.subscription.is_by_group()) {
-                group.membership.with(|membership| membership.polled(now))?;
+    pub fn poll(&mut self, timeout: Duration) -> BoxFuture<'_, Result<ConsumerRecords, ConsumerError>> {
+        Box::pin(async move {
+            self.check_open()?;
+            if self.subscription.is_empty() {
+                return Err(ConsumerError::NothingSubscribed);
             }
-            while let Some(event) = self.deferred.pop_front().or_else(|| self.ready_event()) {
-                self.handle(event)?;
+            // Gives connections and heartbeats time to run, even if the user never waits.
+            tokio::task::yield_now().await;
+            let deadline = later(Instant::now(), timeout);
+            loop {
+                self.check_woken()?;
+                let now = Instant::now();
+                if let Some(group) = self.group.as_ref().filter(|_| self.subscription.is_by_group()) {
+                    group.membership.with(|membership| membership.polled(now))?;
+                }
+                while let Some(event) = self.deferred.pop_front().or_else(|| self.ready_event()) {
+                    self.handle(event)?;
+                }
+                self.advance_group(now).await?;
+                self.update_positions(now)?;
+                let records = self.fetcher.collect(self.config.max_poll_records, &mut self.subscription)?;
+                self.send_fetches(now);
+                if !records.is_empty() || now >= deadline {
+                    return Ok(records);
+                }
+                if !self.deferred.is_empty() {
+                    // The records arrived while the listener ran.
+                    continue;
+                }
+                let until = self.next_timer(now).map_or(deadline, |timer| timer.min(deadline));
+                if let Some(event) = self.wait(until).await {
+                    self.handle(event)?;
+                }
             }
-            self.advance_group(now).await?;
-            self.update_positions(now)?;
-            let records = self.fetcher.collect(self.config.max_poll_records, &mut self.subscription)?;
-            self.send_fetches(now);
-            if !records.is_empty() || now >= deadline {
-                return Ok(records);
-            }
-            if !self.deferred.is_empty() {
-                // The records arrived while the listener ran.
-                continue;
-            }
-            let until = self.next_timer(now).map_or(deadline, |timer| timer.min(deadline));
-            if let Some(event) = self.wait(until).await {
-                self.handle(event)?;
-            }
-        }
+        })
     }
 
     fn ready_event(&mut self) -> Option<Event> {

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use futures_util::future::BoxFuture;
 use ottla_record::Offset;
 use ottla_wire::KafkaString;
 use tokio::sync::{Mutex, Notify};
@@ -252,12 +253,14 @@ impl Consumer {
     /// # Errors
     ///
     /// The consumer is closed.
-    pub async fn unsubscribe(&mut self) -> Result<(), ConsumerError> {
-        self.check_open()?;
-        self.leave("the consumer unsubscribed from all topics").await;
-        self.subscription.unsubscribe();
-        self.want_metadata();
-        Ok(())
+    pub fn unsubscribe(&mut self) -> BoxFuture<'_, Result<(), ConsumerError>> {
+        Box::pin(async move {
+            self.check_open()?;
+            self.leave("the consumer unsubscribed from all topics").await;
+            self.subscription.unsubscribe();
+            self.want_metadata();
+            Ok(())
+        })
     }
 
     /// The subscribed topics, by name or matching the pattern.
@@ -417,37 +420,40 @@ impl Consumer {
     /// # Errors
     ///
     /// The last commit failed. The consumer is closed nevertheless.
-    pub async fn close(mut self, limit: Duration) -> Result<(), ConsumerError> {
-        let deadline = events::later(Instant::now(), limit);
-        // No waker can reach the consumer any more; the time limit applies instead.
-        self.wake = Arc::default();
-        let mut result = Ok(());
-        if self.group.as_ref().is_some_and(|group| group.auto_commit.is_some())
-            && !self.subscription.is_empty()
-        {
-            let offsets = self.consumed();
-            if !offsets.is_empty() && self.may_commit() {
-                result = timeout_at(deadline, self.commit_offsets(offsets)).await.unwrap_or(Ok(()));
+    pub fn close(mut self, limit: Duration) -> BoxFuture<'static, Result<(), ConsumerError>> {
+        Box::pin(async move {
+            let deadline = events::later(Instant::now(), limit);
+            // No waker can reach the consumer any more; the time limit applies instead.
+            self.wake = Arc::default();
+            let mut result = Ok(());
+            if self.group.as_ref().is_some_and(|group| group.auto_commit.is_some())
+                && !self.subscription.is_empty()
+            {
+                let offsets = self.consumed();
+                if !offsets.is_empty() && self.may_commit() {
+                    result = timeout_at(deadline, self.commit_offsets(offsets)).await.unwrap_or(Ok(()));
+                }
             }
-        }
-        // Commits that the user has queued also get time to complete.
-        while self.group.as_ref().is_some_and(|group| group.commit_in_flight) && Instant::now() < deadline {
-            if self.wait_outside_poll(deadline).await.is_err() {
-                break;
+            // Commits that the user has queued also get time to complete.
+            while self.group.as_ref().is_some_and(|group| group.commit_in_flight) && Instant::now() < deadline
+            {
+                if self.wait_outside_poll(deadline).await.is_err() {
+                    break;
+                }
             }
-        }
-        let _ = timeout_at(deadline, self.leave("the consumer is being closed")).await;
-        // A fetch whose response is no longer needed has a session to close nevertheless.
-        while let Some(event) = self.deferred.pop_front() {
-            if let Event::Fetched(_) = event {
-                let _ = self.handle(event);
+            let _ = timeout_at(deadline, self.leave("the consumer is being closed")).await;
+            // A fetch whose response is no longer needed has a session to close nevertheless.
+            while let Some(event) = self.deferred.pop_front() {
+                if let Event::Fetched(_) = event {
+                    let _ = self.handle(event);
+                }
             }
-        }
-        let _ = timeout_at(deadline, self.close_sessions()).await;
-        self.closed = true;
-        self.tasks.abort_all();
-        self.client.close();
-        result
+            let _ = timeout_at(deadline, self.close_sessions()).await;
+            self.closed = true;
+            self.tasks.abort_all();
+            self.client.close();
+            result
+        })
     }
 
     async fn close_sessions(&mut self) {
@@ -461,21 +467,23 @@ impl Consumer {
     }
 
     /// Revokes the partitions of the group and leaves it.
-    async fn leave(&mut self, reason: &str) {
-        if !self.subscription.is_by_group() {
-            return;
-        }
-        self.give_up_all().await;
-        let Some(group) = &mut self.group else { return };
-        let request = group.membership.with(|membership| membership.leave(reason));
-        if !matches!(group.rebalance, Rebalance::Joining) {
-            group.rebalance = Rebalance::None;
-        }
-        (group.joined_topics, group.assigned_by) = (None, None);
-        // If no coordinator is known, the session times out.
-        let coordinator = self.client.known_coordinator(CoordinatorKind::Group, &group.id);
-        let Some(request) = request.filter(|_| coordinator.is_some()) else { return };
-        let id = group.id.clone();
-        leave_group(&self.client, &id, request).await;
+    fn leave<'a>(&'a mut self, reason: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if !self.subscription.is_by_group() {
+                return;
+            }
+            self.give_up_all().await;
+            let Some(group) = &mut self.group else { return };
+            let request = group.membership.with(|membership| membership.leave(reason));
+            if !matches!(group.rebalance, Rebalance::Joining) {
+                group.rebalance = Rebalance::None;
+            }
+            (group.joined_topics, group.assigned_by) = (None, None);
+            // If no coordinator is known, the session times out.
+            let coordinator = self.client.known_coordinator(CoordinatorKind::Group, &group.id);
+            let Some(request) = request.filter(|_| coordinator.is_some()) else { return };
+            let id = group.id.clone();
+            leave_group(&self.client, &id, request).await;
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use ottla_record::Offset;
 use ottla_wire::KafkaString;
 use ottla_wire::api::ApiKey;
@@ -25,16 +26,21 @@ impl Consumer {
     /// # Errors
     ///
     /// The partition is not assigned, there is no offset to start at, or it was not known within `default.api.timeout.ms`.
-    pub async fn position(&mut self, partition: &TopicPartition) -> Result<Offset, ConsumerError> {
-        self.check_open()?;
-        let deadline = self.client.deadline();
-        loop {
-            if let Some(position) = self.subscription.assigned_mut(partition)?.position() {
-                return Ok(position.offset);
+    pub fn position<'a>(
+        &'a mut self,
+        partition: &'a TopicPartition,
+    ) -> BoxFuture<'a, Result<Offset, ConsumerError>> {
+        Box::pin(async move {
+            self.check_open()?;
+            let deadline = self.client.deadline();
+            loop {
+                if let Some(position) = self.subscription.assigned_mut(partition)?.position() {
+                    return Ok(position.offset);
+                }
+                self.update_positions(Instant::now())?;
+                self.wait_outside_poll(deadline).await?;
             }
-            self.update_positions(Instant::now())?;
-            self.wait_outside_poll(deadline).await?;
-        }
+        })
     }
 
     /// Commits the offsets after all records that polls have returned.
@@ -53,26 +59,28 @@ impl Consumer {
     /// # Errors
     ///
     /// The consumer has no group, is no longer a member of it, or the coordinator refused the commit.
-    pub async fn commit_offsets(&mut self, offsets: Offsets) -> Result<(), ConsumerError> {
-        self.check_group()?;
-        let deadline = self.client.deadline();
-        let (done, received) = oneshot::channel();
-        let callback = move |result: Result<&Offsets, &ConsumerError>| {
-            // The caller may have dropped its future.
-            let _ = done.send(result.map(drop).map_err(Clone::clone));
-        };
-        self.enqueue_commit(offsets, Some(Box::new(callback)), Some(deadline));
-        let mut received = received;
-        loop {
-            match received.try_recv() {
-                Ok(result) => return result,
-                Err(TryRecvError::Closed) => return Err(ConsumerError::Closed),
-                Err(TryRecvError::Empty) if Instant::now() >= deadline => {
-                    return Err(commit_timed_out(&self.client));
+    pub fn commit_offsets(&mut self, offsets: Offsets) -> BoxFuture<'_, Result<(), ConsumerError>> {
+        Box::pin(async move {
+            self.check_group()?;
+            let deadline = self.client.deadline();
+            let (done, received) = oneshot::channel();
+            let callback = move |result: Result<&Offsets, &ConsumerError>| {
+                // The caller may have dropped its future.
+                let _ = done.send(result.map(drop).map_err(Clone::clone));
+            };
+            self.enqueue_commit(offsets, Some(Box::new(callback)), Some(deadline));
+            let mut received = received;
+            loop {
+                match received.try_recv() {
+                    Ok(result) => return result,
+                    Err(TryRecvError::Closed) => return Err(ConsumerError::Closed),
+                    Err(TryRecvError::Empty) if Instant::now() >= deadline => {
+                        return Err(commit_timed_out(&self.client));
+                    }
+                    Err(TryRecvError::Empty) => self.wait_outside_poll(deadline).await?,
                 }
-                Err(TryRecvError::Empty) => self.wait_outside_poll(deadline).await?,
             }
-        }
+        })
     }
 
     /// Commits the offsets after all records that polls have returned, without waiting for the result.

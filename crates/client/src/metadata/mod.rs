@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use ottla_wire::{ErrorCode, KafkaString};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -224,31 +225,33 @@ impl Metadata {
     /// # Errors
     ///
     /// The topic has a permanent error, or was not known until `deadline`.
-    pub async fn topic(
-        &self,
-        name: &KafkaString,
+    pub fn topic<'a>(
+        &'a self,
+        name: &'a KafkaString,
         deadline: Instant,
-    ) -> Result<Arc<TopicMetadata>, ClientError> {
-        self.want(name);
-        let mut cluster = self.cluster();
-        // A request in flight that includes the topic is as good as a new one.
-        let mut goal = if self.shared.is_asked() { self.shared.goal() } else { 0 };
-        loop {
-            match cluster.topic(name) {
-                Some(topic) if topic.error == ErrorCode::None => return Ok(Arc::clone(topic)),
-                Some(topic) if !topic.error.is_retriable() => return Err(topic.error.into()),
-                _ => {}
-            }
-            let last = cluster.topic(name).map(|topic| topic.error);
-            let asked = if goal == 0 { self.shared.ask() } else { std::mem::take(&mut goal) };
-            let answer = self.wait_for(deadline, |view| view.answered >= asked).await;
-            cluster = answer.map_err(|error| match (error, last) {
-                (ClientError::TimedOut { api, after, last: None }, Some(code)) => {
-                    ClientError::TimedOut { api, after, last: Some(Box::new(code.into())) }
+    ) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
+        Box::pin(async move {
+            self.want(name);
+            let mut cluster = self.cluster();
+            // A request in flight that includes the topic is as good as a new one.
+            let mut goal = if self.shared.is_asked() { self.shared.goal() } else { 0 };
+            loop {
+                match cluster.topic(name) {
+                    Some(topic) if topic.error == ErrorCode::None => return Ok(Arc::clone(topic)),
+                    Some(topic) if !topic.error.is_retriable() => return Err(topic.error.into()),
+                    _ => {}
                 }
-                (error, _) => error,
-            })?;
-        }
+                let last = cluster.topic(name).map(|topic| topic.error);
+                let asked = if goal == 0 { self.shared.ask() } else { std::mem::take(&mut goal) };
+                let answer = self.wait_for(deadline, |view| view.answered >= asked).await;
+                cluster = answer.map_err(|error| match (error, last) {
+                    (ClientError::TimedOut { api, after, last: None }, Some(code)) => {
+                        ClientError::TimedOut { api, after, last: Some(Box::new(code.into())) }
+                    }
+                    (error, _) => error,
+                })?;
+            }
+        })
     }
 
     /// Waits for a view. Fails if no node was ever found, for a permanent reason.

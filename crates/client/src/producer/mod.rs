@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures_util::future::BoxFuture;
 use ottla_record::{Codec, NewRecord, Timestamp};
 use ottla_wire::KafkaString;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -187,10 +188,12 @@ impl Producer {
     /// # Errors
     ///
     /// The topic was not known within `max.block.ms`.
-    pub async fn topic(&self, name: &str) -> Result<Arc<TopicMetadata>, ProduceError> {
-        let deadline = Instant::now() + self.config().max_block;
-        let topic = self.client().metadata().topic(&name.into(), deadline).await;
-        topic.map_err(|error| ProduceError::Topic { topic: name.to_owned(), error })
+    pub fn topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ProduceError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.config().max_block;
+            let topic = self.client().metadata().topic(&name.into(), deadline).await;
+            topic.map_err(|error| ProduceError::Topic { topic: name.to_owned(), error })
+        })
     }
 
     /// Sends a record. Waits up to `max.block.ms` for metadata and memory, which is rarely necessary. The [`Delivery`] returns
@@ -205,7 +208,7 @@ impl Producer {
         let sent = match self.append(record, &mut None) {
             Ok(delivery) => Ok(delivery),
             Err(Obstacle::Error(error)) => Err(error),
-            Err(obstacle) => Box::pin(self.send_after(record, obstacle)).await,
+            Err(obstacle) => self.send_after(record, obstacle).await,
         };
         sent.inspect_err(|error| self.note_failure(error))
     }
@@ -236,24 +239,26 @@ impl Producer {
         }
     }
 
-    async fn send_after(
-        &self,
-        record: &ProducerRecord<'_>,
+    fn send_after<'a>(
+        &'a self,
+        record: &'a ProducerRecord<'a>,
         mut obstacle: Obstacle,
-    ) -> Result<Delivery, ProduceError> {
-        let deadline = Instant::now() + self.config().max_block;
-        let mut memory = None;
-        loop {
-            match obstacle {
-                Obstacle::Topic => self.learn(record, deadline).await?,
-                Obstacle::Memory(bytes) => memory = Some(self.wait_for_memory(bytes, deadline).await?),
-                Obstacle::Error(error) => return Err(error),
+    ) -> BoxFuture<'a, Result<Delivery, ProduceError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.config().max_block;
+            let mut memory = None;
+            loop {
+                match obstacle {
+                    Obstacle::Topic => self.learn(record, deadline).await?,
+                    Obstacle::Memory(bytes) => memory = Some(self.wait_for_memory(bytes, deadline).await?),
+                    Obstacle::Error(error) => return Err(error),
+                }
+                match self.append(record, &mut memory) {
+                    Ok(delivery) => return Ok(delivery),
+                    Err(next) => obstacle = next,
+                }
             }
-            match self.append(record, &mut memory) {
-                Ok(delivery) => return Ok(delivery),
-                Err(next) => obstacle = next,
-            }
-        }
+        })
     }
 
     /// Fetches the metadata of the record's topic and of its partition, if it names one.
@@ -369,27 +374,31 @@ impl Producer {
     }
 
     /// Sends all appended records and waits until each is acknowledged or has failed.
-    pub async fn flush(&self) {
-        self.shared().flush().await;
+    pub fn flush(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.shared().flush().await;
+        })
     }
 
     /// Refuses further records, aborts an open transaction, waits up to `limit` for acknowledgements, and fails the remaining
     /// records.
-    pub async fn close(&self, limit: Duration) {
-        let shared = self.shared();
-        shared.is_closed.store(true, Ordering::Relaxed);
-        let _ = timeout(limit, async {
-            self.flush().await;
+    pub fn close(&self, limit: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let shared = self.shared();
+            shared.is_closed.store(true, Ordering::Relaxed);
+            let _ = timeout(limit, async {
+                self.flush().await;
+                if let Some(transactions) = &shared.transactions {
+                    transactions.finish(shared).await;
+                }
+            })
+            .await;
+            shared.memory.close();
             if let Some(transactions) = &shared.transactions {
-                transactions.finish(shared).await;
+                transactions.close(shared);
             }
+            shared.end();
         })
-        .await;
-        shared.memory.close();
-        if let Some(transactions) = &shared.transactions {
-            transactions.close(shared);
-        }
-        shared.end();
     }
 }
 

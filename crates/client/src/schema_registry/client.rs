@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use ottla_http::HttpRequest;
 use ottla_sasl::Secret;
 use ottla_tls::rustls::ClientConfig;
@@ -227,45 +228,47 @@ impl SchemaRegistry {
     /// # Errors
     ///
     /// No registry responds, or it returns an error.
-    pub async fn request(
-        &self,
-        method: &str,
-        target: &str,
-        body: Option<&Value>,
-    ) -> Result<Value, RegistryError> {
-        let body = body.map(ToString::to_string).unwrap_or_default();
-        let Inner { places, authorization, tls, .. } = &*self.inner;
-        let mut headers = vec![("Content-Type", MEDIA_TYPE), ("Accept", MEDIA_TYPE)];
-        headers.extend(authorization.iter().map(|value| ("Authorization", value.expose())));
-        let mut failure = RegistryError::Address(String::new());
-        for place in places {
-            let target = format!("{}{target}", place.path);
-            let request = HttpRequest {
-                method,
-                host: &place.host,
-                target: &target,
-                headers: &headers,
-                body: body.as_bytes(),
-            };
-            let tls = if place.is_encrypted { tls } else { &None };
-            match request.send_protected(tls, TIMEOUT).await {
-                Err(error) => failure = RegistryError::Unreachable { url: place.url(), error },
-                Ok(response) => {
-                    let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-                    if response.status < 300 {
-                        return Ok(answer);
+    pub fn request<'a>(
+        &'a self,
+        method: &'a str,
+        target: &'a str,
+        body: Option<&'a Value>,
+    ) -> BoxFuture<'a, Result<Value, RegistryError>> {
+        Box::pin(async move {
+            let body = body.map(ToString::to_string).unwrap_or_default();
+            let Inner { places, authorization, tls, .. } = &*self.inner;
+            let mut headers = vec![("Content-Type", MEDIA_TYPE), ("Accept", MEDIA_TYPE)];
+            headers.extend(authorization.iter().map(|value| ("Authorization", value.expose())));
+            let mut failure = RegistryError::Address(String::new());
+            for place in places {
+                let target = format!("{}{target}", place.path);
+                let request = HttpRequest {
+                    method,
+                    host: &place.host,
+                    target: &target,
+                    headers: &headers,
+                    body: body.as_bytes(),
+                };
+                let tls = if place.is_encrypted { tls } else { &None };
+                match request.send_protected(tls, TIMEOUT).await {
+                    Err(error) => failure = RegistryError::Unreachable { url: place.url(), error },
+                    Ok(response) => {
+                        let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+                        if response.status < 300 {
+                            return Ok(answer);
+                        }
+                        let message = answer["message"].as_str();
+                        let message =
+                            message.map_or_else(|| format!("HTTP status {}", response.status), str::to_owned);
+                        return Err(RegistryError::Refused {
+                            code: answer["error_code"].as_i64().unwrap_or_else(|| response.status.into()),
+                            message,
+                        });
                     }
-                    let message = answer["message"].as_str();
-                    let message =
-                        message.map_or_else(|| format!("HTTP status {}", response.status), str::to_owned);
-                    return Err(RegistryError::Refused {
-                        code: answer["error_code"].as_i64().unwrap_or_else(|| response.status.into()),
-                        message,
-                    });
                 }
             }
-        }
-        Err(failure)
+            Err(failure)
+        })
     }
 
     /// The schema with this id.

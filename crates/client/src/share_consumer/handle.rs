@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use ottla_record::Decompressor;
 use ottla_wire::KafkaString;
 use tokio::task::JoinSet;
@@ -147,37 +148,39 @@ impl ShareConsumer {
     ///
     /// There is no subscription, the user has not acknowledged all records of the last poll in explicit mode, or a node returned
     /// a permanent error.
-    pub async fn poll(&mut self, timeout: Duration) -> Result<ConsumerRecords, ConsumerError> {
-        self.check_open()?;
-        if self.membership.topics().is_empty() {
-            return Err(ConsumerError::NothingSubscribed);
-        }
-        self.settle_last_poll()?;
-        let end = Instant::now() + timeout;
-        loop {
-            if let Some(failure) = self.failure.take() {
-                return Err(failure);
+    pub fn poll(&mut self, timeout: Duration) -> BoxFuture<'_, Result<ConsumerRecords, ConsumerError>> {
+        Box::pin(async move {
+            self.check_open()?;
+            if self.membership.topics().is_empty() {
+                return Err(ConsumerError::NothingSubscribed);
             }
-            if let Some(failure) = self.membership.news().failure {
-                return Err(failure.into());
+            self.settle_last_poll()?;
+            let end = Instant::now() + timeout;
+            loop {
+                if let Some(failure) = self.failure.take() {
+                    return Err(failure);
+                }
+                if let Some(failure) = self.membership.news().failure {
+                    return Err(failure.into());
+                }
+                let wants_records = self.ready.is_empty();
+                let retry_at = self.send(wants_records);
+                if !wants_records {
+                    return Ok(self.hand_out());
+                }
+                if Instant::now() >= end {
+                    return Ok(ConsumerRecords::default());
+                }
+                let wake_at = retry_at.map_or(end, |retry_at| retry_at.min(end));
+                tokio::select! {
+                    Some(answer) = self.tasks.join_next() => if let Ok(answer) = answer {
+                        self.take(answer);
+                    },
+                    () = self.membership.changed() => {}
+                    () = sleep_until(wake_at) => {}
+                }
             }
-            let wants_records = self.ready.is_empty();
-            let retry_at = self.send(wants_records);
-            if !wants_records {
-                return Ok(self.hand_out());
-            }
-            if Instant::now() >= end {
-                return Ok(ConsumerRecords::default());
-            }
-            let wake_at = retry_at.map_or(end, |retry_at| retry_at.min(end));
-            tokio::select! {
-                Some(answer) = self.tasks.join_next() => if let Ok(answer) = answer {
-                    self.take(answer);
-                },
-                () = self.membership.changed() => {}
-                () = sleep_until(wake_at) => {}
-            }
-        }
+        })
     }
 
     /// Acknowledges a record of the last poll. The next poll or commit sends the acknowledgement.
@@ -224,29 +227,31 @@ impl ShareConsumer {
     /// # Errors
     ///
     /// The brokers did not respond within `default.api.timeout.ms`.
-    pub async fn commit(&mut self) -> Result<Vec<Unsettled>, ConsumerError> {
-        self.check_open()?;
-        if self.config.acknowledgement_mode == AcknowledgementMode::Implicit {
-            self.accept_rest();
-        }
-        let deadline = self.client.deadline();
-        loop {
-            let retry_at = self.send(false);
-            let has_news = self.brokers.values().any(BrokerState::is_decided);
-            if !has_news && self.tasks.is_empty() {
-                return Ok(std::mem::take(&mut self.unsettled));
+    pub fn commit(&mut self) -> BoxFuture<'_, Result<Vec<Unsettled>, ConsumerError>> {
+        Box::pin(async move {
+            self.check_open()?;
+            if self.config.acknowledgement_mode == AcknowledgementMode::Implicit {
+                self.accept_rest();
             }
-            let wake_at = retry_at.map_or(deadline, |retry_at| retry_at.min(deadline));
-            tokio::select! {
-                Some(answer) = self.tasks.join_next() => if let Ok(answer) = answer {
-                    self.take(answer);
-                },
-                () = sleep_until(wake_at) => if Instant::now() >= deadline {
-                    let after = self.client.config().default_api_timeout;
-                    return Err(ClientError::TimedOut { api: None, after, last: None }.into());
+            let deadline = self.client.deadline();
+            loop {
+                let retry_at = self.send(false);
+                let has_news = self.brokers.values().any(BrokerState::is_decided);
+                if !has_news && self.tasks.is_empty() {
+                    return Ok(std::mem::take(&mut self.unsettled));
+                }
+                let wake_at = retry_at.map_or(deadline, |retry_at| retry_at.min(deadline));
+                tokio::select! {
+                    Some(answer) = self.tasks.join_next() => if let Ok(answer) = answer {
+                        self.take(answer);
+                    },
+                    () = sleep_until(wake_at) => if Instant::now() >= deadline {
+                        let after = self.client.config().default_api_timeout;
+                        return Err(ClientError::TimedOut { api: None, after, last: None }.into());
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Sends all acknowledgements, releases the other records, and leaves the group.
@@ -254,30 +259,33 @@ impl ShareConsumer {
     /// # Errors
     ///
     /// The brokers did not respond within `default.api.timeout.ms`.
-    pub async fn close(mut self) -> Result<Vec<Unsettled>, ConsumerError> {
-        let committed = self.commit().await;
-        self.is_closed = true;
-        let mut endings = JoinSet::new();
-        for (broker, mut state) in std::mem::take(&mut self.brokers) {
-            if state.session.is_open() {
-                let group = &self.config.group_id;
-                let request =
-                    state.session.end(group, &self.membership.member_id, SentAcknowledgements::new());
-                let client = self.client.clone();
-                endings.spawn(async move { ask_to_acknowledge(&client, broker, request).await.map(drop) });
-            }
-        }
-        let ended = timeout_at(self.client.deadline(), async {
-            while let Some(ended) = endings.join_next().await {
-                if let Ok(Err(error)) = ended {
-                    tracing::debug!(%error, "a share session ends by itself");
+    pub fn close(mut self) -> BoxFuture<'static, Result<Vec<Unsettled>, ConsumerError>> {
+        Box::pin(async move {
+            let committed = self.commit().await;
+            self.is_closed = true;
+            let mut endings = JoinSet::new();
+            for (broker, mut state) in std::mem::take(&mut self.brokers) {
+                if state.session.is_open() {
+                    let group = &self.config.group_id;
+                    let request =
+                        state.session.end(group, &self.membership.member_id, SentAcknowledgements::new());
+                    let client = self.client.clone();
+                    endings
+                        .spawn(async move { ask_to_acknowledge(&client, broker, request).await.map(drop) });
                 }
             }
-        });
-        let _ = ended.await;
-        self.membership.leave(&self.client).await;
-        self.client.close();
-        committed
+            let ended = timeout_at(self.client.deadline(), async {
+                while let Some(ended) = endings.join_next().await {
+                    if let Ok(Err(error)) = ended {
+                        tracing::debug!(%error, "a share session ends by itself");
+                    }
+                }
+            });
+            let _ = ended.await;
+            self.membership.leave(&self.client).await;
+            self.client.close();
+            committed
+        })
     }
 
     fn check_open(&self) -> Result<(), ConsumerError> {

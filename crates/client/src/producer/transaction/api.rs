@@ -2,6 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
+use futures_util::future::BoxFuture;
+
 use super::{TransactionError, Transactions};
 use crate::consumer::ConsumerGroupMetadata;
 use crate::offset_and_metadata::OffsetAndMetadata;
@@ -22,8 +24,8 @@ impl Producer {
     /// # Errors
     ///
     /// The coordinator refused, or did not respond within `max.block.ms`.
-    pub async fn init_transactions(&self) -> Result<(), TransactionError> {
-        self.transactions()?.init(self.shared()).await
+    pub fn init_transactions(&self) -> BoxFuture<'_, Result<(), TransactionError>> {
+        Box::pin(async move { self.transactions()?.init(self.shared()).await })
     }
 
     /// Begins a transaction. All records are part of it until it is committed or aborted.
@@ -56,8 +58,8 @@ impl Producer {
     ///
     /// A record of the transaction has failed, so it must be [aborted](Self::abort_transaction); the producer [must be
     /// closed](TransactionError::is_fatal); or the commit took longer than `max.block.ms`.
-    pub async fn commit_transaction(&self) -> Result<(), TransactionError> {
-        self.transactions()?.end(self.shared(), true).await
+    pub fn commit_transaction(&self) -> BoxFuture<'_, Result<(), TransactionError>> {
+        Box::pin(async move { self.transactions()?.end(self.shared(), true).await })
     }
 
     /// Aborts the transaction. Records that were not sent fail. After a timeout, call it again to continue to wait.
@@ -66,7 +68,7 @@ impl Producer {
     ///
     /// No transaction is open, the producer [must be closed](TransactionError::is_fatal), or the abort took longer than
     /// `max.block.ms`.
-    pub async fn abort_transaction(&self) -> Result<(), TransactionError> {
-        self.transactions()?.end(self.shared(), false).await
+    pub fn abort_transaction(&self) -> BoxFuture<'_, Result<(), TransactionError>> {
+        Box::pin(async move { self.transactions()?.end(self.shared(), false).await })
     }
 }
