@@ -21,7 +21,6 @@ mod broker;
 mod client_metrics;
 mod definition;
 mod describe;
-mod duration;
 mod error;
 mod group;
 mod java;
@@ -53,7 +52,6 @@ pub use broker::{
 pub use client_metrics::ClientMetricsConfig;
 pub use definition::Definition;
 pub use describe::{ConfigEntry, ConfigSource, ConfigSynonym};
-pub use duration::period_ms;
 pub use error::{ConfigError, ConfigErrors};
 pub use group::GroupConfig;
 pub use key::{Default, Effect, Importance, Key, Type, UpdateMode};

@@ -3,7 +3,6 @@
 use std::fmt;
 
 use crate::address;
-use crate::duration;
 use crate::error::{invalid, invalid_value};
 use crate::value::Value;
 
@@ -193,7 +192,7 @@ fn check_throttled_replicas(name: &str, value: Option<&Value>) -> Result<(), Str
 fn check_share_offset_reset(name: &str, value: Option<&Value>) -> Result<(), String> {
     let text = text(value).unwrap_or("null");
     let valid = match text.strip_prefix("by_duration:") {
-        Some(period) => duration::is_valid_period(period),
+        Some(period) => ottla_java::duration::parse(period).is_some(),
         None => matches!(text, "latest" | "earliest"),
     };
     if valid {

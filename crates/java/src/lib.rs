@@ -12,6 +12,7 @@
 //! write them.
 
 pub mod date;
+pub mod duration;
 pub mod json;
 mod lines;
 pub mod number;

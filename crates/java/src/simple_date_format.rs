@@ -1,4 +1,4 @@
-//! Times as `java.text.SimpleDateFormat` writes and reads them, in English and UTC.
+//! Times as `java.text.SimpleDateFormat` writes and reads them, in English.
 //!
 //! It reads leniently: `2020-13-45` is a day in February 2021, and text may follow. Days before 15 October
 //! 1582 are those of the Julian calendar.
@@ -89,13 +89,21 @@ impl SimpleDateFormat {
         }
     }
 
-    /// The text of a time in milliseconds since 1970.
+    /// The text of a time in milliseconds since 1970, in UTC.
     pub fn format(&self, time_ms: i64) -> String {
-        let time = Calendar::of(time_ms);
+        self.format_in(time_ms, 0, "UTC")
+    }
+
+    /// The same in a zone that is so many minutes ahead of UTC, and has this short name.
+    pub fn format_in(&self, time_ms: i64, minutes: i64, zone: &str) -> String {
+        let time = Calendar::of(time_ms.saturating_add(minutes * 60_000));
         let mut text = String::new();
         for piece in &self.pieces {
             match piece {
                 Piece::Text(literal) => text.push_str(literal),
+                Piece::Field(letter @ ('z' | 'Z' | 'X'), count) => {
+                    text.push_str(&zone_field(*letter, *count, minutes, zone))
+                }
                 Piece::Field(letter, count) => text.push_str(&time.field(*letter, *count)),
                 Piece::Optional(_) => {}
             }
@@ -124,6 +132,18 @@ impl SimpleDateFormat {
             return Some(fields.time());
         }
         Some(time)
+    }
+}
+
+fn zone_field(letter: char, count: usize, minutes: i64, name: &str) -> String {
+    let hours = || format!("{}{:02}", if minutes < 0 { '-' } else { '+' }, minutes.abs() / 60);
+    match (letter, count) {
+        ('z', 4..) if name == "UTC" => "Coordinated Universal Time".to_owned(),
+        ('z', _) => name.to_owned(),
+        ('X', _) if minutes == 0 => "Z".to_owned(),
+        ('X', 1) => hours(),
+        ('X', 3) => format!("{}:{:02}", hours(), minutes.abs() % 60),
+        _ => format!("{}{:02}", hours(), minutes.abs() % 60),
     }
 }
 
@@ -189,11 +209,7 @@ impl Calendar {
             'h' => number((hour + 11) % 12 + 1),
             'm' => number(self.of_day / 60_000 % 60),
             's' => number(self.of_day / 1000 % 60),
-            'S' => number(self.of_day % 1000),
-            'z' if count > 3 => "Coordinated Universal Time".to_owned(),
-            'z' => "UTC".to_owned(),
-            'Z' => "+0000".to_owned(),
-            _ => "Z".to_owned(),
+            _ => number(self.of_day % 1000),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Settings of share groups: their own, or those of the node.
 
-use ottla_config::{ServerConfig, Written, period_ms};
+use ottla_config::{ServerConfig, Written};
 use ottla_controller::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use ottla_log::log::{FetchIsolation, TimestampQuery};
 use ottla_record::Timestamp;
@@ -76,7 +76,10 @@ impl ShareSettings {
 
 impl Start {
     fn parse(text: &str) -> Self {
-        match text.strip_prefix("by_duration:").and_then(period_ms) {
+        match text
+            .strip_prefix("by_duration:")
+            .and_then(|period| i64::try_from(ottla_java::duration::parse(period)?.as_millis()).ok())
+        {
             Some(age_ms) => Self::MaxAge(age_ms),
             None if text == "earliest" => Self::Earliest,
             None => Self::Latest,

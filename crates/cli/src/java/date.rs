@@ -1,62 +1,17 @@
 //! Dates as `java.text.SimpleDateFormat` reads and writes them.
 
+use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use ottla_java::SimpleDateFormat;
 
-/// Formats a time in milliseconds since the epoch by a pattern such as `yyyy-MM-dd HH:mm:ss:SSS`, in the time zone.
-/// Letters for words, such as names of days, stay as they are.
+/// Formats a time in milliseconds since the epoch by a pattern such as `yyyy-MM-dd HH:mm:ss:SSS`, in the time zone. A malformed
+/// pattern stays as it is.
 pub(crate) fn format_date(pattern: &str, time_ms: i64, zone: &TimeZone) -> String {
-    // Years with other than four digits have no calendar date here.
-    let time = Timestamp::from_millisecond(time_ms).unwrap_or_default().to_zoned(zone.clone());
-    let mut text = String::with_capacity(pattern.len());
-    let mut rest = pattern;
-    while let Some(letter) = rest.chars().next() {
-        if letter == '\'' {
-            rest = quoted(&rest[1..], &mut text);
-            continue;
-        }
-        let (field, behind) = rest.split_at(rest.len() - rest.trim_start_matches(letter).len());
-        match number(letter, field.len(), &time) {
-            Some(number) => text.push_str(&format!("{number:0width$}", width = field.len())),
-            None => text.push_str(&zone_or_itself(field, &time)),
-        }
-        rest = behind;
-    }
-    text
-}
-
-fn number(letter: char, width: usize, time: &Zoned) -> Option<i16> {
-    Some(match letter {
-        'y' if width == 2 => time.year().rem_euclid(100),
-        'y' => time.year(),
-        'M' => time.month().into(),
-        'd' => time.day().into(),
-        'H' => time.hour().into(),
-        'm' => time.minute().into(),
-        's' => time.second().into(),
-        'S' => time.millisecond(),
-        _ => return None,
-    })
-}
-
-fn zone_or_itself(field: &str, time: &Zoned) -> String {
-    let format = match field {
-        "Z" | "ZZ" | "ZZZ" => "%z",
-        "z" | "zz" | "zzz" => "%Z",
-        "X" | "XX" | "XXX" if time.offset().is_zero() => "Z",
-        "XX" => "%z",
-        "XXX" => "%:z",
-        itself => return itself.to_owned(),
-    };
-    time.strftime(format).to_string()
-}
-
-/// Copies the quoted text and returns the rest; two quotes stand for one.
-fn quoted<'a>(rest: &'a str, text: &mut String) -> &'a str {
-    let (inner, behind) = rest.split_once('\'').unwrap_or((rest, ""));
-    text.push_str(if inner.is_empty() { "'" } else { inner });
-    behind
+    let zone = zone.to_offset_info(Timestamp::from_millisecond(time_ms).unwrap_or_default());
+    let minutes = i64::from(zone.offset().seconds()) / 60;
+    SimpleDateFormat::new(pattern)
+        .map_or_else(|_| pattern.to_owned(), |format| format.format_in(time_ms, minutes, zone.abbreviation()))
 }
 
 /// Parses `2026-11-25T10:00:00.000`, in UTC or with `Z`, `+02` or `+02:00` after it, to milliseconds since the epoch.

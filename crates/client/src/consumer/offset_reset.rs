@@ -33,7 +33,7 @@ impl OffsetReset {
             "earliest" => Self::Earliest,
             "latest" => Self::Latest,
             "none" => Self::None,
-            other => Self::ByDuration(parse_duration(other.strip_prefix("by_duration:")?)?),
+            other => Self::ByDuration(ottla_java::duration::parse(other.strip_prefix("by_duration:")?)?),
         })
     }
 
@@ -49,44 +49,6 @@ impl OffsetReset {
             Self::None => None,
         }
     }
-}
-
-/// Parses a non-negative ISO 8601 duration as `java.time.Duration` does, such as `P1DT2H3M4.5S`.
-fn parse_duration(text: &str) -> Option<Duration> {
-    let text = text.strip_prefix('p')?;
-    let (days, times) = match text.split_once('t') {
-        Some((_, "")) => return None,
-        Some((days, times)) => (days, times),
-        None => (text, ""),
-    };
-    let mut total = Duration::ZERO;
-    if !days.is_empty() {
-        total = seconds(days.strip_suffix('d')?.parse().ok()?, 86_400)?;
-    }
-    let mut rest = times;
-    for (unit, size) in [('h', 3600), ('m', 60)] {
-        if let Some((number, behind)) = rest.split_once(unit) {
-            total = total.checked_add(seconds(number.parse().ok()?, size)?)?;
-            rest = behind;
-        }
-    }
-    if !rest.is_empty() {
-        total = total.checked_add(fraction(rest.strip_suffix('s')?)?)?;
-    }
-    (text.len() > 1).then_some(total)
-}
-
-fn seconds(number: u64, size: u64) -> Option<Duration> {
-    number.checked_mul(size).map(Duration::from_secs)
-}
-
-fn fraction(text: &str) -> Option<Duration> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    if fraction.len() > 9 || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let nanos: u32 = format!("{fraction:0<9}").parse().ok()?;
-    Some(Duration::new(whole.parse().ok()?, nanos))
 }
 
 #[cfg(test)]

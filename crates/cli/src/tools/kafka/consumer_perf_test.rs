@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use jiff::tz::TimeZone;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerConfig, Listening, RebalanceListener};
+use ottla_io::now_ms;
 
 use crate::frame::{
     Arguments, ClientProperties, Console, OptionSpec, Run, Stop, Syntax, Tool, load_properties, parse_pairs,
@@ -267,11 +268,6 @@ fn fraction(number: f64) -> String {
     } else {
         "Infinity".to_owned()
     }
-}
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// How long rebalances took.

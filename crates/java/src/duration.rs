@@ -1,16 +1,14 @@
 //! Durations in the format `PnDTnHnMn.nS` of Java's `Duration.parse`.
 
-use crate::java;
+use std::time::Duration;
 
-/// Whether the text is a non-negative duration. The largest unit is a day, since the length of a year varies.
-pub(crate) fn is_valid_period(text: &str) -> bool {
-    nanoseconds(text).is_some_and(|nanoseconds| nanoseconds >= 0)
-}
-
-/// Milliseconds of a non-negative duration; `None` for other texts.
-pub fn period_ms(text: &str) -> Option<i64> {
-    let nanoseconds = nanoseconds(text).filter(|nanoseconds| *nanoseconds >= 0)?;
-    i64::try_from(nanoseconds / 1_000_000).ok()
+/// Parses a duration that is not negative. The largest unit is a day, since the length of a year varies.
+pub fn parse(text: &str) -> Option<Duration> {
+    let nanoseconds = nanoseconds(text)?;
+    Some(Duration::new(
+        (nanoseconds / NANOSECONDS).try_into().ok()?,
+        (nanoseconds % NANOSECONDS).try_into().ok()?,
+    ))
 }
 
 /// Length of a duration; `None` if the text is malformed, or the duration is too long for Java.
@@ -47,7 +45,7 @@ const NANOSECONDS: i128 = 1_000_000_000;
 fn part(text: &mut &str, unit: char, seconds: i128) -> Option<i128> {
     let Some((number, rest)) = text.split_once(unit) else { return Some(0) };
     *text = rest;
-    i128::from(java::parse_integer(number)?).checked_mul(seconds)?.checked_mul(NANOSECONDS)
+    i128::from(number.parse::<i64>().ok()?).checked_mul(seconds)?.checked_mul(NANOSECONDS)
 }
 
 /// Parses seconds with up to nine decimal digits after a point or comma.
@@ -60,7 +58,7 @@ fn seconds(text: &str) -> Option<i128> {
     if fraction.len() > 9 || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
-    let whole = java::parse_integer(whole)?;
+    let whole: i64 = whole.parse().ok()?;
     let fraction: i128 = format!("{fraction:0<9}").parse().ok()?;
     let fraction = if number.starts_with('-') { -fraction } else { fraction };
     i128::from(whole).checked_mul(NANOSECONDS)?.checked_add(fraction)
@@ -68,17 +66,17 @@ fn seconds(text: &str) -> Option<i128> {
 
 #[cfg(test)]
 mod tests {
-    use super::is_valid_period;
+    use super::parse;
 
     #[test]
     fn durations_are_parsed_as_in_java() {
         for good in ["PT1H", "P1D", "P2DT3H4M5.678S", "PT0S", "pt1h", "+PT1S", "PT-1H61M", "-PT-1S", "PT1.S"]
         {
-            assert!(is_valid_period(good), "{good}");
+            assert!(parse(good).is_some(), "{good}");
         }
         let malformed = ["", "P", "PT", "1H", "P1H", "PT1D", "P1Y", "PT1.1234567890S", "PT1S1H", "P1DT"];
-        for bad in malformed.into_iter().chain(["PT-1S", "-PT1S", "P99999999999999999D"]) {
-            assert!(!is_valid_period(bad), "{bad}");
+        for bad in malformed.into_iter().chain(["PT-1S", "PT-0.5S", "-PT1S", "P99999999999999999D"]) {
+            assert!(parse(bad).is_none(), "{bad}");
         }
     }
 }
