@@ -9,7 +9,7 @@ use crate::shell;
 pub(crate) const PROFILE_OF_RELEASES: &str = "dist";
 
 /// The features of `ottla-cli` that these binaries have, and a quick build leaves out.
-pub(crate) const FEATURES_OF_RELEASES: &str = "jemalloc,objects";
+pub(crate) const FEATURES_OF_RELEASES: &str = "jemalloc";
 
 /// The purpose of a build, which decides about optimisation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
