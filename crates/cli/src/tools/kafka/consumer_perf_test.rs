@@ -110,6 +110,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         )?;
     }
     let failed = |error: anyhow::Error| Stop::Message(format!("{error:#}"));
+    let pattern = arguments.value(&DATE_FORMAT)?.unwrap_or_default();
+    ottla_java::SimpleDateFormat::new(pattern)
+        .map_err(|error| Stop::Message(format!("--date-format: {error}")))?;
     let config = ConsumerConfig::new(&properties(arguments)?).map_err(|error| failed(error.into()))?;
     arguments.find_node_within(None, &config.client).await?;
     let mut consumer = Consumer::new(config);
