@@ -1,10 +1,11 @@
-//! Everything about the MQTT listener that needs no IO and is not part of MQTT itself: what Kafka's topics say about sessions and
+//! MQTT. [`server`] has the listener; the rest needs no IO, and is not part of the protocol: what Kafka's topics say about sessions and
 //! retained messages, and in which form; and WebSocket.
 
 mod claim;
 mod message_record;
 mod partition_numbers;
 mod retained;
+pub mod server;
 mod session_table;
 mod stored_session;
 mod transport;

@@ -8,7 +8,7 @@ use ottla_mqtt::connection::Subscription;
 use ottla_mqtt::topic::Filter;
 use serde_json::{Map, Value, json};
 
-use crate::fanout::Positions;
+use crate::shared::fanout::Positions;
 
 /// A session in the topic of sessions.
 #[derive(Debug, Clone, PartialEq, Default)]

@@ -1,4 +1,4 @@
-//! Everything about the REST proxy that needs no IO: paths, media types, bodies, errors, and which web pages may call it.
+//! The REST proxy. [`server`] has the listener; the rest needs no IO: paths, media types, bodies, errors.
 //!
 //! The API is version 2 of Confluent's REST proxy, and `GET /stream/TOPIC`, which sends records to browsers as they come.
 
@@ -12,6 +12,7 @@ mod partitions;
 mod peer;
 mod produce;
 mod route;
+pub mod server;
 mod stream;
 mod ticket;
 

@@ -6,7 +6,7 @@
 use super::error::RestError;
 use super::format::Format;
 use super::key::KeyType;
-use crate::fanout::Positions;
+use crate::shared::fanout::Positions;
 use crate::webhook::form_fields;
 
 /// What `GET /stream/TOPIC?from=latest&key=7` asks for.

@@ -1,4 +1,4 @@
-//! Everything about webhooks that needs no IO: settings, signatures, records, repeats.
+//! Webhooks. [`server`] has the listener; the rest needs no IO: settings, signatures, records, repeats.
 
 mod event;
 mod field;
@@ -13,6 +13,7 @@ mod refusal;
 mod repeats;
 mod request;
 mod sample;
+pub mod server;
 mod settings;
 mod signature;
 mod source;

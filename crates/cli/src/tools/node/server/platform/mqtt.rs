@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_gateway::mqtt::SESSIONS_TOPIC;
-use ottla_gateway::server::mqtt::MqttConfig;
+use ottla_gateway::mqtt::server::MqttConfig;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
 

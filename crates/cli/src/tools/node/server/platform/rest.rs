@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_gateway::server::rest::RestConfig;
+use ottla_gateway::rest::server::RestConfig;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_broker::LocalAccess;
-use ottla_gateway::server::ServerConfig as WebhookConfig;
 use ottla_gateway::webhook::TOPIC;
+use ottla_gateway::webhook::server::WebhookConfig;
 use ottla_gateway::{Caller, HostNode};
 use ottla_http::server::{Listener, Standby};
 use ottla_link::Security;

@@ -1,0 +1,168 @@
+//! What all connections share.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use ottla_mqtt::connection::Position;
+use ottla_mqtt::topic::TopicMap;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::timeout;
+
+use super::MqttConfig;
+use super::exactly_once::ExactlyOnce;
+use super::hub::Hubs;
+use super::retention::Retention;
+use super::sessions::Sessions;
+use crate::HostNode;
+use crate::mqtt::{Access, Origins, PartitionNumbers};
+use crate::shared::clients::Clients;
+use crate::shared::log_limit::LogLimit;
+use crate::shared::now_ms;
+use crate::shared::passwords::Passwords;
+
+/// Clients that read the log by themselves at the same time; others wait.
+const CATCH_UPS_MAX: usize = 32;
+
+/// The pause between attempts to create the topics.
+const PAUSE: Duration = Duration::from_secs(5);
+
+pub(super) struct Broker {
+    pub(super) node: Arc<dyn HostNode>,
+    pub(super) clients: Clients,
+    pub(super) topics: TopicMap,
+    pub(super) passwords: Option<Passwords>,
+    pub(super) origins: Origins,
+    pub(super) offline_bytes_max: usize,
+    pub(super) hubs: Hubs,
+    pub(super) sessions: Sessions,
+    pub(super) exactly_once: ExactlyOnce,
+    pub(super) retention: Retention,
+    pub(super) catch_ups: Semaphore,
+    /// Whether the topics of the configuration exist, or cannot be created.
+    pub(super) has_topics: watch::Sender<bool>,
+    /// Becomes true when the node stops.
+    pub(super) stopped: watch::Receiver<bool>,
+    numbers: Mutex<PartitionNumbers>,
+    connections_max: usize,
+    connections: AtomicUsize,
+    is_idle: Notify,
+    next_subscriber: AtomicU64,
+    log_limit: Mutex<LogLimit>,
+}
+
+/// A connection that counts as long as it lives.
+pub(super) struct Counted {
+    broker: Arc<Broker>,
+    /// Whether there were too many when it came.
+    pub(super) is_surplus: bool,
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        if self.broker.connections.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.broker.is_idle.notify_waiters();
+        }
+    }
+}
+
+impl Broker {
+    /// Creates the topics of the configuration, and begins to follow sessions and retained messages.
+    pub(super) fn start(
+        config: MqttConfig,
+        address: IpAddr,
+        clients: Clients,
+        stopped: watch::Receiver<bool>,
+    ) -> Arc<Self> {
+        let (exactly_once, writer) = ExactlyOnce::new(config.node_id);
+        let access = match (config.needs_login, address.is_loopback()) {
+            (true, _) => Access::Login,
+            (false, true) => Access::ThisMachine,
+            (false, false) => Access::Network,
+        };
+        let broker = Arc::new(Self {
+            origins: Origins::new(&config.allowed_origins, access),
+            passwords: config.needs_login.then(|| Passwords::new(Arc::clone(&config.node))),
+            node: config.node,
+            clients,
+            topics: config.topics,
+            offline_bytes_max: config.offline_bytes_max,
+            hubs: Hubs::default(),
+            sessions: Sessions::new(config.node_id),
+            exactly_once,
+            retention: Retention::default(),
+            catch_ups: Semaphore::new(CATCH_UPS_MAX),
+            has_topics: watch::Sender::new(false),
+            stopped,
+            numbers: Mutex::default(),
+            connections_max: config.connections_max,
+            connections: AtomicUsize::new(0),
+            is_idle: Notify::new(),
+            next_subscriber: AtomicU64::new(0),
+            log_limit: Mutex::default(),
+        });
+        tokio::spawn(Arc::clone(&broker).create_topics());
+        tokio::spawn(Arc::clone(&broker).follow_sessions());
+        tokio::spawn(Arc::clone(&broker).follow_retained());
+        tokio::spawn(writer.run(Arc::clone(&broker)));
+        broker
+    }
+
+    async fn create_topics(self: Arc<Self>) {
+        for topic in self.topics.kafka_topics() {
+            while let Err(error) = self.clients.ensure_topic(topic, None, &[]).await {
+                tracing::warn!(%error, topic, "the topic of ottla.mqtt.topics cannot be created");
+                if !error.is_retriable() {
+                    break;
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+        self.has_topics.send_replace(true);
+    }
+
+    /// Counts a new connection.
+    pub(super) fn count(self: &Arc<Self>) -> Counted {
+        let before = self.connections.fetch_add(1, Ordering::AcqRel);
+        Counted { broker: Arc::clone(self), is_surplus: before >= self.connections_max }
+    }
+
+    /// Waits until all connections have ended.
+    pub(super) async fn until_idle(&self, limit: Duration) {
+        let idle = async {
+            loop {
+                let notified = self.is_idle.notified();
+                if self.connections.load(Ordering::Acquire) == 0 {
+                    return;
+                }
+                notified.await;
+            }
+        };
+        // Clients that take longer notice by themselves.
+        let _ = timeout(limit, idle).await;
+    }
+
+    /// A number that no other subscriber has.
+    pub(super) fn next_subscriber(&self) -> u64 {
+        self.next_subscriber.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// The position of a record, as connections know it.
+    pub(super) fn position(&self, topic: &Arc<str>, partition: i32, offset: i64) -> Position {
+        Position { partition: self.numbers.lock().number(topic, partition), offset }
+    }
+
+    /// The topic and partition of a position.
+    pub(super) fn partition_of(&self, position: Position) -> Option<(Arc<str>, i32)> {
+        self.numbers.lock().partition(position.partition).cloned()
+    }
+
+    /// Logs what a client did wrong, at most once a second.
+    pub(super) fn complain(&self, client_id: &str, address: IpAddr, problem: &dyn std::fmt::Display) {
+        if let Some(left_out) = self.log_limit.lock().next_line(now_ms()) {
+            tracing::warn!(client_id, %address, left_out, "MQTT: {problem}");
+        }
+    }
+}

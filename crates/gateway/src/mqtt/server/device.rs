@@ -1,0 +1,90 @@
+//! Who a client is, and what it may do.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ottla_mqtt::codec::{Fault, Reason};
+use ottla_mqtt::topic::CallerTopics;
+use ottla_security::{AclOperation, Principal};
+
+use super::broker::Broker;
+use crate::Caller;
+use crate::mqtt::SESSIONS_TOPIC;
+use crate::shared::now_ms;
+
+/// How long an answer about a right counts.
+const KNOWN_MS: i64 = 1000;
+
+/// A client that is logged in.
+#[derive(Clone)]
+pub(super) struct Device {
+    pub(super) caller: Caller,
+    pub(super) client_id: Arc<str>,
+    /// Which Kafka topic has which MQTT topics for this client.
+    pub(super) topics: CallerTopics,
+    rights: Vec<Right>,
+}
+
+#[derive(Clone)]
+struct Right {
+    operation: AclOperation,
+    topic: Arc<str>,
+    is_granted: bool,
+    until_ms: i64,
+}
+
+impl Device {
+    /// `user` is the name that the client gave, which counts for `%u` even on a node without logins.
+    pub(super) fn new(
+        broker: &Broker,
+        principal: Principal,
+        user: &str,
+        client_id: &str,
+        address: IpAddr,
+    ) -> Self {
+        Self {
+            caller: Caller { principal, address },
+            client_id: client_id.into(),
+            topics: broker.topics.for_caller(user, client_id),
+            rights: Vec::new(),
+        }
+    }
+
+    /// The user that owns the client's session. None without a login.
+    pub(super) fn owner(&self) -> Option<String> {
+        let principal = &self.caller.principal;
+        (*principal != Principal::anonymous()).then(|| principal.to_string())
+    }
+
+    /// Checks that no other user has a connection or a session with this client id. A user that may delete all sessions may end this one.
+    pub(super) fn check_client_id(&self, broker: &Broker, clean_start: bool) -> Result<(), Fault> {
+        let Some(own) = self.owner() else { return Ok(()) };
+        let is_free =
+            broker.sessions.table.lock().owner(&self.client_id, now_ms()).is_none_or(|owner| owner == own);
+        if is_free || clean_start && broker.node.allows(&self.caller, AclOperation::Delete, SESSIONS_TOPIC) {
+            return Ok(());
+        }
+        let message = "CONNECT: another user has a session with this client id; choose another id, or end that session by connecting \
+                       with a clean session as its user or as a super user";
+        Err(Fault { reason: Reason::ClientIdNotValid, message: message.to_owned() })
+    }
+
+    /// Whether the client may do this to a Kafka topic. An answer may be a second old.
+    pub(super) fn may(&mut self, broker: &Broker, operation: AclOperation, topic: &str) -> bool {
+        let now = now_ms();
+        let known =
+            self.rights.iter_mut().find(|right| right.operation == operation && *right.topic == *topic);
+        if let Some(right) = &known
+            && now < right.until_ms
+        {
+            return right.is_granted;
+        }
+        let is_granted = broker.node.allows(&self.caller, operation, topic);
+        let until_ms = now + KNOWN_MS;
+        match known {
+            Some(right) => (right.is_granted, right.until_ms) = (is_granted, until_ms),
+            None => self.rights.push(Right { operation, topic: topic.into(), is_granted, until_ms }),
+        }
+        is_granted
+    }
+}

@@ -1,0 +1,95 @@
+//! Messages that wait for a client.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use ottla_mqtt::Message;
+use ottla_mqtt::connection::Position;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::hub::Hub;
+use crate::shared::fanout::Positions;
+
+/// How many messages may wait, and their bytes. One message may always wait, whatever its size.
+pub(super) const MESSAGES_MAX: usize = 256;
+pub(super) const BYTES_MAX: usize = 128 << 10;
+
+/// A message from Kafka, which all clients that get it share.
+pub(super) struct LogMessage {
+    pub(super) topic: Arc<str>,
+    pub(super) partition: i32,
+    pub(super) position: Position,
+    pub(super) message: Message,
+}
+
+/// What waits for a client.
+pub(super) enum Entry {
+    Message(Arc<LogMessage>),
+    /// From here on, the client must read this topic by itself.
+    Behind(Arc<Hub>, Positions),
+}
+
+/// The messages that the hubs have for a client, in their order.
+#[derive(Default)]
+pub(super) struct Inbox {
+    entries: Mutex<Entries>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct Entries {
+    queue: VecDeque<Entry>,
+    bytes: usize,
+}
+
+impl Inbox {
+    /// Adds a message. False if there is no room.
+    pub(super) fn push(&self, message: Arc<LogMessage>) -> bool {
+        let mut entries = self.entries.lock();
+        let bytes = entries.bytes + message.message.payload.len();
+        if !entries.queue.is_empty() && (bytes > BYTES_MAX || entries.queue.len() >= MESSAGES_MAX) {
+            return false;
+        }
+        entries.bytes = bytes;
+        entries.queue.push_back(Entry::Message(message));
+        drop(entries);
+        self.changed.notify_one();
+        true
+    }
+
+    /// Tells the client that it has to read a topic by itself.
+    pub(super) fn push_behind(&self, hub: Arc<Hub>, from: Positions) {
+        self.entries.lock().queue.push_back(Entry::Behind(hub, from));
+        self.changed.notify_one();
+    }
+
+    pub(super) fn pop(&self) -> Option<Entry> {
+        let mut entries = self.entries.lock();
+        let entry = entries.queue.pop_front();
+        if let Some(Entry::Message(message)) = &entry {
+            entries.bytes -= message.message.payload.len();
+        }
+        entry
+    }
+
+    /// Moves positions back to the first record of the topic that still waits here.
+    pub(super) fn retreat(&self, topic: &str, positions: &mut Positions) {
+        for entry in &self.entries.lock().queue {
+            match entry {
+                Entry::Message(message) if *message.topic == *topic => {
+                    positions.retreat(message.partition, message.position.offset);
+                }
+                Entry::Behind(hub, from) if *hub.topic == *topic => {
+                    from.iter().for_each(|(partition, offset)| positions.retreat(partition, offset));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Waits until something was added since the last call.
+    pub(super) async fn changed(&self) {
+        self.changed.notified().await;
+    }
+}

@@ -1,0 +1,164 @@
+//! From CONNECT to a session.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use ottla_mqtt::Message;
+use ottla_mqtt::codec::{Connect, Fault, Reason, Version};
+use ottla_mqtt::connection::{SentMessage, Session, SessionParts, Source};
+use ottla_security::{AclOperation, Principal};
+
+use super::catch_up::Behind;
+use super::client::Client;
+use super::device::Device;
+use crate::mqtt::{Claim, ClaimedWill, RETAINED_TOPIC, StoredSession};
+use crate::shared::passwords::Checked;
+
+fn fault(reason: Reason, message: &str) -> Fault {
+    Fault { reason, message: format!("CONNECT: {message}") }
+}
+
+fn unavailable(problem: &str) -> Fault {
+    tracing::warn!(problem, "MQTT clients cannot log in at the moment");
+    fault(Reason::ServerUnavailable, "the node cannot store sessions at the moment")
+}
+
+impl Client {
+    /// Checks who the client is, and finds its session.
+    pub(super) async fn log_in(&mut self, connect: &Connect) -> Result<Option<Session>, Fault> {
+        if self.counted.is_surplus {
+            return Err(fault(
+                Reason::ServerBusy,
+                "the node has as many clients as ottla.mqtt.connections allows",
+            ));
+        }
+        let user = connect.user_name.as_deref().unwrap_or_default();
+        let principal = match &self.broker.passwords {
+            None => Principal::anonymous(),
+            Some(passwords) => {
+                let password =
+                    connect.password.as_ref().and_then(|password| str::from_utf8(&password.0).ok());
+                let checked = match password {
+                    Some(password) if !user.is_empty() => passwords.check(user, password).await,
+                    _ => Checked::Wrong,
+                };
+                match checked {
+                    Checked::Right => Principal::user(user),
+                    Checked::Wrong => {
+                        let message = "user or password is wrong; log in with a user of Kafka";
+                        return Err(fault(Reason::BadUserNameOrPassword, message));
+                    }
+                    Checked::Busy => return Err(fault(Reason::ServerBusy, "too many clients log in")),
+                }
+            }
+        };
+        let mut device = Device::new(&self.broker, principal, user, &connect.client_id, self.address);
+        let will = match &connect.will {
+            None => None,
+            Some(will) => {
+                let kafka_topic = device.topics.kafka_topic(&will.topic).map(str::to_owned);
+                let kafka_topic = kafka_topic
+                    .filter(|topic| device.may(&self.broker, AclOperation::Write, topic))
+                    .ok_or_else(|| {
+                        fault(Reason::NotAuthorized, "the client may not publish to the topic of its will")
+                    })?;
+                Some((kafka_topic, will))
+            }
+        };
+        let session_expiry = match connect.version {
+            Version::V31 | Version::V3 if connect.clean_start => 0,
+            Version::V31 | Version::V3 => u32::MAX,
+            Version::V5 => connect.properties.session_expiry_interval.unwrap_or(0),
+        };
+        let keeps_session = session_expiry > 0;
+        self.will_topic = will.as_ref().map(|(kafka_topic, _)| kafka_topic.clone());
+        // No other client has a name that this node has just made up.
+        if *connect.client_id == *self.fresh_client_id && !keeps_session && will.is_none() {
+            self.device = Some(device);
+            return Ok(None);
+        }
+        let will = will.map(|(kafka_topic, will)| ClaimedWill {
+            // The will is published when the session ends, if that is earlier.
+            delay: will.properties.will_delay_interval.unwrap_or(0).min(session_expiry),
+            kafka_topic,
+            message: Message::from_will(will, &connect.client_id),
+        });
+        let sessions = &self.broker.sessions;
+        if !sessions.topic.is_loaded().await {
+            return Err(unavailable("the sessions are not read yet"));
+        }
+        device.check_client_id(&self.broker, connect.clean_start)?;
+        let (node, run, owner) = (sessions.node, sessions.run.clone(), device.owner());
+        let claim = Claim { node, run, owner, clean_start: connect.clean_start, keeps_session, will };
+        let claimed =
+            self.broker.claim(&connect.client_id, &claim).await.map_err(|problem| unavailable(&problem))?;
+        self.device = Some(device);
+        self.kept = Some(sessions.watch(&claimed.id));
+        self.claim = Some(claimed.id);
+        self.keeps_session = keeps_session;
+        // The stored session names its owner, and no longer says that it has ended.
+        self.is_changed = true;
+        let session = claimed.session.filter(|_| !connect.clean_start);
+        // The new session replaces the former ones once it is stored.
+        if keeps_session {
+            self.former = claimed.former;
+        } else {
+            self.broker.forget_sessions(&connect.client_id, &claimed.former).await;
+        }
+        if session.is_none() {
+            self.broker.forget_received(&connect.client_id).await;
+        }
+        let Some(stored) = session else { return Ok(None) };
+        Ok(Some(self.restore(stored, claimed.received).await))
+    }
+
+    /// Subscribes to the filters of a session. The client first gets what came while it was away.
+    async fn restore(&mut self, stored: StoredSession, received: Vec<NonZeroU16>) -> Session {
+        let mut sent = Vec::new();
+        let mut repeats: Vec<(String, BTreeSet<(i32, i64)>)> =
+            stored.positions.keys().map(|topic| (topic.clone(), BTreeSet::new())).collect();
+        for message in &stored.sent {
+            let topic: Arc<str> = message.topic.as_str().into();
+            let position = self.broker.position(&topic, message.partition, message.offset);
+            let is_found = if message.topic == RETAINED_TOPIC {
+                let retained = self.broker.retained_at(message.offset);
+                let is_found = retained.is_some();
+                self.offers.add_retained(retained.into_iter().collect(), &Source::Live);
+                is_found
+            } else {
+                let of_topic = repeats.iter_mut().find(|(topic, _)| *topic == message.topic);
+                of_topic.is_some_and(|(_, offsets)| offsets.insert((message.partition, message.offset)))
+            };
+            if is_found {
+                sent.push(SentMessage { packet_id: message.packet_id, position, qos: message.qos });
+            }
+        }
+        for (filter, subscription) in &stored.subscriptions {
+            // A client that has lost the right gets nothing, and keeps the subscription.
+            let _ = self.subscribe(filter, subscription.options.qos, Some(&stored)).await;
+        }
+        for hub in self.hubs.clone() {
+            let repeats = repeats.iter_mut().find(|(topic, _)| **topic == *hub.topic);
+            let repeats = repeats.map(|(_, offsets)| std::mem::take(offsets)).unwrap_or_default();
+            let from = stored.positions.get(&*hub.topic).cloned();
+            let from = match from {
+                Some(from) => from,
+                // A topic that the client could not read before.
+                None => {
+                    hub.is_ready().await;
+                    hub.positions()
+                }
+            };
+            let returned_at = Some(hub.positions());
+            self.offers.add_behind(Behind { hub, from, repeats, returned_at });
+        }
+        Session::from(SessionParts {
+            subscriptions: stored.subscriptions,
+            sent,
+            released: stored.released,
+            received,
+            last_packet_id: stored.last_packet_id,
+        })
+    }
+}

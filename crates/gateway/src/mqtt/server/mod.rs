@@ -1,0 +1,93 @@
+//! The MQTT listener: devices publish to Kafka's topics and subscribe to them.
+//!
+//! Start at `client.rs`, which runs one connection. What a client publishes goes to Kafka by `publishing.rs`. What it gets comes from
+//! `hub.rs`, which reads each Kafka topic once for all clients; `catch_up.rs` reads for a client that has fallen behind.
+
+mod broker;
+mod catch_up;
+mod client;
+mod device;
+mod exactly_once;
+mod hub;
+mod inbox;
+mod login;
+mod offers;
+mod publishing;
+mod retention;
+mod sessions;
+mod share;
+mod share_group;
+mod socket;
+mod subscribing;
+mod table_topic;
+mod wills;
+
+use std::sync::Arc;
+
+use ottla_http::server::{ConnectionOptions, Listener, Service, Threads};
+use ottla_mqtt::topic::TopicMap;
+use tokio::sync::watch;
+use tokio_rustls::rustls;
+
+use self::broker::Broker;
+use self::client::Client;
+use crate::HostNode;
+use crate::shared::CLOSE_TIMEOUT;
+use crate::shared::clients::Clients;
+
+/// Connections above the limit that are accepted to be refused with a reason.
+const REFUSABLE_CONNECTIONS: usize = 1000;
+
+/// An MQTT listener.
+pub struct MqttConfig {
+    /// The cluster's nodes, as `HOST:PORT` separated by commas.
+    pub bootstrap_servers: String,
+    /// The node that this server runs in.
+    pub node: Arc<dyn HostNode>,
+    /// The node's id.
+    pub node_id: i32,
+    /// Which Kafka topic has which MQTT topics.
+    pub topics: TopicMap,
+    /// Whether clients must log in.
+    pub needs_login: bool,
+    /// The web pages that may connect by WebSocket, by their origins and separated by commas.
+    pub allowed_origins: String,
+    /// Connections at the same time. Further clients are refused.
+    pub connections_max: usize,
+    /// Bytes that a client that was away reads of each Kafka topic at most.
+    pub offline_bytes_max: usize,
+    /// Encrypts every connection.
+    pub tls: Option<Arc<rustls::ServerConfig>>,
+}
+
+impl Service for MqttConfig {
+    const THREADS: Threads = Threads { name: "mqtt", workers: 0, stack_bytes: 1 << 20 };
+
+    fn connections(&self) -> ConnectionOptions {
+        ConnectionOptions {
+            count_max: Some(self.connections_max + REFUSABLE_CONNECTIONS),
+            tls: self.tls.clone(),
+            // MQTT has its own time limits.
+            exchange_max: None,
+            keepalive: true,
+        }
+    }
+
+    async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
+        let clients = match Clients::new(&*self.node, &self.bootstrap_servers, "mqtt") {
+            Ok(clients) => clients,
+            Err(problem) => {
+                tracing::error!(problem, "MQTT is off: the node cannot log in to its own cluster");
+                return;
+            }
+        };
+        let broker = Broker::start(self, listener.address().ip(), clients, stopped.clone());
+        let serve = |socket, address| Client::serve(Arc::clone(&broker), socket, address);
+        if let Err(error) = listener.serve_each(serve, stopped.clone()).await {
+            tracing::error!(%error, "the listener for MQTT has stopped");
+            let _ = stopped.wait_for(|stopped| *stopped).await;
+        }
+        broker.until_idle(CLOSE_TIMEOUT).await;
+        broker.clients.producer.close(CLOSE_TIMEOUT).await;
+    }
+}

@@ -1,0 +1,136 @@
+//! Messages on their way to Kafka.
+
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
+use ottla_mqtt::codec::Reason;
+use ottla_mqtt::{Message, MessageRecord};
+use ottla_record::Header;
+use ottla_wire::ErrorCode;
+
+use super::broker::Broker;
+use super::exactly_once::OnceRecord;
+use super::retention::retain;
+use crate::mqtt::SessionKey;
+use crate::shared::now_ms;
+
+/// The reason for a failure that passes. It closes the connection, so that the client repeats its message.
+pub(super) const TRY_AGAIN: Reason = Reason::ServerBusy;
+
+impl Broker {
+    /// Begins to write a message. What it returns completes once all in-sync replicas have it, and later subscribers get it if it is
+    /// retained. Messages are stored in the order of these calls.
+    pub(super) async fn publish(
+        self: &Arc<Self>,
+        kafka_topic: &str,
+        message: &Message,
+    ) -> Result<impl Future<Output = Result<(), Reason>> + Send + use<>, Reason> {
+        self.check_retention(message).await?;
+        let (producer, record) = (&self.clients.producer, message.to_record(now_ms()));
+        let sent = send(producer, kafka_topic, &record).await.map_err(reason)?;
+        // Both are on their way now, even if the client is gone before they are stored.
+        let retained = if message.retain {
+            Some((Arc::clone(self), retain(producer, kafka_topic, &record).await.map_err(reason)?))
+        } else {
+            None
+        };
+        Ok(async move {
+            sent.done().await.map_err(reason)?;
+            if let Some((broker, retained)) = retained {
+                broker.until_retained(&retained).await.map_err(reason)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// The same for a message of QoS 2 that the client may repeat on another connection: it is stored together with its identifier.
+    pub(super) async fn publish_once(
+        self: &Arc<Self>,
+        kafka_topic: &str,
+        message: &Message,
+        client: &str,
+        packet_id: NonZeroU16,
+    ) -> Result<impl Future<Output = Result<(), Reason>> + Send + use<>, Reason> {
+        self.check_retention(message).await?;
+        let record = OnceRecord {
+            kafka_topic: kafka_topic.to_owned(),
+            record: message.to_record(now_ms()),
+            is_retained: message.retain,
+            marker: SessionKey::Received(packet_id, client.to_owned()),
+        };
+        let stored = self.exactly_once.store(record).await;
+        let broker = Arc::clone(self);
+        Ok(async move {
+            if let Some(retained) = stored.await.unwrap_or(Err(TRY_AGAIN))? {
+                broker.until_retained(&retained).await.map_err(reason)?;
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Begins to write the record of a message.
+pub(super) async fn send(
+    producer: &Producer,
+    topic: &str,
+    record: &MessageRecord,
+) -> Result<Delivery, ProduceError> {
+    let record = ProducerRecord {
+        topic,
+        key: Some(record.key.as_bytes()),
+        value: Some(&record.value),
+        headers: &headers(record),
+        ..ProducerRecord::default()
+    };
+    producer.send(&record).await
+}
+
+/// The headers of a message's record.
+pub(super) fn headers(record: &MessageRecord) -> Vec<Header<'_>> {
+    record.headers.iter().map(|(name, value)| Header { key: name.as_bytes(), value: Some(value) }).collect()
+}
+
+/// What a client is told about a record that was not stored.
+pub(super) fn reason(error: ProduceError) -> Reason {
+    match error {
+        ProduceError::InBadCompany => TRY_AGAIN,
+        error => reason_of_code(error.code()),
+    }
+}
+
+/// A client discards a message that is refused, so only errors that would come again for the same message are refusals.
+pub(super) fn reason_of_code(code: ErrorCode) -> Reason {
+    match code {
+        ErrorCode::TopicAuthorizationFailed => Reason::NotAuthorized,
+        ErrorCode::InvalidTopicException => Reason::TopicNameInvalid,
+        ErrorCode::MessageTooLarge
+        | ErrorCode::RecordListTooLarge
+        | ErrorCode::InvalidRecord
+        | ErrorCode::PolicyViolation => Reason::ImplementationSpecific,
+        _ => TRY_AGAIN,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_mqtt::codec::PacketType;
+
+    use super::*;
+
+    #[test]
+    fn only_lasting_errors_refuse_a_message() {
+        let is_refusal = |code| reason_of_code(code).fits(PacketType::PubAck);
+        for passing in [
+            ErrorCode::RequestTimedOut,
+            ErrorCode::NotEnoughReplicas,
+            ErrorCode::UnknownTopicOrPartition,
+            ErrorCode::ProducerFenced,
+            ErrorCode::UnknownServerError,
+        ] {
+            assert!(!is_refusal(passing), "{passing:?}");
+        }
+        assert!(is_refusal(ErrorCode::MessageTooLarge) && is_refusal(ErrorCode::TopicAuthorizationFailed));
+        assert_eq!(reason(ProduceError::InBadCompany), TRY_AGAIN);
+    }
+}

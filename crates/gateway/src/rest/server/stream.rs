@@ -1,0 +1,241 @@
+//! Records of a topic as server-sent events.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::http::{HeaderName, header};
+use axum::response::{IntoResponse, Response};
+use ottla_client::admin::OffsetSpec;
+use ottla_client::consumer::{Consumer, ConsumerError};
+use ottla_security::{AclOperation, QuotaKind};
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{OwnedSemaphorePermit, broadcast, watch};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::answer::Incoming;
+use super::feed::Chunk;
+use super::proxy::Proxy;
+use crate::Caller;
+use crate::rest::{RestError, Start, StreamSettings, event_text, position_text};
+use crate::shared::fanout::Positions;
+
+/// How often a stream without records says that it is still there.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+
+/// How long a browser waits before it connects again, in milliseconds.
+const RETRY: &str = "retry: 1000\n";
+
+/// Events are handed to the connection in parts of about this length. It takes the next one when the browser has read the last.
+const PART_BYTES: usize = 64 << 10;
+
+/// The time limit for finding the end of the topic.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a reader that catches up waits for records.
+const CATCH_UP_POLL: Duration = Duration::from_millis(500);
+
+const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
+
+/// Tells nginx whether to collect the answer in its buffer, where events would wait.
+const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+
+struct Stream {
+    proxy: Arc<Proxy>,
+    caller: Caller,
+    topic: String,
+    settings: StreamSettings,
+    /// Behind the last record that was handed to the connection or passed over.
+    positions: Positions,
+    chunks: broadcast::Receiver<Arc<Chunk>>,
+    ends: watch::Receiver<Option<Positions>>,
+    /// A reader of its own, while the stream is behind the others.
+    own: Option<OwnReader>,
+    /// Records that are not written yet, from this index on.
+    current: Option<(Arc<Chunk>, usize)>,
+    heartbeat: Instant,
+    _place: OwnedSemaphorePermit,
+}
+
+struct OwnReader {
+    consumer: Consumer,
+    since: Instant,
+}
+
+/// Begins a stream.
+///
+/// # Errors
+///
+/// The caller may not read the topic, there is none, or there are too many streams.
+pub(super) async fn open(
+    incoming: &Incoming<'_>,
+    caller: Caller,
+    topic: String,
+) -> Result<Response, RestError> {
+    let proxy = incoming.proxy;
+    proxy.check(&caller, AclOperation::Read, &topic)?;
+    let last_event_id = incoming.text(&LAST_EVENT_ID);
+    let settings = StreamSettings::read(incoming.head.uri.query().unwrap_or_default(), last_event_id)?;
+    let place = Arc::clone(&proxy.streams).try_acquire_owned();
+    let place = place.map_err(|_| RestError::new(503, "This node has no room for more streams"))?;
+    let begun = match proxy.partition_count(&topic).await {
+        Ok(_) => begin(proxy, caller, topic, settings, place).await.map_err(RestError::from),
+        Err(error) => Err(error),
+    };
+    let body = match begun {
+        Ok(stream) => {
+            let first = format!("{RETRY}{}", position_text(&stream.positions));
+            Body::from_stream(futures_util::stream::unfold(
+                (Some(first), stream),
+                async |(first, mut stream)| {
+                    let text = match first {
+                        Some(first) => first,
+                        None => stream.next().await?,
+                    };
+                    Some((Ok::<_, Infallible>(Bytes::from(text)), (None, stream)))
+                },
+            ))
+        }
+        // After any other status than 200 a browser does not come back, though the node may have just started.
+        Err(error) if last_event_id.is_some() && error.code() == RestError::KAFKA_RETRIABLE => {
+            Body::from(format!("{RETRY}\n"))
+        }
+        Err(error) => return Err(error),
+    };
+    let headers =
+        [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-cache"), (BUFFERING, "no")];
+    Ok((headers, body).into_response())
+}
+
+async fn begin(
+    proxy: &Arc<Proxy>,
+    caller: Caller,
+    topic: String,
+    settings: StreamSettings,
+    place: OwnedSemaphorePermit,
+) -> Result<Stream, ConsumerError> {
+    let (chunks, mut ends) = proxy.follow(&topic);
+    let end = timeout(START_TIMEOUT, ends.wait_for(Option::is_some)).await;
+    let Ok(Ok(end)) = end.map(|end| end.map(|end| end.clone().unwrap_or_default())) else {
+        return Err(ottla_wire::ErrorCode::RequestTimedOut.into());
+    };
+    let positions = match &settings.start {
+        Start::Latest => end.clone(),
+        Start::Earliest => proxy.clients.edge(&topic, OffsetSpec::Earliest).await?,
+        // Partitions that are newer than the event are read from their start.
+        Start::After(positions) => {
+            end.iter().map(|(partition, _)| (partition, positions.of(partition))).collect()
+        }
+    };
+    let mut stream = Stream {
+        proxy: Arc::clone(proxy),
+        caller,
+        topic,
+        settings,
+        positions,
+        chunks,
+        ends,
+        own: None,
+        current: None,
+        heartbeat: Instant::now() + HEARTBEAT,
+        _place: place,
+    };
+    if stream.positions != end {
+        stream.read_alone().await?;
+    }
+    Ok(stream)
+}
+
+impl Stream {
+    /// The next events; none if the stream ends, after which a browser connects again.
+    async fn next(&mut self) -> Option<String> {
+        loop {
+            if let Some((chunk, index)) = self.current.take() {
+                let text = self.write(&chunk, index).await;
+                if !text.is_empty() {
+                    self.proxy.charge(&self.caller, QuotaKind::Fetch, text.len()).await;
+                    return Some(text);
+                }
+            }
+            if Instant::now() >= self.heartbeat {
+                self.heartbeat = Instant::now() + HEARTBEAT;
+                // The caller may have lost the right meanwhile.
+                self.proxy.check(&self.caller, AclOperation::Read, &self.topic).ok()?;
+                return Some(position_text(&self.positions));
+            }
+            if let Err(error) = self.read().await {
+                tracing::debug!(%error, topic = self.topic, "a stream ends, and its browser connects again");
+                return None;
+            }
+        }
+    }
+
+    /// Waits for records of the shared reader or of the stream's own.
+    async fn read(&mut self) -> Result<(), ConsumerError> {
+        if let Some(own) = &mut self.own {
+            let mut positions = self.positions.clone();
+            let chunk = Chunk::poll(&mut own.consumer, &mut positions, CATCH_UP_POLL).await?;
+            // The position may have been that of an older topic.
+            for (partition, read) in &chunk.read {
+                if read.start < self.positions.of(*partition) {
+                    self.positions.set(*partition, read.start);
+                }
+            }
+            for records in chunk.records.partitions() {
+                if let Some(first) = records.iter().next() {
+                    let partition = records.partition().partition;
+                    self.positions.set(partition, first.offset().0.min(self.positions.of(partition)));
+                }
+            }
+            let is_at_end = self.ends.borrow().as_ref().is_some_and(|ends| positions.has_reached(ends));
+            if chunk.records.is_empty() {
+                self.positions = positions;
+            } else {
+                self.current = Some((Arc::new(chunk), 0));
+            }
+            if is_at_end && own.since.elapsed() >= CATCH_UP_POLL {
+                self.own = None;
+            }
+            return Ok(());
+        }
+        match timeout_at(self.heartbeat, self.chunks.recv()).await {
+            Ok(Ok(chunk)) if chunk.follows(&self.positions) => self.current = Some((chunk, 0)),
+            // The browser reads more slowly than the records come.
+            Ok(Ok(_) | Err(RecvError::Lagged(_))) => self.read_alone().await?,
+            Ok(Err(RecvError::Closed)) => return Err(ConsumerError::Closed),
+            Err(_) => {}
+        }
+        Ok(())
+    }
+
+    async fn read_alone(&mut self) -> Result<(), ConsumerError> {
+        let consumer = self.proxy.clients.reader_at(&self.topic, &self.positions).await?;
+        self.own = Some(OwnReader { consumer, since: Instant::now() });
+        Ok(())
+    }
+
+    /// Writes the wanted records of a chunk, as many as fit into a part.
+    async fn write(&mut self, chunk: &Arc<Chunk>, index: usize) -> String {
+        let shown = chunk.shown(&self.settings, &self.proxy.codec).await;
+        let mut text = String::new();
+        for ((at, record), shown) in chunk.records.iter().enumerate().zip(shown).skip(index) {
+            if record.offset().0 < self.positions.of(record.partition()) {
+                continue;
+            }
+            self.positions.set(record.partition(), record.offset().0 + 1);
+            let is_wanted = self.settings.key.as_ref().is_none_or(|key| key.allows(record.key(), &shown.key));
+            if is_wanted {
+                text.push_str(&event_text(&self.positions, &shown.record));
+            }
+            if text.len() >= PART_BYTES {
+                self.current = Some((Arc::clone(chunk), at + 1));
+                return text;
+            }
+        }
+        for (partition, read) in &chunk.read {
+            self.positions.advance(*partition, read.end);
+        }
+        text
+    }
+}

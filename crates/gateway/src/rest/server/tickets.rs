@@ -1,0 +1,65 @@
+//! Issues tickets for streams, and accepts them instead of logins.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::response::{IntoResponse as _, Response};
+use ottla_security::AclOperation;
+use serde_json::{Value, json};
+
+use super::answer::Incoming;
+use super::instances::escape;
+use super::proxy::Proxy;
+use crate::Caller;
+use crate::rest::{RestError, TICKET_SECONDS, issuer, read_ticket_topics, ticket, ticket_text};
+use crate::shared::{now_ms, random_text};
+
+/// Issues a ticket for topics that the caller may read.
+pub(super) fn issue(proxy: &Proxy, caller: Caller, body: &Value) -> Result<Value, RestError> {
+    let topics = read_ticket_topics(body)?;
+    topics.iter().try_for_each(|topic| proxy.check(&caller, AclOperation::Read, topic))?;
+    let text = ticket_text(proxy.peers.node_id, &random_text::<16>());
+    if !proxy.tickets.lock().insert(text.clone(), caller, topics, now_ms()) {
+        return Err(RestError::new(503, "Too many tickets are unused; each is good for a minute"));
+    }
+    Ok(json!({"ticket": text, "expires_in": TICKET_SECONDS}))
+}
+
+/// Who opens a stream: the user of the ticket, or else the one who logs in.
+pub(super) async fn caller(
+    incoming: &Incoming<'_>,
+    address: IpAddr,
+    topic: &str,
+) -> Result<Caller, RestError> {
+    let (proxy, head) = (incoming.proxy, incoming.head);
+    let Some(ticket) = ticket(head.uri.query().unwrap_or_default()) else {
+        return proxy.caller(address, &head.headers).await;
+    };
+    let redeemed = match issuer(&ticket) {
+        Some(node_id) if node_id != proxy.peers.node_id => redeem_there(proxy, node_id, &ticket, topic).await,
+        _ => proxy.tickets.lock().redeem(&ticket, topic, now_ms()),
+    };
+    redeemed.ok_or_else(wrong_ticket)
+}
+
+fn wrong_ticket() -> RestError {
+    let problem =
+        "The ticket is used, older than a minute, or for other topics; POST /stream/tickets gives a new one";
+    RestError::new(40_101, problem)
+}
+
+/// Uses a ticket of another node.
+async fn redeem_there(proxy: &Arc<Proxy>, node_id: i32, ticket: &str, topic: &str) -> Option<Caller> {
+    let path = format!("/stream/tickets/{}/{}", escape(ticket), escape(topic));
+    let answer = proxy.peers.send(&proxy.clients.admin, node_id, ("DELETE", &path)).await?;
+    let body: Value = serde_json::from_slice(&answer.body).ok().filter(|_| answer.status == 200)?;
+    let text = |name: &str| body[name].as_str();
+    Some(Caller { principal: text("principal")?.parse().ok()?, address: text("address")?.parse().ok()? })
+}
+
+/// Answers another node that uses a ticket of this one.
+pub(super) fn redeem(proxy: &Proxy, ticket: &str, topic: &str) -> Result<Response, RestError> {
+    let caller = proxy.tickets.lock().redeem(ticket, topic, now_ms()).ok_or_else(wrong_ticket)?;
+    let caller = json!({"principal": caller.principal.as_str(), "address": caller.address.to_string()});
+    Ok(caller.to_string().into_response())
+}

@@ -1,0 +1,91 @@
+//! The listener for webhooks. It reads their settings from a topic, and writes events as the node's own client.
+
+mod answer;
+mod delivery;
+mod endpoint;
+mod recall;
+mod reports;
+mod settings_reader;
+mod webhooks;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use ottla_http::server::{ConnectionOptions, Guard, Listener, Service, Threads};
+use tokio::sync::watch;
+use tokio_rustls::rustls;
+
+use self::webhooks::Webhooks;
+use crate::HostNode;
+use crate::shared::clients::Clients;
+use crate::shared::{CLOSE_TIMEOUT, NICENESS};
+use crate::webhook::Proxies;
+
+/// Connections at the same time; others wait.
+const CONNECTIONS_MAX: usize = 1024;
+
+/// The longest time for a request: 10 s for its body and as long for the answer, with room for its head.
+const EXCHANGE_MAX: Duration = Duration::from_secs(30);
+
+/// A listener for webhooks.
+pub struct WebhookConfig {
+    /// The cluster's nodes, as `HOST:PORT` separated by commas.
+    pub bootstrap_servers: String,
+    /// The node that this server runs in.
+    pub node: Arc<dyn HostNode>,
+    /// The node's id.
+    pub node_id: i32,
+    /// Encrypts every connection.
+    pub tls: Option<Arc<rustls::ServerConfig>>,
+    /// Proxies in front of the listener.
+    pub proxies: Proxies,
+    /// Gets each file that has the secret of a webhook.
+    pub protect_file: ProtectFile,
+}
+
+/// Keeps other parts of the node from showing a file.
+pub type ProtectFile = Box<dyn Fn(&str) + Send + Sync>;
+
+impl Service for WebhookConfig {
+    const THREADS: Threads = Threads { name: "webhooks", workers: 0, stack_bytes: 1 << 20 };
+    const NICENESS: i32 = NICENESS;
+
+    fn connections(&self) -> ConnectionOptions {
+        ConnectionOptions {
+            count_max: Some(CONNECTIONS_MAX),
+            tls: self.tls.clone(),
+            exchange_max: Some(EXCHANGE_MAX),
+            ..ConnectionOptions::default()
+        }
+    }
+
+    /// Senders call it by a public name, also through a tunnel to this machine, and each request has a signature or a token.
+    /// A webhook without either refuses browsers by itself.
+    fn guard(&self) -> Option<Guard> {
+        None
+    }
+
+    async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
+        let clients = match Clients::new(&*self.node, &self.bootstrap_servers, "webhooks") {
+            Ok(clients) => clients,
+            Err(problem) => {
+                tracing::error!(problem, "webhooks are off: the node cannot log in to its own cluster");
+                return;
+            }
+        };
+        let protocol = if self.tls.is_some() { "https" } else { "http" };
+        let url = format!("{protocol}://{}", listener.address());
+        let is_local = listener.address().ip().is_loopback();
+        let webhooks = Arc::new(Webhooks::new(self, clients, is_local));
+        tokio::spawn(settings_reader::follow(Arc::clone(&webhooks), url));
+        tokio::spawn(reports::write(Arc::clone(&webhooks)));
+        let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&webhooks));
+        if let Err(error) = listener.answer(routes, stopped.clone()).await {
+            tracing::error!(%error, "the listener for webhooks has stopped");
+            let _ = stopped.wait_for(|stopped| *stopped).await;
+        }
+        reports::withdraw_listener(&webhooks).await;
+        webhooks.clients.producer.close(CLOSE_TIMEOUT).await;
+    }
+}

@@ -1,0 +1,97 @@
+//! The webhooks of a node, and what their requests share.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{Notify, watch};
+
+use super::WebhookConfig;
+use super::endpoint::Endpoint;
+use crate::HostNode;
+use crate::shared::bodies::Budget;
+use crate::shared::clients::Clients;
+use crate::shared::log_limit::LogLimit;
+use crate::shared::now_ms;
+use crate::webhook::{Proxies, Refusal, Refused};
+
+/// How long requests wait until the settings are read. The first one after a start does.
+const READY_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) struct Webhooks {
+    pub(super) node: Arc<dyn HostNode>,
+    pub(super) node_id: i32,
+    pub(super) clients: Clients,
+    /// Whether only this machine reaches the listener.
+    pub(super) is_local: bool,
+    pub(super) proxies: Proxies,
+    pub(super) protect_file: super::ProtectFile,
+    pub(super) bodies: Budget,
+    pub(super) endpoints: RwLock<HashMap<String, Arc<Endpoint>>>,
+    /// Whether the settings are read.
+    pub(super) is_ready: watch::Sender<bool>,
+    /// Wakes the task that writes reports.
+    pub(super) reports: Notify,
+    log_limit: Mutex<LogLimit>,
+}
+
+impl Webhooks {
+    pub(super) fn new(config: WebhookConfig, clients: Clients, is_local: bool) -> Self {
+        Self {
+            node: config.node,
+            node_id: config.node_id,
+            clients,
+            is_local,
+            proxies: config.proxies,
+            protect_file: config.protect_file,
+            bodies: Budget::default(),
+            endpoints: RwLock::default(),
+            is_ready: watch::Sender::new(false),
+            reports: Notify::new(),
+            log_limit: Mutex::default(),
+        }
+    }
+
+    /// The webhook of this name.
+    ///
+    /// # Errors
+    ///
+    /// There is none, or the settings are not read yet.
+    pub(super) async fn endpoint(&self, name: &str) -> Result<Arc<Endpoint>, Refusal> {
+        let mut is_ready = self.is_ready.subscribe();
+        let ready = tokio::time::timeout(READY_TIMEOUT, is_ready.wait_for(|is_ready| *is_ready)).await;
+        if !ready.is_ok_and(|ready| ready.is_ok()) {
+            return Err(Refusal::NotReady);
+        }
+        let endpoint = self.endpoints.read().get(name).cloned();
+        endpoint.ok_or_else(|| Refusal::Unknown(name.chars().take(100).collect()))
+    }
+
+    /// Notes a refused request in the journal and in the log.
+    pub(super) fn refuse(&self, endpoint: Option<&Endpoint>, refusal: &Refusal, address: IpAddr) {
+        let at_ms = now_ms();
+        let webhook = endpoint.map_or("", |endpoint| &endpoint.settings.name);
+        if let Some(left_out) = self.log_limit.lock().next_line(at_ms) {
+            tracing::warn!(webhook, %address, status = refusal.status(), left_out, "refused: {refusal}");
+        }
+        if let Some(endpoint) = endpoint {
+            endpoint.memory.journal.lock().refuse(Refused {
+                at_ms,
+                status: refusal.status(),
+                cause: refusal.to_string(),
+                address: address.to_string(),
+                count: 1,
+            });
+            self.report(endpoint);
+        }
+    }
+
+    /// Has the journal of a webhook written to the topic.
+    pub(super) fn report(&self, endpoint: &Endpoint) {
+        endpoint.memory.is_changed.store(true, Ordering::Release);
+        self.reports.notify_one();
+    }
+}
