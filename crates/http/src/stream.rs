@@ -1,23 +1,32 @@
 //! An HTTP request whose answer is read line by line as it arrives, for queries that return rows.
 
-use std::io;
+use std::time::Duration;
+use std::{fmt, io};
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::{ClientTls, Transport, encrypt};
 
 /// Longest line of an answer.
 const LINE_BYTES_MAX: usize = 64 << 20;
 
 /// An answer whose body may still arrive.
-#[derive(Debug)]
 pub struct HttpStream {
     /// The status.
     pub status: u16,
-    stream: BufReader<TcpStream>,
+    stream: parking_lot::Mutex<BufReader<Box<dyn Transport>>>,
     /// Unread bytes of the current chunk; `None` if the body is not chunked.
     chunk: Option<usize>,
     buffer: Vec<u8>,
     is_done: bool,
+}
+
+impl fmt::Debug for HttpStream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HttpStream").field("status", &self.status).finish_non_exhaustive()
+    }
 }
 
 fn malformed(what: &str) -> io::Error {
@@ -31,13 +40,49 @@ impl HttpStream {
     ///
     /// The host cannot be reached, or answers no HTTP.
     pub async fn post(host: &str, path: &str, body: &str) -> io::Result<Self> {
-        let mut stream = TcpStream::connect(host).await?;
+        Self::open_protected(host, path, body, &[], &None, Duration::MAX).await
+    }
+
+    /// As [`post`](Self::post), with further headers, and with TLS if `tls` has settings for it. The head of the answer must arrive
+    /// within `limit`; the body may take any time, since a query may have no rows for long.
+    ///
+    /// # Errors
+    ///
+    /// As [`post`](Self::post), or the TLS handshake fails, or the time is over.
+    pub async fn open_protected(
+        host: &str,
+        path: &str,
+        body: &str,
+        headers: &[(&str, &str)],
+        tls: &(impl ClientTls + Sync),
+        limit: Duration,
+    ) -> io::Result<Self> {
+        let late =
+            || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} ms", limit.as_millis()));
+        timeout(limit, Box::pin(Self::open(host, path, body, headers, tls))).await.map_err(|_| late())?
+    }
+
+    async fn open(
+        host: &str,
+        path: &str,
+        body: &str,
+        headers: &[(&str, &str)],
+        tls: &(impl ClientTls + Sync),
+    ) -> io::Result<Self> {
+        if headers.iter().any(|(name, value)| name.contains(['\r', '\n']) || value.contains(['\r', '\n'])) {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "a header holds a line end"));
+        }
+        let name = host.rsplit_once(':').map_or(host, |(name, _)| name).trim_matches(['[', ']']);
+        let stream = Box::new(TcpStream::connect(host).await?);
+        let mut stream = encrypt(stream, name, tls.client_tls()).await?;
         let length = body.len();
+        let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         let head = format!(
-            "POST {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n"
+            "POST {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Type: application/json\r\n{headers}Content-Length: {length}\r\n\r\n"
         );
         stream.write_all(head.as_bytes()).await?;
         stream.write_all(body.as_bytes()).await?;
+        stream.flush().await?;
         let mut stream = BufReader::new(stream);
         let mut line = String::new();
         stream.read_line(&mut line).await?;
@@ -54,7 +99,7 @@ impl HttpStream {
             }
             let header = line.trim().to_ascii_lowercase();
             if header.is_empty() {
-                return Ok(Self { status, stream, chunk, buffer: Vec::new(), is_done: false });
+                return Ok(Self { status, stream: stream.into(), chunk, buffer: Vec::new(), is_done: false });
             }
             if header.starts_with("transfer-encoding:") && header.ends_with("chunked") {
                 chunk = Some(0);
@@ -98,11 +143,11 @@ impl HttpStream {
 
     async fn read_more(&mut self) -> io::Result<()> {
         let Some(left) = self.chunk else {
-            self.is_done = self.stream.read_buf(&mut self.buffer).await? == 0;
+            self.is_done = self.stream.get_mut().read_buf(&mut self.buffer).await? == 0;
             return Ok(());
         };
         if left > 0 {
-            let read = (&mut self.stream).take(left as u64).read_buf(&mut self.buffer).await?;
+            let read = self.stream.get_mut().take(left as u64).read_buf(&mut self.buffer).await?;
             if read == 0 {
                 return Err(malformed("it broke off"));
             }
@@ -112,7 +157,7 @@ impl HttpStream {
         let mut line = String::new();
         while line.trim().is_empty() {
             line.clear();
-            if self.stream.read_line(&mut line).await? == 0 {
+            if self.stream.get_mut().read_line(&mut line).await? == 0 {
                 return Err(malformed("it broke off"));
             }
         }
