@@ -3,12 +3,13 @@
 //!
 //! Start with [`ServiceContext`], which each service gets. Its [`Logins`] turn a request into a [`Caller`]. Its [`Cluster`] makes clients
 //! that act for a caller, so that the brokers decide, and answers the questions about ACLs that the brokers are never asked. A [`Peer`]
-//! is another service that is called for a caller.
+//! is another service that is called for a caller. A [`FollowedTopic`] holds the state of a service.
 //!
 //! The crate never decides what a route of a service needs: that service does.
 
 mod cluster;
 mod context;
+mod followed_topic;
 mod host_node;
 mod kafka_login;
 mod logins;
@@ -20,6 +21,9 @@ mod tickets;
 
 pub use cluster::{Cluster, Denied};
 pub use context::ServiceContext;
+pub use followed_topic::{
+    FollowedTopic, FollowedTopicConfig, Follower, KeyValue, StartAt, TopicError, TopicEvent,
+};
 pub use host_node::HostNode;
 pub use kafka_login::KafkaLogin;
 pub use logins::{LoginError, LoginRules, Logins};
