@@ -3,39 +3,42 @@
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use hyper::header::{CONTENT_LENGTH, LOCATION, RETRY_AFTER};
 use ottla_tls::{TlsError, TlsSettings, rustls::ClientConfig};
 use parking_lot::Mutex;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use percent_encoding::{AsciiSet, utf8_percent_encode};
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout};
 
-use crate::request::{read_answer, too_long};
-use crate::tls_stream::encrypt;
-use crate::{HttpResponse, ResourceUrl, Transport};
-use tokio::net::{TcpStream, lookup_host};
+use crate::connection::{Connection, Failure, Request, late, read_more};
+use crate::{HttpResponse, ResourceUrl, Transport, encrypt};
 
-/// So much of a body is written under one time limit, so that a slow network does not end a large request.
-const PIECE_BYTES: usize = 64 << 10;
+/// Characters that users write into URLs, and that hyper takes only with escapes.
+const ESCAPED: &AsciiSet = &AsciiSet::EMPTY.add(b'"').add(b'<').add(b'>').add(b'`');
 
-type Stream = BufReader<Box<dyn Transport>>;
+/// Behind a box, the code of a future is compiled in this crate, and not again in each crate that awaits it.
+pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
 /// A client of one HTTP server.
 ///
 /// It follows no redirects: a request has credentials and data that are meant for this server alone. It asks for no compressed answers.
 /// If an open connection ends before an answer begins, the request is sent once more on a new one, so a server may get it twice.
 pub struct HttpClient {
+    /// With the port.
     host: String,
-    port: u16,
     /// Path and query of the URL.
     target: String,
-    tls: Option<Arc<ClientConfig>>,
+    /// They have settings of TLS exactly if the connections are encrypted.
     options: HttpOptions,
     /// Connections without a request, each with the time of its last one.
-    idle: Mutex<Vec<(Stream, Instant)>>,
+    idle: Mutex<Vec<(Connection, Instant)>>,
 }
 
 /// How a client talks to its server.
@@ -86,14 +89,6 @@ pub enum HttpClientError {
     Tls(#[from] TlsError),
 }
 
-/// Why there is no answer.
-enum Failure {
-    /// The connection ended before the answer began.
-    Unanswered(io::Error),
-    /// Any other cause. The server may be at work on the request.
-    Other(io::Error),
-}
-
 impl Default for HttpOptions {
     fn default() -> Self {
         Self {
@@ -141,7 +136,7 @@ impl HttpClient {
     /// # Errors
     ///
     /// The URL is malformed, or the machine has no certificates of authorities.
-    pub fn new(url: &str, options: HttpOptions) -> Result<Self, HttpClientError> {
+    pub fn new(url: &str, mut options: HttpOptions) -> Result<Self, HttpClientError> {
         let malformed = || HttpClientError::Url(url.to_owned());
         let Ok(ResourceUrl::Http { is_encrypted, host, target }) = url.parse() else {
             return Err(malformed());
@@ -149,29 +144,33 @@ impl HttpClient {
         if !target.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(malformed());
         }
-        let (host, port) = host.rsplit_once(':').ok_or_else(malformed)?;
-        if host.contains(':') && !host.starts_with('[') {
+        let (name, _) = host.rsplit_once(':').ok_or_else(malformed)?;
+        if name.contains(':') && !name.starts_with('[') {
             return Err(malformed());
         }
-        let tls = match (is_encrypted, &options.tls) {
+        options.tls = match (is_encrypted, options.tls) {
             (false, _) => None,
-            (true, Some(config)) => Some(Arc::clone(config)),
+            (true, Some(config)) => Some(config),
             (true, None) => Some(TlsSettings::from_keys(|_| Ok::<_, TlsError>(None))?.client()?),
         };
-        Ok(Self {
-            host: host.to_owned(),
-            port: port.parse().map_err(|_| malformed())?,
-            target,
-            tls,
-            options,
-            idle: Mutex::default(),
-        })
+        Ok(Self { host, target, options, idle: Mutex::default() })
+    }
+
+    /// A client for one request to `HOST:PORT`. The caller limits the time.
+    pub(crate) fn single(host: &str, tls: Option<&Arc<ClientConfig>>) -> Self {
+        let options = HttpOptions {
+            headers: vec![("Connection".to_owned(), "close".to_owned())],
+            tls: tls.cloned(),
+            connect_limit: Duration::MAX,
+            answer_limit: Duration::MAX,
+            ..HttpOptions::default()
+        };
+        Self { host: host.to_owned(), target: "/".to_owned(), options, idle: Mutex::default() }
     }
 
     /// The address of the server, without credentials.
     pub fn url(&self) -> String {
-        let protocol = if self.tls.is_some() { "https" } else { "http" };
-        format!("{protocol}://{}:{}{}", self.host, self.port, self.target.trim_end_matches('/'))
+        format!("{}://{}{}", self.protocol(), self.host, self.target.trim_end_matches('/'))
     }
 
     /// Whether all requests have a header with this name.
@@ -218,153 +217,135 @@ impl HttpClient {
         headers: &[(&str, &str)],
         body: &[u8],
     ) -> io::Result<HttpResponse> {
-        let head = self.head(method, path, headers, body.len())?;
-        if let Some(stream) = self.idle_connection().await {
-            match self.exchange(stream, head.as_bytes(), body).await {
-                Ok(answer) => return Ok(answer),
-                Err(Failure::Other(error)) => return Err(error),
-                Err(Failure::Unanswered(_)) => {}
+        self.exchange(method, path, headers, body).await
+    }
+
+    fn exchange<'a>(
+        &'a self,
+        method: &'a str,
+        path: &'a str,
+        headers: &'a [(&str, &str)],
+        body: &'a [u8],
+    ) -> Boxed<'a, HttpResponse> {
+        Box::pin(async move {
+            let request = self.request(method, path, headers, body)?;
+            if let Some(connection) = self.idle_connection() {
+                match self.ask(connection, request.clone()).await {
+                    Err(Failure::Unanswered(_)) => {}
+                    result => return Ok(result?),
+                }
             }
-        }
-        let stream = self.connect().await?;
-        self.exchange(stream, head.as_bytes(), body).await.map_err(|failure| match failure {
-            Failure::Unanswered(error) | Failure::Other(error) => error,
+            Ok(self.ask(self.connect().await?, request).await?)
         })
     }
 
-    /// The lines before the body.
-    fn head(&self, method: &str, path: &str, headers: &[(&str, &str)], length: usize) -> io::Result<String> {
-        let target = match path {
-            "" => self.target.clone(),
-            _ => format!("{}{path}", self.target.trim_end_matches('/')),
-        };
-        let is_usual = self.port == if self.tls.is_some() { 443 } else { 80 };
-        let port = if is_usual { String::new() } else { format!(":{}", self.port) };
-        let mut head = format!("{method} {target} HTTP/1.1\r\nHost: {}{port}\r\n", self.host);
-        // Some servers refuse requests without this header.
-        let agent = ("User-Agent", "ottla");
-        let own = self.options.headers.iter().map(|(name, value)| (&**name, &**value));
-        let own = (!self.has_header(agent.0)).then_some(agent).into_iter().chain(own);
-        let is_replaced = |name: &str| headers.iter().any(|(newer, _)| newer.eq_ignore_ascii_case(name));
-        let mut count = 3;
-        for (name, value) in own.filter(|(name, _)| !is_replaced(name)).chain(headers.iter().copied()) {
-            head.push_str(&format!("{name}: {value}\r\n"));
-            count += 1;
-        }
-        head.push_str(&format!("Content-Length: {length}\r\n"));
-        if head.lines().count() != count || head.matches('\r').count() != count {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "a header or the path holds a line end"));
-        }
-        Ok(head + "\r\n")
+    fn protocol(&self) -> &'static str {
+        if self.options.tls.is_some() { "https" } else { "http" }
     }
 
-    /// An open connection that the server has not closed meanwhile.
-    async fn idle_connection(&self) -> Option<Stream> {
-        loop {
-            let (mut stream, since) = self.idle.lock().pop()?;
-            // A server that closes the connection, or talks without being asked, makes it readable.
-            let is_quiet = timeout(Duration::ZERO, stream.fill_buf()).await.is_err();
-            if is_quiet && since.elapsed() < self.options.idle_limit {
-                return Some(stream);
-            }
+    pub(crate) fn request(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+    ) -> io::Result<Request> {
+        let usual_port = if self.options.tls.is_some() { ":443" } else { ":80" };
+        let host = self.host.strip_suffix(usual_port).unwrap_or(&self.host);
+        let base = if path.is_empty() { &self.target } else { self.target.trim_end_matches('/') };
+        let uri = utf8_percent_encode(&format!("{base}{path}"), ESCAPED).to_string();
+        // Some servers refuse requests without an agent.
+        let mut all = vec![("Host", host), ("User-Agent", "ottla")];
+        let own: Vec<_> = self.options.headers.iter().map(|(name, value)| (&**name, &**value)).collect();
+        for newer in [&*own, headers] {
+            all.retain(|(name, _)| !newer.iter().any(|(other, _)| other.eq_ignore_ascii_case(name)));
+            all.extend(newer);
         }
+        let mut request = hyper::Request::builder().method(method).uri(uri);
+        for (name, value) in all {
+            request = request.header(name, value.as_bytes());
+        }
+        let mut request: Request = request.body(Bytes::copy_from_slice(body).into()).map_err(|error| {
+            let problem = format!("a header or the path holds a line end, or is malformed: {error}");
+            io::Error::new(io::ErrorKind::InvalidInput, problem)
+        })?;
+        request.headers_mut().insert(CONTENT_LENGTH, body.len().into());
+        Ok(request)
     }
 
-    async fn connect(&self) -> io::Result<Stream> {
+    fn idle_connection(&self) -> Option<Connection> {
+        let mut idle = self.idle.lock();
+        idle.retain(|(connection, since)| {
+            connection.is_reusable() && since.elapsed() < self.options.idle_limit
+        });
+        idle.pop().map(|(connection, _)| connection)
+    }
+
+    pub(crate) async fn connect(&self) -> io::Result<Connection> {
+        let HttpOptions { tls, connect_limit, allows, .. } = &self.options;
         let opened = async {
-            let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
-            let host = self.host.trim_start_matches('[').trim_end_matches(']');
-            let found = lookup_host((host, self.port)).await?.collect();
-            for target in allowed(host, found, self.options.allows)? {
-                match TcpStream::connect(target).await {
-                    Ok(stream) => return encrypt(Box::new(stream), host, self.tls.as_ref()).await,
-                    Err(error) => last = error,
+            let stream = dial(&self.host, *allows).await?;
+            Connection::new(encrypt(stream, name_of(&self.host), tls.as_ref()).await?).await
+        };
+        timeout(*connect_limit, opened).await.map_err(|_| late("no connection", *connect_limit))?
+    }
+
+    /// Sends a request, reads the whole answer, and keeps the connection.
+    async fn ask(&self, mut connection: Connection, request: Request) -> Result<HttpResponse, Failure> {
+        let HttpOptions { answer_limit: limit, answer_bytes_max: bytes_max, .. } = self.options;
+        let (head, mut incoming) = connection.send(request, limit).await?.into_parts();
+        let mut body = Vec::new();
+        let read = async {
+            while read_more(&mut incoming, &mut body).await? {
+                if body.len() as u64 >= bytes_max {
+                    let problem = format!("the answer has {bytes_max} bytes or more");
+                    return Err(io::Error::new(io::ErrorKind::FileTooLarge, problem));
                 }
             }
-            Err(last)
+            Ok(())
         };
-        let opened = timeout(self.options.connect_limit, opened).await;
-        Ok(BufReader::new(opened.map_err(|_| late("no connection", self.options.connect_limit))??))
-    }
-
-    async fn exchange(&self, mut stream: Stream, head: &[u8], body: &[u8]) -> Result<HttpResponse, Failure> {
-        let limit = self.options.answer_limit;
-        // A server that refuses a long request may answer before it has all of it, and then read no further.
-        let written = self.write(&mut stream, head, body).await;
-        let limit = if written.is_ok() { limit } else { limit.min(Duration::from_secs(1)) };
-        let begun = match timeout(limit, stream.fill_buf()).await {
-            Ok(Ok([])) => Err(Failure::Unanswered(io::Error::new(
-                io::ErrorKind::UnexpectedEof,
-                "the server closed the connection without an answer",
-            ))),
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(Failure::Unanswered(error)),
-            Err(_) => Err(Failure::Other(late("no answer", limit))),
-        };
-        if let Err(failure) = begun {
-            return Err(match written {
-                Err(error) if error.kind() == io::ErrorKind::TimedOut => Failure::Other(error),
-                Err(error) => Failure::Unanswered(error),
-                Ok(()) => failure,
-            });
-        }
-        let mut limited = (&mut stream).take(self.options.answer_bytes_max);
-        let answer = timeout(limit, read_answer(&mut limited, true)).await;
-        let is_too_long = limited.limit() == 0;
-        let answer = answer.map_err(|_| Failure::Other(late("no whole answer", limit)))?;
-        if is_too_long {
-            return Err(Failure::Other(too_long(self.options.answer_bytes_max)));
-        }
-        let (answer, stays_open) = answer.map_err(Failure::Other)?;
-        if stays_open && written.is_ok() {
-            self.idle.lock().push((stream, Instant::now()));
-        }
-        Ok(answer)
-    }
-
-    async fn write(&self, stream: &mut Stream, head: &[u8], body: &[u8]) -> io::Result<()> {
-        let limit = self.options.answer_limit;
-        // Head and a short body leave in one packet.
-        let first = body.len().min(PIECE_BYTES);
-        let start = [head, &body[..first]].concat();
-        for piece in std::iter::once(&*start).chain(body[first..].chunks(PIECE_BYTES)) {
-            let written = timeout(limit, stream.write_all(piece)).await;
-            written.map_err(|_| late("the server does not read the request", limit))??;
-        }
-        timeout(limit, stream.flush())
+        timeout(limit, read)
             .await
-            .map_err(|_| late("the server does not read the request", limit))?
-    }
-}
-
-/// The addresses to which the client may connect.
-///
-/// # Errors
-///
-/// There is none among those of the host. The kind of the error is [`io::ErrorKind::PermissionDenied`].
-fn allowed(
-    host: &str,
-    mut found: Vec<SocketAddr>,
-    allows: fn(IpAddr) -> bool,
-) -> io::Result<Vec<SocketAddr>> {
-    let first = found.first().map(SocketAddr::ip);
-    found.retain(|target| allows(target.ip()));
-    match first {
-        Some(address) if found.is_empty() => {
-            let problem = format!("{host} has the address {address}, to which no connection is allowed");
-            Err(io::Error::new(io::ErrorKind::PermissionDenied, problem))
+            .unwrap_or_else(|_| Err(late("no whole answer", limit)))
+            .map_err(Failure::Other)?;
+        if connection.is_reusable() {
+            self.idle.lock().push((connection, Instant::now()));
         }
-        _ => Ok(found),
+        let header = |name| Some(String::from_utf8_lossy(head.headers.get(name)?.as_bytes()).into_owned());
+        Ok(HttpResponse {
+            status: head.status.as_u16(),
+            body,
+            retry_after: header(RETRY_AFTER),
+            location: header(LOCATION),
+        })
     }
 }
 
-fn late(what: &str, limit: Duration) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("{what} within {} ms", limit.as_millis()))
+/// Connects to the first allowed address of `HOST:PORT` that accepts.
+async fn dial(host: &str, allows: fn(IpAddr) -> bool) -> io::Result<Box<dyn Transport>> {
+    let stream = TcpStream::connect(&*resolve(host, allows).await?).await?;
+    stream.set_nodelay(true)?;
+    Ok(Box::new(stream))
+}
+
+/// The allowed addresses of `HOST:PORT`. If it has only others, the kind of the error is [`io::ErrorKind::PermissionDenied`].
+async fn resolve(host: &str, allows: fn(IpAddr) -> bool) -> io::Result<Vec<SocketAddr>> {
+    let (allowed, others): (Vec<_>, Vec<_>) = lookup_host(host).await?.partition(|found| allows(found.ip()));
+    let Some(other) = others.first().filter(|_| allowed.is_empty()) else { return Ok(allowed) };
+    let problem =
+        format!("{} has the address {}, to which no connection is allowed", name_of(host), other.ip());
+    Err(io::Error::new(io::ErrorKind::PermissionDenied, problem))
+}
+
+/// The name or IP address in `HOST:PORT`.
+pub(crate) fn name_of(host: &str) -> &str {
+    host.rsplit_once(':').map_or(host, |(name, _)| name).trim_matches(['[', ']'])
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::{TcpListener, TcpStream};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
 
     use super::*;
 
@@ -430,43 +411,54 @@ mod tests {
         served.await.unwrap();
     }
 
-    #[tokio::test]
-    async fn answer_that_is_too_long() {
+    /// What a client makes of a server that writes these bytes at once, and closes without reading.
+    async fn outcome(answer: &str, request_bytes: usize) -> String {
         let (listener, mut client) = listening().await;
-        client.options.answer_bytes_max = 100;
-        tokio::spawn(async move {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            read_request(&mut stream, "").await;
-            let head = b"HTTP/1.1 200 OK\r\nContent-Length: 200\r\n\r\n";
-            stream.write_all(&[&head[..], &[b'x'; 200]].concat()).await.unwrap();
-        });
-        assert_eq!(client.get("/").await.unwrap_err().kind(), io::ErrorKind::FileTooLarge);
+        client.options.answer_bytes_max = 12;
+        let serve = async { listener.accept().await.unwrap().0.write_all(answer.as_bytes()).await.unwrap() };
+        let body = vec![0; request_bytes];
+        match tokio::join!(client.post("", &[], &body), serve).0 {
+            Ok(answer) => format!("{} {}", answer.status, String::from_utf8_lossy(&answer.body)),
+            Err(error) => format!("{:?}", error.kind()),
+        }
     }
 
-    #[test]
-    fn only_allowed_addresses_are_tried() {
-        let found = |addresses: &[&str]| -> Vec<SocketAddr> {
-            addresses.iter().map(|address| address.parse().unwrap()).collect()
-        };
+    #[tokio::test]
+    async fn early_incomplete_and_long_answers() {
+        for (answer, expected) in [
+            ("HTTP/1.1 413 No\r\ncontent-length: 11\r\n\r\nhello world", "413 hello world"),
+            ("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 204 No Content\r\nodd\r\n\r\n", "204 "),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 12\r\n\r\nhello world!", "FileTooLarge"),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 12\r\n\r\nhello world", "InvalidData"),
+            ("HTTP/1.1 200 OK\r\nContent-Le", "InvalidData"),
+            ("SSH-2.0", "InvalidData"),
+        ] {
+            for request_bytes in [0, 16 << 20] {
+                assert_eq!(outcome(answer, request_bytes).await, expected, "{answer}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn only_allowed_addresses_are_tried() {
         let is_v6: fn(IpAddr) -> bool = |address| address.is_ipv6();
-        assert_eq!(allowed("x", found(&["10.0.0.1:1", "[::1]:1"]), is_v6).unwrap(), found(&["[::1]:1"]));
-        let error = allowed("x", found(&["10.0.0.1:1"]), is_v6).unwrap_err();
+        assert_eq!(resolve("[::1]:1", is_v6).await.unwrap(), ["[::1]:1".parse().unwrap()]);
+        let error = resolve("10.0.0.1:1", is_v6).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
-        assert_eq!(error.to_string(), "x has the address 10.0.0.1, to which no connection is allowed");
-        assert_eq!(allowed("x", Vec::new(), is_v6).unwrap(), []);
+        assert_eq!(error.to_string(), "10.0.0.1 has the address 10.0.0.1, to which no connection is allowed");
     }
 
     #[test]
     fn heads_of_requests() {
         let head = |url: &str, path: &str, header: &str| {
             let options = HttpOptions { headers: vec![("A".into(), "1".into())], ..HttpOptions::default() };
-            HttpClient::new(url, options).unwrap().head("GET", path, &[("a", header)], 0)
+            let request = HttpClient::new(url, options).unwrap().request("GET", path, &[("a", header)], &[]);
+            request.map(|request| format!("{} {:?}", request.uri(), request.headers()))
         };
-        let expected =
-            "GET /b?c HTTP/1.1\r\nHost: x\r\nUser-Agent: ottla\r\na: 2\r\nContent-Length: 0\r\n\r\n";
+        let expected = r#"/b?c {"host": "x", "user-agent": "ottla", "a": "2", "content-length": "0"}"#;
         assert_eq!(head("http://x", "/b?c", "2").unwrap(), expected);
         assert_eq!(head("http://x/b?c", "", "2").unwrap(), expected);
-        assert_eq!(head("http://x/b/", "", "2").unwrap(), expected.replace("/b?c", "/b/"));
+        assert_eq!(head("http://x/<b>/", "", "2").unwrap(), expected.replace("/b?c", "/%3Cb%3E/"));
         for wrong in ["2\r\nB: 3", "2\n", "2\r"] {
             assert!(head("http://x", "/", wrong).is_err(), "{wrong:?}");
         }

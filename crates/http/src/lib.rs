@@ -4,6 +4,7 @@
 //! The crate knows nothing of Kafka.
 
 mod client;
+mod connection;
 mod request;
 mod retry_after;
 #[cfg(feature = "server")]

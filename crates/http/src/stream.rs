@@ -1,36 +1,29 @@
 //! An HTTP request whose answer is read line by line as it arrives, for queries that return rows.
 
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
 
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpStream;
+use hyper::body::Incoming;
+use ottla_tls::rustls::ClientConfig;
 use tokio::time::timeout;
 
-use crate::{ClientTls, Transport, encrypt};
+use crate::client::Boxed;
+use crate::connection::{Connection, late, read_more};
+use crate::{ClientTls, HttpClient};
 
 /// Longest line of an answer.
 const LINE_BYTES_MAX: usize = 64 << 20;
 
 /// An answer whose body may still arrive.
+#[derive(Debug)]
 pub struct HttpStream {
     /// The status.
     pub status: u16,
-    stream: parking_lot::Mutex<BufReader<Box<dyn Transport>>>,
-    /// Unread bytes of the current chunk; `None` if the body is not chunked.
-    chunk: Option<usize>,
+    body: Incoming,
     buffer: Vec<u8>,
     is_done: bool,
-}
-
-impl fmt::Debug for HttpStream {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HttpStream").field("status", &self.status).finish_non_exhaustive()
-    }
-}
-
-fn malformed(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("the server's answer is no HTTP: {what}"))
+    _connection: Connection,
 }
 
 impl HttpStream {
@@ -57,54 +50,33 @@ impl HttpStream {
         tls: &(impl ClientTls + Sync),
         limit: Duration,
     ) -> io::Result<Self> {
-        let late =
-            || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} ms", limit.as_millis()));
-        timeout(limit, Box::pin(Self::open(host, path, body, headers, tls))).await.map_err(|_| late())?
+        Self::open(host, path, body, headers, tls.client_tls(), limit).await
     }
 
-    async fn open(
+    fn open(
         host: &str,
         path: &str,
         body: &str,
         headers: &[(&str, &str)],
-        tls: &(impl ClientTls + Sync),
-    ) -> io::Result<Self> {
-        if headers.iter().any(|(name, value)| name.contains(['\r', '\n']) || value.contains(['\r', '\n'])) {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "a header holds a line end"));
-        }
-        let name = host.rsplit_once(':').map_or(host, |(name, _)| name).trim_matches(['[', ']']);
-        let stream = Box::new(TcpStream::connect(host).await?);
-        let mut stream = encrypt(stream, name, tls.client_tls()).await?;
-        let length = body.len();
-        let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-        let head = format!(
-            "POST {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Type: application/json\r\n{headers}Content-Length: {length}\r\n\r\n"
-        );
-        stream.write_all(head.as_bytes()).await?;
-        stream.write_all(body.as_bytes()).await?;
-        stream.flush().await?;
-        let mut stream = BufReader::new(stream);
-        let mut line = String::new();
-        stream.read_line(&mut line).await?;
-        let status = line
-            .split(' ')
-            .nth(1)
-            .and_then(|status| status.parse().ok())
-            .ok_or_else(|| malformed("no status"))?;
-        let mut chunk = None;
-        loop {
-            line.clear();
-            if stream.read_line(&mut line).await? == 0 {
-                return Err(malformed("the head has no end"));
-            }
-            let header = line.trim().to_ascii_lowercase();
-            if header.is_empty() {
-                return Ok(Self { status, stream: stream.into(), chunk, buffer: Vec::new(), is_done: false });
-            }
-            if header.starts_with("transfer-encoding:") && header.ends_with("chunked") {
-                chunk = Some(0);
-            }
-        }
+        tls: Option<&Arc<ClientConfig>>,
+        limit: Duration,
+    ) -> Boxed<'static, Self> {
+        let client = HttpClient::single(host, tls);
+        let headers = [&[("Content-Type", "application/json")], headers].concat();
+        let request = client.request("POST", path, &headers, body.as_bytes());
+        let opened = async move {
+            let request = request?;
+            let mut connection = client.connect().await?;
+            let (head, body) = connection.send(request, Duration::MAX).await?.into_parts();
+            Ok(Self {
+                status: head.status.as_u16(),
+                body,
+                buffer: Vec::new(),
+                is_done: false,
+                _connection: connection,
+            })
+        };
+        Box::pin(async move { timeout(limit, opened).await.map_err(|_| late("no answer", limit))? })
     }
 
     /// The next line without its end; `None` at the end of the answer.
@@ -123,7 +95,7 @@ impl HttpStream {
                 return Ok((!rest.is_empty()).then(|| String::from_utf8_lossy(&rest).into_owned()));
             }
             if self.buffer.len() > LINE_BYTES_MAX {
-                return Err(malformed("a line is too long"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "a line of the answer is too long"));
             }
             self.read_more().await?;
         }
@@ -142,28 +114,7 @@ impl HttpStream {
     }
 
     async fn read_more(&mut self) -> io::Result<()> {
-        let Some(left) = self.chunk else {
-            self.is_done = self.stream.get_mut().read_buf(&mut self.buffer).await? == 0;
-            return Ok(());
-        };
-        if left > 0 {
-            let read = self.stream.get_mut().take(left as u64).read_buf(&mut self.buffer).await?;
-            if read == 0 {
-                return Err(malformed("it broke off"));
-            }
-            self.chunk = Some(left - read);
-            return Ok(());
-        }
-        let mut line = String::new();
-        while line.trim().is_empty() {
-            line.clear();
-            if self.stream.get_mut().read_line(&mut line).await? == 0 {
-                return Err(malformed("it broke off"));
-            }
-        }
-        let size = usize::from_str_radix(line.trim(), 16).map_err(|_| malformed("a chunk has no size"))?;
-        self.chunk = Some(size);
-        self.is_done = size == 0;
+        self.is_done = !read_more(&mut self.body, &mut self.buffer).await?;
         Ok(())
     }
 }
