@@ -10,6 +10,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use hyper::StatusCode;
 use hyper::header::{CONTENT_LENGTH, LOCATION, RETRY_AFTER};
 use ottla_tls::{TlsError, TlsSettings, rustls::ClientConfig};
 use parking_lot::Mutex;
@@ -18,10 +19,13 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout};
 
 use crate::connection::{Connection, Failure, Request, late, read_more};
-use crate::{HttpResponse, ResourceUrl, Transport, encrypt};
+use crate::{HttpResponse, Proxy, ProxyServer, ResourceUrl, Transport, encrypt, proxy};
 
 /// Characters that users write into URLs, and that hyper takes only with escapes.
 const ESCAPED: &AsciiSet = &AsciiSet::EMPTY.add(b'"').add(b'<').add(b'>').add(b'`');
+
+/// The default of [`HttpOptions::allows`]. Any other function counts as a filter.
+static ANY_ADDRESS: fn(IpAddr) -> bool = |_| true;
 
 /// Behind a box, the code of a future is compiled in this crate, and not again in each crate that awaits it.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
@@ -56,8 +60,11 @@ pub struct HttpOptions {
     pub idle_limit: Duration,
     /// The longest answer in bytes.
     pub answer_bytes_max: u64,
-    /// To which of the host's addresses the client may connect. It is asked at each connection, since names change their addresses.
+    /// To which of the host's addresses the client may connect. It is asked at each connection, since names change their addresses. With
+    /// such a filter, a proxy is asked for a tunnel to the address that was checked, and not to the name.
     pub allows: fn(IpAddr) -> bool,
+    /// Whether requests go through a proxy; by default they do not.
+    pub proxy: Proxy,
 }
 
 /// Who sends a request: the content of the header `Authorization`.
@@ -98,7 +105,8 @@ impl Default for HttpOptions {
             answer_limit: Duration::from_secs(30),
             idle_limit: Duration::from_secs(60),
             answer_bytes_max: 64 << 20,
-            allows: |_| true,
+            allows: ANY_ADDRESS,
+            proxy: Proxy::None,
         }
     }
 }
@@ -157,12 +165,13 @@ impl HttpClient {
     }
 
     /// A client for one request to `HOST:PORT`. The caller limits the time.
-    pub(crate) fn single(host: &str, tls: Option<&Arc<ClientConfig>>) -> Self {
+    pub(crate) fn single(host: &str, tls: Option<&Arc<ClientConfig>>, proxy: Proxy) -> Self {
         let options = HttpOptions {
             headers: vec![("Connection".to_owned(), "close".to_owned())],
             tls: tls.cloned(),
             connect_limit: Duration::MAX,
             answer_limit: Duration::MAX,
+            proxy,
             ..HttpOptions::default()
         };
         Self { host: host.to_owned(), target: "/".to_owned(), options, idle: Mutex::default() }
@@ -228,14 +237,16 @@ impl HttpClient {
         body: &'a [u8],
     ) -> Boxed<'a, HttpResponse> {
         Box::pin(async move {
-            let request = self.request(method, path, headers, body)?;
+            let proxy = self.proxy()?;
+            let forwarder = proxy.as_ref().filter(|_| !self.needs_tunnel());
+            let request = self.request(method, path, headers, body, forwarder)?;
             if let Some(connection) = self.idle_connection() {
-                match self.ask(connection, request.clone()).await {
+                match self.ask(connection, request.clone(), forwarder).await {
                     Err(Failure::Unanswered(_)) => {}
                     result => return Ok(result?),
                 }
             }
-            Ok(self.ask(self.connect().await?, request).await?)
+            Ok(self.ask(self.connect(proxy.as_ref()).await?, request, forwarder).await?)
         })
     }
 
@@ -243,19 +254,42 @@ impl HttpClient {
         if self.options.tls.is_some() { "https" } else { "http" }
     }
 
+    fn proxy(&self) -> io::Result<Option<ProxyServer>> {
+        match &self.options.proxy {
+            Proxy::None => Ok(None),
+            Proxy::Environment => proxy::from_environment(self.protocol(), &self.host),
+            Proxy::Server(server) => Ok(Some(server.clone())),
+        }
+    }
+
+    fn has_filter(&self) -> bool {
+        !std::ptr::fn_addr_eq(self.options.allows, ANY_ADDRESS)
+    }
+
+    /// Whether a proxy is asked for a tunnel. Otherwise it forwards each request.
+    fn needs_tunnel(&self) -> bool {
+        self.options.tls.is_some() || self.has_filter()
+    }
+
+    /// A request to the server, or to a proxy that forwards it.
     pub(crate) fn request(
         &self,
         method: &str,
         path: &str,
         headers: &[(&str, &str)],
         body: &[u8],
+        forwarder: Option<&ProxyServer>,
     ) -> io::Result<Request> {
         let usual_port = if self.options.tls.is_some() { ":443" } else { ":80" };
         let host = self.host.strip_suffix(usual_port).unwrap_or(&self.host);
+        let origin = forwarder.map(|_| format!("http://{host}")).unwrap_or_default();
         let base = if path.is_empty() { &self.target } else { self.target.trim_end_matches('/') };
-        let uri = utf8_percent_encode(&format!("{base}{path}"), ESCAPED).to_string();
+        let uri = utf8_percent_encode(&format!("{origin}{base}{path}"), ESCAPED).to_string();
         // Some servers refuse requests without an agent.
         let mut all = vec![("Host", host), ("User-Agent", "ottla")];
+        all.extend(
+            forwarder.and_then(|proxy| Some(("Proxy-Authorization", proxy.authorization.as_deref()?))),
+        );
         let own: Vec<_> = self.options.headers.iter().map(|(name, value)| (&**name, &**value)).collect();
         for newer in [&*own, headers] {
             all.retain(|(name, _)| !newer.iter().any(|(other, _)| other.eq_ignore_ascii_case(name)));
@@ -281,19 +315,47 @@ impl HttpClient {
         idle.pop().map(|(connection, _)| connection)
     }
 
-    pub(crate) async fn connect(&self) -> io::Result<Connection> {
+    pub(crate) async fn connect(&self, proxy: Option<&ProxyServer>) -> io::Result<Connection> {
         let HttpOptions { tls, connect_limit, allows, .. } = &self.options;
         let opened = async {
-            let stream = dial(&self.host, *allows).await?;
+            let stream = match proxy {
+                Some(proxy) => self.connect_through(proxy).await?,
+                None => dial(&self.host, *allows).await?,
+            };
             Connection::new(encrypt(stream, name_of(&self.host), tls.as_ref()).await?).await
         };
-        timeout(*connect_limit, opened).await.map_err(|_| late("no connection", *connect_limit))?
+        let through = proxy.map(|proxy| format!(" through the proxy {}", proxy.host)).unwrap_or_default();
+        timeout(*connect_limit, opened)
+            .await
+            .map_err(|_| late(&format!("no connection{through}"), *connect_limit))?
+    }
+
+    async fn connect_through(&self, proxy: &ProxyServer) -> io::Result<Box<dyn Transport>> {
+        let HttpOptions { allows, proxy: choice, .. } = &self.options;
+        let mut target = self.host.clone();
+        if self.has_filter() {
+            // The proxy could resolve the name to another address. Fewer proxies reach IPv6 than IPv4.
+            let checked = resolve(&self.host, *allows).await?.into_iter().min_by_key(SocketAddr::is_ipv6);
+            target = checked.ok_or(io::ErrorKind::NotFound)?.to_string();
+        }
+        // The operator has chosen the proxy of the environment, and a user any other.
+        let allows = if matches!(choice, Proxy::Environment) { ANY_ADDRESS } else { *allows };
+        let stream = dial(&proxy.host, allows).await.map_err(|error| proxy.failed(&error))?;
+        if self.needs_tunnel() { proxy.tunnel(stream, &target).await } else { Ok(stream) }
     }
 
     /// Sends a request, reads the whole answer, and keeps the connection.
-    async fn ask(&self, mut connection: Connection, request: Request) -> Result<HttpResponse, Failure> {
+    async fn ask(
+        &self,
+        mut connection: Connection,
+        request: Request,
+        forwarder: Option<&ProxyServer>,
+    ) -> Result<HttpResponse, Failure> {
         let HttpOptions { answer_limit: limit, answer_bytes_max: bytes_max, .. } = self.options;
         let (head, mut incoming) = connection.send(request, limit).await?.into_parts();
+        if let Some(proxy) = forwarder.filter(|_| head.status == StatusCode::PROXY_AUTHENTICATION_REQUIRED) {
+            return Err(Failure::Other(proxy.refused(&self.host, head.status)));
+        }
         let mut body = Vec::new();
         let read = async {
             while read_more(&mut incoming, &mut body).await? {
@@ -440,6 +502,31 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn filter_holds_behind_a_proxy() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server =
+            ProxyServer::new("127.0.0.1", listener.local_addr().unwrap().port(), Some(("me", "x+y")));
+        let allows = |address| address == IpAddr::from([127, 0, 0, 1]);
+        let options = HttpOptions { allows, proxy: Proxy::Server(server), ..HttpOptions::default() };
+        let refused = HttpClient::new("http://127.0.0.2:1", options.clone()).unwrap().get("").await;
+        assert_eq!(refused.unwrap_err().kind(), io::ErrorKind::PermissionDenied);
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let connect = read_request(&mut stream, "").await;
+            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            let request = read_request(&mut stream, "").await;
+            stream.write_all(b"HTTP/1.0 200 OK\r\n\r\nok").await.unwrap();
+            connect + &request
+        };
+        let client = HttpClient::new("http://localhost:1", options).unwrap();
+        let (answer, asked) = tokio::join!(client.get(""), serve);
+        assert_eq!(answer.unwrap().body, b"ok");
+        let expected = "CONNECT 127.0.0.1:1 HTTP/1.1\r\nHost: 127.0.0.1:1\r\nProxy-Authorization: Basic bWU6eCt5\r\n\r\n\
+            GET / HTTP/1.1\r\nHost: localhost:1\r\nUser-Agent: ottla\r\nContent-Length: 0\r\n\r\n";
+        assert_eq!(asked, expected);
+    }
+
+    #[tokio::test]
     async fn only_allowed_addresses_are_tried() {
         let is_v6: fn(IpAddr) -> bool = |address| address.is_ipv6();
         assert_eq!(resolve("[::1]:1", is_v6).await.unwrap(), ["[::1]:1".parse().unwrap()]);
@@ -452,7 +539,8 @@ mod tests {
     fn heads_of_requests() {
         let head = |url: &str, path: &str, header: &str| {
             let options = HttpOptions { headers: vec![("A".into(), "1".into())], ..HttpOptions::default() };
-            let request = HttpClient::new(url, options).unwrap().request("GET", path, &[("a", header)], &[]);
+            let request =
+                HttpClient::new(url, options).unwrap().request("GET", path, &[("a", header)], &[], None);
             request.map(|request| format!("{} {:?}", request.uri(), request.headers()))
         };
         let expected = r#"/b?c {"host": "x", "user-agent": "ottla", "a": "2", "content-length": "0"}"#;

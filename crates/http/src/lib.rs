@@ -5,6 +5,7 @@
 
 mod client;
 mod connection;
+mod proxy;
 mod request;
 mod retry_after;
 #[cfg(feature = "server")]
@@ -13,6 +14,7 @@ mod stream;
 mod tls_stream;
 
 pub use client::{Authorization, HttpClient, HttpClientError, HttpOptions};
-pub use request::{HttpRequest, HttpResponse, ResourceUrl, ResourceUrlError};
+pub use proxy::{Proxy, ProxyServer};
+pub use request::{HttpRequest, HttpResponse, ResourceUrl, ResourceUrlError, TICKET_SCHEME};
 pub use stream::HttpStream;
 pub use tls_stream::{ClientTls, Transport, encrypt};

@@ -11,7 +11,10 @@ use tokio::time::timeout;
 
 use crate::client::Boxed;
 use crate::connection::late;
-use crate::{ClientTls, HttpClient};
+use crate::{ClientTls, HttpClient, Proxy};
+
+/// The scheme of the header `Authorization` by which one service of a cluster names its caller to another.
+pub const TICKET_SCHEME: &str = "Ottla";
 
 /// A request; `host` is written as in a URL, with its port.
 #[derive(Debug, Clone, Copy)]
@@ -91,7 +94,7 @@ pub struct HttpResponse {
 }
 
 impl HttpRequest<'_> {
-    /// Sends the request and reads the answer.
+    /// Sends the request and reads the answer. It never goes through a proxy.
     ///
     /// # Errors
     ///
@@ -110,11 +113,36 @@ impl HttpRequest<'_> {
         tls: &(impl ClientTls + Sync),
         limit: Duration,
     ) -> io::Result<HttpResponse> {
-        self.exchange(tls.client_tls(), limit).await
+        self.exchange(tls.client_tls(), Proxy::None, limit).await
     }
 
-    fn exchange(&self, tls: Option<&Arc<ClientConfig>>, limit: Duration) -> Boxed<'_, HttpResponse> {
-        let client = HttpClient::single(self.host, tls);
+    /// As [`send_protected`](Self::send_protected), for a server outside the cluster: through the [proxy](Proxy::Environment) that the
+    /// environment names. A request with a ticket of the cluster still goes directly.
+    ///
+    /// # Errors
+    ///
+    /// As [`send_protected`](Self::send_protected), or the proxy fails.
+    pub async fn send_outside(
+        &self,
+        tls: &(impl ClientTls + Sync),
+        limit: Duration,
+    ) -> io::Result<HttpResponse> {
+        let proxy = if self.has_ticket() { Proxy::None } else { Proxy::Environment };
+        self.exchange(tls.client_tls(), proxy, limit).await
+    }
+
+    fn has_ticket(&self) -> bool {
+        let mut logins = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("Authorization"));
+        logins.any(|(_, value)| value.split(' ').next() == Some(TICKET_SCHEME))
+    }
+
+    fn exchange(
+        &self,
+        tls: Option<&Arc<ClientConfig>>,
+        proxy: Proxy,
+        limit: Duration,
+    ) -> Boxed<'_, HttpResponse> {
+        let client = HttpClient::single(self.host, tls, proxy);
         Box::pin(async move {
             let answer = client.send(self.method, self.target, self.headers, self.body);
             timeout(limit, answer).await.map_err(|_| late("no answer", limit))?
@@ -125,6 +153,13 @@ impl HttpRequest<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tickets_are_recognized() {
+        let request = HttpRequest { method: "GET", host: "x:1", target: "/", headers: &[], body: &[] };
+        assert!(HttpRequest { headers: &[("authorization", "Ottla abc")], ..request }.has_ticket());
+        assert!(!HttpRequest { headers: &[("Authorization", "Bearer Ottla")], ..request }.has_ticket());
+    }
 
     #[test]
     fn urls_of_http_and_of_files() {

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::client::Boxed;
 use crate::connection::{Connection, late, read_more};
-use crate::{ClientTls, HttpClient};
+use crate::{ClientTls, HttpClient, Proxy};
 
 /// Longest line of an answer.
 const LINE_BYTES_MAX: usize = 64 << 20;
@@ -61,12 +61,12 @@ impl HttpStream {
         tls: Option<&Arc<ClientConfig>>,
         limit: Duration,
     ) -> Boxed<'static, Self> {
-        let client = HttpClient::single(host, tls);
+        let client = HttpClient::single(host, tls, Proxy::None);
         let headers = [&[("Content-Type", "application/json")], headers].concat();
-        let request = client.request("POST", path, &headers, body.as_bytes());
+        let request = client.request("POST", path, &headers, body.as_bytes(), None);
         let opened = async move {
             let request = request?;
-            let mut connection = client.connect().await?;
+            let mut connection = client.connect(None).await?;
             let (head, body) = connection.send(request, Duration::MAX).await?.into_parts();
             Ok(Self {
                 status: head.status.as_u16(),
