@@ -80,11 +80,11 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-gateway",
         &[
-            "ottla-link",
+            "ottla-io",
             "ottla-mqtt",
             "ottla-wire",
             "ottla-record",
-            "ottla-security",
+            "ottla-service",
             "ottla-client",
             "ottla-registry",
             "ottla-http",

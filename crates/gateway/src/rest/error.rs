@@ -2,6 +2,7 @@
 
 use ottla_client::ClientError;
 use ottla_client::consumer::ConsumerError;
+use ottla_service::{Denied, LoginError};
 use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
@@ -14,6 +15,8 @@ pub struct RestError {
 }
 
 impl RestError {
+    /// The login is missing or wrong.
+    pub const LOGIN: i32 = 40_101;
     /// The caller may not do this.
     pub const FORBIDDEN: i32 = 40_301;
     /// There is no such topic.
@@ -46,11 +49,6 @@ impl RestError {
     /// An error with Confluent's code, or with an HTTP status as its code.
     pub fn new(code: i32, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
-    }
-
-    /// The caller lacks a right.
-    pub fn forbidden(operation: &str, resource: &str) -> Self {
-        Self::new(Self::FORBIDDEN, format!("Not authorized to {operation} {resource}"))
     }
 
     /// There is no topic of this name.
@@ -87,6 +85,22 @@ impl RestError {
     }
 }
 
+impl From<&LoginError> for RestError {
+    fn from(error: &LoginError) -> Self {
+        let mut message = error.to_string();
+        // All of them begin with a letter of ASCII.
+        message[..1].make_ascii_uppercase();
+        Self::new(if error.status() == 401 { Self::LOGIN } else { error.status().into() }, message)
+    }
+}
+
+impl From<Denied> for RestError {
+    fn from(Denied { operation, kind, name, .. }: Denied) -> Self {
+        let right = format!("{operation} {}", kind.name()).to_lowercase();
+        Self::new(Self::FORBIDDEN, format!("Not authorized to {right} {name}"))
+    }
+}
+
 impl From<&ClientError> for RestError {
     fn from(error: &ClientError) -> Self {
         let code = match error.code() {
@@ -119,6 +133,8 @@ impl From<ConsumerError> for RestError {
 
 #[cfg(test)]
 mod tests {
+    use ottla_service::{AclOperation, Principal, ResourceType};
+
     use super::*;
 
     #[test]
@@ -129,6 +145,16 @@ mod tests {
         assert_eq!(error.to_json(), json!({"error_code": 40401, "message": "Topic a not found"}));
         assert_eq!(RestError::read(error.to_json().to_string().as_bytes()), Some(error));
         assert_eq!(RestError::read(b"<html>"), None);
+    }
+
+    #[test]
+    fn refusals_have_the_proxys_own_words() {
+        let wrong = RestError::from(&LoginError::WrongPassword);
+        assert_eq!(wrong, RestError::new(40_101, "User or password is wrong"));
+        assert_eq!(RestError::from(&LoginError::Busy).code(), 503);
+        let (principal, name) = (Principal::user("ann"), "Shop".to_owned());
+        let denied = Denied { principal, operation: AclOperation::Read, kind: ResourceType::Group, name };
+        assert_eq!(RestError::from(denied), RestError::new(40_301, "Not authorized to read group Shop"));
     }
 
     #[test]

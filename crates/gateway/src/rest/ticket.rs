@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
+use ottla_service::Caller;
 use serde_json::Value;
 
 use super::error::RestError;
-use crate::Caller;
 
 /// How long a ticket is good for.
 pub const TICKET_SECONDS: i64 = 60;
@@ -72,13 +72,13 @@ impl Tickets {
 
 #[cfg(test)]
 mod tests {
-    use ottla_security::Principal;
+    use ottla_service::Principal;
     use serde_json::json;
 
     use super::*;
 
     fn alice() -> Caller {
-        Caller { principal: Principal::user("alice"), address: [127, 0, 0, 1].into() }
+        Caller::new(Principal::user("alice"), [127, 0, 0, 1].into())
     }
 
     #[test]

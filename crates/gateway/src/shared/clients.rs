@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use ottla_client::admin::{
     CreateTopicsOptions, DescribeTopicsOptions, IsolationLevel, NewTopic, OffsetSpec, TopicSelector,
 };
-use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError};
-use ottla_client::producer::{Producer, ProducerConfig};
+use ottla_client::consumer::{Consumer, ConsumerError};
+use ottla_client::producer::Producer;
 use ottla_client::share_consumer::{ShareConsumer, ShareConsumerConfig};
-use ottla_client::{Admin, ClientConfig, ClientError, TopicPartition};
-use ottla_link::Security;
+use ottla_client::{Admin, ClientError, ConfigError, TopicPartition};
 use ottla_record::Offset;
+use ottla_service::{Cluster, KafkaLogin};
 use ottla_wire::ErrorCode;
 
-use crate::HostNode;
 use crate::shared::fanout::Positions;
 
 /// The longest record that is sent: a body with [`MAX_BYTES_MAX`](crate::webhook::Settings::MAX_BYTES_MAX) and its headers.
@@ -22,101 +21,69 @@ const RECORD_BYTES_MAX: &str = "27262976";
 /// The longest wait for a request. Within the delivery timeout there is time for a second attempt at another leader.
 const REQUEST_TIMEOUT_MS: &str = "4000";
 
+const PRODUCER: [(&str, &str); 4] = [
+    ("linger.ms", "0"),
+    ("max.request.size", RECORD_BYTES_MAX),
+    ("request.timeout.ms", REQUEST_TIMEOUT_MS),
+    // As long as the most patient sender waits.
+    ("delivery.timeout.ms", "9000"),
+];
+
 pub(crate) struct Clients {
     pub(crate) producer: Producer,
     pub(crate) admin: Admin,
+    /// The beginning of all client ids. With it no quota holds a client up, since each caller is charged for its own bytes.
+    id_prefix: &'static str,
     /// Part of the client ids.
     name: &'static str,
-    /// The beginning of the client ids.
-    id_prefix: &'static str,
-    bootstrap_servers: String,
-    security: Security,
+    login: KafkaLogin,
 }
 
-/// Lets a client log in as the node. No quota holds it up, since each caller is charged for its own bytes.
-fn make_own(client: &mut ClientConfig, security: &Security, id_prefix: &str) {
-    client.security = security.clone();
-    client.client_id.insert_str(0, id_prefix);
+fn invalid(error: ConfigError) -> ClientError {
+    ClientError::Invalid(error.to_string())
 }
 
 impl Clients {
     /// Must be called within a runtime.
-    pub(crate) fn new(
-        node: &dyn HostNode,
-        bootstrap_servers: &str,
-        name: &'static str,
-    ) -> Result<Self, String> {
-        let security = node.login()?;
-        let servers = ("bootstrap.servers", bootstrap_servers);
-        let mut producer = ProducerConfig::from_properties([
-            servers,
-            ("client.id", name),
-            ("acks", "all"),
-            ("linger.ms", "0"),
-            ("max.request.size", RECORD_BYTES_MAX),
-            ("max.block.ms", "3000"),
-            ("request.timeout.ms", REQUEST_TIMEOUT_MS),
-            // As long as the most patient sender waits.
-            ("delivery.timeout.ms", "9000"),
-        ])
-        .map_err(|error| error.to_string())?;
-        let admin_id = format!("{name}-admin");
-        let mut admin = ClientConfig::admin([
-            servers,
-            ("client.id", admin_id.as_str()),
+    pub(crate) fn new(cluster: &Cluster, name: &'static str) -> Self {
+        let id_prefix = cluster.node().map_or("", |node| node.shared_client_prefix());
+        let (id, login) = (format!("{id_prefix}{name}"), cluster.own().clone());
+        let own = [("client.id", id.as_str()), ("acks", "all"), ("max.block.ms", "3000")];
+        let producer = login.producer(&[&PRODUCER[..], &own].concat()).expect("the settings are fixed");
+        let admin = login.admin(&[
+            ("client.id", &format!("{id}-admin")),
             ("request.timeout.ms", REQUEST_TIMEOUT_MS),
             ("default.api.timeout.ms", "5000"),
-        ])
-        .map_err(|error| error.to_string())?;
-        let id_prefix = node.client_id_prefix();
-        make_own(&mut producer.client, &security, id_prefix);
-        make_own(&mut admin, &security, id_prefix);
-        Ok(Self {
-            producer: Producer::new(producer),
-            admin: Admin::new(admin),
-            name,
-            id_prefix,
-            bootstrap_servers: bootstrap_servers.to_owned(),
-            security,
-        })
+        ]);
+        Self { producer, admin: admin.expect("the settings are fixed"), id_prefix, name, login }
     }
 
     /// A producer with transactions.
-    pub(crate) fn transactional_producer(&self, transactional_id: &str) -> Result<Producer, ClientError> {
-        let mut config = ProducerConfig::from_properties([
-            ("bootstrap.servers", self.bootstrap_servers.as_str()),
+    pub(crate) fn transactional_producer(&self, transactional_id: &str) -> Result<Producer, ConfigError> {
+        let own = [
+            ("client.id", &*format!("{}producer-{transactional_id}", self.id_prefix)),
             ("transactional.id", transactional_id),
-            ("linger.ms", "0"),
-            ("max.request.size", RECORD_BYTES_MAX),
             // Readers of committed records wait that long for the transaction of a node that is gone.
             ("transaction.timeout.ms", "10000"),
-            ("delivery.timeout.ms", "9000"),
-            ("request.timeout.ms", REQUEST_TIMEOUT_MS),
-        ])
-        .map_err(|error| ClientError::Invalid(error.to_string()))?;
-        make_own(&mut config.client, &self.security, self.id_prefix);
-        Ok(Producer::new(config))
+        ];
+        self.login.producer(&[&PRODUCER[..], &own].concat())
     }
 
-    /// A consumer that belongs to no group.
-    pub(crate) fn consumer(&self) -> Result<Consumer, ClientError> {
-        let client_id = format!("{}-reader", self.name);
-        self.consumer_with(&[
-            ("client.id", &client_id),
-            ("auto.offset.reset", "earliest"),
+    /// A consumer of committed records that belongs to no group.
+    pub(crate) fn reader(&self, settings: &[(&str, &str)]) -> Result<Consumer, ClientError> {
+        let own = [("auto.offset.reset", "earliest")];
+        self.consumer(&format!("{}-reader", self.name), &[&own, settings].concat())
+    }
+
+    /// A consumer of committed records.
+    pub(crate) fn consumer(&self, id: &str, settings: &[(&str, &str)]) -> Result<Consumer, ClientError> {
+        let id = format!("{}{id}", self.id_prefix);
+        let own = [
+            ("client.id", &*id),
+            ("allow.auto.create.topics", "false"),
             ("isolation.level", "read_committed"),
-            ("max.poll.records", "5000"),
-        ])
-    }
-
-    /// A consumer with these settings.
-    pub(crate) fn consumer_with(&self, settings: &[(&str, &str)]) -> Result<Consumer, ClientError> {
-        let shared =
-            [("bootstrap.servers", self.bootstrap_servers.as_str()), ("allow.auto.create.topics", "false")];
-        let config = ConsumerConfig::new(shared.iter().chain(settings).copied());
-        let mut config = config.map_err(|error| ClientError::Invalid(error.to_string()))?;
-        make_own(&mut config.client, &self.security, self.id_prefix);
-        Ok(Consumer::new(config))
+        ];
+        self.login.consumer(&[&own, settings].concat()).map_err(invalid)
     }
 
     /// A consumer of a share group, whose records are acknowledged one by one.
@@ -125,17 +92,15 @@ impl Clients {
         group: &str,
         records_max: usize,
     ) -> Result<ShareConsumer, ClientError> {
-        let client_id = format!("{}-share", self.name);
-        let config = ShareConsumerConfig::new([
-            ("bootstrap.servers", self.bootstrap_servers.as_str()),
-            ("client.id", &client_id),
+        let (id, records_max) = (format!("{}{}-share", self.id_prefix, self.name), records_max.to_string());
+        let settings = [
+            ("client.id", &*id),
             ("group.id", group),
             ("share.acknowledgement.mode", "explicit"),
-            ("max.poll.records", &records_max.to_string()),
-        ]);
-        let mut config = config.map_err(|error| ClientError::Invalid(error.to_string()))?;
-        make_own(&mut config.client, &self.security, self.id_prefix);
-        Ok(ShareConsumer::new(config))
+            ("max.poll.records", &records_max),
+        ];
+        let config = self.login.configure(&settings, ShareConsumerConfig::new, |config| &mut config.client);
+        config.map(ShareConsumer::new).map_err(invalid)
     }
 
     /// A consumer of committed records in all partitions of a topic, at these positions. If retention passes one, it goes on at the
@@ -145,14 +110,8 @@ impl Clients {
         topic: &str,
         positions: &Positions,
     ) -> Result<Consumer, ConsumerError> {
-        let client_id = format!("{}-reader", self.name);
-        let mut consumer = self.consumer_with(&[
-            ("client.id", &client_id),
-            ("isolation.level", "read_committed"),
-            ("auto.offset.reset", "earliest"),
-            ("fetch.max.bytes", "524288"),
-            ("max.partition.fetch.bytes", "524288"),
-        ])?;
+        let mut consumer =
+            self.reader(&[("fetch.max.bytes", "524288"), ("max.partition.fetch.bytes", "524288")])?;
         let partitions: Vec<_> =
             positions.iter().map(|(partition, _)| TopicPartition::new(topic, partition)).collect();
         consumer.assign(partitions.iter().cloned()).await?;

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use ottla_io::now_ms;
 use ottla_mqtt::connection::Position;
 use ottla_mqtt::topic::TopicMap;
+use ottla_service::{Cluster, Logins};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
@@ -16,12 +18,10 @@ use super::exactly_once::ExactlyOnce;
 use super::hub::Hubs;
 use super::retention::Retention;
 use super::sessions::Sessions;
-use crate::HostNode;
 use crate::mqtt::{Access, Origins, PartitionNumbers};
 use crate::shared::clients::Clients;
 use crate::shared::log_limit::LogLimit;
-use crate::shared::now_ms;
-use crate::shared::passwords::Passwords;
+use crate::shared::node_id;
 
 /// Clients that read the log by themselves at the same time; others wait.
 const CATCH_UPS_MAX: usize = 32;
@@ -30,10 +30,10 @@ const CATCH_UPS_MAX: usize = 32;
 const PAUSE: Duration = Duration::from_secs(5);
 
 pub(super) struct Broker {
-    pub(super) node: Arc<dyn HostNode>,
+    pub(super) cluster: Cluster,
     pub(super) clients: Clients,
     pub(super) topics: TopicMap,
-    pub(super) passwords: Option<Passwords>,
+    pub(super) logins: Logins,
     pub(super) origins: Origins,
     pub(super) offline_bytes_max: usize,
     pub(super) hubs: Hubs,
@@ -76,21 +76,22 @@ impl Broker {
         clients: Clients,
         stopped: watch::Receiver<bool>,
     ) -> Arc<Self> {
-        let (exactly_once, writer) = ExactlyOnce::new(config.node_id);
-        let access = match (config.needs_login, address.is_loopback()) {
+        let node_id = node_id(&config.context.cluster);
+        let (exactly_once, writer) = ExactlyOnce::new(node_id);
+        let access = match (config.context.logins.rules().is_required, address.is_loopback()) {
             (true, _) => Access::Login,
             (false, true) => Access::ThisMachine,
             (false, false) => Access::Network,
         };
         let broker = Arc::new(Self {
             origins: Origins::new(&config.allowed_origins, access),
-            passwords: config.needs_login.then(|| Passwords::new(Arc::clone(&config.node))),
-            node: config.node,
+            logins: config.context.logins,
+            cluster: config.context.cluster,
             clients,
             topics: config.topics,
             offline_bytes_max: config.offline_bytes_max,
             hubs: Hubs::default(),
-            sessions: Sessions::new(config.node_id),
+            sessions: Sessions::new(node_id),
             exactly_once,
             retention: Retention::default(),
             catch_ups: Semaphore::new(CATCH_UPS_MAX),

@@ -12,13 +12,14 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use ottla_http::server as http_server;
 use ottla_http::server::PlaceKey;
+use ottla_io::now_ms;
 use ottla_mqtt::Message;
 use ottla_mqtt::codec::{Qos, Reason};
 use ottla_mqtt::connection::{
     Action, Connection, Delivery, End, EndedSession, Limits, Position, Session, SessionParts, Source, WriteId,
 };
 use ottla_mqtt::topic::Filter;
-use ottla_security::{AclOperation, QuotaKind};
+use ottla_service::{AclOperation, QuotaKind, random_text};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -32,7 +33,6 @@ use super::sessions::ClaimId;
 use super::share::Share;
 use super::socket::{Event, Socket};
 use crate::mqtt::{ClaimedWill, StoredMessage, StoredSession};
-use crate::shared::{now_ms, random_text};
 
 /// How soon a session that has changed is stored, and how often one whose positions move on.
 const STORE_SOON: Duration = Duration::from_secs(1);
@@ -249,7 +249,7 @@ impl Client {
 
     /// Charges the user's quota. Returns the end of the pause, if the client must make one.
     fn charge(&self, kind: QuotaKind, bytes: usize) -> Option<Instant> {
-        let pause = self.broker.node.charge(&self.device.as_ref()?.caller, kind, bytes);
+        let pause = self.broker.cluster.charge(&self.device.as_ref()?.caller, kind, bytes);
         (!pause.is_zero()).then(|| Instant::now() + pause)
     }
 

@@ -1,19 +1,17 @@
 //! Who a client is, and what it may do.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
+use ottla_io::now_ms;
 use ottla_mqtt::codec::{Fault, Reason};
 use ottla_mqtt::topic::CallerTopics;
-use ottla_security::{AclOperation, Principal};
+use ottla_service::{AclOperation, Caller, ResourceType};
 
 use super::broker::Broker;
-use crate::Caller;
 use crate::mqtt::SESSIONS_TOPIC;
-use crate::shared::now_ms;
 
 /// How long an answer about a right counts.
-const KNOWN_MS: i64 = 1000;
+const ACL_CACHE_MS: i64 = 1000;
 
 /// A client that is logged in.
 #[derive(Clone)]
@@ -35,15 +33,9 @@ struct Right {
 
 impl Device {
     /// `user` is the name that the client gave, which counts for `%u` even on a node without logins.
-    pub(super) fn new(
-        broker: &Broker,
-        principal: Principal,
-        user: &str,
-        client_id: &str,
-        address: IpAddr,
-    ) -> Self {
+    pub(super) fn new(broker: &Broker, caller: Caller, user: &str, client_id: &str) -> Self {
         Self {
-            caller: Caller { principal, address },
+            caller,
             client_id: client_id.into(),
             topics: broker.topics.for_caller(user, client_id),
             rights: Vec::new(),
@@ -52,8 +44,7 @@ impl Device {
 
     /// The user that owns the client's session. None without a login.
     pub(super) fn owner(&self) -> Option<String> {
-        let principal = &self.caller.principal;
-        (*principal != Principal::anonymous()).then(|| principal.to_string())
+        (!self.caller.is_anonymous()).then(|| self.caller.principal.to_string())
     }
 
     /// Checks that no other user has a connection or a session with this client id. A user that may delete all sessions may end this one.
@@ -61,7 +52,15 @@ impl Device {
         let Some(own) = self.owner() else { return Ok(()) };
         let is_free =
             broker.sessions.table.lock().owner(&self.client_id, now_ms()).is_none_or(|owner| owner == own);
-        if is_free || clean_start && broker.node.allows(&self.caller, AclOperation::Delete, SESSIONS_TOPIC) {
+        if is_free
+            || clean_start
+                && broker.cluster.allows(
+                    &self.caller,
+                    AclOperation::Delete,
+                    ResourceType::Topic,
+                    SESSIONS_TOPIC,
+                )
+        {
             return Ok(());
         }
         let message = "CONNECT: another user has a session with this client id; choose another id, or end that session by connecting \
@@ -79,8 +78,8 @@ impl Device {
         {
             return right.is_granted;
         }
-        let is_granted = broker.node.allows(&self.caller, operation, topic);
-        let until_ms = now + KNOWN_MS;
+        let is_granted = broker.cluster.require(&self.caller, operation, ResourceType::Topic, topic).is_ok();
+        let until_ms = now + ACL_CACHE_MS;
         match known {
             Some(right) => (right.is_granted, right.until_ms) = (is_granted, until_ms),
             None => self.rights.push(Right { operation, topic: topic.into(), is_granted, until_ms }),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{ConsumerError, ConsumerRecord};
+use ottla_io::now_ms;
 use ottla_mqtt::Message;
 use ottla_mqtt::codec::Qos;
 use ottla_mqtt::topic::Filter;
@@ -17,7 +18,6 @@ use super::broker::Broker;
 use super::inbox::{Inbox, LogMessage};
 use crate::mqtt::read_record;
 use crate::shared::fanout::{Audience, Positions};
-use crate::shared::now_ms;
 
 /// The longest wait for records.
 const POLL: Duration = Duration::from_secs(5);

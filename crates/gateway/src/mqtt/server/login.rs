@@ -7,13 +7,12 @@ use std::sync::Arc;
 use ottla_mqtt::Message;
 use ottla_mqtt::codec::{Connect, Fault, Reason, Version};
 use ottla_mqtt::connection::{SentMessage, Session, SessionParts, Source};
-use ottla_security::{AclOperation, Principal};
+use ottla_service::{AclOperation, LoginError};
 
 use super::catch_up::Behind;
 use super::client::Client;
 use super::device::Device;
 use crate::mqtt::{Claim, ClaimedWill, RETAINED_TOPIC, StoredSession};
-use crate::shared::passwords::Checked;
 
 fn fault(reason: Reason, message: &str) -> Fault {
     Fault { reason, message: format!("CONNECT: {message}") }
@@ -34,26 +33,21 @@ impl Client {
             ));
         }
         let user = connect.user_name.as_deref().unwrap_or_default();
-        let principal = match &self.broker.passwords {
-            None => Principal::anonymous(),
-            Some(passwords) => {
-                let password =
-                    connect.password.as_ref().and_then(|password| str::from_utf8(&password.0).ok());
-                let checked = match password {
-                    Some(password) if !user.is_empty() => passwords.check(user, password).await,
-                    _ => Checked::Wrong,
-                };
-                match checked {
-                    Checked::Right => Principal::user(user),
-                    Checked::Wrong => {
-                        let message = "user or password is wrong; log in with a user of Kafka";
-                        return Err(fault(Reason::BadUserNameOrPassword, message));
-                    }
-                    Checked::Busy => return Err(fault(Reason::ServerBusy, "too many clients log in")),
-                }
+        let password = connect.password.as_ref().and_then(|password| str::from_utf8(&password.0).ok());
+        let logins = &self.broker.logins;
+        let caller = match password {
+            Some(password) if logins.rules().takes_passwords => {
+                logins.of_password(user, password, self.address).await
             }
+            _ => logins.of_connection(None, self.address),
         };
-        let mut device = Device::new(&self.broker, principal, user, &connect.client_id, self.address);
+        let caller = caller.map_err(|error| match error {
+            LoginError::Busy => fault(Reason::ServerBusy, "too many clients log in"),
+            _ => {
+                fault(Reason::BadUserNameOrPassword, "user or password is wrong; log in with a user of Kafka")
+            }
+        })?;
+        let mut device = Device::new(&self.broker, caller, user, &connect.client_id);
         let will = match &connect.will {
             None => None,
             Some(will) => {

@@ -26,12 +26,11 @@ use std::sync::Arc;
 
 use ottla_http::server::{ConnectionOptions, Listener, Service, Threads};
 use ottla_mqtt::topic::TopicMap;
+use ottla_service::ServiceContext;
 use tokio::sync::watch;
-use tokio_rustls::rustls;
 
 use self::broker::Broker;
 use self::client::Client;
-use crate::HostNode;
 use crate::shared::CLOSE_TIMEOUT;
 use crate::shared::clients::Clients;
 
@@ -40,24 +39,16 @@ const REFUSABLE_CONNECTIONS: usize = 1000;
 
 /// An MQTT listener.
 pub struct MqttConfig {
-    /// The cluster's nodes, as `HOST:PORT` separated by commas.
-    pub bootstrap_servers: String,
-    /// The node that this server runs in.
-    pub node: Arc<dyn HostNode>,
-    /// The node's id.
-    pub node_id: i32,
+    /// The cluster, and what the port takes.
+    pub context: ServiceContext,
     /// Which Kafka topic has which MQTT topics.
     pub topics: TopicMap,
-    /// Whether clients must log in.
-    pub needs_login: bool,
     /// The web pages that may connect by WebSocket, by their origins and separated by commas.
     pub allowed_origins: String,
     /// Connections at the same time. Further clients are refused.
     pub connections_max: usize,
     /// Bytes that a client that was away reads of each Kafka topic at most.
     pub offline_bytes_max: usize,
-    /// Encrypts every connection.
-    pub tls: Option<Arc<rustls::ServerConfig>>,
 }
 
 impl Service for MqttConfig {
@@ -66,7 +57,7 @@ impl Service for MqttConfig {
     fn connections(&self) -> ConnectionOptions {
         ConnectionOptions {
             count_max: Some(self.connections_max + REFUSABLE_CONNECTIONS),
-            tls: self.tls.clone(),
+            tls: self.context.tls.clone(),
             // MQTT has its own time limits.
             exchange_max: None,
             keepalive: true,
@@ -74,13 +65,7 @@ impl Service for MqttConfig {
     }
 
     async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
-        let clients = match Clients::new(&*self.node, &self.bootstrap_servers, "mqtt") {
-            Ok(clients) => clients,
-            Err(problem) => {
-                tracing::error!(problem, "MQTT is off: the node cannot log in to its own cluster");
-                return;
-            }
-        };
+        let clients = Clients::new(&self.context.cluster, "mqtt");
         let broker = Broker::start(self, listener.address().ip(), clients, stopped.clone());
         let serve = |socket, address| Client::serve(Arc::clone(&broker), socket, address);
         if let Err(error) = listener.serve_each(serve, stopped.clone()).await {

@@ -4,6 +4,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
+use ottla_io::now_ms;
 use ottla_mqtt::codec::Reason;
 use ottla_mqtt::{Message, MessageRecord};
 use ottla_record::Header;
@@ -13,7 +14,6 @@ use super::broker::Broker;
 use super::exactly_once::OnceRecord;
 use super::retention::retain;
 use crate::mqtt::SessionKey;
-use crate::shared::now_ms;
 
 /// The reason for a failure that passes. It closes the connection, so that the client repeats its message.
 pub(super) const TRY_AGAIN: Reason = Reason::ServerBusy;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
+use ottla_io::now_ms;
 use ottla_mqtt::codec::Reason;
 use ottla_mqtt::topic::Filter;
 use ottla_mqtt::{Message, MessageRecord};
@@ -15,7 +16,6 @@ use super::inbox::LogMessage;
 use super::publishing::{TRY_AGAIN, headers};
 use super::table_topic::TableTopic;
 use crate::mqtt::{RETAINED_TOPIC, RETAINED_TOPIC_HEADER, Retained, RetainedMessages, read_record};
-use crate::shared::now_ms;
 
 pub(super) struct Retention {
     messages: RwLock<RetainedMessages>,

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ottla_client::consumer::ConsumerRecord;
+use ottla_io::now_ms;
+use ottla_service::random_text;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
@@ -15,7 +17,6 @@ use tokio::time::{interval, sleep, timeout};
 use super::broker::Broker;
 use super::table_topic::TableTopic;
 use crate::mqtt::{Claim, ClaimState, OpenClaim, SESSIONS_TOPIC, SessionKey, SessionTable, StoredSession};
-use crate::shared::{now_ms, random_text};
 
 /// How long a new connection waits until the former one has written its session and its will.
 const FORMER_TIMEOUT: Duration = Duration::from_secs(3);

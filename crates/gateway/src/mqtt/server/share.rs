@@ -8,10 +8,11 @@ use std::time::Duration;
 use ottla_client::consumer::{ConsumerError, ConsumerRecords};
 use ottla_client::share_consumer::{AcknowledgeType, ShareConsumer};
 use ottla_client::{ClientError, TopicPartition};
+use ottla_io::now_ms;
 use ottla_mqtt::codec::{Fault, Reason};
 use ottla_mqtt::connection::{Position, Source};
 use ottla_mqtt::topic::Filter;
-use ottla_security::AclOperation;
+use ottla_service::{AclOperation, ResourceType};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -21,7 +22,6 @@ use super::offers::Offer;
 use super::share_group::ShareGroup;
 use super::subscribing::no_readable_topic;
 use crate::mqtt::StoredSession;
-use crate::shared::now_ms;
 
 /// Records that a client gets at a time. The others of the share get theirs meanwhile.
 const RECORDS_MAX: usize = 20;
@@ -109,7 +109,10 @@ struct Member {
 
 impl Member {
     fn may_read_group(&self) -> bool {
-        self.broker.node.allows_group(&self.device.caller, AclOperation::Read, &self.group.name)
+        self.broker
+            .cluster
+            .require(&self.device.caller, AclOperation::Read, ResourceType::Group, &self.group.name)
+            .is_ok()
     }
 
     /// The group's topics that the client may read at the moment.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_mqtt::codec::{Fault, Qos, Reason};
 use ottla_mqtt::connection::{NewSubscription, Source};
 use ottla_mqtt::topic::Filter;
-use ottla_security::AclOperation;
+use ottla_service::AclOperation;
 
 use super::client::Client;
 use super::share::Share;

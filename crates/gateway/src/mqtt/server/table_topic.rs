@@ -87,7 +87,7 @@ impl TableTopic {
         let partition = TopicPartition::new(self.name, 0);
         let ends = clients.offsets(std::slice::from_ref(&partition), OffsetSpec::Latest).await?;
         let end = ends.get(&partition).copied().unwrap_or_default();
-        let mut consumer = clients.consumer().map_err(ConsumerError::Client)?;
+        let mut consumer = clients.reader(&[("max.poll.records", "5000")])?;
         consumer.assign([partition.clone()]).await?;
         let next = *self.next.borrow();
         consumer.seek(&partition, Offset(next))?;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::DescribeClusterOptions;
+use ottla_io::now_ms;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::broker::Broker;
 use super::publishing::TRY_AGAIN;
 use super::sessions::ClaimId;
 use crate::mqtt::{Claim, ClaimState, ClaimedWill, StoredSession};
-use crate::shared::now_ms;
 
 /// The pause between attempts to publish a will.
 const PAUSE: Duration = Duration::from_secs(1);

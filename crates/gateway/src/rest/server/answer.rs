@@ -1,16 +1,15 @@
 //! Takes a request through all steps: page, login, call, answer.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_http::HttpResponse;
-use ottla_http::server::{ClientAddress, WebPage};
+use ottla_http::server::WebPage;
 use serde_json::Value;
 
 use super::instances::Name;
@@ -36,16 +35,12 @@ pub(super) struct Incoming<'a> {
     pub(super) head: &'a Parts,
 }
 
-pub(super) async fn answer(
-    State(proxy): State<Arc<Proxy>>,
-    ConnectInfo(ClientAddress(client)): ConnectInfo<ClientAddress>,
-    request: Request,
-) -> Response {
+pub(super) async fn answer(State(proxy): State<Arc<Proxy>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let mut response = if head.method == Method::OPTIONS {
         StatusCode::NO_CONTENT.into_response()
     } else {
-        let answered = respond(&proxy, client.ip().to_canonical(), &head, body).await;
+        let answered = respond(&proxy, &head, body).await;
         answered.unwrap_or_else(|error| refused(&error))
     };
     if let Some(page) = head.extensions.get::<WebPage>() {
@@ -103,19 +98,14 @@ pub(super) fn done() -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
-async fn respond(
-    proxy: &Arc<Proxy>,
-    address: IpAddr,
-    head: &Parts,
-    body: Body,
-) -> Result<Response, RestError> {
+async fn respond(proxy: &Arc<Proxy>, head: &Parts, body: Body) -> Result<Response, RestError> {
     let incoming = Incoming { proxy, head };
     let call = route(head.method.as_str(), head.uri.path());
     let caller = match &call {
         // The ticket is the login.
         Ok(Call::RedeemTicket { ticket, topic }) => return tickets::redeem(proxy, ticket, topic),
-        Ok(Call::Stream(topic)) => tickets::caller(&incoming, address, topic).await?,
-        _ => proxy.caller(address, &head.headers).await?,
+        Ok(Call::Stream(topic)) => tickets::caller(&incoming, topic).await?,
+        _ => proxy.caller(head).await?,
     };
     let call = call?;
     if let Call::Stream(topic) = call {
@@ -143,7 +133,7 @@ async fn respond(
         }
         Call::Instance { group, name, call } => {
             let name = Name { group, instance: name };
-            let instance = match proxy.instances.find(&proxy.node, &caller, &name) {
+            let instance = match proxy.instances.find(proxy, &caller, &name) {
                 Err(error) if error.code() == RestError::INSTANCE && !incoming.is_forwarded() => {
                     let body = incoming.body(body).await?;
                     return peers::forward(&incoming, &name, &body.bytes, &accepted).await;

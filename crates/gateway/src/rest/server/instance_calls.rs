@@ -14,7 +14,7 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::{ConsumerError, OffsetAndMetadata, Offsets};
 use ottla_record::{Offset, Timestamp};
-use ottla_security::{AclOperation, QuotaKind};
+use ottla_service::{AclOperation, Caller, QuotaKind, random_text};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -23,12 +23,10 @@ use super::answer::{Incoming, done, json as answer_json};
 use super::instances::{Instance, Name};
 use super::proxy::Proxy;
 use super::reader::{Batch, Limits, Pattern, Reader};
-use crate::Caller;
 use crate::rest::{
     Accepted, InstanceCall, InstanceSettings, RestError, Seek, Subscription, forwarded_headers, read_offsets,
     read_partitions, read_seek, read_subscription,
 };
-use crate::shared::random_text;
 use crate::webhook::form_fields;
 
 /// The most bytes of records in an answer, as in Confluent's proxy.
@@ -54,20 +52,19 @@ pub(super) async fn create(
     body: &Value,
 ) -> Result<Value, RestError> {
     let proxy = incoming.proxy;
-    if !proxy.node.allows_group(&caller, AclOperation::Read, &group) {
-        return Err(RestError::forbidden("read", &format!("group {group}")));
-    }
+    proxy.check_group(&caller, &group)?;
     let settings = InstanceSettings::read(body)?;
     let instance = settings.name.clone().unwrap_or_else(|| format!("rest-consumer-{}", random_text::<16>()));
-    let consumer = proxy.clients.consumer_with(&[
-        ("group.id", &group),
-        ("client.id", &instance),
-        ("auto.offset.reset", &settings.offset_reset),
-        // The proxy commits once the caller has come back for more.
-        ("enable.auto.commit", "false"),
-        ("isolation.level", "read_committed"),
-        ("session.timeout.ms", "10000"),
-    ]);
+    let consumer = proxy.clients.consumer(
+        &instance,
+        &[
+            ("group.id", &group),
+            ("auto.offset.reset", &settings.offset_reset),
+            // The proxy commits once the caller has come back for more.
+            ("enable.auto.commit", "false"),
+            ("session.timeout.ms", "10000"),
+        ],
+    );
     let reader = Reader::new(consumer.map_err(|error| RestError::from(&error))?);
     let name = Name { group, instance };
     if settings.name.is_some() {
@@ -78,20 +75,19 @@ pub(super) async fn create(
     }
     let answer = json!({
         "instance_id": name.instance,
-        "base_uri": format!("{}{}", called_url(&incoming.head.headers, proxy.is_encrypted), name.path()),
+        "base_uri": format!("{}{}", called_url(&incoming.head.headers, proxy.context.scheme()), name.path()),
     });
     proxy.instances.insert(Instance::new(name, caller, settings, reader))?;
     Ok(answer)
 }
 
 /// The URL by which the caller reaches the proxy. A server in front of it may name host and protocol that its clients see.
-fn called_url(headers: &HeaderMap, is_encrypted: bool) -> String {
+fn called_url(headers: &HeaderMap, own_protocol: &str) -> String {
     let text = |name: &str| {
         let value = headers.get(name)?.to_str().ok()?;
         value.split(',').next().map(str::trim).filter(|value| !value.is_empty())
     };
     let host = text("x-forwarded-host").or_else(|| text("host")).unwrap_or_default();
-    let own_protocol = if is_encrypted { "https" } else { "http" };
     let protocol = text("x-forwarded-proto").filter(|protocol| ["http", "https"].contains(protocol));
     format!("{}://{host}", protocol.unwrap_or(own_protocol))
 }
@@ -232,7 +228,7 @@ async fn subscribe(
 async fn matching_topics(proxy: &Proxy, caller: &Caller, regex: &Regex) -> Result<Vec<String>, RestError> {
     let topics = proxy.clients.admin.list_topics().await.map_err(|error| RestError::from(&error))?;
     let is_wanted = |topic: &str| {
-        regex.is_match(topic).unwrap_or(false) && proxy.node.allows(caller, AclOperation::Read, topic)
+        regex.is_match(topic).unwrap_or(false) && proxy.allows(caller, AclOperation::Read, topic)
     };
     let topics = topics.into_iter().filter(|topic| !topic.is_internal && is_wanted(&topic.name));
     Ok(topics.map(|topic| topic.name.as_str().to_owned()).collect())
@@ -417,7 +413,7 @@ mod tests {
             let header = |(name, value): &(&'static str, &'static str)| {
                 (HeaderName::from_static(name), HeaderValue::from_static(value))
             };
-            called_url(&headers.iter().map(header).collect(), false)
+            called_url(&headers.iter().map(header).collect(), "http")
         };
         let host = ("host", "10.0.0.7:8082");
         assert_eq!(url(&[host]), "http://10.0.0.7:8082");

@@ -8,13 +8,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ottla_security::AclOperation;
+use ottla_service::Caller;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use super::proxy::Proxy;
 use super::reader::Reader;
 use crate::rest::{InstanceSettings, RestError};
-use crate::{Caller, HostNode};
 
 /// Instances at the same time.
 const COUNT_MAX: usize = 1000;
@@ -107,16 +107,14 @@ impl Instances {
     /// There is none, or the caller may no longer read with this group.
     pub(super) fn find(
         &self,
-        node: &Arc<dyn HostNode>,
+        proxy: &Proxy,
         caller: &Caller,
         name: &Name,
     ) -> Result<Arc<Instance>, RestError> {
         let is_own = |found: &&Arc<Instance>| found.owner.principal == caller.principal;
         let found = self.0.lock().get(name).filter(is_own).cloned();
         let caller = found.as_ref().map_or(caller, |found| &found.owner);
-        if !node.allows_group(caller, AclOperation::Read, &name.group) {
-            return Err(RestError::forbidden("read", &format!("group {}", name.group)));
-        }
+        proxy.check_group(caller, &name.group)?;
         let found = found.ok_or_else(Instance::missing)?;
         found.touch();
         Ok(found)

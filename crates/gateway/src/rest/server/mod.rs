@@ -5,7 +5,6 @@ mod codec;
 mod feed;
 mod instance_calls;
 mod instances;
-mod login;
 mod peers;
 mod produce;
 mod proxy;
@@ -19,13 +18,11 @@ use std::time::Duration;
 
 use axum::Router;
 use ottla_http::server::{AllowedOrigins, ConnectionOptions, Guard, Listener, Service, Threads};
+use ottla_service::ServiceContext;
 use tokio::sync::watch;
-use tokio_rustls::rustls;
 
-use crate::HostNode;
 use crate::shared::clients::Clients;
 use crate::shared::{CLOSE_TIMEOUT, NICENESS};
-pub use peers::PeerTls;
 use proxy::Proxy;
 
 /// Connections at the same time, streams included; others wait.
@@ -36,22 +33,10 @@ const EXCHANGE_MAX: Duration = Duration::from_secs(90);
 
 /// A REST proxy.
 pub struct RestConfig {
-    /// The cluster's nodes, as `HOST:PORT` separated by commas.
-    pub bootstrap_servers: String,
-    /// The node that this server runs in.
-    pub node: Arc<dyn HostNode>,
-    /// The node's id.
-    pub node_id: i32,
-    /// For connections to the proxies of other nodes, which have `https://` addresses, too.
-    pub peer_tls: PeerTls,
-    /// The URL of the schema registry, for Avro, Protobuf and JSON Schema.
-    pub schema_registry: Option<String>,
-    /// Whether callers must log in.
-    pub needs_login: bool,
+    /// The cluster, and what the port takes.
+    pub context: ServiceContext,
     /// Origins of web pages that may call the proxy, separated by commas.
     pub allowed_origins: String,
-    /// Encrypts every connection.
-    pub tls: Option<Arc<rustls::ServerConfig>>,
 }
 
 impl Service for RestConfig {
@@ -61,7 +46,7 @@ impl Service for RestConfig {
     fn connections(&self) -> ConnectionOptions {
         ConnectionOptions {
             count_max: Some(CONNECTIONS_MAX),
-            tls: self.tls.clone(),
+            tls: self.context.tls.clone(),
             exchange_max: Some(EXCHANGE_MAX),
             keepalive: true,
         }
@@ -70,18 +55,12 @@ impl Service for RestConfig {
     fn guard(&self) -> Option<Guard> {
         let origins = AllowedOrigins { key: "ottla.rest.allow.origins", list: self.allowed_origins.clone() };
         // Reading the records of a consumer instance moves its position.
-        Some(Guard { has_login: self.needs_login, refuses_links: true, origins: Some(origins) })
+        Some(Guard { refuses_links: true, origins: Some(origins), ..self.context.guard() })
     }
 
     async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
-        let clients = match Clients::new(&*self.node, &self.bootstrap_servers, "rest-proxy") {
-            Ok(clients) => clients,
-            Err(problem) => {
-                tracing::error!(problem, "no REST proxy: the node cannot log in to its own cluster");
-                return;
-            }
-        };
-        let proxy = Arc::new(Proxy::new(self, clients));
+        let clients = Clients::new(&self.context.cluster, "rest-proxy");
+        let proxy = Arc::new(Proxy::new(self.context, clients));
         let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&proxy));
         if let Err(error) = listener.answer(routes, stopped.clone()).await {
             tracing::error!(%error, "the REST proxy has stopped");

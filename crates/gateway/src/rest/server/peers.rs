@@ -25,7 +25,7 @@ use crate::rest::{Accepted, FORWARDED, RestError, forwarded_headers, peer_url};
 const LISTENER: &str = "ottla.rest.listener";
 
 /// How long the addresses of the proxies count.
-const KNOWN_TIME: Duration = Duration::from_secs(2);
+const CACHE_TIME: Duration = Duration::from_secs(2);
 
 /// The time limit for a node to say where its proxy is. One that has just died must not delay requests for others.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,15 +42,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(95);
 /// Instances of other nodes to remember; when they are more, all are searched for again.
 const PLACES_MAX: usize = 10_000;
 
-/// Reads the certificates for connections to other proxies.
-pub type PeerTls = Box<dyn Fn() -> Result<Arc<ClientConfig>, String> + Send + Sync>;
-
 /// The other nodes, by their ids.
 type Clients = BTreeMap<i32, Arc<HttpClient>>;
 
 pub(super) struct Peers {
     pub(super) node_id: i32,
-    tls: PeerTls,
+    tls: Option<Arc<ClientConfig>>,
     known: Mutex<Clients>,
     /// When the others were last looked up. Held during a look-up.
     looked_up: tokio::sync::Mutex<Option<Instant>>,
@@ -59,7 +56,7 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    pub(super) fn new(node_id: i32, tls: PeerTls) -> Self {
+    pub(super) fn new(node_id: i32, tls: Option<Arc<ClientConfig>>) -> Self {
         Self {
             node_id,
             tls,
@@ -72,7 +69,7 @@ impl Peers {
     /// The proxies of all other nodes.
     async fn all(&self, admin: &Admin) -> Clients {
         let mut looked_up = self.looked_up.lock().await;
-        if looked_up.is_none_or(|at| at.elapsed() >= KNOWN_TIME) {
+        if looked_up.is_none_or(|at| at.elapsed() >= CACHE_TIME) {
             match self.look_up(admin).await {
                 Ok(found) => *self.known.lock() = found,
                 Err(error) => tracing::debug!(%error, "the other nodes' REST proxies cannot be looked up"),
@@ -106,19 +103,17 @@ impl Peers {
     }
 
     fn client(&self, url: &str) -> Option<Arc<HttpClient>> {
-        let create = || {
-            let options = HttpOptions {
-                headers: vec![(FORWARDED.to_owned(), self.node_id.to_string())],
-                tls: if url.starts_with("https:") { Some((self.tls)()?) } else { None },
-                connect_limit: CONNECT_TIMEOUT,
-                answer_limit: ANSWER_TIMEOUT,
-                ..HttpOptions::default()
-            };
-            HttpClient::new(url, options).map_err(|error| error.to_string())
+        let options = HttpOptions {
+            headers: vec![(FORWARDED.to_owned(), self.node_id.to_string())],
+            tls: self.tls.clone().filter(|_| url.starts_with("https:")),
+            connect_limit: CONNECT_TIMEOUT,
+            answer_limit: ANSWER_TIMEOUT,
+            ..HttpOptions::default()
         };
-        let warn =
-            |problem: &String| tracing::warn!(problem, url, "no requests can be forwarded to this node");
-        create().inspect_err(warn).ok().map(Arc::new)
+        HttpClient::new(url, options)
+            .inspect_err(|error| tracing::warn!(%error, url, "no requests can be forwarded to this node"))
+            .ok()
+            .map(Arc::new)
     }
 
     /// Searches all other nodes for an instance of the caller, whose headers these are.

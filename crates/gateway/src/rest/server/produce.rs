@@ -3,13 +3,12 @@
 use axum::http::StatusCode;
 use futures_util::future::join_all;
 use ottla_client::producer::{Delivery, ProduceError, ProducerRecord, RecordMetadata};
-use ottla_security::{AclOperation, QuotaKind};
+use ottla_service::{AclOperation, Caller, QuotaKind};
 use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
 use super::codec::{Part, Writer, bytes_of};
 use super::proxy::Proxy;
-use crate::Caller;
 use crate::rest::{Format, RestError, SchemaChoice, read_produced};
 
 /// Where a request writes, and the format of its records.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_security::{AclOperation, QuotaKind};
+use axum::http::request::Parts;
+use ottla_service::{AclOperation, Caller, LoginError, QuotaKind, ResourceType, ServiceContext};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use super::RestConfig;
 use super::codec::Codec;
 use super::feed::Feeds;
 use super::instances::Instances;
@@ -17,8 +17,7 @@ use super::topics::KnownTopics;
 use crate::rest::{RestError, Tickets};
 use crate::shared::bodies::Budget;
 use crate::shared::clients::Clients;
-use crate::shared::passwords::Passwords;
-use crate::{Caller, HostNode};
+use crate::shared::node_id;
 
 /// Streams at the same time.
 const STREAMS_MAX: usize = 1000;
@@ -27,12 +26,9 @@ const STREAMS_MAX: usize = 1000;
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Proxy {
-    pub(super) node: Arc<dyn HostNode>,
+    pub(super) context: ServiceContext,
     pub(super) clients: Clients,
     pub(super) codec: Codec,
-    /// None if callers need no login.
-    pub(super) passwords: Option<Passwords>,
-    pub(super) is_encrypted: bool,
     pub(super) bodies: Budget,
     pub(super) topics: KnownTopics,
     pub(super) instances: Arc<Instances>,
@@ -44,39 +40,51 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    pub(super) fn new(config: RestConfig, clients: Clients) -> Self {
+    pub(super) fn new(context: ServiceContext, clients: Clients) -> Self {
         Self {
-            passwords: config.needs_login.then(|| Passwords::new(Arc::clone(&config.node))),
-            codec: Codec::new(config.schema_registry.as_deref()),
-            node: config.node,
+            codec: Codec::new(context.registry.as_ref().map(|registry| registry.url.as_str())),
             clients,
-            is_encrypted: config.tls.is_some(),
             bodies: Budget::default(),
             topics: KnownTopics::default(),
             instances: Arc::default(),
-            peers: Peers::new(config.node_id, config.peer_tls),
+            peers: Peers::new(node_id(&context.cluster), context.peer_tls.clone()),
             tickets: Mutex::default(),
             held_bytes: HeldBytes::default(),
             feeds: Arc::default(),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            context,
         }
     }
 
-    /// Whether the caller may do this to a topic.
-    ///
-    /// # Errors
-    ///
-    /// It may not.
+    /// The caller of a request.
+    pub(super) async fn caller(&self, head: &Parts) -> Result<Caller, RestError> {
+        let logins = &self.context.logins;
+        logins.of_request(&head.headers, &head.extensions).await.map_err(|error| match error {
+            LoginError::Missing(_) if logins.rules().takes_passwords && !logins.rules().takes_tokens => {
+                RestError::new(RestError::LOGIN, "Log in with a user of Kafka by HTTP's Basic scheme")
+            }
+            error => RestError::from(&error),
+        })
+    }
+
+    /// Whether the caller may do this to a topic. For lists that leave out the others.
+    pub(super) fn allows(&self, caller: &Caller, operation: AclOperation, topic: &str) -> bool {
+        self.context.cluster.allows(caller, operation, ResourceType::Topic, topic)
+    }
+
+    /// Checks that the caller may do this to a topic.
     pub(super) fn check(
         &self,
         caller: &Caller,
         operation: AclOperation,
         topic: &str,
     ) -> Result<(), RestError> {
-        if self.node.allows(caller, operation, topic) {
-            return Ok(());
-        }
-        Err(RestError::forbidden(&operation.to_string().to_lowercase(), &format!("topic {topic}")))
+        Ok(self.context.cluster.require(caller, operation, ResourceType::Topic, topic)?)
+    }
+
+    /// Checks that the caller may be a member of a group.
+    pub(super) fn check_group(&self, caller: &Caller, group: &str) -> Result<(), RestError> {
+        Ok(self.context.cluster.require(caller, AclOperation::Read, ResourceType::Group, group)?)
     }
 
     /// Charges the caller's quota, and lets it wait if it is over.
@@ -89,6 +97,6 @@ impl Proxy {
 
     /// Charges the caller's quota. Returns how long it must pause.
     pub(super) fn pause(&self, caller: &Caller, kind: QuotaKind, bytes: usize) -> Duration {
-        self.node.charge(caller, kind, bytes).min(PAUSE_MAX)
+        self.context.cluster.charge(caller, kind, bytes).min(PAUSE_MAX)
     }
 }

@@ -9,7 +9,7 @@ use axum::http::{HeaderName, header};
 use axum::response::{IntoResponse, Response};
 use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError};
-use ottla_security::{AclOperation, QuotaKind};
+use ottla_service::{AclOperation, Caller, QuotaKind};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{OwnedSemaphorePermit, broadcast, watch};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -17,7 +17,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::answer::Incoming;
 use super::feed::Chunk;
 use super::proxy::Proxy;
-use crate::Caller;
 use crate::rest::{RestError, Start, StreamSettings, event_text, position_text};
 use crate::shared::fanout::Positions;
 

@@ -1,18 +1,16 @@
 //! Issues tickets for streams, and accepts them instead of logins.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::response::{IntoResponse as _, Response};
-use ottla_security::AclOperation;
+use ottla_io::now_ms;
+use ottla_service::{AclOperation, Caller, random_text};
 use serde_json::{Value, json};
 
 use super::answer::Incoming;
 use super::instances::escape;
 use super::proxy::Proxy;
-use crate::Caller;
 use crate::rest::{RestError, TICKET_SECONDS, issuer, read_ticket_topics, ticket, ticket_text};
-use crate::shared::{now_ms, random_text};
 
 /// Issues a ticket for topics that the caller may read.
 pub(super) fn issue(proxy: &Proxy, caller: Caller, body: &Value) -> Result<Value, RestError> {
@@ -25,15 +23,11 @@ pub(super) fn issue(proxy: &Proxy, caller: Caller, body: &Value) -> Result<Value
     Ok(json!({"ticket": text, "expires_in": TICKET_SECONDS}))
 }
 
-/// Who opens a stream: the user of the ticket, or else the one who logs in.
-pub(super) async fn caller(
-    incoming: &Incoming<'_>,
-    address: IpAddr,
-    topic: &str,
-) -> Result<Caller, RestError> {
+/// The caller of a stream: the user of the ticket, or else the caller that logs in.
+pub(super) async fn caller(incoming: &Incoming<'_>, topic: &str) -> Result<Caller, RestError> {
     let (proxy, head) = (incoming.proxy, incoming.head);
     let Some(ticket) = ticket(head.uri.query().unwrap_or_default()) else {
-        return proxy.caller(address, &head.headers).await;
+        return proxy.caller(head).await;
     };
     let redeemed = match issuer(&ticket) {
         Some(node_id) if node_id != proxy.peers.node_id => redeem_there(proxy, node_id, &ticket, topic).await,
@@ -45,7 +39,7 @@ pub(super) async fn caller(
 fn wrong_ticket() -> RestError {
     let problem =
         "The ticket is used, older than a minute, or for other topics; POST /stream/tickets gives a new one";
-    RestError::new(40_101, problem)
+    RestError::new(RestError::LOGIN, problem)
 }
 
 /// Uses a ticket of another node.
@@ -54,7 +48,7 @@ async fn redeem_there(proxy: &Arc<Proxy>, node_id: i32, ticket: &str, topic: &st
     let answer = proxy.peers.send(&proxy.clients.admin, node_id, ("DELETE", &path)).await?;
     let body: Value = serde_json::from_slice(&answer.body).ok().filter(|_| answer.status == 200)?;
     let text = |name: &str| body[name].as_str();
-    Some(Caller { principal: text("principal")?.parse().ok()?, address: text("address")?.parse().ok()? })
+    Some(Caller::new(text("principal")?.parse().ok()?, text("address")?.parse().ok()?))
 }
 
 /// Answers another node that uses a ticket of this one.

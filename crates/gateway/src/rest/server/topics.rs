@@ -8,18 +8,17 @@ use ottla_client::admin::{
     DescribeTopicsOptions, DescribedPartition, OffsetSpec, TopicDescription, TopicSelector,
 };
 use ottla_client::{ClientError, TopicPartition};
-use ottla_security::AclOperation;
+use ottla_service::{AclOperation, Caller};
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 use super::proxy::Proxy;
-use crate::Caller;
 use crate::rest::RestError;
 
 /// How long the number of a topic's partitions counts. A request for a topic that is deleted meanwhile fails later.
-const KNOWN_TIME: Duration = Duration::from_secs(10);
+const CACHE_TIME: Duration = Duration::from_secs(10);
 
 /// Numbers of partitions, so that producing need not look up the topic each time. Only topics that exist are here.
 #[derive(Default)]
@@ -29,7 +28,7 @@ impl Proxy {
     /// The number of a topic's partitions.
     pub(super) async fn partition_count(&self, topic: &str) -> Result<usize, RestError> {
         if let Some((count, at)) = self.topics.0.lock().get(topic)
-            && at.elapsed() < KNOWN_TIME
+            && at.elapsed() < CACHE_TIME
         {
             return Ok(*count);
         }
@@ -64,7 +63,7 @@ pub(super) async fn list(proxy: &Proxy, caller: &Caller) -> Result<Value, RestEr
     let topics = proxy.clients.admin.list_topics().await.map_err(|error| RestError::from(&error))?;
     let mut visible = Vec::new();
     for topic in topics.iter().filter(|topic| !topic.is_internal) {
-        if proxy.node.allows(caller, AclOperation::Describe, &topic.name) {
+        if proxy.allows(caller, AclOperation::Describe, &topic.name) {
             visible.push(topic.name.as_str());
         }
     }
@@ -81,7 +80,7 @@ pub(super) async fn topic(proxy: &Proxy, caller: &Caller, topic: &str) -> Result
 /// The topic's configuration; empty if the caller may not see it.
 async fn configs(proxy: &Proxy, caller: &Caller, topic: &str) -> Result<Value, RestError> {
     let mut configs = Map::new();
-    if proxy.node.allows(caller, AclOperation::DescribeConfigs, topic) {
+    if proxy.allows(caller, AclOperation::DescribeConfigs, topic) {
         let resource = [ConfigResource::new(ConfigResourceType::Topic, topic)];
         let options = DescribeConfigsOptions::default();
         for entries in proxy.clients.admin.describe_configs(&resource, &options).await.into_values() {

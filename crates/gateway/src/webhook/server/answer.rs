@@ -13,14 +13,13 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use ottla_http::server::ClientAddress;
-use ottla_security::AclOperation;
+use ottla_io::now_ms;
+use ottla_service::{AclOperation, Caller, ResourceType};
 use tokio::time::Instant;
 
 use super::delivery::store;
 use super::endpoint::Endpoint;
 use super::webhooks::Webhooks;
-use crate::Caller;
-use crate::shared::now_ms;
 use crate::webhook::{
     Challenge, Event, Handshake, Refusal, Request, Settings, answer_slack, answer_subscription, answer_zoom,
 };
@@ -164,8 +163,8 @@ fn check_limits(
     if now_ms < memory.paused_until_ms.load(Ordering::Relaxed) {
         return Err(Refusal::OverQuota(settings.name.clone()));
     }
-    let caller = Caller { principal: endpoint.principal.clone(), address };
-    if !webhooks.node.allows(&caller, AclOperation::Write, &settings.topic) {
+    let caller = Caller::new(endpoint.principal.clone(), address);
+    if webhooks.cluster.require(&caller, AclOperation::Write, ResourceType::Topic, &settings.topic).is_err() {
         return Err(Refusal::NotAllowed { name: settings.name.clone(), topic: settings.topic.clone() });
     }
     Ok(())

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ottla_client::producer::{ProduceError, ProducerRecord, RecordMetadata};
+use ottla_io::now_ms;
 use ottla_record::Header;
-use ottla_security::QuotaKind;
+use ottla_service::{Caller, QuotaKind};
 use ottla_wire::ErrorCode;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -14,9 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::answer::milliseconds;
 use super::endpoint::Endpoint;
 use super::webhooks::Webhooks;
-use crate::Caller;
 use crate::shared::bodies::Taken;
-use crate::shared::now_ms;
 use crate::webhook::{Arrival, Event, EventId, Refusal, Stored};
 
 /// Stores an event unless it is a repeat. Returns once all in-sync replicas have it.
@@ -105,8 +104,8 @@ async fn deliver(
     };
     let sent = webhooks.clients.producer.send(&record).await.map_err(|error| refusal(&error))?;
     let stored = sent.done().await.map_err(|error| refusal(&error))?;
-    let caller = Caller { principal: endpoint.principal.clone(), address };
-    let pause = webhooks.node.charge(&caller, QuotaKind::Produce, body.len());
+    let caller = Caller::new(endpoint.principal.clone(), address);
+    let pause = webhooks.cluster.charge(&caller, QuotaKind::Produce, body.len());
     if !pause.is_zero() {
         let until_ms = now_ms().saturating_add(milliseconds(pause));
         endpoint.memory.paused_until_ms.store(until_ms, Ordering::Relaxed);

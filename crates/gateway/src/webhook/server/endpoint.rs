@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 
-use ottla_security::Principal;
+use ottla_service::Principal;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 

@@ -13,11 +13,10 @@ use std::time::Duration;
 
 use axum::Router;
 use ottla_http::server::{ConnectionOptions, Guard, Listener, Service, Threads};
+use ottla_service::ServiceContext;
 use tokio::sync::watch;
-use tokio_rustls::rustls;
 
 use self::webhooks::Webhooks;
-use crate::HostNode;
 use crate::shared::clients::Clients;
 use crate::shared::{CLOSE_TIMEOUT, NICENESS};
 use crate::webhook::Proxies;
@@ -30,14 +29,8 @@ const EXCHANGE_MAX: Duration = Duration::from_secs(30);
 
 /// A listener for webhooks.
 pub struct WebhookConfig {
-    /// The cluster's nodes, as `HOST:PORT` separated by commas.
-    pub bootstrap_servers: String,
-    /// The node that this server runs in.
-    pub node: Arc<dyn HostNode>,
-    /// The node's id.
-    pub node_id: i32,
-    /// Encrypts every connection.
-    pub tls: Option<Arc<rustls::ServerConfig>>,
+    /// The cluster, and what the port takes.
+    pub context: ServiceContext,
     /// Proxies in front of the listener.
     pub proxies: Proxies,
     /// Gets each file that has the secret of a webhook.
@@ -54,7 +47,7 @@ impl Service for WebhookConfig {
     fn connections(&self) -> ConnectionOptions {
         ConnectionOptions {
             count_max: Some(CONNECTIONS_MAX),
-            tls: self.tls.clone(),
+            tls: self.context.tls.clone(),
             exchange_max: Some(EXCHANGE_MAX),
             ..ConnectionOptions::default()
         }
@@ -67,15 +60,8 @@ impl Service for WebhookConfig {
     }
 
     async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
-        let clients = match Clients::new(&*self.node, &self.bootstrap_servers, "webhooks") {
-            Ok(clients) => clients,
-            Err(problem) => {
-                tracing::error!(problem, "webhooks are off: the node cannot log in to its own cluster");
-                return;
-            }
-        };
-        let protocol = if self.tls.is_some() { "https" } else { "http" };
-        let url = format!("{protocol}://{}", listener.address());
+        let clients = Clients::new(&self.context.cluster, "webhooks");
+        let url = format!("{}://{}", self.context.scheme(), listener.address());
         let is_local = listener.address().ip().is_loopback();
         let webhooks = Arc::new(Webhooks::new(self, clients, is_local));
         tokio::spawn(settings_reader::follow(Arc::clone(&webhooks), url));

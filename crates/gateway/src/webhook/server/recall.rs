@@ -7,12 +7,12 @@ use std::time::Duration;
 use ottla_client::TopicPartition;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecord};
+use ottla_io::now_ms;
 use ottla_record::Offset;
 use ottla_wire::ErrorCode;
 
 use super::endpoint::Endpoint;
 use super::webhooks::Webhooks;
-use crate::shared::now_ms;
 use crate::webhook::{EventId, ID_HEADER, NAME_HEADER};
 
 /// How many records of a partition each step reads. Requests wait for the first step only: it has all events that were under way
@@ -43,7 +43,7 @@ fn is_missing(error: &ConsumerError) -> bool {
 
 async fn read(webhooks: &Webhooks, endpoint: &Endpoint) -> Result<(), ConsumerError> {
     let topic = endpoint.settings.topic.as_str();
-    let mut consumer = webhooks.clients.consumer().map_err(ConsumerError::Client)?;
+    let mut consumer = webhooks.clients.reader(&[("max.poll.records", "5000")])?;
     let count = webhooks.clients.partition_count(topic).await?;
     let partitions: Vec<TopicPartition> =
         (0..).take(count).map(|partition| TopicPartition::new(topic, partition)).collect();

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_client::producer::{ProduceError, ProducerRecord};
+use ottla_io::Backoff;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -17,18 +18,15 @@ use crate::webhook::{TOPIC, TopicKey};
 const DELAY: Duration = Duration::from_millis(300);
 
 /// The pause after a report. It doubles while requests keep coming, so that a busy webhook does not fill the topic.
-const PAUSE: Duration = Duration::from_millis(500);
-
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(8);
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
 
 /// Writes the journals that have changed, as long as the server runs.
 pub(super) async fn write(webhooks: Arc<Webhooks>) {
-    let mut pause = PAUSE;
+    let mut in_a_row: u32 = 1;
     loop {
         let since = Instant::now();
         webhooks.reports.notified().await;
-        pause = if since.elapsed() > PAUSE { PAUSE } else { PAUSE_MAX.min(pause * 2) };
+        in_a_row = if since.elapsed() > PAUSES.after(1) { 1 } else { in_a_row.saturating_add(1) };
         tokio::time::sleep(DELAY).await;
         let changed: Vec<_> = webhooks
             .endpoints
@@ -44,7 +42,7 @@ pub(super) async fn write(webhooks: Arc<Webhooks>) {
                 tracing::debug!(%error, webhook = endpoint.settings.name, "its journal cannot be written");
             }
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(PAUSES.after(in_a_row)).await;
     }
 }
 

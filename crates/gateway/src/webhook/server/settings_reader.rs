@@ -51,7 +51,7 @@ async fn read(webhooks: &Arc<Webhooks>, url: &str) -> Result<(), ConsumerError> 
     let ends: BTreeMap<_, _> =
         webhooks.clients.offsets(std::slice::from_ref(&partition), OffsetSpec::Latest).await?;
     let end = ends.get(&partition).copied().unwrap_or_default();
-    let mut consumer = webhooks.clients.consumer().map_err(ConsumerError::Client)?;
+    let mut consumer = webhooks.clients.reader(&[("max.poll.records", "5000")])?;
     consumer.assign([partition.clone()]).await?;
     let mut first = Some(FirstReading::default());
     loop {

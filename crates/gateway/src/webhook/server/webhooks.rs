@@ -6,23 +6,24 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use ottla_io::now_ms;
+use ottla_service::Cluster;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 
 use super::WebhookConfig;
 use super::endpoint::Endpoint;
-use crate::HostNode;
 use crate::shared::bodies::Budget;
 use crate::shared::clients::Clients;
 use crate::shared::log_limit::LogLimit;
-use crate::shared::now_ms;
+use crate::shared::node_id;
 use crate::webhook::{Proxies, Refusal, Refused};
 
 /// How long requests wait until the settings are read. The first one after a start does.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Webhooks {
-    pub(super) node: Arc<dyn HostNode>,
+    pub(super) cluster: Cluster,
     pub(super) node_id: i32,
     pub(super) clients: Clients,
     /// Whether only this machine reaches the listener.
@@ -41,8 +42,8 @@ pub(super) struct Webhooks {
 impl Webhooks {
     pub(super) fn new(config: WebhookConfig, clients: Clients, is_local: bool) -> Self {
         Self {
-            node: config.node,
-            node_id: config.node_id,
+            node_id: node_id(&config.context.cluster),
+            cluster: config.context.cluster,
             clients,
             is_local,
             proxies: config.proxies,

@@ -1,13 +1,10 @@
 //! MQTT in a node: `ottla.mqtt.listener`.
 
-use std::sync::Arc;
-
 use ottla_gateway::mqtt::SESSIONS_TOPIC;
 use ottla_gateway::mqtt::server::MqttConfig;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
 
-use super::webhooks::RunningNode;
 use super::{Need, Site};
 
 /// It also starts once there are sessions, since clients may have left a will.
@@ -18,15 +15,11 @@ pub(super) fn open(
 ) -> Result<(Standby, Need), String> {
     let keys = &site.config.keys.platform;
     let config = MqttConfig {
-        bootstrap_servers: context.cluster.own().servers().to_owned(),
-        node: Arc::new(RunningNode(site.node.local_access())),
-        node_id: site.config.node_id,
+        context,
         topics: keys.mqtt_topics.parse().map_err(|error| format!("ottla.mqtt.topics: {error}"))?,
-        needs_login: context.logins.rules().is_required,
         allowed_origins: keys.rest_allow_origins.clone().unwrap_or_default(),
         connections_max: usize::try_from(keys.mqtt_connections).unwrap_or_default(),
         offline_bytes_max: usize::try_from(keys.mqtt_offline_bytes).unwrap_or(usize::MAX),
-        tls: context.tls,
     };
     Ok((listener.stand_by(config), Need::Topic(SESSIONS_TOPIC.to_owned())))
 }
