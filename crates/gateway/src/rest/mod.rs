@@ -21,7 +21,7 @@ pub use instance::InstanceSettings;
 pub use key::{KeyType, Window, plain_key, typed_key, windowed_text};
 pub use output::{Json, Shown, plain_text, show, write_record};
 pub use partitions::{Seek, Subscription, read_offsets, read_partitions, read_seek, read_subscription};
-pub use peer::{FORWARDED, forwarded_headers, peer_url};
+pub use peer::{FORWARDED, authorization, forwarded_headers, is_forwarded_without_caller, peer_url};
 pub use produce::{Produced, RecordText, SchemaChoice, encode, read_produced};
 pub use route::{Call, InstanceCall, route};
 pub use stream::{KeyFilter, Start, StreamSettings, event_text, position_text, ticket};

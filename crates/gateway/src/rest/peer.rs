@@ -11,12 +11,27 @@ use axum::http::{HeaderMap, HeaderName, header};
 pub const FORWARDED: &str = "ottla-forwarded-by";
 
 /// The headers that a consumer instance reads. Those about the web page count only where the browser has connected.
-static HEADERS: [HeaderName; 3] = [header::AUTHORIZATION, header::CONTENT_TYPE, header::ACCEPT];
+static HEADERS: [HeaderName; 2] = [header::CONTENT_TYPE, header::ACCEPT];
 
-/// The headers of a request for another node, as they came.
-pub fn forwarded_headers(headers: &HeaderMap) -> Vec<(&str, &str)> {
+/// The headers of a request for another node: those of the caller as they came, and this login.
+pub fn forwarded_headers<'a>(
+    headers: &'a HeaderMap,
+    authorization: Option<&'a str>,
+) -> Vec<(&'a str, &'a str)> {
     let text = |name: &'static HeaderName| Some((name.as_str(), headers.get(name)?.to_str().ok()?));
-    HEADERS.iter().filter_map(text).collect()
+    HEADERS.iter().filter_map(text).chain(authorization.map(|login| ("authorization", login))).collect()
+}
+
+/// The header `Authorization`, if it has this scheme.
+pub fn authorization<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    value.trim().split_once(' ')?.0.eq_ignore_ascii_case(scheme).then_some(value)
+}
+
+/// Whether a request is forwarded as earlier releases do it: with the caller's password at most. Its address and its certificate are
+/// then those of the node, and say nothing about the caller.
+pub fn is_forwarded_without_caller(headers: &HeaderMap) -> bool {
+    headers.contains_key(FORWARDED) && authorization(headers, "Ottla").is_none()
 }
 
 /// The URL of another node's proxy; none if only its own machine reaches it. `listener` is its `ottla.rest.listener`, `host` where it is
@@ -89,7 +104,23 @@ mod tests {
             (header::HOST, HeaderValue::from_static("rest.example")),
             (header::ACCEPT, HeaderValue::from_static("application/vnd.kafka.json.v2+json")),
         ]);
-        let expected = [("authorization", "Basic eDp5"), ("accept", "application/vnd.kafka.json.v2+json")];
-        assert_eq!(forwarded_headers(&headers), expected);
+        let expected = [("accept", "application/vnd.kafka.json.v2+json"), ("authorization", "Ottla abc")];
+        assert_eq!(forwarded_headers(&headers, Some("Ottla abc")), expected);
+        assert_eq!(forwarded_headers(&headers, None), expected[..1]);
+    }
+
+    #[test]
+    fn only_a_ticket_names_the_caller_of_a_forwarded_request() {
+        let lacks_caller = |name: &'static str, login| {
+            let headers = [(HeaderName::from_static(name), "2"), (header::AUTHORIZATION, login)];
+            is_forwarded_without_caller(
+                &headers.map(|(name, value)| (name, HeaderValue::from_static(value))).into_iter().collect(),
+            )
+        };
+        assert_eq!(
+            ["", "Basic eDp5", "Bearer x", "Ottla abc"].map(|login| lacks_caller(FORWARDED, login)),
+            [true, true, true, false]
+        );
+        assert!(!lacks_caller("accept", "Basic eDp5"));
     }
 }

@@ -10,9 +10,10 @@ use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_http::HttpResponse;
 use ottla_http::server::WebPage;
+use ottla_service::LoginRules;
 use serde_json::Value;
 
-use super::instances::Name;
+use super::instances::{Instance, Name};
 use super::proxy::Proxy;
 use super::reader::{Held, HeldBytes};
 use super::{instance_calls, peers, produce, stream, tickets, topics};
@@ -41,7 +42,7 @@ pub(super) async fn answer(State(proxy): State<Arc<Proxy>>, request: Request) ->
         StatusCode::NO_CONTENT.into_response()
     } else {
         let answered = respond(&proxy, &head, body).await;
-        answered.unwrap_or_else(|error| refused(&error))
+        answered.unwrap_or_else(|error| refused(&error, proxy.context.logins.rules()))
     };
     if let Some(page) = head.extensions.get::<WebPage>() {
         allow_reading(&mut response, page);
@@ -66,7 +67,7 @@ fn allow_reading(response: &mut Response, WebPage(origin): &WebPage) {
     }
 }
 
-fn refused(error: &RestError) -> Response {
+fn refused(error: &RestError, rules: &LoginRules) -> Response {
     let status = StatusCode::from_u16(error.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response =
         (status, [(header::CONTENT_TYPE, "application/json")], error.to_json().to_string()).into_response();
@@ -76,6 +77,9 @@ fn refused(error: &RestError) -> Response {
         _ => return response,
     };
     response.headers_mut().insert(header.0, HeaderValue::from_static(header.1));
+    if status == StatusCode::UNAUTHORIZED && rules.takes_tokens {
+        response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
     response
 }
 
@@ -133,15 +137,20 @@ async fn respond(proxy: &Arc<Proxy>, head: &Parts, body: Body) -> Result<Respons
         }
         Call::Instance { group, name, call } => {
             let name = Name { group, instance: name };
-            let instance = match proxy.instances.find(proxy, &caller, &name) {
-                Err(error) if error.code() == RestError::INSTANCE && !incoming.is_forwarded() => {
-                    let body = incoming.body(body).await?;
-                    return peers::forward(&incoming, &name, &body.bytes, &accepted).await;
+            let found = proxy.instances.get(&name);
+            let caller =
+                peers::caller_of_instance(&incoming, caller, found.as_ref().map(|found| &found.owner)).await;
+            proxy.check_group(&caller, &name.group)?;
+            let Some(instance) = found.filter(|found| found.owner.principal == caller.principal) else {
+                if incoming.is_forwarded() {
+                    return Err(Instance::missing());
                 }
-                found => found?,
+                let body = incoming.body(body).await?;
+                return peers::forward(&incoming, &caller, &name, &body.bytes, &accepted).await;
             };
+            instance.touch();
             let body = incoming.json_body(body).await?;
-            return instance_calls::answer(&incoming, instance, call, &body, &accepted).await;
+            return instance_calls::answer(&incoming, &caller, instance, call, &body, &accepted).await;
         }
         Call::IssueTicket => {
             let body = incoming.json_body(body).await?;

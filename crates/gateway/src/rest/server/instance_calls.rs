@@ -21,11 +21,12 @@ use tokio::time::Instant;
 
 use super::answer::{Incoming, done, json as answer_json};
 use super::instances::{Instance, Name};
+use super::peers::Forwarder;
 use super::proxy::Proxy;
 use super::reader::{Batch, Limits, Pattern, Reader};
 use crate::rest::{
-    Accepted, InstanceCall, InstanceSettings, RestError, Seek, Subscription, forwarded_headers, read_offsets,
-    read_partitions, read_seek, read_subscription,
+    Accepted, InstanceCall, InstanceSettings, RestError, Seek, Subscription, read_offsets, read_partitions,
+    read_seek, read_subscription,
 };
 use crate::webhook::form_fields;
 
@@ -68,8 +69,8 @@ pub(super) async fn create(
     let reader = Reader::new(consumer.map_err(|error| RestError::from(&error))?);
     let name = Name { group, instance };
     if settings.name.is_some() {
-        let headers = forwarded_headers(&incoming.head.headers);
-        if proxy.peers.find(&proxy.clients.admin, &name, &headers).await.is_some() {
+        let forwarder = Forwarder::new(incoming, &caller);
+        if proxy.peers.find(&proxy.clients.admin, &name, &forwarder).await.is_some() {
             return Err(Instance::taken(&name));
         }
     }
@@ -94,6 +95,7 @@ fn called_url(headers: &HeaderMap, own_protocol: &str) -> String {
 
 pub(super) async fn answer(
     incoming: &Incoming<'_>,
+    caller: &Caller,
     instance: Arc<Instance>,
     call: InstanceCall,
     body: &Value,
@@ -107,11 +109,10 @@ pub(super) async fn answer(
             if incoming.is_forwarded() {
                 limits.text_max = FORWARDED_TEXT_MAX;
             }
-            return records(proxy, instance, limits, accepted).await;
+            return records(proxy, caller, instance, limits, accepted).await;
         }
         _ => {}
     }
-    let caller = &instance.owner;
     let mut locked = instance.reader.lock().await;
     let reader = locked.as_mut().ok_or_else(Instance::missing)?;
     match call {
@@ -296,6 +297,7 @@ fn limits(query: &str, settings: &InstanceSettings) -> Result<Limits, RestError>
 
 async fn records(
     proxy: &Arc<Proxy>,
+    caller: &Caller,
     instance: Arc<Instance>,
     limits: Limits,
     accepted: &Accepted,
@@ -308,7 +310,7 @@ async fn records(
     }
     let (sender, answer) = oneshot::channel();
     // The task outlives a caller that hangs up, so that it can take the records back.
-    tokio::spawn(hand_out(Arc::clone(proxy), instance, limits, sender));
+    tokio::spawn(hand_out(Arc::clone(proxy), caller.clone(), instance, limits, sender));
     let (text, written) = answer.await.map_err(|_| Instance::missing())??;
     let length = HeaderValue::from(text.len());
     let mut response = answer_json(accepted, watched_body(text, written));
@@ -322,11 +324,12 @@ type Answer = Result<(Bytes, oneshot::Sender<()>), RestError>;
 /// Reads the records of an answer. Unless the connection takes all of it, they are read again.
 async fn hand_out(
     proxy: Arc<Proxy>,
+    caller: Caller,
     instance: Arc<Instance>,
     limits: Limits,
     mut sender: oneshot::Sender<Answer>,
 ) {
-    let caller = &instance.owner;
+    let caller = &caller;
     let mut locked = instance.reader.lock().await;
     let Some(reader) = locked.as_mut() else {
         let _ = sender.send(Err(Instance::missing()));

@@ -1,7 +1,6 @@
 //! The consumer instances of this node. Each is a member of its group until it is deleted or unused for too long.
 //!
-//! An instance is like a Kafka client at the address from which it was created: that address counts for ACLs, also when another node
-//! forwards the calls.
+//! It belongs to the user that has created it. Each call needs the rights of that user at the address of the call.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -12,7 +11,6 @@ use ottla_service::Caller;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::proxy::Proxy;
 use super::reader::Reader;
 use crate::rest::{InstanceSettings, RestError};
 
@@ -100,24 +98,8 @@ impl Instance {
 }
 
 impl Instances {
-    /// The caller's instance.
-    ///
-    /// # Errors
-    ///
-    /// There is none, or the caller may no longer read with this group.
-    pub(super) fn find(
-        &self,
-        proxy: &Proxy,
-        caller: &Caller,
-        name: &Name,
-    ) -> Result<Arc<Instance>, RestError> {
-        let is_own = |found: &&Arc<Instance>| found.owner.principal == caller.principal;
-        let found = self.0.lock().get(name).filter(is_own).cloned();
-        let caller = found.as_ref().map_or(caller, |found| &found.owner);
-        proxy.check_group(caller, &name.group)?;
-        let found = found.ok_or_else(Instance::missing)?;
-        found.touch();
-        Ok(found)
+    pub(super) fn get(&self, name: &Name) -> Option<Arc<Instance>> {
+        self.0.lock().get(name).cloned()
     }
 
     /// Adds an instance and looks after it.

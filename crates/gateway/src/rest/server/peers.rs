@@ -1,9 +1,12 @@
 //! The REST proxies of the cluster's other nodes. A balancer brings a caller to any node, which forwards what belongs to another one.
 
 use std::collections::{BTreeMap, HashMap};
+use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::HeaderMap;
 use axum::response::Response;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
@@ -13,13 +16,17 @@ use ottla_client::admin::{
 };
 use ottla_client::{Admin, ClientError};
 use ottla_http::{HttpClient, HttpOptions, HttpResponse};
+use ottla_service::{Caller, Principal};
 use parking_lot::Mutex;
+use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::rustls::ClientConfig;
 
 use super::answer::{Incoming, relayed};
 use super::instances::{Instance, Name};
-use crate::rest::{Accepted, FORWARDED, RestError, forwarded_headers, peer_url};
+use crate::rest::{
+    Accepted, FORWARDED, RestError, authorization, forwarded_headers, is_forwarded_without_caller, peer_url,
+};
 
 /// The key in the configuration of a node that says where its proxy listens.
 const LISTENER: &str = "ottla.rest.listener";
@@ -53,6 +60,71 @@ pub(super) struct Peers {
     looked_up: tokio::sync::Mutex<Option<Instant>>,
     /// The nodes on which instances were found.
     places: Mutex<HashMap<Name, i32>>,
+}
+
+/// Sends requests to other nodes for a caller.
+pub(super) struct Forwarder<'a> {
+    headers: &'a HeaderMap,
+    /// Names the caller with its address.
+    ticket: Option<String>,
+    password: Option<&'a str>,
+    is_anonymous: bool,
+}
+
+impl<'a> Forwarder<'a> {
+    pub(super) fn new(incoming: &Incoming<'a>, caller: &Caller) -> Self {
+        Self {
+            headers: &incoming.head.headers,
+            ticket: incoming.proxy.context.forwarding_authorization(caller),
+            password: password(incoming),
+            is_anonymous: caller.is_anonymous(),
+        }
+    }
+
+    async fn send(
+        &self,
+        client: &HttpClient,
+        (method, target): (&str, &str),
+        body: &[u8],
+    ) -> io::Result<HttpResponse> {
+        let answer = client
+            .send(method, target, &forwarded_headers(self.headers, self.ticket.as_deref()), body)
+            .await?;
+        // Nodes of earlier releases know no tickets. They have done nothing with the request.
+        if answer.status == 401 && (self.password.is_some() || self.is_anonymous) {
+            return client.send(method, target, &forwarded_headers(self.headers, self.password), body).await;
+        }
+        Ok(answer)
+    }
+}
+
+/// The header `Authorization`, if the caller has logged in by a password.
+fn password<'a>(incoming: &Incoming<'a>) -> Option<&'a str> {
+    authorization(&incoming.head.headers, "Basic")
+        .filter(|_| incoming.proxy.context.logins.rules().takes_passwords)
+}
+
+/// The caller of a request for an instance with this owner. A node of an earlier release does not say where its caller is, so the
+/// address of the owner counts. Nor does it pass on a certificate's user: without ACLs, the owner stands in for that, too.
+pub(super) async fn caller_of_instance(
+    incoming: &Incoming<'_>,
+    caller: Caller,
+    owner: Option<&Caller>,
+) -> Caller {
+    if !is_forwarded_without_caller(&incoming.head.headers) {
+        return caller;
+    }
+    let proxy = incoming.proxy;
+    let principal = if password(incoming).is_some() { caller.principal } else { Principal::anonymous() };
+    let caller = Caller::new(principal, caller.address);
+    let may_be_owner = |owner: &&Caller| {
+        owner.principal == caller.principal || caller.is_anonymous() && !proxy.context.cluster.has_acls()
+    };
+    match owner.filter(may_be_owner) {
+        // Any caller can send the header of a node.
+        Some(owner) if proxy.peers.has_address(&proxy.clients.admin, caller.address).await => owner.clone(),
+        _ => caller,
+    }
 }
 
 impl Peers {
@@ -116,17 +188,17 @@ impl Peers {
             .map(Arc::new)
     }
 
-    /// Searches all other nodes for an instance of the caller, whose headers these are.
+    /// Searches all other nodes for an instance of the forwarder's caller.
     pub(super) async fn find(
         &self,
         admin: &Admin,
         name: &Name,
-        headers: &[(&str, &str)],
+        forwarder: &Forwarder<'_>,
     ) -> Option<(i32, Arc<HttpClient>)> {
         let (clients, path) = (self.all(admin).await, name.path());
         let path = path.as_str();
         let ask = |(id, client): (i32, Arc<HttpClient>)| async move {
-            let answer = client.send("GET", path, headers, &[]).await;
+            let answer = forwarder.send(&client, ("GET", path), &[]).await;
             answer.is_ok_and(|answer| answer.status == 204).then_some((id, client))
         };
         let search = async {
@@ -148,6 +220,18 @@ impl Peers {
             None => places.remove(name),
         };
         found
+    }
+
+    /// Whether the proxy of another node has this address.
+    async fn has_address(&self, admin: &Admin, address: IpAddr) -> bool {
+        for client in self.all(admin).await.into_values() {
+            let url = client.url();
+            let host = url.split('/').nth(2).unwrap_or_default();
+            if lookup_host(host).await.is_ok_and(|mut found| found.any(|found| found.ip() == address)) {
+                return true;
+            }
+        }
+        false
     }
 
     /// The node on which an instance was found before.
@@ -184,36 +268,38 @@ async fn listener_of(admin: &Admin, node_id: i32) -> Option<String> {
     Some(value.map(|value| value.as_str().to_owned()).unwrap_or_default())
 }
 
-/// Has the node of an instance answer a request, which is forwarded as it came.
+/// Has the node of an instance answer a request.
 ///
 /// # Errors
 ///
 /// No node has the instance, or its node does not answer.
 pub(super) async fn forward(
     incoming: &Incoming<'_>,
+    caller: &Caller,
     name: &Name,
     body: &[u8],
     accepted: &Accepted,
 ) -> Result<Response, RestError> {
     let (proxy, head) = (incoming.proxy, incoming.head);
     let (peers, admin) = (&proxy.peers, &proxy.clients.admin);
-    let headers = forwarded_headers(&head.headers);
+    let forwarder = Forwarder::new(incoming, caller);
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
     let mut place = peers.known_place(name);
     let mut is_known = place.is_some();
     loop {
         if place.is_none() {
-            place = peers.find(admin, name, &headers).await;
+            place = peers.find(admin, name, &forwarder).await;
         }
         let (id, client) = place.take().ok_or_else(Instance::missing)?;
-        let answer = client.send(head.method.as_str(), target, &headers, body).await.map_err(|error| {
-            peers.places.lock().remove(name);
-            tracing::debug!(%error, node = id, "a request could not be forwarded");
-            let problem = format!(
-                "Consumer instance not found: node {id}, which had it, does not answer; create it again"
-            );
-            RestError::new(RestError::INSTANCE, problem)
-        })?;
+        let answer =
+            forwarder.send(&client, (head.method.as_str(), target), body).await.map_err(|error| {
+                peers.places.lock().remove(name);
+                tracing::debug!(%error, node = id, "a request could not be forwarded");
+                let problem = format!(
+                    "Consumer instance not found: node {id}, which had it, does not answer; create it again"
+                );
+                RestError::new(RestError::INSTANCE, problem)
+            })?;
         let error = if answer.status >= 400 { RestError::read(&answer.body) } else { None };
         match error {
             // It was deleted there, and may have been created again elsewhere.
