@@ -12,7 +12,7 @@ use super::output::{Json, plain_text, quoted};
 const WINDOW_TIMES: Range<i64> = 946_684_800_000..4_102_444_800_000;
 
 /// The type of a topic's keys, by its name in SQL. The bytes alone do not tell it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum KeyType {
     /// An integer of 4 bytes.
     Int,

@@ -1,5 +1,6 @@
 //! Keys and values whose schemas are in the registry.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use ottla_client::consumer::ConsumerRecord;
@@ -8,12 +9,47 @@ use ottla_client::schema_registry::{
 };
 use ottla_registry::{FetchError, Schemas};
 use ottla_schema::{Form, Schema};
+use ottla_service::{Caller, Peer};
+use parking_lot::Mutex;
 
 use crate::rest::{Format, Json, RestError, SchemaChoice, Shown, encode, plain_key, show};
 
-/// The registry of the cluster, if there is one.
+/// Callers with a cache of schemas; when they are more, all fetch their schemas again.
+const CALLERS_MAX: usize = 1000;
+
+/// A codec for each caller, so that no cache shows a caller a schema that only another one may read.
+pub(super) struct Codecs {
+    registry: Option<Peer>,
+    by_caller: Mutex<HashMap<Caller, Codec>>,
+}
+
+/// The registry of the cluster, if there is one, with the rights of one caller.
 #[derive(Clone)]
-pub(super) struct Codec(Option<Schemas>);
+pub(super) struct Codec {
+    pub(super) caller: Caller,
+    schemas: Option<Schemas>,
+}
+
+impl Codecs {
+    pub(super) fn new(registry: Option<Peer>) -> Self {
+        Self { registry, by_caller: Mutex::default() }
+    }
+
+    /// The codec of a caller. Without ACLs all callers share one.
+    pub(super) fn of(&self, caller: &Caller) -> Codec {
+        let has_acls = self.registry.as_ref().is_some_and(|registry| registry.cluster.has_acls());
+        let caller = if has_acls { caller.clone() } else { Caller::local_anonymous() };
+        let mut codecs = self.by_caller.lock();
+        if codecs.len() >= CALLERS_MAX && !codecs.contains_key(&caller) {
+            codecs.clear();
+        }
+        let new = |caller: &Caller| {
+            let client = self.registry.as_ref().and_then(|registry| registry.registry(caller).ok());
+            Codec { caller: caller.clone(), schemas: client.map(Schemas::new) }
+        };
+        codecs.entry(caller).or_insert_with_key(new).clone()
+    }
+}
 
 /// A schema to write with.
 pub(super) struct Writer {
@@ -40,13 +76,9 @@ impl Part {
 }
 
 impl Codec {
-    pub(super) fn new(url: Option<&str>) -> Self {
-        Self(url.and_then(|url| SchemaRegistry::new(url).ok()).map(Schemas::new))
-    }
-
     fn schemas(&self) -> Result<&Schemas, RestError> {
         let problem = "This node has no schema registry; ottla.registry.listener gives it one";
-        self.0.as_ref().ok_or_else(|| RestError::new(RestError::REGISTRY, problem))
+        self.schemas.as_ref().ok_or_else(|| RestError::new(RestError::REGISTRY, problem))
     }
 
     /// The schema for all keys or values of a request. A new one is registered for the topic. One with an id may be of another language
@@ -100,14 +132,16 @@ impl Codec {
             });
         }
         let key = match self.show_part(record, Part::Key).await {
-            Err(Unreadable::Data(_)) => Json::base64(record.key().unwrap_or_default()),
+            Err(Unreadable::Data(_) | Unreadable::Denied(_)) => {
+                Json::base64(record.key().unwrap_or_default())
+            }
             Err(Unreadable::Registry(error)) => return Err(error),
             Ok(key) => key.into(),
         };
         match self.show_part(record, Part::Value).await {
             Ok(value) => Ok(Shown { key, window: None, value: value.into() }),
             Err(Unreadable::Data(text)) => Err(problem(text)),
-            Err(Unreadable::Registry(error)) => Err(error),
+            Err(Unreadable::Registry(error) | Unreadable::Denied(error)) => Err(error),
         }
     }
 
@@ -118,9 +152,13 @@ impl Codec {
         let data = |error: &dyn std::fmt::Display| Unreadable::Data(error.to_string());
         let (id, payload) = unframe_record(bytes, header).map_err(|error| data(&error))?;
         let schema = self.schemas().map_err(Unreadable::Registry)?.get(id).await;
-        let schema = schema.map_err(|error| match error.is_answer() {
-            true => data(&error),
-            false => Unreadable::Registry(RestError::new(RestError::REGISTRY, error.to_string())),
+        let schema = schema.map_err(|error| match &error {
+            FetchError::Registry(refusal) if is_denial(refusal) => Unreadable::Denied(RestError::new(
+                RestError::FORBIDDEN,
+                format!("Schema {id} cannot be used: {error}"),
+            )),
+            _ if error.is_answer() => data(&error),
+            _ => Unreadable::Registry(RestError::new(RestError::REGISTRY, error.to_string())),
         })?;
         schema.decode(&payload, Form::Own).map_err(|error| data(&error))
     }
@@ -132,6 +170,13 @@ enum Unreadable {
     Data(String),
     /// The registry does not answer.
     Registry(RestError),
+    /// The caller may not read its schema. The first bytes of a key without a schema may name one by chance.
+    Denied(RestError),
+}
+
+/// Whether the caller lacks a right at the registry.
+const fn is_denial(error: &RegistryError) -> bool {
+    matches!(error, RegistryError::Refused { code: 403 | 40_300..40_400, .. })
 }
 
 /// Refuses a schema that was registered for something else. Other readers and writers of the topic would not expect it.
@@ -160,13 +205,18 @@ fn not_registered(subject: &str, error: &RegistryError) -> RestError {
     let code = match error {
         // The registry finds the schema invalid.
         RegistryError::Refused { code: 42_201, .. } => RestError::SCHEMA,
+        _ if is_denial(error) => RestError::FORBIDDEN,
         _ => RestError::REGISTRY,
     };
     RestError::new(code, format!("Error when registering schema for subject {subject}: {error}"))
 }
 
 fn unknown_schema(id: i32, error: &FetchError) -> RestError {
-    let code = if error.is_answer() { RestError::SCHEMA } else { RestError::REGISTRY };
+    let code = match error {
+        FetchError::Registry(error) if is_denial(error) => RestError::FORBIDDEN,
+        _ if error.is_answer() => RestError::SCHEMA,
+        _ => RestError::REGISTRY,
+    };
     RestError::new(code, format!("Schema {id} cannot be used: {error}"))
 }
 
@@ -196,4 +246,34 @@ pub(super) fn bytes_of(
         RestError::new(RestError::SCHEMA, problem)
     })?;
     Ok(Some(frame(*id, &encoded)))
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_service::testing::{FakeNode, caller};
+    use ottla_service::{Cluster, KafkaLogin};
+
+    use super::*;
+
+    #[test]
+    fn callers_share_schemas_only_without_acls() {
+        let owners = |cluster| {
+            let codecs = Codecs::new(Some(Peer { url: "http://127.0.0.1:1".to_owned(), tls: None, cluster }));
+            ["ann", "bob"].map(|user| codecs.of(&caller(user)).caller.principal.name().to_owned())
+        };
+        assert_eq!(owners(FakeNode::with_acls(&[]).cluster()), ["ann", "bob"]);
+        assert_eq!(owners(Cluster::standalone(KafkaLogin::plain("127.0.0.1:1"))), ["ANONYMOUS"; 2]);
+    }
+
+    #[test]
+    fn missing_right_is_no_fault_of_the_schema() {
+        let refused = |code| RegistryError::Refused { code, message: String::new() };
+        let codes = |code| {
+            [
+                not_registered("a-value", &refused(code)).code(),
+                unknown_schema(1, &refused(code).into()).code(),
+            ]
+        };
+        assert_eq!([403, 40_301, 42_201].map(codes), [[40_301; 2], [40_301; 2], [42_205; 2]]);
+    }
 }

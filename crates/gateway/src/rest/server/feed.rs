@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords};
+use ottla_service::Caller;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, broadcast, watch};
 use tokio::time::Instant;
@@ -49,9 +50,19 @@ pub(super) struct Chunk {
     pub(super) read: BTreeMap<i32, Range<i64>>,
     /// Whether the consumer had to go back: the topic is another one, or has lost records.
     has_gone_back: bool,
-    /// Keys and records as JSON, for each format and each type of keys.
-    shown: [[OnceCell<Vec<ShownRecord>>; KeyType::ALL.len() + 1]; Format::ALL.len() + 1],
+    shown: Mutex<HashMap<View, Arc<OnceCell<ShownRecords>>>>,
 }
+
+/// What the JSON of a record depends on. Streams with the same view share it.
+#[derive(PartialEq, Eq, Hash)]
+struct View {
+    format: Option<Format>,
+    key_type: Option<KeyType>,
+    /// The caller whose rights count at the registry, if the format has schemas.
+    caller: Option<Caller>,
+}
+
+type ShownRecords = Arc<[ShownRecord]>;
 
 /// A record as JSON.
 pub(super) struct ShownRecord {
@@ -77,7 +88,7 @@ impl Chunk {
                 read.insert(partition.partition, start.min(end)..end);
             }
         }
-        Ok(Self { records, read, has_gone_back, shown: Default::default() })
+        Ok(Self { records, read, has_gone_back, shown: Mutex::default() })
     }
 
     /// Whether a stream at this position can take the records.
@@ -86,11 +97,11 @@ impl Chunk {
     }
 
     /// The records as JSON, in their order. What is not of the format is shown as text or in base64.
-    pub(super) async fn shown(&self, settings: &StreamSettings, codec: &Codec) -> &[ShownRecord] {
+    pub(super) async fn shown(&self, settings: &StreamSettings, codec: &Codec) -> ShownRecords {
         let (format, key_type) = (settings.format, settings.key_type);
-        let cell = &self.shown[format.map_or(0, |format| 1 + format as usize)]
-            [key_type.map_or(0, |kind| 1 + kind as usize)];
-        cell.get_or_init(|| async move {
+        let caller = format.and_then(Format::schema_type).map(|_| codec.caller.clone());
+        let cell = Arc::clone(self.shown.lock().entry(View { format, key_type, caller }).or_default());
+        let shown = cell.get_or_init(|| async move {
             let mut all = Vec::with_capacity(self.records.count());
             for record in self.records.iter() {
                 let shown = match format {
@@ -109,9 +120,9 @@ impl Chunk {
                 write_record(&mut text, &record, &shown);
                 all.push(ShownRecord { key: shown.key.text, record: text });
             }
-            all
-        })
-        .await
+            all.into()
+        });
+        Arc::clone(shown.await)
     }
 }
 

@@ -340,7 +340,7 @@ async fn hand_out(
         prepare(&proxy, caller, reader, instance.settings.auto_commit).await?;
         // The user's other instances may have used up its quota.
         reader.pause_for(proxy.pause(caller, QuotaKind::Fetch, 0));
-        reader.read(&proxy.codec, instance.settings.format, &limits, &mut batch).await
+        reader.read(&proxy.codecs.of(caller), instance.settings.format, &limits, &mut batch).await
     };
     let result = tokio::select! {
         result = read => Some(result),

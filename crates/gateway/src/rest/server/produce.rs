@@ -43,7 +43,7 @@ pub(super) async fn produce(
     let request = read_produced(body)?;
     let writer = async |choice: Option<&SchemaChoice>, part| match choice {
         Some(choice) if format.schema_type().is_some() => {
-            proxy.codec.writer(format, choice, topic, part).await.map(Some)
+            proxy.codecs.of(caller).writer(format, choice, topic, part).await.map(Some)
         }
         _ => Ok(None),
     };

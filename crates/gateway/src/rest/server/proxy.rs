@@ -8,7 +8,7 @@ use ottla_service::{AclOperation, Caller, LoginError, QuotaKind, ResourceType, S
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use super::codec::Codec;
+use super::codec::Codecs;
 use super::feed::Feeds;
 use super::instances::Instances;
 use super::peers::Peers;
@@ -28,7 +28,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Proxy {
     pub(super) context: ServiceContext,
     pub(super) clients: Clients,
-    pub(super) codec: Codec,
+    pub(super) codecs: Codecs,
     pub(super) bodies: Budget,
     pub(super) topics: KnownTopics,
     pub(super) instances: Arc<Instances>,
@@ -42,7 +42,7 @@ pub(super) struct Proxy {
 impl Proxy {
     pub(super) fn new(context: ServiceContext, clients: Clients) -> Self {
         Self {
-            codec: Codec::new(context.registry.as_ref().map(|registry| registry.url.as_str())),
+            codecs: Codecs::new(context.registry.clone()),
             clients,
             bodies: Budget::default(),
             topics: KnownTopics::default(),

@@ -15,6 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, broadcast, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answer::Incoming;
+use super::codec::Codec;
 use super::feed::Chunk;
 use super::proxy::Proxy;
 use crate::rest::{RestError, Start, StreamSettings, event_text, position_text};
@@ -43,6 +44,7 @@ const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 struct Stream {
     proxy: Arc<Proxy>,
     caller: Caller,
+    codec: Codec,
     topic: String,
     settings: StreamSettings,
     /// Behind the last record that was handed to the connection or passed over.
@@ -129,6 +131,7 @@ async fn begin(
     };
     let mut stream = Stream {
         proxy: Arc::clone(proxy),
+        codec: proxy.codecs.of(&caller),
         caller,
         topic,
         settings,
@@ -216,9 +219,9 @@ impl Stream {
 
     /// Writes the wanted records of a chunk, as many as fit into a part.
     async fn write(&mut self, chunk: &Arc<Chunk>, index: usize) -> String {
-        let shown = chunk.shown(&self.settings, &self.proxy.codec).await;
+        let shown = chunk.shown(&self.settings, &self.codec).await;
         let mut text = String::new();
-        for ((at, record), shown) in chunk.records.iter().enumerate().zip(shown).skip(index) {
+        for ((at, record), shown) in chunk.records.iter().enumerate().zip(shown.iter()).skip(index) {
             if record.offset().0 < self.positions.of(record.partition()) {
                 continue;
             }
