@@ -23,7 +23,7 @@ use super::answer::{Incoming, done, json as answer_json};
 use super::instances::{Instance, Name};
 use super::peers::Forwarder;
 use super::proxy::Proxy;
-use super::reader::{Batch, Limits, Pattern, Reader};
+use super::reader::{Batch, Limits, Pattern, Reader, Recipient};
 use crate::rest::{
     Accepted, InstanceCall, InstanceSettings, RestError, Seek, Subscription, read_offsets, read_partitions,
     read_seek, read_subscription,
@@ -78,7 +78,7 @@ pub(super) async fn create(
         "instance_id": name.instance,
         "base_uri": format!("{}{}", called_url(&incoming.head.headers, proxy.context.scheme()), name.path()),
     });
-    proxy.instances.insert(Instance::new(name, caller, settings, reader))?;
+    proxy.instances.insert(Instance::new(name, caller, settings, reader), &proxy.context.cluster)?;
     Ok(answer)
 }
 
@@ -117,7 +117,10 @@ pub(super) async fn answer(
     let reader = locked.as_mut().ok_or_else(Instance::missing)?;
     match call {
         InstanceCall::Delete => {
-            if instance.settings.auto_commit && !reader.consumer.assignment().is_empty() {
+            if instance.settings.auto_commit
+                && !reader.consumer.assignment().is_empty()
+                && check_assignment(proxy, caller, reader).is_ok()
+            {
                 // The offsets are committed or not; the instance goes in any case.
                 let _ = tokio::time::timeout(CLOSE_TIMEOUT, reader.consumer.commit_sync()).await;
             }
@@ -199,6 +202,12 @@ fn check_topics(
     partitions.iter().try_for_each(|partition| proxy.check(caller, operation, &partition.topic))
 }
 
+/// Checks that the caller may still read the partitions of its instance, which a commit needs, too.
+fn check_assignment(proxy: &Proxy, caller: &Caller, reader: &Reader) -> Result<(), RestError> {
+    let assigned: Vec<_> = reader.consumer.assignment().into_iter().collect();
+    check_topics(proxy, caller, AclOperation::Read, &assigned)
+}
+
 async fn subscribe(
     proxy: &Proxy,
     caller: &Caller,
@@ -263,6 +272,7 @@ async fn seek(proxy: &Proxy, caller: &Caller, reader: &mut Reader, seek: Seek) -
 /// Commits the named offsets, or all that were read. Confluent's callers name the last record that they have processed.
 async fn commit(proxy: &Proxy, caller: &Caller, reader: &mut Reader, body: &Value) -> Result<(), RestError> {
     if body["offsets"].is_null() {
+        check_assignment(proxy, caller, reader)?;
         return Ok(reader.consumer.commit_sync().await?);
     }
     let offsets = read_offsets(body)?;
@@ -340,7 +350,9 @@ async fn hand_out(
         prepare(&proxy, caller, reader, instance.settings.auto_commit).await?;
         // The user's other instances may have used up its quota.
         reader.pause_for(proxy.pause(caller, QuotaKind::Fetch, 0));
-        reader.read(&proxy.codecs.of(caller), instance.settings.format, &limits, &mut batch).await
+        let (cluster, codec) = (&proxy.context.cluster, proxy.codecs.of(caller));
+        let recipient = Recipient { cluster, caller, codec, format: instance.settings.format };
+        reader.read(&recipient, &limits, &mut batch).await
     };
     let result = tokio::select! {
         result = read => Some(result),
@@ -375,9 +387,8 @@ async fn prepare(
     reader: &mut Reader,
     auto_commit: bool,
 ) -> Result<(), RestError> {
-    let assigned: Vec<_> = reader.consumer.assignment().into_iter().collect();
-    check_topics(proxy, caller, AclOperation::Read, &assigned)?;
-    if auto_commit && !assigned.is_empty() {
+    check_assignment(proxy, caller, reader)?;
+    if auto_commit && !reader.consumer.assignment().is_empty() {
         reader.consumer.commit_async(None)?;
     }
     if let Some(pattern) = reader.pattern.as_mut().filter(|pattern| {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ottla_service::Caller;
+use ottla_service::{AclOperation, Caller, Cluster, ResourceType};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -107,7 +107,7 @@ impl Instances {
     /// # Errors
     ///
     /// The group has one of this name, or there are too many.
-    pub(super) fn insert(self: &Arc<Self>, instance: Instance) -> Result<(), RestError> {
+    pub(super) fn insert(self: &Arc<Self>, instance: Instance, cluster: &Cluster) -> Result<(), RestError> {
         let instance = Arc::new(instance);
         let mut instances = self.0.lock();
         if instances.contains_key(&instance.name) {
@@ -118,7 +118,7 @@ impl Instances {
             return Err(RestError::new(503, problem));
         }
         instances.insert(instance.name.clone(), Arc::clone(&instance));
-        tokio::spawn(look_after(Arc::downgrade(self), Arc::downgrade(&instance)));
+        tokio::spawn(look_after(Arc::downgrade(self), Arc::downgrade(&instance), cluster.clone()));
         Ok(())
     }
 
@@ -138,22 +138,24 @@ impl Instances {
 }
 
 /// Takes part in rebalances between requests, so that other members of the group need not wait for the caller; and closes the
-/// instance once the caller has gone.
-async fn look_after(instances: Weak<Instances>, instance: Weak<Instance>) {
+/// instance once the caller has gone or may no longer be a member.
+async fn look_after(instances: Weak<Instances>, instance: Weak<Instance>, cluster: Cluster) {
     loop {
         sleep(TEND_INTERVAL).await;
         let (Some(instances), Some(instance)) = (instances.upgrade(), instance.upgrade()) else { return };
         // A request that has the lock polls, too.
         let Ok(mut reader) = instance.reader.try_lock() else { continue };
         let Some(open) = reader.as_mut() else { return };
-        if !instance.is_unused() {
+        let may_stay =
+            cluster.allows(&instance.owner, AclOperation::Read, ResourceType::Group, &instance.name.group);
+        if may_stay && !instance.is_unused() {
             open.tend().await;
             continue;
         }
         drop(reader);
         instances.remove(&instance);
         instance.close(Duration::from_secs(5)).await;
-        tracing::debug!(name = ?instance.name, "closed a consumer instance that was no longer used");
+        tracing::debug!(name = ?instance.name, may_stay, "closed a consumer instance");
         return;
     }
 }

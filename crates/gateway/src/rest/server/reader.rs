@@ -9,6 +9,7 @@ use fancy_regex::Regex;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord, ConsumerRecords, PartitionRecords};
 use ottla_record::Offset;
+use ottla_service::{AclOperation, Caller, Cluster, ResourceType};
 use tokio::time::{Instant, sleep_until};
 
 use super::codec::Codec;
@@ -69,6 +70,14 @@ pub(super) struct Pattern {
     pub(super) regex: Regex,
     /// When the topics were last looked up.
     pub(super) looked_up: Instant,
+}
+
+/// The caller that gets the records of an answer.
+pub(super) struct Recipient<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) caller: &'a Caller,
+    pub(super) codec: Codec,
+    pub(super) format: Format,
 }
 
 /// When an answer is complete.
@@ -142,11 +151,10 @@ impl Reader {
     ///
     /// # Errors
     ///
-    /// Kafka refuses, or the first record is not of this format. Then nothing was read.
+    /// Kafka refuses, or the first record is not of this format or not for this caller. Then nothing was read.
     pub(super) async fn read(
         &mut self,
-        codec: &Codec,
-        format: Format,
+        recipient: &Recipient<'_>,
         limits: &Limits,
         batch: &mut Batch,
     ) -> Result<(), RestError> {
@@ -168,7 +176,7 @@ impl Reader {
                 // The next request meets it again.
                 Err(_) => return Ok(()),
             };
-            let is_complete = self.take(&polled, codec, format, limits, batch).await?;
+            let is_complete = self.take(&polled, recipient, limits, batch).await?;
             if is_complete || polled.is_empty() && is_enough || Instant::now() >= deadline {
                 return Ok(());
             }
@@ -179,19 +187,25 @@ impl Reader {
     async fn take(
         &mut self,
         polled: &ConsumerRecords,
-        codec: &Codec,
-        format: Format,
+        recipient: &Recipient<'_>,
         limits: &Limits,
         batch: &mut Batch,
     ) -> Result<bool, RestError> {
+        let Recipient { cluster, caller, codec, format } = recipient;
         let mut failure = None;
         let mut rest: BTreeMap<TopicPartition, Offset> = BTreeMap::new();
         for records in polled.partitions() {
+            // The node has fetched them with its own rights, and the group may have assigned the partition during the poll.
+            let right =
+                cluster.require(caller, AclOperation::Read, ResourceType::Topic, &records.partition().topic);
+            if let Err(denied) = right {
+                failure = Some(denied.into());
+            }
             for record in records.iter() {
                 let offset = record.offset();
                 let length = record.key().map_or(0, <[u8]>::len) + record.value().map_or(0, <[u8]>::len);
-                if rest.is_empty() && batch.has_room(length, limits) {
-                    match codec.show(format, &record).await {
+                if rest.is_empty() && failure.is_none() && batch.has_room(length, limits) {
+                    match codec.show(*format, &record).await {
                         Ok(shown) => {
                             batch.add(records.partition(), &record, &shown, length);
                             continue;

@@ -154,6 +154,7 @@ impl Stream {
     async fn next(&mut self) -> Option<String> {
         loop {
             if let Some((chunk, index)) = self.current.take() {
+                self.check_right()?;
                 let text = self.write(&chunk, index).await;
                 if !text.is_empty() {
                     self.proxy.charge(&self.caller, QuotaKind::Fetch, text.len()).await;
@@ -162,8 +163,7 @@ impl Stream {
             }
             if Instant::now() >= self.heartbeat {
                 self.heartbeat = Instant::now() + HEARTBEAT;
-                // The caller may have lost the right meanwhile.
-                self.proxy.check(&self.caller, AclOperation::Read, &self.topic).ok()?;
+                self.check_right()?;
                 return Some(position_text(&self.positions));
             }
             if let Err(error) = self.read().await {
@@ -171,6 +171,11 @@ impl Stream {
                 return None;
             }
         }
+    }
+
+    /// None if the caller has lost its right since the stream began.
+    fn check_right(&self) -> Option<()> {
+        self.proxy.check(&self.caller, AclOperation::Read, &self.topic).ok()
     }
 
     /// Waits for records of the shared reader or of the stream's own.
