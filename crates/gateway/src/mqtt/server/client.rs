@@ -11,7 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use ottla_http::server as http_server;
-use ottla_http::server::PlaceKey;
+use ottla_http::server::{ClientCertificate, PlaceKey};
 use ottla_io::now_ms;
 use ottla_mqtt::Message;
 use ottla_mqtt::codec::{Qos, Reason};
@@ -56,6 +56,8 @@ pub(super) struct Client {
     /// Another client can get it until this one has logged in.
     place: Option<PlaceKey>,
     pub(super) address: IpAddr,
+    /// Its certificate, until it logs in.
+    pub(super) certificate: Option<ClientCertificate>,
     pub(super) started: Instant,
     pub(super) fresh_client_id: String,
     pub(super) state: Connection,
@@ -90,20 +92,21 @@ pub(super) struct Client {
 impl Client {
     /// Runs a connection until it is closed.
     pub(super) async fn serve(broker: Arc<Broker>, connection: http_server::Connection, address: SocketAddr) {
-        let mut client = Box::new(Self::new(broker, address.ip(), connection.place()));
+        let mut client = Box::new(Self::new(broker, address.ip(), &connection));
         let mut socket = Socket::new(connection);
         let end = client.run(&mut socket).await;
         // The client's next connection waits for the end of this one, which must not wait for a peer that is gone.
         Box::pin(async { tokio::join!(socket.close(), client.end(*end)) }).await;
     }
 
-    fn new(broker: Arc<Broker>, address: IpAddr, place: Option<PlaceKey>) -> Self {
+    fn new(broker: Arc<Broker>, address: IpAddr, connection: &http_server::Connection) -> Self {
         let fresh_client_id = format!("ottla-{}", random_text::<10>());
         let started = Instant::now();
         Self {
             counted: broker.count(),
-            place,
+            place: connection.place(),
             address,
+            certificate: connection.certificate(),
             started,
             state: Connection::new(Limits::default(), &fresh_client_id, Duration::ZERO),
             fresh_client_id,

@@ -8,6 +8,7 @@ use ottla_mqtt::topic::CallerTopics;
 use ottla_service::{AclOperation, Caller, ResourceType};
 
 use super::broker::Broker;
+use super::credentials::has_logins;
 use crate::mqtt::SESSIONS_TOPIC;
 
 /// How long an answer about a right counts.
@@ -32,7 +33,7 @@ struct Right {
 }
 
 impl Device {
-    /// `user` is the name that the client gave, which counts for `%u` even on a node without logins.
+    /// `user` is the name that counts for `%u`.
     pub(super) fn new(broker: &Broker, caller: Caller, user: &str, client_id: &str) -> Self {
         Self {
             caller,
@@ -49,9 +50,17 @@ impl Device {
 
     /// Checks that no other user has a connection or a session with this client id. A user that may delete all sessions may end this one.
     pub(super) fn check_client_id(&self, broker: &Broker, clean_start: bool) -> Result<(), Fault> {
-        let Some(own) = self.owner() else { return Ok(()) };
-        let is_free =
-            broker.sessions.table.lock().owner(&self.client_id, now_ms()).is_none_or(|owner| owner == own);
+        // Owners may be left from a time when the cluster had logins.
+        if !has_logins(broker.logins.rules()) && !broker.cluster.has_acls() {
+            return Ok(());
+        }
+        let own = self.owner();
+        let is_free = broker
+            .sessions
+            .table
+            .lock()
+            .owner(&self.client_id, now_ms())
+            .is_none_or(|owner| Some(owner) == own.as_deref());
         if is_free
             || clean_start
                 && broker.cluster.allows(

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use ottla_mqtt::Message;
 use ottla_mqtt::codec::{Connect, Fault, Reason, Version};
 use ottla_mqtt::connection::{SentMessage, Session, SessionParts, Source};
-use ottla_service::{AclOperation, LoginError};
+use ottla_service::AclOperation;
 
 use super::catch_up::Behind;
 use super::client::Client;
+use super::credentials::Credentials;
 use super::device::Device;
 use crate::mqtt::{Claim, ClaimedWill, RETAINED_TOPIC, StoredSession};
 
-fn fault(reason: Reason, message: &str) -> Fault {
+pub(super) fn fault(reason: Reason, message: &str) -> Fault {
     Fault { reason, message: format!("CONNECT: {message}") }
 }
 
@@ -32,22 +33,16 @@ impl Client {
                 "the node has as many clients as ottla.mqtt.connections allows",
             ));
         }
-        let user = connect.user_name.as_deref().unwrap_or_default();
-        let password = connect.password.as_ref().and_then(|password| str::from_utf8(&password.0).ok());
-        let logins = &self.broker.logins;
-        let caller = match password {
-            Some(password) if logins.rules().takes_passwords => {
-                logins.of_password(user, password, self.address).await
-            }
-            _ => logins.of_connection(None, self.address),
+        let (logins, certificate) = (&self.broker.logins, self.certificate.take());
+        let credentials = Credentials {
+            user: connect.user_name.as_deref().unwrap_or_default(),
+            password: connect.password.as_ref().map_or(&[], |password| &*password.0),
+            certificate: certificate.as_ref(),
+            address: self.address,
         };
-        let caller = caller.map_err(|error| match error {
-            LoginError::Busy => fault(Reason::ServerBusy, "too many clients log in"),
-            _ => {
-                fault(Reason::BadUserNameOrPassword, "user or password is wrong; log in with a user of Kafka")
-            }
-        })?;
-        let mut device = Device::new(&self.broker, caller, user, &connect.client_id);
+        let caller = credentials.caller(logins).await?;
+        let name = credentials.name(&caller, logins.rules()).to_owned();
+        let mut device = Device::new(&self.broker, caller, &name, &connect.client_id);
         let will = match &connect.will {
             None => None,
             Some(will) => {

@@ -6,6 +6,7 @@
 mod broker;
 mod catch_up;
 mod client;
+mod credentials;
 mod device;
 mod exactly_once;
 mod hub;
