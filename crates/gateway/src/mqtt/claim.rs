@@ -1,6 +1,7 @@
 //! Claims: the record by which a connection takes its client, and what becomes of its will.
 
 use ottla_mqtt::Message;
+use ottla_service::Caller;
 use serde_json::{Value, json};
 
 use super::message_record::{message_from_json, message_to_json};
@@ -31,6 +32,8 @@ pub struct ClaimedWill {
     pub kafka_topic: String,
     /// The message.
     pub message: Message,
+    /// The client, which needs the right when the will is published. Earlier versions did not store it.
+    pub caller: Option<Caller>,
 }
 
 /// What has become of a claim.
@@ -58,7 +61,12 @@ impl ClaimedWill {
     }
 
     fn to_json(&self) -> Value {
-        json!({"delay": self.delay, "kafka_topic": self.kafka_topic, "message": message_to_json(&self.message)})
+        json!({
+            "delay": self.delay,
+            "kafka_topic": self.kafka_topic,
+            "message": message_to_json(&self.message),
+            "caller": self.caller.as_ref().map(Caller::to_string),
+        })
     }
 
     fn from_json(json: &Value) -> Option<Self> {
@@ -66,6 +74,7 @@ impl ClaimedWill {
             delay: u32::try_from(json.get("delay")?.as_u64()?).ok()?,
             kafka_topic: json.get("kafka_topic")?.as_str()?.to_owned(),
             message: message_from_json(json.get("message")?)?,
+            caller: json["caller"].as_str().map(str::parse).transpose().ok()?,
         })
     }
 }
@@ -106,7 +115,12 @@ mod tests {
 
     fn will(delay: u32) -> ClaimedWill {
         let message = message_from_json(&json!({"topic": "gone", "payload": "", "headers": []})).unwrap();
-        ClaimedWill { delay, kafka_topic: "mqtt".to_owned(), message }
+        ClaimedWill {
+            delay,
+            kafka_topic: "mqtt".to_owned(),
+            message,
+            caller: Some(Caller::local_anonymous()),
+        }
     }
 
     #[test]
@@ -114,6 +128,13 @@ mod tests {
         let states = [ClaimState::Newest, ClaimState::Resumed, ClaimState::Discarded, ClaimState::Ended];
         assert_eq!(states.map(|state| will(0).is_due(state)), [true, true, true, false]);
         assert_eq!(states.map(|state| will(5).is_due(state)), [true, false, true, false]);
+    }
+
+    #[test]
+    fn will_of_an_earlier_version_has_no_caller() {
+        let mut json = will(5).to_json();
+        json.as_object_mut().unwrap().remove("caller");
+        assert_eq!(ClaimedWill::from_json(&json), Some(ClaimedWill { caller: None, ..will(5) }));
     }
 
     #[test]

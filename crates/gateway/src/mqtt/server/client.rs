@@ -267,15 +267,13 @@ impl Client {
             Next::Nothing => return false,
         };
         let (message, position) = (&offer.message, offer.message.position);
-        // The right may be gone, and the first rule of `ottla.mqtt.topics` that matches may name another Kafka topic.
-        let is_meant = !matches!(offer.source, Source::Live)
-            || self.device.as_mut().is_some_and(|device| {
-                let name = device.topics.mqtt_topic(&message.topic, message.message.topic.as_bytes());
-                name.is_some() && device.may(&self.broker, AclOperation::Read, &message.topic)
-            });
+        // The member of a shared subscription has checked its own messages.
+        let is_meant = matches!(offer.source, Source::Shared(_))
+            || self.device.as_mut().is_some_and(|device| device.may_receive(&self.broker, message));
         let delivery = if is_meant {
             self.state.handle_message(&message.message, position, &offer.source)
         } else {
+            self.state.forget_message(position);
             Delivery::Done
         };
         let bytes = message.message.topic.len() + message.message.payload.len();
@@ -473,6 +471,7 @@ impl Client {
             delay: u32::try_from(delay.as_secs()).unwrap_or(u32::MAX),
             kafka_topic,
             message: *message,
+            caller: self.device.as_ref().map(|device| device.caller.clone()),
         });
         self.shares.clear();
         if let Some(claim) = &self.claim {

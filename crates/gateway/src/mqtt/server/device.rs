@@ -9,7 +9,8 @@ use ottla_service::{AclOperation, Caller, ResourceType};
 
 use super::broker::Broker;
 use super::credentials::has_logins;
-use crate::mqtt::SESSIONS_TOPIC;
+use super::inbox::LogMessage;
+use crate::mqtt::{RETAINED_TOPIC, SESSIONS_TOPIC};
 
 /// How long an answer about a right counts.
 const ACL_CACHE_MS: i64 = 1000;
@@ -75,6 +76,18 @@ impl Device {
         let message = "CONNECT: another user has a session with this client id; choose another id, or end that session by connecting \
                        with a clean session as its user or as a super user";
         Err(Fault { reason: Reason::ClientIdNotValid, message: message.to_owned() })
+    }
+
+    /// Whether the client gets a message now. Its right may be gone, and the first rule of `ottla.mqtt.topics` that matches may name
+    /// another Kafka topic. For a retained message, the topic of that rule counts.
+    pub(super) fn may_receive(&mut self, broker: &Broker, message: &LogMessage) -> bool {
+        let name = &message.message.topic;
+        if *message.topic != *RETAINED_TOPIC {
+            return self.topics.mqtt_topic(&message.topic, name.as_bytes()).is_some()
+                && self.may(broker, AclOperation::Read, &message.topic);
+        }
+        let topic = self.topics.kafka_topic(name).map(str::to_owned);
+        topic.is_some_and(|topic| self.may(broker, AclOperation::Read, &topic))
     }
 
     /// Whether the client may do this to a Kafka topic. An answer may be a second old.

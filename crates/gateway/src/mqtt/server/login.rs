@@ -72,6 +72,7 @@ impl Client {
             delay: will.properties.will_delay_interval.unwrap_or(0).min(session_expiry),
             kafka_topic,
             message: Message::from_will(will, &connect.client_id),
+            caller: Some(device.caller.clone()),
         });
         let sessions = &self.broker.sessions;
         if !sessions.topic.is_loaded().await {

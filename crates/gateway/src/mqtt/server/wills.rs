@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_io::now_ms;
+use ottla_mqtt::codec::Reason;
+use ottla_mqtt::topic::TopicMap;
+use ottla_service::{AclOperation, Cluster, ResourceType};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::broker::Broker;
@@ -51,7 +54,12 @@ impl Broker {
         if !will.is_due(self.sessions.state(claim)) {
             return true;
         }
-        let published = match self.publish(&will.kafka_topic, &will.message).await {
+        let sent = if may_publish(&self.cluster, &self.topics, will) {
+            self.publish(&will.kafka_topic, &will.message).await
+        } else {
+            Err(Reason::NotAuthorized)
+        };
+        let published = match sent {
             Ok(written) => written.await,
             Err(reason) => Err(reason),
         };
@@ -110,6 +118,15 @@ impl Broker {
     }
 }
 
+/// Whether the client still has the right to its will. The will comes from a record in the topic of sessions, and the node writes it with
+/// its own rights, so it must not lead to any other topic than those of MQTT.
+fn may_publish(cluster: &Cluster, topics: &TopicMap, will: &ClaimedWill) -> bool {
+    let may_write =
+        |caller| cluster.require(caller, AclOperation::Write, ResourceType::Topic, &will.kafka_topic).is_ok();
+    let is_of_mqtt = !cluster.has_acls() || topics.kafka_topics().any(|topic| topic == will.kafka_topic);
+    is_of_mqtt && will.caller.as_ref().is_none_or(may_write)
+}
+
 /// Since when nodes with connections have been missing among the cluster's brokers.
 #[derive(Default)]
 struct Absences(HashMap<i32, Instant>);
@@ -129,7 +146,24 @@ impl Absences {
 
 #[cfg(test)]
 mod tests {
+    use ottla_service::testing::{FakeNode, caller};
+    use serde_json::json;
+
     use super::*;
+    use crate::mqtt::message_from_json;
+
+    #[test]
+    fn will_needs_the_right_and_a_topic_of_mqtt() {
+        let cluster = FakeNode::with_acls(&["ann WRITE TOPIC mqtt"]).cluster();
+        let may = |user: Option<&str>, topic: &str| {
+            let message = message_from_json(&json!({"topic": "gone", "payload": "", "headers": []})).unwrap();
+            let will =
+                ClaimedWill { delay: 0, kafka_topic: topic.to_owned(), message, caller: user.map(caller) };
+            may_publish(&cluster, &TopicMap::default(), &will)
+        };
+        assert_eq!([Some("ann"), Some("bob"), None].map(|user| may(user, "mqtt")), [true, false, true]);
+        assert_eq!([Some("admin"), None].map(|user| may(user, "_schemas")), [false; 2]);
+    }
 
     /// Whether the node `own` gives up on node 1, for each second and list of brokers.
     fn judge<const N: usize>(own: i32, looks: [(u64, &[i32]); N]) -> [bool; N] {
