@@ -112,7 +112,7 @@ async fn take(
         return Err(Refusal::Compressed(String::from_utf8_lossy(coding.as_bytes()).into_owned()));
     }
     let body = webhooks.bodies.read(body, settings.max_bytes, BODY_TIMEOUT).await?;
-    let url = called_url(settings, head);
+    let url = called_url(settings, webhooks.scheme, head);
     let request = Request { headers: &head.headers, url: &url, body: &body.bytes };
     let now = now_ms();
     let check = |secrets: &[String]| settings.proof.check(&request, secrets, now, webhooks.is_local);
@@ -139,12 +139,12 @@ async fn take(
 }
 
 /// The URL as the sender called it, which some senders sign. A proxy changes it, so the settings may have it.
-fn called_url(settings: &Settings, head: &Parts) -> String {
+fn called_url(settings: &Settings, scheme: &str, head: &Parts) -> String {
     let base = match &settings.public_url {
         Some(url) => url.split(['?', '#']).next().unwrap_or_default().to_owned(),
         None => {
             let host = head.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-            format!("http://{host}{}", head.uri.path())
+            format!("{scheme}://{host}{}", head.uri.path())
         }
     };
     head.uri.query().map_or_else(|| base.clone(), |query| format!("{base}?{query}"))
@@ -188,10 +188,16 @@ mod tests {
     #[test]
     fn url_is_the_one_behind_the_proxy() {
         let mut settings = Settings::of_preset("twilio", "calls", preset("twilio").unwrap());
-        assert_eq!(called_url(&settings, &head("/a/twilio?b=%20c")), "http://127.0.0.1:8084/a/twilio?b=%20c");
+        assert_eq!(
+            called_url(&settings, "https", &head("/a/twilio?b=%20c")),
+            "https://127.0.0.1:8084/a/twilio?b=%20c"
+        );
         settings.public_url = Some("https://hooks.example/in/twilio?b=1".to_owned());
-        assert_eq!(called_url(&settings, &head("/twilio?b=1")), "https://hooks.example/in/twilio?b=1");
-        assert_eq!(called_url(&settings, &head("/twilio")), "https://hooks.example/in/twilio");
+        assert_eq!(
+            called_url(&settings, "https", &head("/twilio?b=1")),
+            "https://hooks.example/in/twilio?b=1"
+        );
+        assert_eq!(called_url(&settings, "https", &head("/twilio")), "https://hooks.example/in/twilio");
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod reports;
 mod settings_reader;
 mod webhooks;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,7 +62,7 @@ impl Service for WebhookConfig {
 
     async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
         let clients = Clients::new(&self.context.cluster, "webhooks");
-        let url = format!("{}://{}", self.context.scheme(), listener.address());
+        let url = url(&self.context, listener.address());
         let is_local = listener.address().ip().is_loopback();
         let webhooks = Arc::new(Webhooks::new(self, clients, is_local));
         tokio::spawn(settings_reader::follow(Arc::clone(&webhooks), url));
@@ -73,5 +74,13 @@ impl Service for WebhookConfig {
         }
         reports::withdraw_listener(&webhooks).await;
         webhooks.clients.producer.close(CLOSE_TIMEOUT).await;
+    }
+}
+
+/// The URL of the listener, by a name that other machines resolve and that its certificate can have.
+fn url(context: &ServiceContext, address: SocketAddr) -> String {
+    match &context.advertised_host {
+        Some(host) => format!("{}://{host}:{}", context.scheme(), address.port()),
+        None => format!("{}://{address}", context.scheme()),
     }
 }

@@ -28,6 +28,8 @@ pub(super) struct Webhooks {
     pub(super) clients: Clients,
     /// Whether only this machine reaches the listener.
     pub(super) is_local: bool,
+    /// `http` or `https`.
+    pub(super) scheme: &'static str,
     pub(super) proxies: Proxies,
     pub(super) protect_file: super::ProtectFile,
     pub(super) bodies: Budget,
@@ -43,6 +45,7 @@ impl Webhooks {
     pub(super) fn new(config: WebhookConfig, clients: Clients, is_local: bool) -> Self {
         Self {
             node_id: node_id(&config.context.cluster),
+            scheme: config.context.scheme(),
             cluster: config.context.cluster,
             clients,
             is_local,
