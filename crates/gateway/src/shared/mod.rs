@@ -5,9 +5,10 @@ pub(crate) mod clients;
 pub mod fanout;
 pub(crate) mod log_limit;
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_service::Cluster;
+use ottla_service::{Cluster, Metrics, Sample};
 
 /// On a busy machine, Kafka's clients come first: strangers may flood the listeners here.
 pub(crate) const NICENESS: i32 = 10;
@@ -18,4 +19,14 @@ pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The id of the node that a door belongs to.
 pub(crate) fn node_id(cluster: &Cluster) -> i32 {
     cluster.node().map_or(0, |node| node.id())
+}
+
+/// Shows the values of a door as long as it runs.
+pub(crate) fn add_metrics<T: Send + Sync + 'static>(
+    metrics: &Metrics,
+    door: &Arc<T>,
+    read: fn(&T) -> Vec<Sample>,
+) {
+    let door = Arc::downgrade(door);
+    metrics.add(move || door.upgrade().map(|door| read(&door)).unwrap_or_default());
 }

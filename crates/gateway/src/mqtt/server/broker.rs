@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_io::now_ms;
 use ottla_mqtt::connection::Position;
 use ottla_mqtt::topic::TopicMap;
-use ottla_service::{Cluster, Logins};
+use ottla_service::{Cluster, Logins, Sample};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
@@ -21,7 +21,7 @@ use super::sessions::Sessions;
 use crate::mqtt::{Access, Origins, PartitionNumbers};
 use crate::shared::clients::Clients;
 use crate::shared::log_limit::LogLimit;
-use crate::shared::node_id;
+use crate::shared::{add_metrics, node_id};
 
 /// Clients that read the log by themselves at the same time; others wait.
 const CATCH_UPS_MAX: usize = 32;
@@ -45,6 +45,9 @@ pub(super) struct Broker {
     pub(super) has_topics: watch::Sender<bool>,
     /// Becomes true when the node stops.
     pub(super) stopped: watch::Receiver<bool>,
+    /// Messages that clients have published, and that they were sent.
+    pub(super) messages_in: AtomicU64,
+    pub(super) messages_out: AtomicU64,
     numbers: Mutex<PartitionNumbers>,
     connections_max: usize,
     connections: AtomicUsize,
@@ -97,6 +100,8 @@ impl Broker {
             catch_ups: Semaphore::new(CATCH_UPS_MAX),
             has_topics: watch::Sender::new(false),
             stopped,
+            messages_in: AtomicU64::new(0),
+            messages_out: AtomicU64::new(0),
             numbers: Mutex::default(),
             connections_max: config.connections_max,
             connections: AtomicUsize::new(0),
@@ -104,6 +109,7 @@ impl Broker {
             next_subscriber: AtomicU64::new(0),
             log_limit: Mutex::default(),
         });
+        add_metrics(&config.context.metrics, &broker, Self::samples);
         tokio::spawn(Arc::clone(&broker).create_topics());
         tokio::spawn(Arc::clone(&broker).follow_sessions());
         tokio::spawn(Arc::clone(&broker).follow_retained());
@@ -122,6 +128,21 @@ impl Broker {
             }
         }
         self.has_topics.send_replace(true);
+    }
+
+    fn samples(&self) -> Vec<Sample> {
+        let messages = |direction: &str, count: &AtomicU64| {
+            (
+                "ottla_mqtt_messages_total",
+                vec![("direction", direction.to_owned())],
+                count.load(Ordering::Relaxed) as f64,
+            )
+        };
+        vec![
+            ("ottla_mqtt_connections", Vec::new(), self.connections.load(Ordering::Relaxed) as f64),
+            messages("in", &self.messages_in),
+            messages("out", &self.messages_out),
+        ]
     }
 
     /// Counts a new connection.

@@ -5,6 +5,7 @@ use std::future::pending;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -14,7 +15,7 @@ use ottla_http::server as http_server;
 use ottla_http::server::{ClientCertificate, PlaceKey};
 use ottla_io::now_ms;
 use ottla_mqtt::Message;
-use ottla_mqtt::codec::{Qos, Reason};
+use ottla_mqtt::codec::{Packet, Qos, Reason};
 use ottla_mqtt::connection::{
     Action, Connection, Delivery, End, EndedSession, Limits, Position, Session, SessionParts, Source, WriteId,
 };
@@ -147,7 +148,12 @@ impl Client {
                 has_acted = true;
                 match action {
                     Action::Close(end) => return end,
-                    Action::Send(packet) => socket.send(&packet, self.state.version()),
+                    Action::Send(packet) => {
+                        if matches!(packet, Packet::Publish(_)) {
+                            self.broker.messages_out.fetch_add(1, Ordering::Relaxed);
+                        }
+                        socket.send(&packet, self.state.version());
+                    }
                     action => Box::pin(self.act(action)).await,
                 }
             }
@@ -171,6 +177,7 @@ impl Client {
                 self.state.handle_login(result, self.now());
             }
             Action::Write(id, message) => {
+                self.broker.messages_in.fetch_add(1, Ordering::Relaxed);
                 let bytes = message.payload.len();
                 let result = match self.writable_topic(&message.topic) {
                     Some(topic) => self.begin_write(id, &topic, &message).await,

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ottla_service::{AclOperation, Caller, Cluster, ResourceType};
+use ottla_service::{AclOperation, Caller, Cluster, ResourceType, Sample};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -100,6 +100,10 @@ impl Instance {
 impl Instances {
     pub(super) fn get(&self, name: &Name) -> Option<Arc<Instance>> {
         self.0.lock().get(name).cloned()
+    }
+
+    pub(super) fn samples(&self) -> Vec<Sample> {
+        vec![("ottla_rest_consumers", Vec::new(), self.0.lock().len() as f64)]
     }
 
     /// Adds an instance and looks after it.

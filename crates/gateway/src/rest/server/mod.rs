@@ -21,9 +21,10 @@ use ottla_http::server::{AllowedOrigins, ConnectionOptions, Guard, Listener, Ser
 use ottla_service::ServiceContext;
 use tokio::sync::watch;
 
+use self::instances::Instances;
+use self::proxy::Proxy;
 use crate::shared::clients::Clients;
-use crate::shared::{CLOSE_TIMEOUT, NICENESS};
-use proxy::Proxy;
+use crate::shared::{CLOSE_TIMEOUT, NICENESS, add_metrics};
 
 /// Connections at the same time, streams included; others wait.
 const CONNECTIONS_MAX: usize = 2048;
@@ -61,8 +62,9 @@ impl Service for RestConfig {
     async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
         let clients = Clients::new(&self.context.cluster, "rest-proxy");
         let proxy = Arc::new(Proxy::new(self.context, clients));
+        add_metrics(&proxy.context.metrics, &proxy.instances, Instances::samples);
         let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&proxy));
-        if let Err(error) = listener.answer(routes, stopped.clone()).await {
+        if let Err(error) = listener.answer(proxy.context.counted(routes), stopped.clone()).await {
             tracing::error!(%error, "the REST proxy has stopped");
             let _ = stopped.wait_for(|stopped| *stopped).await;
         }

@@ -46,6 +46,7 @@ pub(super) async fn store(
             let arrival = memory.repeats.lock().begin(id, now_ms(), waiter);
             if arrival != Arrival::New {
                 memory.journal.lock().repeated_count += 1;
+                memory.counts.repeated.fetch_add(1, Ordering::Relaxed);
                 webhooks.report(endpoint);
             }
             match arrival {
@@ -64,6 +65,7 @@ pub(super) async fn store(
         if let Ok(record) = &result {
             let (partition, offset) = (record.partition, record.offset.0);
             endpoint.memory.journal.lock().store(Stored { at_ms: now_ms(), id: event.id, partition, offset });
+            endpoint.memory.counts.stored.fetch_add(1, Ordering::Relaxed);
             webhooks.report(&endpoint);
         }
         let result = result.map(drop);

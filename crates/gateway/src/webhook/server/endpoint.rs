@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 
 use ottla_service::Principal;
 use parking_lot::Mutex;
@@ -34,6 +34,15 @@ pub(super) struct Memory {
     pub(super) paused_until_ms: AtomicI64,
     /// Whether the last events of the topic are in `repeats`.
     pub(super) is_recalled: watch::Sender<bool>,
+    pub(super) counts: Counts,
+}
+
+/// Events since the node's start, by their outcome.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub(super) stored: AtomicU64,
+    pub(super) repeated: AtomicU64,
+    pub(super) refused: AtomicU64,
 }
 
 impl Endpoint {
@@ -71,6 +80,7 @@ impl Default for Memory {
             is_changed: AtomicBool::new(false),
             paused_until_ms: AtomicI64::new(0),
             is_recalled: watch::Sender::new(false),
+            counts: Counts::default(),
         }
     }
 }

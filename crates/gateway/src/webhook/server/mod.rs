@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 use self::webhooks::Webhooks;
 use crate::shared::clients::Clients;
-use crate::shared::{CLOSE_TIMEOUT, NICENESS};
+use crate::shared::{CLOSE_TIMEOUT, NICENESS, add_metrics};
 use crate::webhook::Proxies;
 
 /// Connections at the same time; others wait.
@@ -62,13 +62,15 @@ impl Service for WebhookConfig {
 
     async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
         let clients = Clients::new(&self.context.cluster, "webhooks");
-        let url = url(&self.context, listener.address());
+        let context = self.context.clone();
+        let url = url(&context, listener.address());
         let is_local = listener.address().ip().is_loopback();
         let webhooks = Arc::new(Webhooks::new(self, clients, is_local));
+        add_metrics(&context.metrics, &webhooks, Webhooks::samples);
         tokio::spawn(settings_reader::follow(Arc::clone(&webhooks), url));
         tokio::spawn(reports::write(Arc::clone(&webhooks)));
         let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&webhooks));
-        if let Err(error) = listener.answer(routes, stopped.clone()).await {
+        if let Err(error) = listener.answer(context.counted(routes), stopped.clone()).await {
             tracing::error!(%error, "the listener for webhooks has stopped");
             let _ = stopped.wait_for(|stopped| *stopped).await;
         }

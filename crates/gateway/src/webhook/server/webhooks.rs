@@ -7,12 +7,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_io::now_ms;
-use ottla_service::Cluster;
+use ottla_service::{Cluster, Sample};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 
 use super::WebhookConfig;
-use super::endpoint::Endpoint;
+use super::endpoint::{Counts, Endpoint};
 use crate::shared::bodies::Budget;
 use crate::shared::clients::Clients;
 use crate::shared::log_limit::LogLimit;
@@ -89,8 +89,21 @@ impl Webhooks {
                 address: address.to_string(),
                 count: 1,
             });
+            endpoint.memory.counts.refused.fetch_add(1, Ordering::Relaxed);
             self.report(endpoint);
         }
+    }
+
+    pub(super) fn samples(&self) -> Vec<Sample> {
+        let mut samples = Vec::new();
+        for (name, endpoint) in &*self.endpoints.read() {
+            let Counts { stored, repeated, refused } = &endpoint.memory.counts;
+            for (outcome, count) in [("stored", stored), ("repeated", repeated), ("refused", refused)] {
+                let labels = vec![("webhook", name.clone()), ("outcome", outcome.to_owned())];
+                samples.push(("ottla_webhook_events_total", labels, count.load(Ordering::Relaxed) as f64));
+            }
+        }
+        samples
     }
 
     /// Has the journal of a webhook written to the topic.
