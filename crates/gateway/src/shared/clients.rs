@@ -1,6 +1,7 @@
 //! The node's own clients, which all callers of a listener share.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ottla_client::admin::{
     CreateTopicsOptions, DescribeTopicsOptions, IsolationLevel, NewTopic, OffsetSpec, TopicSelector,
@@ -10,7 +11,7 @@ use ottla_client::producer::Producer;
 use ottla_client::share_consumer::{ShareConsumer, ShareConsumerConfig};
 use ottla_client::{Admin, ClientError, ConfigError, TopicPartition};
 use ottla_record::Offset;
-use ottla_service::{Cluster, KafkaLogin};
+use ottla_service::{Cluster, FollowedTopic, FollowedTopicConfig, KafkaLogin};
 use ottla_wire::ErrorCode;
 
 use crate::shared::fanout::Positions;
@@ -56,6 +57,18 @@ impl Clients {
             ("default.api.timeout.ms", "5000"),
         ]);
         Self { producer, admin: admin.expect("the settings are fixed"), id_prefix, name, login }
+    }
+
+    /// A compacted topic with the state of a door. Requests wait so long for its follower.
+    pub(crate) fn followed(&self, topic: &str, creates: bool, timeout: Duration) -> FollowedTopic {
+        let config = FollowedTopicConfig {
+            creates,
+            timeout,
+            // Small segments, since the newest one is never compacted.
+            configs: &[("cleanup.policy", "compact"), ("segment.bytes", "16777216")],
+            ..FollowedTopicConfig::new(topic, format!("{}{}-reader", self.id_prefix, self.name))
+        };
+        FollowedTopic::new(self.login.clone(), config)
     }
 
     /// A producer with transactions.
@@ -136,14 +149,8 @@ impl Clients {
     }
 
     /// Creates a topic unless it exists.
-    pub(crate) async fn ensure_topic(
-        &self,
-        name: &str,
-        partitions: Option<i32>,
-        configs: &[(&'static str, &'static str)],
-    ) -> Result<(), ClientError> {
-        let mut topic = NewTopic::new(name, partitions, None);
-        topic.configs = configs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+    pub(crate) async fn ensure_topic(&self, name: &str) -> Result<(), ClientError> {
+        let topic = NewTopic::new(name, None, None);
         let created = self.admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
         match created.into_values().find_map(Result::err) {
             Some(error) if error.code() != ErrorCode::TopicAlreadyExists => Err(error),

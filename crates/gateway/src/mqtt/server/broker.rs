@@ -18,7 +18,7 @@ use super::exactly_once::ExactlyOnce;
 use super::hub::Hubs;
 use super::retention::Retention;
 use super::sessions::Sessions;
-use crate::mqtt::{Access, Origins, PartitionNumbers};
+use crate::mqtt::{Access, Origins, PartitionNumbers, RETAINED_TOPIC, SESSIONS_TOPIC};
 use crate::shared::clients::Clients;
 use crate::shared::log_limit::LogLimit;
 use crate::shared::{add_metrics, node_id};
@@ -28,6 +28,9 @@ const CATCH_UPS_MAX: usize = 32;
 
 /// The pause between attempts to create the topics.
 const PAUSE: Duration = Duration::from_secs(5);
+
+/// How long a client waits until the node has read a record of sessions or retained messages, or all of them.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Broker {
     pub(super) cluster: Cluster,
@@ -90,13 +93,13 @@ impl Broker {
             origins: Origins::new(&config.allowed_origins, access),
             logins: config.context.logins,
             cluster: config.context.cluster,
+            sessions: Sessions::new(node_id, clients.followed(SESSIONS_TOPIC, true, READ_TIMEOUT)),
+            retention: Retention::new(clients.followed(RETAINED_TOPIC, true, READ_TIMEOUT)),
             clients,
             topics: config.topics,
             offline_bytes_max: config.offline_bytes_max,
             hubs: Hubs::default(),
-            sessions: Sessions::new(node_id),
             exactly_once,
-            retention: Retention::default(),
             catch_ups: Semaphore::new(CATCH_UPS_MAX),
             has_topics: watch::Sender::new(false),
             stopped,
@@ -119,7 +122,7 @@ impl Broker {
 
     async fn create_topics(self: Arc<Self>) {
         for topic in self.topics.kafka_topics() {
-            while let Err(error) = self.clients.ensure_topic(topic, None, &[]).await {
+            while let Err(error) = self.clients.ensure_topic(topic).await {
                 tracing::warn!(%error, topic, "the topic of ottla.mqtt.topics cannot be created");
                 if !error.is_retriable() {
                     break;

@@ -75,9 +75,7 @@ impl Client {
             caller: Some(device.caller.clone()),
         });
         let sessions = &self.broker.sessions;
-        if !sessions.topic.is_loaded().await {
-            return Err(unavailable("the sessions are not read yet"));
-        }
+        sessions.topic.ready().await.map_err(|error| unavailable(&error.to_string()))?;
         device.check_client_id(&self.broker, connect.clean_start)?;
         let (node, run, owner) = (sessions.node, sessions.run.clone(), device.owner());
         let claim = Claim { node, run, owner, clean_start: connect.clean_start, keeps_session, will };

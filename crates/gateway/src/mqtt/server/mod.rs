@@ -20,7 +20,6 @@ mod share;
 mod share_group;
 mod socket;
 mod subscribing;
-mod table_topic;
 mod wills;
 
 use std::sync::Arc;

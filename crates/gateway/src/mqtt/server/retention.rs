@@ -8,35 +8,44 @@ use ottla_mqtt::codec::Reason;
 use ottla_mqtt::topic::Filter;
 use ottla_mqtt::{Message, MessageRecord};
 use ottla_record::Header;
+use ottla_service::{FollowedTopic, TopicEvent};
 use parking_lot::RwLock;
 
 use super::broker::Broker;
 use super::device::Device;
 use super::inbox::LogMessage;
 use super::publishing::{TRY_AGAIN, headers};
-use super::table_topic::TableTopic;
 use crate::mqtt::{RETAINED_TOPIC, RETAINED_TOPIC_HEADER, Retained, RetainedMessages, read_record};
 
 pub(super) struct Retention {
     messages: RwLock<RetainedMessages>,
-    topic: TableTopic,
+    topic: FollowedTopic,
 }
 
-impl Default for Retention {
-    fn default() -> Self {
-        Self { messages: RwLock::default(), topic: TableTopic::new(RETAINED_TOPIC) }
+impl Retention {
+    pub(super) fn new(topic: FollowedTopic) -> Self {
+        Self { messages: RwLock::default(), topic }
     }
 }
 
 impl Broker {
     /// Follows the topic with the retained messages.
     pub(super) async fn follow_retained(self: Arc<Self>) {
-        let apply = |record: &ottla_client::consumer::ConsumerRecord<'_>| {
-            if let Some(message) = read_record(record) {
-                self.retention.messages.write().replay(record.offset().0, message);
+        let Retention { messages, topic } = &self.retention;
+        let mut follower = topic.follower();
+        loop {
+            match follower.next().await {
+                TopicEvent::Records(records) => {
+                    for record in records.iter() {
+                        if let Some(message) = read_record(&record) {
+                            messages.write().replay(record.offset().0, message);
+                        }
+                    }
+                }
+                TopicEvent::Reset => *messages.write() = RetainedMessages::default(),
+                TopicEvent::Loaded => {}
             }
-        };
-        self.retention.topic.follow(&self.clients, apply).await;
+        }
     }
 
     /// Checks that there is room for a message, if it is to be retained.
@@ -44,7 +53,7 @@ impl Broker {
         if !message.retain {
             return Ok(());
         }
-        if !self.retention.topic.is_loaded().await {
+        if self.retention.topic.ready().await.is_err() {
             return Err(TRY_AGAIN);
         }
         let has_room = self.retention.messages.read().has_room(&message.topic, message.payload.len());
@@ -54,7 +63,7 @@ impl Broker {
     /// Waits until the message is retained, and this node has it.
     pub(super) async fn until_retained(&self, delivery: &Delivery) -> Result<(), ProduceError> {
         // If reading takes longer, the message is retained nevertheless.
-        self.retention.topic.has_read(delivery.done().await?.offset.0).await;
+        self.retention.topic.has_read(&[delivery.done().await?.offset.0 + 1]).await;
         Ok(())
     }
 
@@ -65,7 +74,7 @@ impl Broker {
         filter: &Filter,
         topics: &[&str],
     ) -> Vec<Arc<LogMessage>> {
-        if !self.retention.topic.is_loaded().await {
+        if self.retention.topic.ready().await.is_err() {
             return Vec::new();
         }
         let messages = self.retention.messages.read();

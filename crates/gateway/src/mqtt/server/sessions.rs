@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_io::now_ms;
-use ottla_service::random_text;
+use ottla_service::{FollowedTopic, TopicEvent, random_text};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{interval, sleep, timeout};
 
 use super::broker::Broker;
-use super::table_topic::TableTopic;
 use crate::mqtt::{Claim, ClaimState, OpenClaim, SESSIONS_TOPIC, SessionKey, SessionTable, StoredSession};
 
 /// How long a new connection waits until the former one has written its session and its will.
@@ -32,7 +31,7 @@ pub(super) struct Sessions {
     /// Names this run of the node.
     pub(super) run: String,
     pub(super) table: Mutex<SessionTable>,
-    pub(super) topic: TableTopic,
+    pub(super) topic: FollowedTopic,
     /// Tasks of this node that wait until a claim is no longer the newest, by client. Locked before the table.
     watchers: Mutex<HashMap<String, Vec<Watcher>>>,
     claims_changed: Notify,
@@ -72,12 +71,12 @@ pub(super) struct Claimed {
 }
 
 impl Sessions {
-    pub(super) fn new(node: i32) -> Self {
+    pub(super) fn new(node: i32, topic: FollowedTopic) -> Self {
         Self {
             node,
             run: random_text::<8>(),
             table: Mutex::default(),
-            topic: TableTopic::new(SESSIONS_TOPIC),
+            topic,
             watchers: Mutex::default(),
             claims_changed: Notify::new(),
             next_connection: AtomicU64::new(0),
@@ -141,7 +140,19 @@ impl Broker {
     pub(super) async fn follow_sessions(self: Arc<Self>) {
         tokio::spawn(Arc::clone(&self).end_lost_claims());
         tokio::spawn(Arc::clone(&self).remove_expired_sessions());
-        self.sessions.topic.follow(&self.clients, |record| self.sessions.replay(record)).await;
+        let sessions = &self.sessions;
+        let mut follower = sessions.topic.follower();
+        loop {
+            match follower.next().await {
+                TopicEvent::Records(records) => records.iter().for_each(|record| sessions.replay(&record)),
+                // The claims were offsets of the former topic, so their connections end.
+                TopicEvent::Reset => {
+                    *sessions.table.lock() = SessionTable::default();
+                    sessions.watchers.lock().clear();
+                }
+                TopicEvent::Loaded => {}
+            }
+        }
     }
 
     /// Takes a client for a new connection. Other connections of the client close, on all nodes, and their wills are published before
@@ -185,13 +196,10 @@ impl Broker {
     /// Returns the claim's number once this node has read it.
     async fn write_claim(&self, key: &SessionKey, claim: &Claim) -> Result<i64, String> {
         let (topic, key, value) = (&self.sessions.topic, key.to_string(), claim.to_json().to_string());
-        let sent = topic.begin(&self.clients, key.as_bytes(), Some(value.as_bytes())).await;
-        let sent = sent.map_err(|error| error.to_string())?;
-        let number = sent.done().await.map_err(|error| error.to_string())?.offset.0;
-        if topic.has_read(number).await {
-            Ok(number)
-        } else {
-            Err(format!("{SESSIONS_TOPIC} is not read yet"))
+        let ends = topic.send(&self.clients.producer, &[(key.as_bytes(), Some(value.as_bytes()))]).await;
+        match ends.map_err(|error| error.to_string())?[..] {
+            [end] if topic.has_read(&[end]).await => Ok(end - 1),
+            _ => Err(format!("{SESSIONS_TOPIC} is not read yet")),
         }
     }
 
@@ -257,7 +265,8 @@ impl Broker {
     /// Begins to write a record, and logs if that fails. What it returns says whether the record is stored.
     async fn put(&self, key: &SessionKey, value: Option<&str>) -> JoinHandle<bool> {
         let key = key.to_string();
-        let sent = self.sessions.topic.begin(&self.clients, key.as_bytes(), value.map(str::as_bytes)).await;
+        let record = self.sessions.topic.record(key.as_bytes(), value.map(str::as_bytes));
+        let sent = self.clients.producer.send(&record).await;
         let stopped = self.stopped.clone();
         tokio::spawn(async move {
             let stored = match sent {
@@ -275,7 +284,7 @@ impl Broker {
     }
 
     async fn remove_expired_sessions(self: Arc<Self>) {
-        while !self.sessions.topic.is_loaded().await {}
+        while self.sessions.topic.ready().await.is_err() {}
         let mut times = interval(EXPIRY_INTERVAL);
         loop {
             times.tick().await;

@@ -129,9 +129,7 @@ impl Member {
         // The broker keeps the sender.
         let _ = broker.has_topics.subscribe().wait_for(|has_topics| *has_topics).await;
         group.configure(&broker.clients.admin).await?;
-        if !broker.sessions.topic.is_loaded().await {
-            return Err(ClientError::Invalid("the sessions are not read yet".to_owned()));
-        }
+        broker.sessions.topic.ready().await.map_err(|error| ClientError::Invalid(error.to_string()))?;
         let now = now_ms();
         let is_held = broker.sessions.table.lock().all_sessions().any(|(client, session)| {
             client != &*self.device.client_id && session.holds_share(filter, &group.name, now)

@@ -75,7 +75,7 @@ impl Broker {
     /// Ends the connections of earlier runs of this node, and those of nodes that have left the cluster.
     pub(super) async fn end_lost_claims(self: Arc<Self>) {
         let sessions = &self.sessions;
-        while !sessions.topic.is_loaded().await {}
+        while sessions.topic.ready().await.is_err() {}
         let mut absences = Absences::default();
         let mut gone = HashSet::new();
         let mut begun = HashSet::new();

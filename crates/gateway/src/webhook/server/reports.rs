@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ottla_client::producer::{ProduceError, ProducerRecord};
+use ottla_client::producer::ProduceError;
 use ottla_io::Backoff;
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::webhooks::Webhooks;
-use crate::webhook::{TOPIC, TopicKey};
+use crate::webhook::TopicKey;
 
 /// Gathers what happens at about the same time.
 const DELAY: Duration = Duration::from_millis(300);
@@ -47,9 +47,9 @@ pub(super) async fn write(webhooks: Arc<Webhooks>) {
 }
 
 /// Reports the URL of the listener, for tools that call it.
-pub(super) async fn announce_listener(webhooks: &Webhooks, url: &str) {
+pub(super) async fn announce_listener(webhooks: Arc<Webhooks>, url: String) {
     let value = json!({ "url": url }).to_string();
-    if let Err(error) = put(webhooks, &TopicKey::Listener(webhooks.node_id), Some(&value)).await {
+    if let Err(error) = put(&webhooks, &TopicKey::Listener(webhooks.node_id), Some(&value)).await {
         tracing::warn!(%error, "tools do not find the listener for webhooks");
     }
 }
@@ -67,12 +67,6 @@ pub(super) async fn withdraw_listener(webhooks: &Webhooks) {
 
 async fn put(webhooks: &Webhooks, key: &TopicKey, value: Option<&str>) -> Result<(), ProduceError> {
     let key = key.to_string();
-    let record = ProducerRecord {
-        topic: TOPIC,
-        partition: Some(0),
-        key: Some(key.as_bytes()),
-        value: value.map(str::as_bytes),
-        ..ProducerRecord::default()
-    };
+    let record = webhooks.topic.record(key.as_bytes(), value.map(str::as_bytes));
     webhooks.clients.producer.send(&record).await?.done().await.map(drop)
 }

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_io::now_ms;
-use ottla_service::{Cluster, Sample};
+use ottla_service::{Cluster, FollowedTopic, Sample};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 use super::WebhookConfig;
 use super::endpoint::{Counts, Endpoint};
@@ -17,7 +17,7 @@ use crate::shared::bodies::Budget;
 use crate::shared::clients::Clients;
 use crate::shared::log_limit::LogLimit;
 use crate::shared::node_id;
-use crate::webhook::{Proxies, Refusal, Refused};
+use crate::webhook::{Proxies, Refusal, Refused, TOPIC};
 
 /// How long requests wait until the settings are read. The first one after a start does.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,8 +34,8 @@ pub(super) struct Webhooks {
     pub(super) protect_file: super::ProtectFile,
     pub(super) bodies: Budget,
     pub(super) endpoints: RwLock<HashMap<String, Arc<Endpoint>>>,
-    /// Whether the settings are read.
-    pub(super) is_ready: watch::Sender<bool>,
+    /// The topic with the settings. Without it there are no webhooks.
+    pub(super) topic: FollowedTopic,
     /// Wakes the task that writes reports.
     pub(super) reports: Notify,
     log_limit: Mutex<LogLimit>,
@@ -47,13 +47,13 @@ impl Webhooks {
             node_id: node_id(&config.context.cluster),
             scheme: config.context.scheme(),
             cluster: config.context.cluster,
+            topic: clients.followed(TOPIC, false, READY_TIMEOUT),
             clients,
             is_local,
             proxies: config.proxies,
             protect_file: config.protect_file,
             bodies: Budget::default(),
             endpoints: RwLock::default(),
-            is_ready: watch::Sender::new(false),
             reports: Notify::new(),
             log_limit: Mutex::default(),
         }
@@ -65,11 +65,7 @@ impl Webhooks {
     ///
     /// There is none, or the settings are not read yet.
     pub(super) async fn endpoint(&self, name: &str) -> Result<Arc<Endpoint>, Refusal> {
-        let mut is_ready = self.is_ready.subscribe();
-        let ready = tokio::time::timeout(READY_TIMEOUT, is_ready.wait_for(|is_ready| *is_ready)).await;
-        if !ready.is_ok_and(|ready| ready.is_ok()) {
-            return Err(Refusal::NotReady);
-        }
+        self.topic.ready().await.map_err(|_| Refusal::NotReady)?;
         let endpoint = self.endpoints.read().get(name).cloned();
         endpoint.ok_or_else(|| Refusal::Unknown(name.chars().take(100).collect()))
     }
