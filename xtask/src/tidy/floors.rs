@@ -68,6 +68,8 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-registry",
         &[
+            "ottla-service",
+            "ottla-tls",
             "ottla-link",
             "ottla-wire",
             "ottla-record",

@@ -62,6 +62,11 @@ impl State {
         Self { server_level: level, ..Self::default() }
     }
 
+    /// Forgets all records.
+    pub fn clear(&mut self) {
+        *self = Self::new(self.server_level);
+    }
+
     /// Applies a record.
     ///
     /// # Errors

@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use ottla_service::KafkaLogin;
+
 use crate::core::Level;
 
 /// The configuration of a registry.
@@ -20,6 +22,7 @@ pub struct ServerConfig {
 
 /// Where schemas are stored.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "a process has one")]
 pub enum Storage {
     /// Only in memory, for tests.
     Memory,
@@ -31,7 +34,7 @@ pub enum Storage {
 #[derive(Debug, Clone)]
 pub struct TopicConfig {
     /// `kafkastore.bootstrap.servers`
-    pub bootstrap_servers: String,
+    pub login: KafkaLogin,
     /// `kafkastore.topic`
     pub topic: String,
     /// `kafkastore.topic.replication.factor`, limited by the number of brokers.
@@ -88,7 +91,7 @@ impl TopicConfig {
     /// The topic `_schemas` of a cluster, with Confluent's defaults.
     pub fn new(bootstrap_servers: impl Into<String>) -> Self {
         Self {
-            bootstrap_servers: bootstrap_servers.into(),
+            login: KafkaLogin::plain(bootstrap_servers),
             topic: "_schemas".to_owned(),
             replication_factor: 3,
             timeout: Duration::from_secs(5),
@@ -136,8 +139,8 @@ impl ServerConfig {
                 "kafkastore.bootstrap.servers" => {
                     let servers =
                         value.split(',').map(|server| server.trim().trim_start_matches("PLAINTEXT://"));
-                    topic.bootstrap_servers = servers.collect::<Vec<_>>().join(",");
-                    if topic.bootstrap_servers.contains("://") {
+                    topic.login = KafkaLogin::plain(servers.collect::<Vec<_>>().join(","));
+                    if topic.login.servers().contains("://") {
                         return Err(wrong(
                             "use PLAINTEXT://HOST:PORT; other protocols are not supported yet",
                         ));
@@ -192,10 +195,7 @@ mod tests {
         let config = config.expect("a good file");
         assert_eq!((config.listener.as_str(), config.level), ("0.0.0.0:8085", Level::FullTransitive));
         let Storage::Topic(topic) = config.storage else { panic!("schemas are kept in a topic") };
-        assert_eq!(
-            (topic.bootstrap_servers.as_str(), topic.topic.as_str()),
-            ("one:9092,two:9093", "_contracts")
-        );
+        assert_eq!((topic.login.servers(), topic.topic.as_str()), ("one:9092,two:9093", "_contracts"));
     }
 
     #[test]

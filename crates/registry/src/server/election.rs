@@ -1,13 +1,10 @@
 //! Elects the leader among registries that share a topic, by the group protocol of Confluent's registry. Only the leader writes to the topic.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_client::{CallOptions, Client, ClientConfig, ClientError, Target};
-use ottla_wire::api::heartbeat::HeartbeatRequest;
-use ottla_wire::api::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
-use ottla_wire::api::leave_group::{LeaveGroupRequest, MemberIdentity};
-use ottla_wire::api::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+use ottla_client::{Client, ClientError, ConfigError, GroupMember, GroupMemberConfig};
 use ottla_wire::{ErrorCode, KafkaString};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -15,13 +12,16 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::config::TopicConfig;
-use super::topic::TopicWriter;
+use super::topic::SchemasTopic;
 use crate::core::{Key, Record};
 
 /// How long a member may send no heartbeat before the group elects another leader.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Shorter than what is left of the session when a heartbeat is sent.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// The pause after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
@@ -68,67 +68,55 @@ impl Membership {
 pub(super) fn start(
     config: &TopicConfig,
     (host, port): (String, u16),
-    writer: TopicWriter,
+    topic: Arc<SchemasTopic>,
     mut stopped: watch::Receiver<bool>,
-) -> Membership {
+) -> Result<Membership, ConfigError> {
     let (role, known) = watch::channel(Role::Unknown);
-    let client = ClientConfig::admin([
-        ("bootstrap.servers", config.bootstrap_servers.as_str()),
-        ("client.id", "sr-1"),
-    ]);
-    let client = match client {
-        Ok(client) => Client::new(client),
-        Err(error) => {
-            tracing::error!(%error, "the schema registry cannot join its group");
-            return Membership { role: known, task: Mutex::new(None) };
-        }
+    let client = Client::new(config.login.admin_config(&[("client.id", "sr-1")])?);
+    let group = GroupMemberConfig {
+        group_id: config.group_id.as_str().into(),
+        group_instance_id: None,
+        protocol_type: "sr".into(),
+        protocol: "v0".into(),
+        session_timeout: SESSION_TIMEOUT,
     };
     let identity = json!({
         "host": host, "port": port, "master_eligibility": config.is_eligible, "scheme": "http", "version": VERSION,
         "leader": false,
     });
-    let mut member = Member {
-        client,
-        group_id: KafkaString::from(config.group_id.as_str()),
-        member_id: KafkaString::default(),
-        identity,
-        role,
-        writer,
-    };
+    let mut member = Member { group: GroupMember::new(client, group), identity, role, topic };
     let task = tokio::spawn(async move {
         tokio::select! {
             () = member.run() => {}
             _ = stopped.wait_for(|stopped| *stopped) => {}
         }
-        member.leave().await;
+        member.group.leave().await;
     });
-    Membership { role: known, task: Mutex::new(Some(task)) }
+    Ok(Membership { role: known, task: Mutex::new(Some(task)) })
 }
 
 struct Member {
-    client: Client,
-    group_id: KafkaString,
-    /// Empty until the coordinator assigns it.
-    member_id: KafkaString,
+    group: GroupMember,
     identity: Value,
     role: watch::Sender<Role>,
-    writer: TopicWriter,
+    topic: Arc<SchemasTopic>,
 }
 
 impl Member {
     async fn run(&mut self) {
-        // Joins only after it has read the topic: the leader must know all schemas.
-        let _ = self.writer.ready(Duration::MAX / 4).await;
         let mut is_reported = false;
         loop {
-            while self.writer.mirror_refusal().await.is_some() {
+            // The leader must know all schemas.
+            let mut readiness = self.topic.followed.readiness();
+            let _ = readiness.wait_for(|is_ready| *is_ready).await;
+            while self.topic.mirror_refusal().await.is_some() {
                 tokio::time::sleep(MIRROR_CHECK_INTERVAL).await;
             }
-            match self.join_and_stay().await {
+            match self.join_and_stay(readiness).await {
                 Ok(()) => is_reported = false,
                 Err(error) => {
                     if !is_reported {
-                        tracing::info!(%error, group = self.group_id.as_str(), "the schema registry joins its group again");
+                        tracing::info!(%error, "the schema registry joins its group again");
                         is_reported = true;
                     }
                     tokio::time::sleep(RETRY_BACKOFF).await;
@@ -138,163 +126,51 @@ impl Member {
     }
 
     /// Joins the group, learns its role, and stays until the next rebalance.
-    async fn join_and_stay(&mut self) -> Result<(), ClientError> {
-        let joined = self.join().await?;
-        let assignments = if joined.leader == joined.member_id { choose(&joined) } else { Vec::new() };
-        let request = SyncGroupRequest {
-            group_id: self.group_id.clone(),
-            generation_id: joined.generation_id,
-            member_id: self.member_id.clone(),
-            protocol_type: Some("sr".into()),
-            protocol_name: Some("v0".into()),
-            assignments,
-            ..SyncGroupRequest::default()
-        };
-        let synced = self.call(request, |response| response.error_code).await?;
-        let role = self.role_of(&synced.assignment);
+    async fn join_and_stay(&mut self, readiness: watch::Receiver<bool>) -> Result<(), ClientError> {
+        let joined = self.group.join(self.identity.to_string().into()).await?;
+        let assignment = self.group.sync(choose(&joined.members)).await?;
+        let role = role_of(&self.identity, &assignment);
         if role == Role::Leader {
             // Reading back this record shows that all records of earlier leaders are read.
-            self.writer.write(&[Record { key: Key::Noop, value: None }]).await.map_err(unwritten)?;
+            let written = self.topic.write(&[Record { key: Key::Noop, value: None }]).await;
+            written.map_err(|error| ClientError::Invalid(error.message))?;
             // The write may have taken so long that the group has elected another leader.
-            self.heartbeat(joined.generation_id).await?;
+            self.heartbeat().await?;
         }
         tracing::info!(?role, "the schema registries have elected a leader");
         self.role.send_replace(role);
-        let stayed = self.stay(joined.generation_id).await;
+        let stayed = self.stay(readiness).await;
         self.role.send_replace(Role::Unknown);
         stayed
     }
 
-    async fn join(&mut self) -> Result<JoinGroupResponse, ClientError> {
-        let mut identity = self.identity.clone();
-        identity["leader"] = json!(*self.role.borrow() == Role::Leader);
-        let metadata = Bytes::from(identity.to_string());
-        let request = |member_id: &KafkaString| JoinGroupRequest {
-            group_id: self.group_id.clone(),
-            session_timeout_ms: SESSION_TIMEOUT.as_millis() as i32,
-            rebalance_timeout_ms: SESSION_TIMEOUT.as_millis() as i32,
-            member_id: member_id.clone(),
-            protocol_type: "sr".into(),
-            protocols: vec![JoinGroupRequestProtocol {
-                name: "v0".into(),
-                metadata: metadata.clone(),
-                ..JoinGroupRequestProtocol::default()
-            }],
-            ..JoinGroupRequest::default()
-        };
-        let code = |response: &JoinGroupResponse| match ErrorCode::from(response.error_code) {
-            // The first response only assigns the member id.
-            ErrorCode::MemberIdRequired => 0,
-            _ => response.error_code,
-        };
-        let mut joined = self.call(request(&self.member_id), code).await;
-        if let Ok(first) = &joined
-            && ErrorCode::from(first.error_code) == ErrorCode::MemberIdRequired
-        {
-            self.member_id = first.member_id.clone();
-            joined = self.call(request(&self.member_id), code).await;
-        }
-        match joined {
-            Ok(joined) => {
-                self.member_id = joined.member_id.clone();
-                Ok(joined)
-            }
-            Err(error) => {
-                if error.code() == ErrorCode::UnknownMemberId {
-                    self.member_id = KafkaString::default();
-                }
-                Err(error)
+    /// Sends heartbeats. Returns when the group rebalances or a mirror replaces the topic, and with an error when the coordinator has
+    /// removed this member.
+    async fn stay(&mut self, mut readiness: watch::Receiver<bool>) -> Result<(), ClientError> {
+        while tokio::time::timeout(HEARTBEAT_INTERVAL, readiness.changed()).await.is_err() {
+            match self.heartbeat().await {
+                Err(error) if error.code() == ErrorCode::RebalanceInProgress => break,
+                answer => answer?,
             }
         }
-    }
-
-    /// Sends heartbeats. Returns when the group rebalances, or with an error when the coordinator has removed this member.
-    async fn stay(&mut self, generation_id: i32) -> Result<(), ClientError> {
-        loop {
-            tokio::select! {
-                () = tokio::time::sleep(HEARTBEAT_INTERVAL) => {}
-                () = self.writer.replaced() => return Ok(()),
-            }
-            match self.heartbeat(generation_id).await {
-                Ok(()) => {}
-                Err(error) if error.code() == ErrorCode::RebalanceInProgress => return Ok(()),
-                Err(error) => {
-                    if matches!(error.code(), ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) {
-                        self.member_id = KafkaString::default();
-                    }
-                    return Err(error);
-                }
-            }
-        }
+        Ok(())
     }
 
     /// Sends a heartbeat. A late answer is an error: the session may have ended, and another member may be the leader.
-    async fn heartbeat(&self, generation_id: i32) -> Result<(), ClientError> {
-        let request = HeartbeatRequest {
-            group_id: self.group_id.clone(),
-            generation_id,
-            member_id: self.member_id.clone(),
-            ..HeartbeatRequest::default()
-        };
-        let heartbeat = self.call(request, |response| response.error_code);
-        match tokio::time::timeout(SESSION_TIMEOUT - HEARTBEAT_INTERVAL, heartbeat).await {
-            Ok(answer) => answer.map(drop),
-            Err(_) => Err(ErrorCode::RequestTimedOut.into()),
-        }
-    }
-
-    async fn leave(&self) {
-        if self.member_id.is_empty() {
-            return;
-        }
-        let request = |version: i16| LeaveGroupRequest {
-            group_id: self.group_id.clone(),
-            member_id: if version < 3 { self.member_id.clone() } else { KafkaString::default() },
-            members: if version < 3 {
-                Vec::new()
-            } else {
-                vec![MemberIdentity { member_id: self.member_id.clone(), ..MemberIdentity::default() }]
-            },
-            ..LeaveGroupRequest::default()
-        };
-        let options = CallOptions { request_timeout: Some(LEAVE_TIMEOUT), ..CallOptions::default() };
-        let target = Target::group(self.group_id.clone());
-        let _ = self.client.call(&target, options, request, |_| ErrorCode::None).await;
-    }
-
-    async fn call<R: ottla_wire::api::Request>(
-        &self,
-        request: R,
-        code: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, ClientError> {
-        let target = Target::group(self.group_id.clone());
-        // A member that joins waits until all others have joined.
-        let options = CallOptions { request_timeout: Some(SESSION_TIMEOUT * 2), ..CallOptions::default() };
-        let response = self.client.call(&target, options, |_| request.clone(), |_| ErrorCode::None).await?;
-        match ErrorCode::from(code(&response)) {
-            ErrorCode::None => Ok(response),
-            code => {
-                if matches!(code, ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable) {
-                    self.client.forget_coordinator(ottla_client::CoordinatorKind::Group, &self.group_id);
-                }
-                Err(code.into())
-            }
-        }
-    }
-
-    fn role_of(&self, assignment: &[u8]) -> Role {
-        let assignment: Value = serde_json::from_slice(assignment).unwrap_or_default();
-        let is_chosen = assignment["master"].as_str() == Some(self.member_id.as_str());
-        match (is_chosen, url(&assignment["master_identity"])) {
-            (true, _) => Role::Leader,
-            (false, Some(url)) => Role::Follower(url),
-            (false, None) => Role::Leaderless,
-        }
+    async fn heartbeat(&mut self) -> Result<(), ClientError> {
+        let answer = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.group.heartbeat()).await;
+        answer.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into()))
     }
 }
 
-fn unwritten(error: crate::error::ApiError) -> ClientError {
-    ClientError::Unsupported(error.message)
+/// The role of a member. Its URL names it, since an assignment has an error if two members share one.
+fn role_of(identity: &Value, assignment: &[u8]) -> Role {
+    let assignment: Value = serde_json::from_slice(assignment).unwrap_or_default();
+    match url(&assignment["master_identity"]).filter(|_| assignment["error"].as_i64().unwrap_or(0) == 0) {
+        None => Role::Leaderless,
+        leader if leader == url(identity) => Role::Leader,
+        Some(leader) => Role::Follower(leader),
+    }
 }
 
 /// The URL of a member.
@@ -304,11 +180,10 @@ fn url(identity: &Value) -> Option<String> {
 }
 
 /// Elects the eligible member with the smallest URL. All members get the same assignment.
-fn choose(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
-    let members: Vec<(&KafkaString, Value)> = joined
-        .members
+fn choose(members: &[(KafkaString, Bytes)]) -> Vec<(KafkaString, Bytes)> {
+    let members: Vec<(&KafkaString, Value)> = members
         .iter()
-        .map(|member| (&member.member_id, serde_json::from_slice(&member.metadata).unwrap_or_default()))
+        .map(|(member_id, metadata)| (member_id, serde_json::from_slice(metadata).unwrap_or_default()))
         .collect();
     let mut urls: Vec<String> = members.iter().filter_map(|(_, identity)| url(identity)).collect();
     urls.sort_unstable();
@@ -326,53 +201,41 @@ fn choose(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
         "version": VERSION,
     });
     let assignment = Bytes::from(assignment.to_string());
-    let assign = |(member_id, _): &(&KafkaString, Value)| SyncGroupRequestAssignment {
-        member_id: (*member_id).clone(),
-        assignment: assignment.clone(),
-        ..SyncGroupRequestAssignment::default()
-    };
-    members.iter().map(assign).collect()
+    members.iter().map(|(member_id, _)| ((*member_id).clone(), assignment.clone())).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use ottla_wire::api::join_group::JoinGroupResponseMember;
-
     use super::*;
 
-    fn joined(members: &[(&str, &str, bool)]) -> Value {
-        let member = |(id, host, is_eligible): &(&str, &str, bool)| JoinGroupResponseMember {
-            member_id: KafkaString::from(*id),
-            metadata: Bytes::from(
-                json!({"host": host, "port": 8081, "scheme": "http", "master_eligibility": is_eligible})
-                    .to_string(),
-            ),
-            ..JoinGroupResponseMember::default()
-        };
-        let joined = JoinGroupResponse {
-            members: members.iter().map(member).collect(),
-            ..JoinGroupResponse::default()
-        };
-        let assignments = choose(&joined);
-        assert_eq!(assignments.len(), members.len());
-        serde_json::from_slice(&assignments[0].assignment).expect("an assignment is JSON")
+    /// The assignment for members with these hosts and eligibilities, and the role of each.
+    fn elect(members: &[(&str, bool)]) -> (Value, Vec<Role>) {
+        let identity = |(host, is_eligible): &(&str, bool)| json!({"host": host, "port": 8081, "scheme": "http", "master_eligibility": is_eligible});
+        let identities: Vec<Value> = members.iter().map(identity).collect();
+        let member = |(id, identity): (&str, &Value)| (id.into(), identity.to_string().into());
+        let assignments =
+            choose(&["x", "y", "z"].into_iter().zip(&identities).map(member).collect::<Vec<_>>());
+        let roles =
+            identities.iter().zip(&assignments).map(|(own, (_, assignment))| role_of(own, assignment));
+        (serde_json::from_slice(&assignments[0].1).expect("an assignment is JSON"), roles.collect())
     }
 
     #[test]
     fn smallest_eligible_url_is_elected() {
-        let assignment = joined(&[("c", "c", true), ("a", "a", false), ("b", "b", true)]);
-        assert_eq!((&assignment["master"], &assignment["error"]), (&json!("b"), &json!(0)));
-        assert_eq!(url(&assignment["master_identity"]).as_deref(), Some("http://b:8081"));
+        let (assignment, roles) = elect(&[("c", true), ("a", false), ("b", true)]);
+        assert_eq!((&assignment["master"], &assignment["error"]), (&json!("z"), &json!(0)));
+        let follower = || Role::Follower("http://b:8081".to_owned());
+        assert_eq!(roles, [follower(), follower(), Role::Leader]);
     }
 
     #[test]
     fn no_leader_without_an_eligible_member() {
-        assert_eq!(joined(&[("a", "a", false)])["master"], Value::Null);
+        assert_eq!(elect(&[("a", false)]).1, [Role::Leaderless]);
     }
 
     #[test]
     fn two_members_of_one_address_are_an_error() {
-        let assignment = joined(&[("a", "a", true), ("b", "a", true)]);
-        assert_eq!((&assignment["master"], &assignment["error"]), (&Value::Null, &json!(1)));
+        let (assignment, roles) = elect(&[("a", true), ("a", true)]);
+        assert_eq!((&assignment["error"], roles), (&json!(1), vec![Role::Leaderless; 2]));
     }
 }

@@ -27,7 +27,10 @@ impl Service for ServerConfig {
     };
 
     async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
-        let store = Arc::new(Store::start(&self, listener.address(), stopped.clone()));
+        let store = match Store::start(&self, listener.address(), stopped.clone()) {
+            Ok(store) => Arc::new(store),
+            Err(error) => return tracing::error!(%error, "the schema registry cannot reach Kafka"),
+        };
         let answered = listener.answer(http::routes(Arc::clone(&store)), stopped).await;
         store.close().await;
         if let Err(error) = answered {

@@ -4,17 +4,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::ConfigError;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, watch};
 
 use super::config::{ServerConfig, Storage};
 use super::election::{self, Membership, Role};
-use super::topic::{self, TopicWriter};
+use super::topic::SchemasTopic;
 use crate::core::{Record, State};
 use crate::error::ApiError;
 
-/// How long a request waits until the registry has read its topic, or until the group has a leader.
-const READY_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a request waits until the group has a leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct Store {
     state: Arc<RwLock<State>>,
@@ -25,22 +26,28 @@ pub(super) struct Store {
 
 enum Log {
     Memory,
-    Topic { writer: TopicWriter, membership: Membership },
+    Topic { topic: Arc<SchemasTopic>, membership: Membership },
 }
 
 impl Store {
     /// Starts to read the topic. Must be called within a runtime.
-    pub(super) fn start(config: &ServerConfig, address: SocketAddr, stopped: watch::Receiver<bool>) -> Self {
+    pub(super) fn start(
+        config: &ServerConfig,
+        address: SocketAddr,
+        stopped: watch::Receiver<bool>,
+    ) -> Result<Self, ConfigError> {
         let state = Arc::new(RwLock::new(State::new(config.level)));
         let log = match &config.storage {
             Storage::Memory => Log::Memory,
-            Storage::Topic(topic) => {
-                let writer = topic::start(topic, Arc::clone(&state), stopped.clone());
-                let membership = election::start(topic, config.url(address), writer.clone(), stopped);
-                Log::Topic { writer, membership }
+            Storage::Topic(settings) => {
+                let topic = Arc::new(SchemasTopic::new(settings)?);
+                let membership = election::start(settings, config.url(address), Arc::clone(&topic), stopped)?;
+                // The task ends with the server's runtime.
+                tokio::spawn(Arc::clone(&topic).follow(Arc::clone(&state)));
+                Log::Topic { topic, membership }
             }
         };
-        Self { state, turn: Mutex::new(()), log }
+        Ok(Self { state, turn: Mutex::new(()), log })
     }
 
     /// Reads the state without parsing schemas. Waits until the topic has been read.
@@ -59,7 +66,7 @@ impl Store {
 
     async fn ready(&self) -> Result<(), ApiError> {
         match &self.log {
-            Log::Topic { writer, .. } => writer.ready(READY_TIMEOUT).await,
+            Log::Topic { topic, .. } => Ok(topic.followed.ready().await?),
             Log::Memory => Ok(()),
         }
     }
@@ -70,9 +77,9 @@ impl Store {
         &self,
         decide: impl FnOnce(&State) -> Result<(Vec<Record>, T), ApiError>,
     ) -> Option<Result<T, ApiError>> {
-        let Log::Topic { writer, .. } = &self.log else { return None };
-        let refusal = writer.mirror_refusal().await?;
-        writer.catch_up().await;
+        let Log::Topic { topic, .. } = &self.log else { return None };
+        let refusal = topic.mirror_refusal().await?;
+        self.catch_up().await;
         Some(self.work(decide).await.flatten().and_then(|(records, answer)| match records.is_empty() {
             true => Ok(answer),
             false => Err(ApiError::new(42205, format!("the registry is read-only: {refusal}"))),
@@ -88,7 +95,7 @@ impl Store {
     pub(super) async fn leader(&self) -> Result<Option<String>, ApiError> {
         let Log::Topic { membership, .. } = &self.log else { return Ok(None) };
         let mut role = membership.role.clone();
-        let known = tokio::time::timeout(READY_TIMEOUT, role.wait_for(|role| *role != Role::Unknown)).await;
+        let known = tokio::time::timeout(LEADER_TIMEOUT, role.wait_for(|role| *role != Role::Unknown)).await;
         match known.ok().and_then(Result::ok).as_deref() {
             Some(Role::Leader) => Ok(None),
             Some(Role::Follower(url)) => Ok(Some(url.clone())),
@@ -101,13 +108,13 @@ impl Store {
         let Log::Topic { membership, .. } = &self.log else { return false };
         let mut role = membership.role.clone();
         let is_other = |role: &Role| !matches!(role, Role::Follower(leader) if leader == url);
-        tokio::time::timeout(READY_TIMEOUT, role.wait_for(is_other)).await.is_ok_and(|role| role.is_ok())
+        tokio::time::timeout(LEADER_TIMEOUT, role.wait_for(is_other)).await.is_ok_and(|role| role.is_ok())
     }
 
     /// Reads the topic up to its current end, so that the client finds here what the leader has just written.
     pub(super) async fn catch_up(&self) {
-        if let Log::Topic { writer, .. } = &self.log {
-            writer.catch_up().await;
+        if let Log::Topic { topic, .. } = &self.log {
+            let _ = topic.followed.catch_up().await;
         }
     }
 
@@ -125,7 +132,7 @@ impl Store {
         }
         let (records, answer) = self.work(decide).await??;
         match &self.log {
-            Log::Topic { writer, .. } => writer.write(&records).await?,
+            Log::Topic { topic, .. } => topic.write(&records).await?,
             Log::Memory => {
                 let mut state = self.state.write();
                 for record in records {
@@ -140,9 +147,9 @@ impl Store {
     }
 
     pub(super) async fn close(&self) {
-        if let Log::Topic { writer, membership } = &self.log {
+        if let Log::Topic { topic, membership } = &self.log {
             membership.close().await;
-            writer.close().await;
+            topic.close().await;
         }
     }
 }
