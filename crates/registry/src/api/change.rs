@@ -5,10 +5,14 @@ use serde_json::{Map, Value, json};
 use super::read::{context_of, schema_of};
 use super::request::{Method, Request, version};
 use super::{Reply, no_such_path};
-use crate::core::{Format, Record, Registered, State, Subject};
+use crate::core::{Format, Readable, Record, Registered, State, Subject};
 use crate::error::ApiError;
 
-pub(super) fn answer(state: &State, request: &Request) -> Result<(Vec<Record>, Reply), ApiError> {
+pub(super) fn answer(
+    state: &State,
+    request: &Request,
+    readable: Readable<'_>,
+) -> Result<(Vec<Record>, Reply), ApiError> {
     let (_, path) = request.place();
     match (request.method, &path[..]) {
         (Method::Post, ["subjects", name, "versions"]) => {
@@ -22,8 +26,11 @@ pub(super) fn answer(state: &State, request: &Request) -> Result<(Vec<Record>, R
             Ok((records, described(state, &subject, &registered, request)))
         }
         (Method::Delete, ["subjects", name]) => {
-            let (records, versions) =
-                state.delete_subject(&state.aliased(request.subject(name)), request.flag("permanent"))?;
+            let (records, versions) = state.delete_subject(
+                &state.aliased(request.subject(name)),
+                request.flag("permanent"),
+                readable,
+            )?;
             Ok((records, Reply::json(&json!(versions))))
         }
         (Method::Delete, ["subjects", name, "versions", number]) => {
@@ -32,6 +39,7 @@ pub(super) fn answer(state: &State, request: &Request) -> Result<(Vec<Record>, R
                 &state.aliased(request.subject(name)),
                 number,
                 request.flag("permanent"),
+                readable,
             )?;
             Ok((records, Reply::json(&json!(number))))
         }

@@ -3,6 +3,7 @@
 mod change;
 mod read;
 mod request;
+mod rights;
 #[cfg(test)]
 mod tests;
 
@@ -12,6 +13,7 @@ use crate::core::{Record, State};
 use crate::error::ApiError;
 
 pub use request::{Method, Request};
+pub use rights::Rights;
 
 /// The reply to a request.
 #[derive(Debug, Clone, PartialEq)]
@@ -62,9 +64,10 @@ pub fn parses(request: &Request) -> bool {
 ///
 /// # Errors
 ///
-/// The request is malformed, or what it asks for does not exist.
-pub fn read(state: &State, request: &Request) -> Answer {
-    read::answer(state, request)
+/// The request is malformed, the caller lacks a right, or what it asks for does not exist.
+pub fn read(state: &State, request: &Request, rights: Rights<'_>) -> Answer {
+    rights.check(state, request)?;
+    read::answer(state, request, rights)
 }
 
 /// Decides on a change. The reply is valid once the records are written.
@@ -72,8 +75,13 @@ pub fn read(state: &State, request: &Request) -> Answer {
 /// # Errors
 ///
 /// The request is malformed, or the change is not allowed.
-pub fn change(state: &State, request: &Request) -> Result<(Vec<Record>, Reply), ApiError> {
-    change::answer(state, request)
+pub fn change(
+    state: &State,
+    request: &Request,
+    rights: Rights<'_>,
+) -> Result<(Vec<Record>, Reply), ApiError> {
+    rights.check(state, request)?;
+    change::answer(state, request, &|subject| rights.may_read(subject))
 }
 
 fn no_such_path(request: &Request) -> ApiError {

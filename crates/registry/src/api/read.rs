@@ -3,12 +3,13 @@
 use serde_json::{Value, json};
 
 use super::request::{Method, Request, id, version};
-use super::{Answer, Reply, no_such_path};
+use super::{Answer, Reply, Rights, no_such_path};
 use crate::core::{Format, RegisterRequest, State, Subject, SubjectFilter};
 use crate::error::ApiError;
 use ottla_schema::SchemaType;
 
-pub(super) fn answer(state: &State, request: &Request) -> Answer {
+pub(super) fn answer(state: &State, request: &Request, rights: Rights<'_>) -> Answer {
+    let readable = |subject: &Subject| rights.may_read(subject);
     let (context, path) = request.place();
     let format = Format::of(request.parameter("format").unwrap_or_default());
     let with_deleted = request.flag("deleted");
@@ -21,54 +22,53 @@ pub(super) fn answer(state: &State, request: &Request) -> Answer {
             let filter = filter(request, request.parameter("subjectPrefix").unwrap_or(":*:"), context);
             let latest_only = request.flag("latestOnly");
             let filter = SubjectFilter { with_aliases: request.flag("aliases"), ..filter };
-            let schemas = state.schemas(&filter, latest_only, request.parameter("ruleType"), request.page()?);
+            let schemas = state.schemas(
+                &filter,
+                latest_only,
+                request.parameter("ruleType"),
+                request.page()?,
+                &readable,
+            );
             Ok(Reply::json(&Value::Array(schemas)))
         }
         ["schemas", "types"] => Ok(Reply::json(&json!(SchemaType::ALL.map(SchemaType::name)))),
         ["schemas", "ids", number] => {
             let (with_max, id) = (request.flag("fetchMaxId"), id(number)?);
-            let subject = id_subject(state, request, id);
+            let subject = rights.holder(state, id, id_subject(state, request, id))?;
             let mut schema = state.by_id(id, &subject, format, with_max)?;
             qualify_references(&mut schema, &subject, request);
             Ok(Reply::json(&schema))
         }
         ["schemas", "ids", number, "schema"] => {
             let id = id(number)?;
-            let schema = state.by_id(id, &id_subject(state, request, id), format, false)?;
+            let subject = rights.holder(state, id, id_subject(state, request, id))?;
+            let schema = state.by_id(id, &subject, format, false)?;
             Ok(Reply::text(schema["schema"].as_str().unwrap_or_default().to_owned()))
         }
         ["schemas", "ids", number, "subjects"] => {
-            let id = id(number)?;
-            let subject = id_subject(state, request, id);
-            let holders = state.holders(id, &subject, with_deleted)?;
+            let holders = holders(state, request, id(number)?, rights)?;
             let mut subjects: Vec<String> = holders.iter().map(|(subject, _)| subject.to_string()).collect();
             subjects.dedup();
             Ok(Reply::json(&json!(request.page()?.of(subjects.into_iter()))))
         }
         ["schemas", "ids", number, "versions"] => {
-            let id = id(number)?;
-            let subject = id_subject(state, request, id);
-            let holders = state.holders(id, &subject, with_deleted)?.into_iter();
+            let holders = holders(state, request, id(number)?, rights)?.into_iter();
             let holders =
                 holders.map(|(subject, version)| json!({"subject": subject.to_string(), "version": version}));
             Ok(Reply::json(&json!(request.page()?.of(holders))))
         }
         ["schemas", "guids", guid] => {
-            let ids = state.by_guid(guid)?;
-            let (context, id) = &ids[0];
-            let anywhere = Subject { context: context.clone(), name: String::new() };
-            state.by_id(*id, &anywhere, format, false).map(|schema| Reply::json(&schema))
+            let (holder, id) = &ids_of(state, guid, rights)?[0];
+            state.by_id(*id, holder, format, false).map(|schema| Reply::json(&schema))
         }
         ["schemas", "guids", guid, "ids"] => {
-            let ids = state.by_guid(guid)?;
-            let ids: Vec<Value> =
-                ids.iter().map(|(context, id)| json!({"context": context, "id": id})).collect();
-            Ok(Reply::json(&Value::Array(ids)))
+            let ids = ids_of(state, guid, rights)?.into_iter();
+            Ok(Reply::json(&ids.map(|(holder, id)| json!({"context": holder.context, "id": id})).collect()))
         }
         ["subjects"] => {
             let default = if context == "." { ":*:" } else { "" };
             let filter = filter(request, request.parameter("subjectPrefix").unwrap_or(default), context);
-            let subjects = state.subjects(&filter).map(ToString::to_string);
+            let subjects = state.subjects(&filter, &readable).map(ToString::to_string);
             Ok(Reply::json(&json!(request.page()?.of(subjects))))
         }
         ["subjects", name, "metadata"] => {
@@ -101,7 +101,7 @@ pub(super) fn answer(state: &State, request: &Request) -> Answer {
                     Ok(Reply::text(state.text(&version.content, &subject.context, format)))
                 }
                 ["referencedby"] => {
-                    let ids = state.referenced_by(&subject, wanted, with_deleted)?;
+                    let ids = state.referenced_by(&subject, wanted, with_deleted, &readable)?;
                     Ok(Reply::json(&json!(request.page()?.of(ids.into_iter()))))
                 }
                 _ => Err(no_such_path(request)),
@@ -122,9 +122,11 @@ pub(super) fn answer(state: &State, request: &Request) -> Answer {
             let mode = state.own_mode(Some(&request.subject(name)), default_to_global(request))?;
             Ok(Reply::json(&json!({"mode": mode.name()})))
         }
-        ["contexts"] => Ok(Reply::json(
-            &state.contexts(request.parameter("contextPrefix").unwrap_or_default(), request.page()?),
-        )),
+        ["contexts"] => {
+            let prefix = request.parameter("contextPrefix").unwrap_or_default();
+            let is_shown = |context: &str| rights.sees_context(state, context);
+            Ok(Reply::json(&state.contexts(prefix, request.page()?, &is_shown)))
+        }
         ["v1", "metadata", "id"] => {
             let clusters = json!({"schema-registry-cluster": "schema-registry"});
             Ok(Reply::json(&json!({"scope": {"path": [], "clusters": clusters}, "id": ""})))
@@ -196,6 +198,28 @@ fn metadata(state: &State, request: &Request, subject: &Subject, format: Format)
 fn id_subject(state: &State, request: &Request, id: i32) -> Subject {
     let subject = request.subject(request.parameter("subject").unwrap_or_default());
     state.holder_of(id, state.aliased(subject))
+}
+
+/// The versions with an id that the caller sees.
+fn holders<'a>(
+    state: &'a State,
+    request: &Request,
+    id: i32,
+    rights: Rights<'_>,
+) -> Result<Vec<(&'a Subject, i32)>, ApiError> {
+    let subject = id_subject(state, request, id);
+    let mut holders = state.holders(id, &subject, request.flag("deleted"))?;
+    rights.holder(state, id, subject)?;
+    holders.retain(|(holder, number)| rights.sees(state, holder, *number));
+    Ok(holders)
+}
+
+/// The ids with a guid that the caller sees, each with a subject of its context. There is at least one.
+fn ids_of(state: &State, guid: &str, rights: Rights<'_>) -> Result<Vec<(Subject, i32)>, ApiError> {
+    let seen =
+        |(context, id)| Some((rights.holder(state, id, Subject { context, name: String::new() }).ok()?, id));
+    let ids: Vec<_> = state.by_guid(guid)?.into_iter().filter_map(seen).collect();
+    if ids.is_empty() { Err(rights.hidden(guid)) } else { Ok(ids) }
 }
 
 /// `referenceFormat=qualified`: references name the context of the schema that uses them.

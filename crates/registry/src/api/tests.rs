@@ -1,13 +1,17 @@
 //! Tests of requests and their replies.
 
+use ottla_service::testing::caller;
+use ottla_service::{Cluster, KafkaLogin};
 use serde_json::{Value, json};
 
-use super::{Method, Reply, Request, change, is_change, read};
+use super::{Method, Reply, Request, Rights, change, is_change, read};
 use crate::core::{Key, Record, State};
 
 /// A registry in memory.
 #[derive(Default)]
-struct Registry {
+pub(super) struct Registry {
+    /// Has the rights of the caller, `ann`. Without it, she may do everything.
+    pub(super) cluster: Option<Cluster>,
     state: State,
     /// The records of the last change.
     written: Vec<Record>,
@@ -15,7 +19,7 @@ struct Registry {
 
 impl Registry {
     /// Sends `POST /path?query` with a body; returns status and body of the reply.
-    fn ask(&mut self, line: &str, body: &Value) -> (u16, Value) {
+    pub(super) fn ask(&mut self, line: &str, body: &Value) -> (u16, Value) {
         let (method, target) = line.split_once(' ').expect("a method and a path");
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let method = match method {
@@ -25,8 +29,10 @@ impl Registry {
             _ => Method::Delete,
         };
         let request = Request::new(method, path, query, body.to_string().into_bytes());
+        let cluster = self.cluster.clone().unwrap_or_else(|| Cluster::standalone(KafkaLogin::plain("")));
+        let rights = Rights { cluster: &cluster, caller: &caller("ann") };
         let reply = if is_change(&request) {
-            change(&self.state, &request).map(|(records, reply)| {
+            change(&self.state, &request, rights).map(|(records, reply)| {
                 self.written = records.clone();
                 for record in records {
                     let key = record.key.to_json();
@@ -35,13 +41,13 @@ impl Registry {
                 reply
             })
         } else {
-            read(&self.state, &request)
+            read(&self.state, &request, rights)
         };
         let Reply { status, body } = reply.unwrap_or_else(Reply::from);
         (status, serde_json::from_str(&body).unwrap_or(Value::String(body)))
     }
 
-    fn get(&mut self, target: &str) -> Value {
+    pub(super) fn get(&mut self, target: &str) -> Value {
         self.ask(&format!("GET {target}"), &Value::Null).1
     }
 

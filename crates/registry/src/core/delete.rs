@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::list::Readable;
 use super::record::{Key, Record};
 use super::state::State;
 use super::subject::{DEFAULT_CONTEXT, Subject};
@@ -18,10 +19,11 @@ impl State {
         subject: &Subject,
         number: i32,
         is_permanent: bool,
+        readable: Readable<'_>,
     ) -> Result<(Vec<Record>, i32), ApiError> {
         self.check_writable(subject)?;
         let (number, version) = self.version(subject, number, true)?;
-        self.check_unused(subject, number, is_permanent)?;
+        self.check_unused(subject, number, is_permanent, readable)?;
         if is_permanent {
             if !version.is_deleted {
                 let hint = "delete it without permanent=true first";
@@ -54,6 +56,7 @@ impl State {
         &self,
         subject: &Subject,
         is_permanent: bool,
+        readable: Readable<'_>,
     ) -> Result<(Vec<Record>, Vec<i32>), ApiError> {
         self.check_writable(subject)?;
         let all: Vec<i32> = self.all(subject).map(|(number, _)| number).collect();
@@ -68,7 +71,7 @@ impl State {
             return Err(ApiError::new(40404, format!("subject '{subject}' is soft-deleted; {hint}")));
         }
         for number in if is_permanent { &all } else { &live } {
-            self.check_unused(subject, *number, is_permanent)?;
+            self.check_unused(subject, *number, is_permanent, readable)?;
         }
         if !is_permanent {
             let value = json!({"subject": subject.to_string(), "version": last});
@@ -90,20 +93,25 @@ impl State {
     }
 
     /// Refuses to delete a referenced version. For a permanent delete, references of soft-deleted versions count, too.
-    fn check_unused(&self, subject: &Subject, number: i32, is_permanent: bool) -> Result<(), ApiError> {
+    fn check_unused(
+        &self,
+        subject: &Subject,
+        number: i32,
+        is_permanent: bool,
+        readable: Readable<'_>,
+    ) -> Result<(), ApiError> {
         let users = self.users.get(&(subject.clone(), number)).into_iter().flatten();
         let counts = |user: &&(_, i32)| {
             let (holder, version): &(std::sync::Arc<Subject>, i32) = user;
             let user = self.subjects.get(holder).and_then(|versions| versions.get(version));
             **holder != *subject && user.is_some_and(|user| is_permanent || !user.is_deleted)
         };
-        match users.into_iter().find(counts) {
-            None => Ok(()),
-            Some((holder, version)) => Err(ApiError::new(
-                42206,
-                format!("version {number} of subject '{subject}' is used by version {version} of '{holder}'"),
-            )),
-        }
+        let user = match users.into_iter().find(counts) {
+            None => return Ok(()),
+            Some((holder, version)) if readable(holder) => format!("version {version} of '{holder}'"),
+            Some(_) => "a subject that you may not read".to_owned(),
+        };
+        Err(ApiError::new(42206, format!("version {number} of subject '{subject}' is used by {user}")))
     }
 
     /// `DELETE /contexts/{context}`

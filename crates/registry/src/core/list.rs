@@ -1,6 +1,6 @@
 //! Lists of subjects, versions and contexts, page by page.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use serde_json::{Value, json};
 
@@ -8,6 +8,9 @@ use super::lookup::Format;
 use super::state::{State, Version};
 use super::subject::{DEFAULT_CONTEXT, Subject};
 use crate::error::ApiError;
+
+/// Whether the caller of a request may read a subject.
+pub type Readable<'a> = &'a dyn Fn(&Subject) -> bool;
 
 /// A page of a list.
 #[derive(Debug, Clone, Copy)]
@@ -67,11 +70,37 @@ impl SubjectFilter {
 
 impl State {
     /// `GET /subjects`, in the order of their names.
-    pub fn subjects<'a>(&'a self, filter: &'a SubjectFilter) -> impl Iterator<Item = &'a Subject> {
-        let aliases = if filter.with_aliases { self.aliases() } else { BTreeMap::new() };
+    pub fn subjects<'a>(
+        &'a self,
+        filter: &'a SubjectFilter,
+        readable: Readable<'a>,
+    ) -> impl Iterator<Item = &'a Subject> {
+        let aliases = if filter.with_aliases { self.aliases(readable) } else { BTreeMap::new() };
         self.subjects.keys().map(AsRef::as_ref).filter(move |subject| {
-            filter.takes(subject, aliases.get(subject).map_or(&[], Vec::as_slice), self)
+            filter.takes(subject, aliases.get(subject).map_or(&[], Vec::as_slice), self) && readable(subject)
         })
+    }
+
+    /// The subjects of a context, soft-deleted ones included.
+    pub fn subjects_in<'a>(&'a self, context: &'a str) -> impl Iterator<Item = &'a Subject> {
+        let first = Subject { context: context.to_owned(), name: String::new() };
+        let subjects = self.subjects.range::<Subject, _>(&first..).map(|(subject, _)| subject.as_ref());
+        subjects.take_while(move |subject| subject.context == context)
+    }
+
+    /// Whether the subject of a version is readable, or that of a version which references it, directly or through others.
+    pub fn is_reachable(&self, subject: &Subject, number: i32, readable: Readable<'_>) -> bool {
+        let (mut waiting, mut seen) = (vec![(subject, number)], HashSet::new());
+        while let Some((subject, number)) = waiting.pop() {
+            if readable(subject) {
+                return true;
+            }
+            let users = self.users.get(&(subject.clone(), number)).into_iter().flatten();
+            waiting.extend(
+                users.map(|(user, number)| (user.as_ref(), *number)).filter(|user| seen.insert(*user)),
+            );
+        }
+        false
     }
 
     /// `GET /schemas`
@@ -81,8 +110,9 @@ impl State {
         latest_only: bool,
         rule_type: Option<&str>,
         page: Page,
+        readable: Readable<'_>,
     ) -> Vec<Value> {
-        let versions = self.subjects(filter).flat_map(|subject| {
+        let versions = self.subjects(filter, readable).flat_map(|subject| {
             let count = if latest_only { 1 } else { usize::MAX };
             let versions =
                 self.all(subject).rev().filter(|(_, version)| filter.with_deleted || !version.is_deleted);
@@ -96,7 +126,7 @@ impl State {
             rule_type.is_none_or(|wanted| rules.is_some_and(|rules| rules.has_type(wanted)))
         };
         let versions = page.of(versions.filter(|(_, _, version)| has_rule(version)));
-        let aliases = if filter.with_aliases { self.aliases() } else { BTreeMap::new() };
+        let aliases = if filter.with_aliases { self.aliases(readable) } else { BTreeMap::new() };
         let describe = |(subject, number, version)| {
             let mut schema = self.describe(subject, number, version, Format::Stored);
             if let Some(aliases) = aliases.get(subject) {
@@ -138,10 +168,13 @@ impl State {
         subject: &Subject,
         number: i32,
         with_deleted: bool,
+        readable: Readable<'_>,
     ) -> Result<Vec<i32>, ApiError> {
         let (subject, number, _) = self.version_anywhere(subject, number, true)?;
         let users = self.users.get(&(subject, number)).into_iter().flatten();
-        let users = users.filter_map(|(holder, version)| self.subjects.get(holder)?.get(version));
+        let users = users
+            .filter(|(holder, _)| readable(holder))
+            .filter_map(|(holder, version)| self.subjects.get(holder)?.get(version));
         let mut ids: Vec<i32> =
             users.filter(|user| with_deleted || !user.is_deleted).map(|user| user.id).collect();
         ids.sort_unstable();
@@ -174,8 +207,8 @@ impl State {
     }
 
     /// `GET /contexts`
-    pub fn contexts(&self, prefix: &str, page: Page) -> Value {
-        json!(page.of(self.context_names().filter(|name| name.starts_with(prefix))))
+    pub fn contexts(&self, prefix: &str, page: Page, is_shown: &dyn Fn(&str) -> bool) -> Value {
+        json!(page.of(self.context_names().filter(|name| name.starts_with(prefix) && is_shown(name))))
     }
 
     /// The default context, for requests without a context.

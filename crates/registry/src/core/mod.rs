@@ -17,7 +17,7 @@ mod state;
 mod subject;
 
 pub use content::{Content, Guid, Reference};
-pub use list::{Page, SubjectFilter};
+pub use list::{Page, Readable, SubjectFilter};
 pub use lookup::Format;
 pub use record::{Key, Record, Unreadable};
 pub use register::{RegisterRequest, Registered};

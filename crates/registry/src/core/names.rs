@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::list::Readable;
 use super::state::State;
 use super::subject::{DEFAULT_CONTEXT, Subject};
 
@@ -22,10 +23,10 @@ impl State {
     }
 
     /// The aliases of each subject.
-    pub(super) fn aliases(&self) -> BTreeMap<Subject, Vec<&Subject>> {
+    pub(super) fn aliases(&self, readable: Readable<'_>) -> BTreeMap<Subject, Vec<&Subject>> {
         let mut aliases: BTreeMap<Subject, Vec<&Subject>> = BTreeMap::new();
         for subject in self.configs.keys().flatten() {
-            if let Some(alias) = self.alias_of(subject) {
+            if let Some(alias) = self.alias_of(subject).filter(|_| readable(subject)) {
                 aliases.entry(Subject::parse(alias, &subject.context)).or_default().push(subject);
             }
         }

@@ -211,6 +211,16 @@ impl State {
         self.subjects.values().map(BTreeMap::len).sum()
     }
 
+    /// The number of subjects with a version that is not deleted.
+    pub fn subject_count(&self) -> usize {
+        self.subjects.values().filter(|versions| versions.values().any(|version| !version.is_deleted)).count()
+    }
+
+    /// The number of ids in all contexts.
+    pub fn schema_count(&self) -> usize {
+        self.contexts.values().map(|context| context.ids.len()).sum()
+    }
+
     /// Whether nothing is registered.
     pub fn is_empty(&self) -> bool {
         self.subjects.is_empty()

@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ottla_service::KafkaLogin;
+use ottla_service::{KafkaLogin, ServiceContext};
 
+use super::protection;
 use crate::core::Level;
 
 /// The configuration of a registry.
@@ -12,8 +13,10 @@ use crate::core::Level;
 pub struct ServerConfig {
     /// The `HOST:PORT` to listen on: the first address in `listeners`.
     pub listener: String,
-    /// The host name at which other registries reach this one: `host.name`.
-    pub host_name: Option<String>,
+    /// The callers' rights, the port's TLS and logins, and the host at which other registries reach this one: `host.name`.
+    pub context: ServiceContext,
+    /// Whether the port takes only callers with a trusted certificate: `ssl.client.authentication`.
+    pub needs_certificate: bool,
     /// The default compatibility level.
     pub level: Level,
     /// Where schemas are stored.
@@ -33,7 +36,7 @@ pub enum Storage {
 /// The topic for schemas, and the group of the registries that share it.
 #[derive(Debug, Clone)]
 pub struct TopicConfig {
-    /// `kafkastore.bootstrap.servers`
+    /// `kafkastore.bootstrap.servers`, with the keys for TLS and SASL.
     pub login: KafkaLogin,
     /// `kafkastore.topic`
     pub topic: String,
@@ -53,7 +56,13 @@ pub struct TopicConfig {
 pub struct ServerConfigError {
     key: String,
     value: String,
-    expected: &'static str,
+    expected: String,
+}
+
+impl ServerConfigError {
+    pub(super) fn new(key: &str, value: &str, expected: impl Into<String>) -> Self {
+        Self { key: key.to_owned(), value: value.to_owned(), expected: expected.into() }
+    }
 }
 
 /// Keys of Confluent's registry without a meaning here.
@@ -80,6 +89,8 @@ const IGNORED: &[&str] = &[
     "debug",
     "resource.extension.class",
     "schema.registry.resource.extension.class",
+    "authentication.method",
+    "rest.servlet.initializor.classes",
     "response.mediatype.default",
     "response.mediatype.preferred",
     "request.logger.name",
@@ -104,7 +115,20 @@ impl TopicConfig {
 impl ServerConfig {
     /// A registry at `HOST:PORT` with Confluent's defaults.
     pub fn new(listener: impl Into<String>, storage: Storage) -> Self {
-        Self { listener: listener.into(), host_name: None, level: Level::Backward, storage }
+        let context = ServiceContext::standalone(
+            "registry",
+            match &storage {
+                Storage::Topic(topic) => topic.login.clone(),
+                Storage::Memory => KafkaLogin::plain(""),
+            },
+        );
+        Self { listener: listener.into(), context, needs_certificate: false, level: Level::Backward, storage }
+    }
+
+    /// The registry of a node, at `HOST:PORT`.
+    pub fn of_node(listener: impl Into<String>, context: ServiceContext) -> Self {
+        let topic = TopicConfig { login: context.cluster.own().clone(), ..TopicConfig::new("") };
+        Self { context, ..Self::new(listener, Storage::Topic(topic)) }
     }
 
     /// Reads Confluent's keys, and logs a warning for unknown ones.
@@ -115,39 +139,31 @@ impl ServerConfig {
     pub fn from_properties<'a>(
         entries: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, ServerConfigError> {
-        let mut topic = TopicConfig::new("127.0.0.1:9092");
-        let mut config = Self::new("0.0.0.0:8081", Storage::Memory);
-        for (key, value) in entries {
-            let value = value.trim();
-            let wrong =
-                |expected| ServerConfigError { key: key.to_owned(), value: value.to_owned(), expected };
+        let entries: Vec<_> = entries.into_iter().map(|(key, value)| (key, value.trim())).collect();
+        protection::refuse_logins(&entries)?;
+        let mut topic = TopicConfig { login: protection::kafka_login(&entries)?, ..TopicConfig::new("") };
+        let mut config = Self::new("0.0.0.0:8081", Storage::Topic(topic.clone()));
+        let mut encrypted = None;
+        for &(key, value) in &entries {
+            let wrong = |expected: &str| ServerConfigError::new(key, value, expected);
             match key {
                 "listeners" => {
                     let first = value.split(',').next().unwrap_or_default().trim();
-                    let address = first
-                        .strip_prefix("http://")
-                        .ok_or_else(|| wrong("use http://HOST:PORT; TLS is not supported yet"))?;
+                    let Some((scheme @ ("http" | "https"), address)) = first.split_once("://") else {
+                        return Err(wrong("use http://HOST:PORT or https://HOST:PORT"));
+                    };
                     config.listener = address.trim_end_matches('/').to_owned();
+                    encrypted = Some(first).filter(|_| scheme == "https");
                 }
                 "port" => config.listener = format!("0.0.0.0:{value}"),
-                "host.name" => config.host_name = Some(value.to_owned()).filter(|name| !name.is_empty()),
+                "host.name" => {
+                    config.context.advertised_host = Some(value.to_owned()).filter(|name| !name.is_empty())
+                }
                 "schema.compatibility.level" | "avro.compatibility.level" => {
                     config.level = Level::of(value).ok_or_else(|| {
                         wrong("use NONE, BACKWARD, FORWARD or FULL, the latter three also with _TRANSITIVE")
                     })?;
                 }
-                "kafkastore.bootstrap.servers" => {
-                    let servers =
-                        value.split(',').map(|server| server.trim().trim_start_matches("PLAINTEXT://"));
-                    topic.login = KafkaLogin::plain(servers.collect::<Vec<_>>().join(","));
-                    if topic.login.servers().contains("://") {
-                        return Err(wrong(
-                            "use PLAINTEXT://HOST:PORT; other protocols are not supported yet",
-                        ));
-                    }
-                }
-                "kafkastore.security.protocol" if value.eq_ignore_ascii_case("PLAINTEXT") => {}
-                "kafkastore.security.protocol" => return Err(wrong("only PLAINTEXT is supported yet")),
                 "kafkastore.topic" => value.clone_into(&mut topic.topic),
                 "kafkastore.topic.replication.factor" => {
                     topic.replication_factor = value.parse().map_err(|_| wrong("use a whole number"))?;
@@ -160,22 +176,23 @@ impl ServerConfig {
                 "leader.eligibility" => {
                     topic.is_eligible = value.parse().map_err(|_| wrong("use true or false"))?
                 }
-                key if IGNORED.contains(&key) => {}
+                key if IGNORED.contains(&key) || protection::reads(key) => {}
                 key => tracing::warn!(key, "unknown key of the schema registry"),
             }
         }
+        protection::protect_port(&mut config, &entries, encrypted)?;
         config.storage = Storage::Topic(topic);
         Ok(config)
     }
 
-    /// The host and port at which other registries reach this one.
-    pub(super) fn url(&self, address: SocketAddr) -> (String, u16) {
+    /// The scheme, host and port at which other registries reach this one.
+    pub(super) fn identity(&self, address: SocketAddr) -> (&'static str, String, u16) {
         let host = if address.ip().is_unspecified() {
             rustix::system::uname().nodename().to_string_lossy().into_owned()
         } else {
             address.ip().to_string()
         };
-        (self.host_name.clone().unwrap_or(host), address.port())
+        (self.context.scheme(), self.context.advertised_host.clone().unwrap_or(host), address.port())
     }
 }
 
@@ -204,9 +221,8 @@ mod tests {
             ServerConfig::from_properties([(key, value)]).map(drop).map_err(|error| error.to_string())
         };
         assert_eq!(
-            wrong("listeners", "https://0.0.0.0:8081"),
-            Err("listeners: 'https://0.0.0.0:8081' is wrong; use http://HOST:PORT; TLS is not supported yet"
-                .to_owned())
+            wrong("listeners", "0.0.0.0:8081"),
+            Err("listeners: '0.0.0.0:8081' is wrong; use http://HOST:PORT or https://HOST:PORT".to_owned())
         );
         assert_eq!(
             wrong("leader.eligibility", "perhaps"),

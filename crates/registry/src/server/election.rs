@@ -13,12 +13,12 @@ use tokio::task::JoinHandle;
 
 use super::config::TopicConfig;
 use super::topic::SchemasTopic;
-use crate::core::{Key, Record};
 
 /// How long a member may send no heartbeat before the group elects another leader.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+/// Members learn of a new one by their next heartbeat. A registry starts with its first request, which waits for that.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Shorter than what is left of the session when a heartbeat is sent.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(7);
@@ -67,7 +67,7 @@ impl Membership {
 /// Joins the group.
 pub(super) fn start(
     config: &TopicConfig,
-    (host, port): (String, u16),
+    (scheme, host, port): (&str, String, u16),
     topic: Arc<SchemasTopic>,
     mut stopped: watch::Receiver<bool>,
 ) -> Result<Membership, ConfigError> {
@@ -81,7 +81,7 @@ pub(super) fn start(
         session_timeout: SESSION_TIMEOUT,
     };
     let identity = json!({
-        "host": host, "port": port, "master_eligibility": config.is_eligible, "scheme": "http", "version": VERSION,
+        "host": host, "port": port, "master_eligibility": config.is_eligible, "scheme": scheme, "version": VERSION,
         "leader": false,
     });
     let mut member = Member { group: GroupMember::new(client, group), identity, role, topic };
@@ -131,9 +131,8 @@ impl Member {
         let assignment = self.group.sync(choose(&joined.members)).await?;
         let role = role_of(&self.identity, &assignment);
         if role == Role::Leader {
-            // Reading back this record shows that all records of earlier leaders are read.
-            let written = self.topic.write(&[Record { key: Key::Noop, value: None }]).await;
-            written.map_err(|error| ClientError::Invalid(error.message))?;
+            let announced = self.topic.announce(&url(&self.identity).unwrap_or_default()).await;
+            announced.map_err(|error| ClientError::Invalid(error.to_string()))?;
             // The write may have taken so long that the group has elected another leader.
             self.heartbeat().await?;
         }

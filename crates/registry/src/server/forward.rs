@@ -1,13 +1,16 @@
 //! Makes changes if this registry is the leader, and otherwise forwards them to the leader.
 
+use std::fmt::Display;
 use std::io;
 use std::time::Duration;
 
-use ottla_client::schema_registry::HttpRequest;
+use ottla_http::HttpRequest;
+use ottla_service::ServiceContext;
+use tokio::time::{Instant, sleep};
 
 use super::http::MEDIA_TYPE;
-use super::store::Store;
-use crate::api::{self, Reply, Request};
+use super::store::{LEADER_TIMEOUT, NO_LEADER, Store};
+use crate::api::{self, Reply, Request, Rights};
 use crate::error::ApiError;
 
 /// Marks a forwarded request, which must not be forwarded again.
@@ -16,8 +19,16 @@ pub(super) const FORWARDED: &str = "X-Forward";
 /// How long the leader may take to answer a forwarded request.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// How long a registry reads its topic for what the leader has written.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pause before a change is tried again during an election.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
 /// A request that changes something.
 pub(super) struct Change<'a> {
+    pub(super) context: &'a ServiceContext,
+    pub(super) rights: Rights<'a>,
     pub(super) request: &'a Request,
     pub(super) method: &'a str,
     /// Path and query as the client sent them.
@@ -25,53 +36,100 @@ pub(super) struct Change<'a> {
     pub(super) is_forwarded: bool,
 }
 
+/// How an attempt has ended.
+enum Attempt {
+    Final(Result<Reply, ApiError>),
+    /// No leader has taken the change, so another attempt cannot make it twice.
+    NotMade(Reply),
+}
+
 impl Change<'_> {
-    /// If the leader refuses the connection, waits for the election of another one. The change did not reach the old leader, so it cannot be
-    /// made twice.
+    /// Tries until a leader takes the change, which outlasts an election.
     pub(super) async fn make(&self, store: &Store) -> Result<Reply, ApiError> {
+        // The leader checks again, unless it is Confluent's registry or an older node.
+        store.read(|state| self.rights.check(state, self.request)).await??;
         if !store.has_leader()
-            && let Some(reply) = store.change_of_mirror(|state| api::change(state, self.request)).await
+            && let Some(reply) =
+                store.change_of_mirror(|state| api::change(state, self.request, self.rights)).await
         {
             return reply;
         }
+        let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
-            let Some(url) = store.leader().await? else {
-                return store.change(|state| api::change(state, self.request)).await;
-            };
-            if self.is_forwarded {
-                let problem = "the request was forwarded to this registry, which is not the leader";
-                return Err(ApiError::new(50004, problem));
-            }
-            match self.forward(&url).await {
-                Ok(reply) => {
-                    store.catch_up().await;
+            match self.attempt(store).await {
+                Attempt::Final(reply) => return reply,
+                Attempt::NotMade(reply) if self.is_forwarded || Instant::now() >= deadline => {
                     return Ok(reply);
                 }
-                Err(error)
-                    if error.kind() == io::ErrorKind::ConnectionRefused
-                        && store.wait_for_other_leader(&url).await => {}
-                Err(error) => {
-                    let problem = format!(
-                        "the request could not be forwarded to the leader of the registries, {url}: {error}"
-                    );
-                    return Err(ApiError::new(50003, problem));
-                }
+                Attempt::NotMade(_) => sleep(RETRY_BACKOFF).await,
             }
         }
     }
 
-    async fn forward(&self, url: &str) -> io::Result<Reply> {
-        let host =
-            url.strip_prefix("http://").ok_or_else(|| io::Error::other("only http:// is supported"))?;
-        let headers = [("Content-Type", MEDIA_TYPE), ("Accept", MEDIA_TYPE), (FORWARDED, "true")];
+    async fn attempt(&self, store: &Store) -> Attempt {
+        match store.leader().await {
+            Err(error) => Attempt::Final(Err(error)),
+            Ok(None) => match store.change(|state| api::change(state, self.request, self.rights)).await {
+                Err(error) if error.code == NO_LEADER => Attempt::NotMade(error.into()),
+                reply => Attempt::Final(reply),
+            },
+            Ok(Some(_)) if self.is_forwarded => {
+                let problem = "the request was forwarded to this registry, which is not the leader";
+                Attempt::NotMade(ApiError::new(NO_LEADER, problem).into())
+            }
+            Ok(Some(url)) => self.forward(store, &url).await,
+        }
+    }
+
+    async fn forward(&self, store: &Store, url: &str) -> Attempt {
+        let failed = |cause: &dyn Display| {
+            let problem =
+                format!("the request could not be forwarded to the leader of the registries, {url}: {cause}");
+            ApiError::new(50003, problem)
+        };
+        // Any user with the right to join the group can name an address there. Only a registry can name it in the topic.
+        let ticket = self.context.forwarding_authorization(self.rights.caller);
+        let is_unproven = ticket.is_some() && !store.has_announced(url);
+        match self.send(url, ticket.as_deref().filter(|_| !is_unproven)).await {
+            // A new leader announces itself a moment after the others know it.
+            Ok(reply) if is_unproven && matches!(reply.status, 401 | 403) => {
+                Attempt::NotMade(failed(&"it wants a login, but is no node of this cluster").into())
+            }
+            // The caller's own login was right.
+            Ok(reply) if reply.status == 401 => Attempt::Final(Err(failed(&reply.body))),
+            Ok(reply) if has_code(&reply, NO_LEADER) => Attempt::NotMade(reply),
+            Ok(reply) => {
+                store.catch_up(CATCH_UP_TIMEOUT).await;
+                Attempt::Final(Ok(reply))
+            }
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                Attempt::NotMade(failed(&error).into())
+            }
+            Err(error) => Attempt::Final(Err(failed(&error))),
+        }
+    }
+
+    async fn send(&self, url: &str, ticket: Option<&str>) -> io::Result<Reply> {
+        let (host, tls) = match url.split_once("://") {
+            Some(("http", host)) => (host, None),
+            Some(("https", host)) if self.context.peer_tls.is_some() => (host, self.context.peer_tls.clone()),
+            _ => return Err(io::Error::other("this registry has no TLS; give it an https:// listener, too")),
+        };
+        let mut headers = vec![("Content-Type", MEDIA_TYPE), ("Accept", MEDIA_TYPE), (FORWARDED, "true")];
+        headers.extend(ticket.map(|ticket| ("Authorization", ticket)));
         let request = HttpRequest {
             method: self.method,
-            host: host.trim_end_matches('/'),
+            host,
             target: self.target,
             headers: &headers,
             body: &self.request.body,
         };
-        let response = request.send(FORWARD_TIMEOUT).await?;
+        let response = request.send_protected(&tls, FORWARD_TIMEOUT).await?;
         Ok(Reply { status: response.status, body: String::from_utf8_lossy(&response.body).into_owned() })
     }
+}
+
+fn has_code(reply: &Reply, code: u32) -> bool {
+    reply.status >= 400
+        && serde_json::from_str::<serde_json::Value>(&reply.body).is_ok_and(|body| body["error_code"] == code)
 }

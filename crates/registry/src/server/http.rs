@@ -8,10 +8,11 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_http::server::{BodyError, BodyLimits, read_body};
+use ottla_service::{Caller, ServiceContext};
 
 use super::forward::{Change, FORWARDED};
 use super::store::Store;
-use crate::api::{self, Method, Reply, Request};
+use crate::api::{self, Method, Reply, Request, Rights};
 use crate::core;
 use crate::error::ApiError;
 
@@ -22,23 +23,37 @@ const BODY_LIMITS: BodyLimits = BodyLimits {
     timeout: Duration::from_secs(30),
 };
 
+/// How long a registry that does not lead reads its topic before it answers that it lacks a schema.
+const MISS_TIMEOUT: Duration = Duration::from_secs(1);
+
 pub(super) const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const MEDIA_TYPES: [&str; 4] =
     [MEDIA_TYPE, "application/vnd.schemaregistry+json", "application/json", "application/octet-stream"];
 
-pub(super) fn routes(store: Arc<Store>) -> Router {
-    Router::new().fallback(handle).with_state(store)
+pub(super) fn routes(store: Arc<Store>, context: ServiceContext) -> Router {
+    let routes = Router::new().fallback(handle).with_state(Arc::new((store, context.clone())));
+    context.with_logins(routes)
 }
 
-async fn handle(State(store): State<Arc<Store>>, request: axum::extract::Request) -> Response {
+async fn handle(
+    State(shared): State<Arc<(Arc<Store>, ServiceContext)>>,
+    request: axum::extract::Request,
+) -> Response {
     let media_type = accepted(request.headers());
-    let reply = answer(&store, request).await.unwrap_or_else(Reply::from);
+    let reply = answer(&shared.0, &shared.1, request).await.unwrap_or_else(Reply::from);
     let status = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     (status, [(header::CONTENT_TYPE, media_type)], reply.body).into_response()
 }
 
-async fn answer(store: &Store, request: axum::extract::Request) -> Result<Reply, ApiError> {
+async fn answer(
+    store: &Store,
+    context: &ServiceContext,
+    request: axum::extract::Request,
+) -> Result<Reply, ApiError> {
     let (head, body) = request.into_parts();
+    let caller =
+        head.extensions.get::<Caller>().ok_or_else(|| ApiError::new(401, "the request has no caller"))?;
+    let rights = Rights { cluster: &context.cluster, caller };
     let method = match head.method.as_str() {
         "GET" | "HEAD" => Method::Get,
         "POST" => Method::Post,
@@ -53,12 +68,23 @@ async fn answer(store: &Store, request: axum::extract::Request) -> Result<Reply,
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
     let request = Request::new(method, head.uri.path(), head.uri.query().unwrap_or_default(), body);
     if !api::is_change(&request) {
-        let ask = |state: &core::State| api::read(state, &request);
-        return if api::parses(&request) { store.work(ask).await? } else { store.read(ask).await? };
+        return match read(store, &request, rights).await {
+            // The leader may have confirmed the schema a moment ago, and a record with its id may have reached a consumer.
+            Err(error) if matches!(error.code, 40401..=40403) && !store.is_leader() => {
+                store.catch_up(MISS_TIMEOUT).await;
+                read(store, &request, rights).await
+            }
+            answer => answer,
+        };
     }
     let is_forwarded = head.headers.contains_key(FORWARDED);
-    let change = Change { request: &request, method: head.method.as_str(), target: &target, is_forwarded };
-    change.make(store).await
+    let method = head.method.as_str();
+    Change { context, rights, request: &request, method, target: &target, is_forwarded }.make(store).await
+}
+
+async fn read(store: &Store, request: &Request, rights: Rights<'_>) -> Result<Reply, ApiError> {
+    let ask = |state: &core::State| api::read(state, request, rights);
+    if api::parses(request) { store.work(ask).await? } else { store.read(ask).await? }
 }
 
 fn body_error(error: BodyError) -> ApiError {

@@ -4,12 +4,13 @@ mod config;
 mod election;
 mod forward;
 mod http;
+mod protection;
 mod store;
 mod topic;
 
 use std::sync::Arc;
 
-use ottla_http::server::{Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
 use tokio::sync::watch;
 
 pub use config::{ServerConfig, ServerConfigError, Storage, TopicConfig};
@@ -26,12 +27,22 @@ impl Service for ServerConfig {
         stack_bytes: 64 << 20,
     };
 
+    fn connections(&self) -> ConnectionOptions {
+        ConnectionOptions { tls: self.context.tls.clone(), ..ConnectionOptions::default() }
+    }
+
+    fn guard(&self) -> Option<Guard> {
+        Some(self.context.guard())
+    }
+
     async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
         let store = match Store::start(&self, listener.address(), stopped.clone()) {
             Ok(store) => Arc::new(store),
             Err(error) => return tracing::error!(%error, "the schema registry cannot reach Kafka"),
         };
-        let answered = listener.answer(http::routes(Arc::clone(&store)), stopped).await;
+        let measured = Arc::downgrade(&store);
+        self.context.metrics.add(move || measured.upgrade().map(|store| store.samples()).unwrap_or_default());
+        let answered = listener.answer(http::routes(Arc::clone(&store), self.context), stopped).await;
         store.close().await;
         if let Err(error) = answered {
             tracing::error!(%error, "the schema registry has stopped");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::ConfigError;
+use ottla_service::Sample;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, watch};
 
@@ -15,7 +16,10 @@ use crate::core::{Record, State};
 use crate::error::ApiError;
 
 /// How long a request waits until the group has a leader.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Confluent's code for a change that was not made, since the leader is unknown.
+pub(super) const NO_LEADER: u32 = 50004;
 
 pub(super) struct Store {
     state: Arc<RwLock<State>>,
@@ -41,7 +45,8 @@ impl Store {
             Storage::Memory => Log::Memory,
             Storage::Topic(settings) => {
                 let topic = Arc::new(SchemasTopic::new(settings)?);
-                let membership = election::start(settings, config.url(address), Arc::clone(&topic), stopped)?;
+                let membership =
+                    election::start(settings, config.identity(address), Arc::clone(&topic), stopped)?;
                 // The task ends with the server's runtime.
                 tokio::spawn(Arc::clone(&topic).follow(Arc::clone(&state)));
                 Log::Topic { topic, membership }
@@ -79,7 +84,7 @@ impl Store {
     ) -> Option<Result<T, ApiError>> {
         let Log::Topic { topic, .. } = &self.log else { return None };
         let refusal = topic.mirror_refusal().await?;
-        self.catch_up().await;
+        self.catch_up(LEADER_TIMEOUT).await;
         Some(self.work(decide).await.flatten().and_then(|(records, answer)| match records.is_empty() {
             true => Ok(answer),
             false => Err(ApiError::new(42205, format!("the registry is read-only: {refusal}"))),
@@ -99,23 +104,40 @@ impl Store {
         match known.ok().and_then(Result::ok).as_deref() {
             Some(Role::Leader) => Ok(None),
             Some(Role::Follower(url)) => Ok(Some(url.clone())),
-            _ => Err(no_leader()),
+            Some(Role::Leaderless) => {
+                let problem = "the schema registries can elect no leader: two have the same address, or none has leader.eligibility";
+                Err(ApiError::new(NO_LEADER, problem))
+            }
+            Some(Role::Unknown) | None => Err(no_leader()),
         }
     }
 
-    /// Waits until the group has another leader, or this registry is it; returns false after a timeout.
-    pub(super) async fn wait_for_other_leader(&self, url: &str) -> bool {
-        let Log::Topic { membership, .. } = &self.log else { return false };
-        let mut role = membership.role.clone();
-        let is_other = |role: &Role| !matches!(role, Role::Follower(leader) if leader == url);
-        tokio::time::timeout(LEADER_TIMEOUT, role.wait_for(is_other)).await.is_ok_and(|role| role.is_ok())
+    /// Whether this registry writes the records.
+    pub(super) fn is_leader(&self) -> bool {
+        !matches!(&self.log, Log::Topic { membership, .. } if *membership.role.borrow() != Role::Leader)
     }
 
-    /// Reads the topic up to its current end, so that the client finds here what the leader has just written.
-    pub(super) async fn catch_up(&self) {
+    /// Whether the last leader that has announced itself in the topic has this URL.
+    pub(super) fn has_announced(&self, url: &str) -> bool {
+        matches!(&self.log, Log::Topic { topic, .. } if topic.has_announced(url))
+    }
+
+    /// Reads the topic up to its current end, so that the client finds here what the leader has just written. Gives up after `limit`.
+    pub(super) async fn catch_up(&self, limit: Duration) {
         if let Log::Topic { topic, .. } = &self.log {
-            let _ = topic.followed.catch_up().await;
+            let _ = tokio::time::timeout(limit, topic.followed.catch_up()).await;
         }
+    }
+
+    /// The registry's metrics. The counts are missing until the topic is read.
+    pub(super) fn samples(&self) -> Vec<Sample> {
+        let mut values = vec![("ottla_registry_leader", usize::from(self.is_leader()))];
+        if !matches!(&self.log, Log::Topic { topic, .. } if !topic.followed.is_ready()) {
+            let state = self.state.read_recursive();
+            values.push(("ottla_registry_subjects", state.subject_count()));
+            values.push(("ottla_registry_schemas", state.schema_count()));
+        }
+        values.into_iter().map(|(name, value)| (name, Vec::new(), value as f64)).collect()
     }
 
     /// Decides on a change and writes its records. Returns once they are written and read back.
@@ -125,9 +147,7 @@ impl Store {
     ) -> Result<T, ApiError> {
         let _turn = self.turn.lock().await;
         // The group may have elected another leader while this change waited for its turn.
-        if let Log::Topic { membership, .. } = &self.log
-            && *membership.role.borrow() != Role::Leader
-        {
+        if !self.is_leader() {
             return Err(no_leader());
         }
         let (records, answer) = self.work(decide).await??;
@@ -155,5 +175,5 @@ impl Store {
 }
 
 fn no_leader() -> ApiError {
-    ApiError::new(50004, "the schema registries have no leader yet; try again in a moment")
+    ApiError::new(NO_LEADER, "the schema registries have no leader yet; try again in a moment")
 }

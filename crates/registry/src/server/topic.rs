@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use ottla_client::admin::{CreatePartitionsOptions, IsolationLevel, NewPartitions};
 use ottla_client::consumer::ConsumerRecords;
-use ottla_client::producer::Producer;
+use ottla_client::producer::{Producer, ProducerRecord};
 use ottla_client::{ClientError, ConfigError};
+use ottla_record::Header;
 use ottla_service::{FollowedTopic, FollowedTopicConfig, TopicError, TopicEvent};
 use ottla_wire::ErrorCode;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use super::config::TopicConfig;
 use crate::core::{Key, Record, State, Unreadable};
@@ -25,10 +26,15 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The producer's limit for a record, above the limit for the bodies of requests.
 const RECORD_BYTES_MAX: &str = "16777216";
 
+/// The header in which a new leader names its URL. Other registries ignore headers.
+const LEADER_HEADER: &str = "ottla.leader";
+
 /// The topic with its producer.
 pub(super) struct SchemasTopic {
     pub(super) followed: FollowedTopic,
     producer: Producer,
+    /// The value of the last [`LEADER_HEADER`].
+    announced: Mutex<Vec<u8>>,
 }
 
 impl SchemasTopic {
@@ -51,7 +57,11 @@ impl SchemasTopic {
             timeout: config.timeout.max(READ_TIMEOUT),
             ..FollowedTopicConfig::new(&config.topic, "schema-registry-reader")
         };
-        Ok(Self { followed: FollowedTopic::new(config.login.clone(), followed), producer })
+        Ok(Self {
+            followed: FollowedTopic::new(config.login.clone(), followed),
+            producer,
+            announced: Mutex::default(),
+        })
     }
 
     /// Reads the topic into the state. Never returns.
@@ -71,6 +81,9 @@ impl SchemasTopic {
 
     fn replay(&self, state: &mut State, records: &ConsumerRecords) {
         for record in records.iter() {
+            if let Some((_, Some(url))) = record.headers().find(|(key, _)| *key == LEADER_HEADER.as_bytes()) {
+                *self.announced.lock() = url.to_vec();
+            }
             if let Err(error) = replay(state, record.key(), record.value()) {
                 let offset = record.offset().0;
                 tracing::warn!(offset, %error, "a record of {} is left out", self.followed.name());
@@ -94,6 +107,21 @@ impl SchemasTopic {
         let records: Vec<_> =
             texts.iter().map(|(key, value)| (key.as_bytes(), value.as_ref().map(String::as_bytes))).collect();
         Ok(self.followed.write(&self.producer, &records).await?)
+    }
+
+    /// Writes the first record of a leader. Once it is read back, all records of earlier leaders are read.
+    pub(super) async fn announce(&self, url: &str) -> Result<(), TopicError> {
+        let key = Key::Noop.to_json();
+        let headers = [Header { key: LEADER_HEADER.as_bytes(), value: Some(url.as_bytes()) }];
+        let record = ProducerRecord { headers: &headers, ..self.followed.record(key.as_bytes(), None) };
+        let written = async { self.producer.send(&record).await?.done().await }.await;
+        let written =
+            written.map_err(|error| TopicError::NotWritten(self.followed.name().to_owned(), error))?;
+        self.followed.read_back(&[written.offset.0 + 1]).await
+    }
+
+    pub(super) fn has_announced(&self, url: &str) -> bool {
+        *self.announced.lock() == url.as_bytes()
     }
 
     /// Why the topic takes no writes, if it follows another cluster. Only then does a node of Ottla refuse more partitions by a policy.

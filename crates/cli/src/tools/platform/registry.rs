@@ -22,6 +22,13 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         let config = ServerConfig::from_properties(entries.iter().copied());
         let config = config.with_context(|| format!("{file} is not valid"))?;
         let listener = listen(&config.listener)?;
+        if !listener.address().ip().is_loopback() && !config.needs_certificate {
+            tracing::warn!(
+                "other machines can read and change all schemas without a login; use listeners=http://127.0.0.1:{}, or https:// \
+                 with ssl.client.authentication=REQUIRED",
+                listener.address().port()
+            );
+        }
         let server = listener.serve(config).context("cannot start the schema registry")?;
         let address = server.address();
         Ok((server, address))

@@ -1,7 +1,7 @@
 //! The schema registry of a node: `ottla.registry.listener`.
 
 use ottla_http::server::{Listener, Standby};
-use ottla_registry::server::{ServerConfig, Storage, TopicConfig};
+use ottla_registry::server::ServerConfig;
 use ottla_service::ServiceContext;
 
 use super::{Need, Site};
@@ -11,7 +11,6 @@ pub(super) fn open(
     listener: Listener,
     context: ServiceContext,
 ) -> Result<(Standby, Need), String> {
-    let topic = TopicConfig::new(context.cluster.own().servers().to_owned());
-    let config = ServerConfig::new(listener.address().to_string(), Storage::Topic(topic));
+    let config = ServerConfig::of_node(listener.address().to_string(), context);
     Ok((listener.stand_by(config), Need::Nothing))
 }
