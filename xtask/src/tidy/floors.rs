@@ -140,6 +140,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-console",
         &[
+            "ottla-io",
             "ottla-link",
             "ottla-wire",
             "ottla-record",

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use ottla_client::admin::{GroupDescription, GroupFilter, GroupListing, GroupMember, OffsetSpec};
 use ottla_client::{Admin, ClientError, TopicPartition};
+use ottla_io::now_ms;
 use ottla_wire::KafkaString;
 use serde_json::{Value, json};
 
@@ -17,7 +18,6 @@ use crate::core::lag::{PartitionLag, causes, deleted, known_offsets, records_beh
 use crate::server::error::ApiError;
 use crate::server::group_view::{CHUNK, committed as committed_by, partition_lags, skip_empty_tails};
 use crate::server::lines::respond;
-use crate::server::sampler::now_ms;
 
 /// Writes a line with all groups, then a line with the lag of each group.
 pub(super) async fn list(context: &Context) -> Answer {

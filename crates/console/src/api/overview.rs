@@ -1,5 +1,6 @@
 //! The overview of the cluster.
 
+use ottla_io::now_ms;
 use serde_json::{Value, json};
 
 use super::{Answer, Context, connectors, reply};
@@ -7,7 +8,6 @@ use crate::core::concern::Concern;
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
 use crate::core::traffic::{Amount, TrafficMeter};
 use crate::server::group_view::GroupView;
-use crate::server::sampler::now_ms;
 
 /// How many busy topics the overview lists.
 const BUSIEST: usize = 5;

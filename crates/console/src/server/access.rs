@@ -8,6 +8,7 @@ use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, Isolati
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::producer::{Producer, ProducerConfig};
 use ottla_client::{Admin, ClientConfig, ConfigError, TopicPartition};
+use ottla_io::now_ms;
 use ottla_link::Security;
 use ottla_wire::KafkaString;
 use parking_lot::Mutex;
@@ -16,7 +17,6 @@ use tokio::time::Instant;
 use super::config::{ClusterConfig, HostNode};
 use super::error::ApiError;
 use super::group_view::{self, GroupView};
-use super::sampler::now_ms;
 use super::view;
 use crate::core::health::ClusterView;
 use crate::core::history::History;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use ottla_io::now_ms;
 use tokio::sync::mpsc;
 
 use super::config::HostNode;
-use super::sampler::now_ms;
 use crate::core::audit::{Change, TOPIC};
 
 /// Records that wait until the cluster takes them. Further ones are only in the log.

@@ -1,19 +1,15 @@
 //! Samples the values for graphs every ten seconds: end offsets, committed offsets, and values of the node.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
+
+use ottla_io::now_ms;
 
 use super::access::ClusterAccess;
 use super::config::HostNode;
 use super::sessions::Sessions;
 use super::traffic;
 use crate::core::history::{Number, STEP_MS};
-
-/// Milliseconds since 1970.
-pub(crate) fn now_ms() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
-}
 
 /// Takes samples for as long as it is polled.
 pub(super) async fn run(sessions: Arc<Sessions>, node: Option<Arc<dyn HostNode>>) {

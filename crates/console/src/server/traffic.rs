@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_io::now_ms;
 use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
 use super::access::ClusterAccess;
-use super::sampler::now_ms;
 use crate::core::history::{Number, Unit};
 use crate::core::traffic::PartitionEnd;
 

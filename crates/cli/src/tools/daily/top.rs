@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, TopicPartition};
@@ -83,8 +83,7 @@ async fn watch(admin: &Admin, interval: Duration, console: &mut Console<'_>) -> 
 }
 
 async fn summary(admin: &Admin, observer: &ClusterObserver) -> Result<ClusterSummary, Stop> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Ok(observer.look(admin, i64::try_from(now.as_millis()).unwrap_or(i64::MAX)).await?)
+    Ok(observer.look(admin, ottla_io::now_ms()).await?)
 }
 
 async fn ends(admin: &Admin, summary: &ClusterSummary) -> Ends {

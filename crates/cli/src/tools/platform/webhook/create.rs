@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 
 use ottla_client::admin::{ConfigResource, ConfigResourceType, DescribeConfigsOptions};
 use ottla_gateway::webhook::{Handshake, Place, Secret, Settings, TopicKey, TopicState};
+use ottla_io::now_ms;
 use ottla_security::{AccessFilter, AccessRule, AclOperation, PatternType, Permission, ResourceType};
 use ottla_wire::ErrorCode;
 
 use super::options::{REPLACE, settings};
 use super::secret::{random_text, secret};
 use super::settings_topic::{SettingsTopic, existing};
-use super::show::{now_ms, url_of};
+use super::show::url_of;
 use super::worker::Worker;
 use crate::frame::{Arguments, Console, Stop};
 

@@ -6,10 +6,11 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_connect::rest::escape;
 use ottla_connectors::webhook::{OLD_SECRET, OLD_SECRET_UNTIL, SECRET, Signer};
 use ottla_console::EmptyTails;
+use ottla_io::now_ms;
 
 use super::secret::random_text;
 use super::settings_topic::SettingsTopic;
-use super::show::{NONE, now_ms, time};
+use super::show::{NONE, time};
 use super::test::{TO, post};
 use super::worker::{Outgoing, Worker};
 use crate::frame::{Arguments, Column, Console, Stop, write_columns};

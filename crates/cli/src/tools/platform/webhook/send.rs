@@ -8,13 +8,13 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{ClientError, OffsetAndMetadata, TopicPartition};
 use ottla_connectors::webhook::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, URL};
 use ottla_http::ResourceUrl;
+use ottla_io::now_ms;
 use ottla_record::Offset;
 use serde_json::{Map, Value, json};
 
 use super::create::OLD_SECRET_MS;
 use super::options::{REPLACE, SECRET_ENV, SECRET_FILE, TOPIC};
 use super::settings_topic::SettingsTopic;
-use super::show::now_ms;
 use super::test::TO;
 use super::worker::{Outgoing, Worker};
 use crate::frame::{Arguments, Console, OptionSpec, Stop};

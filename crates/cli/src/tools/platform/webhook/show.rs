@@ -130,11 +130,6 @@ pub(super) fn url_of(settings: &Settings, state: &TopicState) -> Option<String> 
     Some(format!("{listener}/{}", settings.name))
 }
 
-/// The time now, in milliseconds from 1970.
-pub(super) fn now_ms() -> i64 {
-    Timestamp::now().as_millisecond()
-}
-
 /// A local time.
 pub(super) fn time(at_ms: i64) -> String {
     let zone = Zoned::now().time_zone().clone();

@@ -7,12 +7,13 @@ use anyhow::Context as _;
 use ottla_client::TopicPartition;
 use ottla_gateway::webhook::{NAME_HEADER, Place, Proof, Sample, Settings, sample};
 use ottla_http::{HttpRequest, ResourceUrl};
+use ottla_io::now_ms;
 use ottla_link::Security;
 use ottla_record::Offset;
 
 use super::secret::random_text;
 use super::settings_topic::{SettingsTopic, existing, failed};
-use super::show::{now_ms, url_of};
+use super::show::url_of;
 use crate::frame::{Arguments, Console, OptionSpec, Stop};
 
 pub(super) const TO: OptionSpec = OptionSpec::value(
