@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use ottla_http::ClientTls;
+use ottla_http::{Authorization, ClientTls};
 use ottla_sasl::{ClientSession, Credentials, Mechanism, Secret, nonce};
 use ottla_tls::rustls::pki_types::ServerName;
 use ottla_tls::{TlsError, TlsSettings, rustls};
@@ -137,6 +137,25 @@ impl Security {
     /// Whether the client logs in.
     pub const fn has_login(&self) -> bool {
         self.login.is_some()
+    }
+
+    /// The login as the value of HTTP's header `Authorization`. A delegation token has no such form, and the login of a node that acts
+    /// for a user must not leave Kafka's protocol.
+    ///
+    /// # Errors
+    ///
+    /// The identity provider issues no token within `limit`.
+    pub async fn http_authorization(&self, limit: Duration) -> Result<Option<String>, String> {
+        let (Some(login), None) = (&self.login, &self.delegation) else { return Ok(None) };
+        let credentials = login.credentials.current(limit).await?;
+        let authorization = match &credentials {
+            Credentials::Password { username, password } => {
+                Authorization::Basic { user: username, password: password.expose() }
+            }
+            Credentials::Bearer { token, .. } => Authorization::Bearer(token.expose()),
+            Credentials::DelegationToken { .. } => return Ok(None),
+        };
+        Ok(Some(authorization.header().1))
     }
 
     /// Encrypts a new stream to a host, if TLS is set. The caller limits the time.
