@@ -16,6 +16,7 @@ mod logins;
 mod metrics;
 mod passwords;
 mod peer;
+mod service_client;
 pub mod testing;
 mod tickets;
 
@@ -30,6 +31,7 @@ pub use logins::{LoginError, LoginRules, Logins};
 pub use metrics::{Metrics, Sample};
 pub use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceType, ServiceResource};
 pub use peer::Peer;
+pub use service_client::ServiceClient;
 
 /// So many random bytes as hexadecimal digits.
 pub fn random_text<const N: usize>() -> String {
