@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use ottla_client::schema_registry::HttpRequest;
+use ottla_service::ServiceClient;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -23,10 +23,10 @@ const NOT_FOUND: &str = "Not Found";
 #[derive(Debug, thiserror::Error)]
 pub enum RestError {
     /// No worker answers.
-    #[error("no Connect worker answers at http://{host}: {source}")]
+    #[error("no Connect worker answers at {url}: {source}")]
     Unreachable {
         /// Its address.
-        host: String,
+        url: String,
         /// The cause.
         source: io::Error,
     },
@@ -43,19 +43,28 @@ pub enum RestError {
 /// The client.
 #[derive(Debug, Clone)]
 pub struct Rest {
-    host: String,
+    client: ServiceClient,
 }
 
 impl Rest {
-    /// A client of the worker at `HOST:PORT` or `http://HOST:PORT`.
+    /// A client without a login of the worker at `HOST:PORT` or `http://HOST:PORT`.
     pub fn new(address: &str) -> Self {
-        let host = address.strip_prefix("http://").unwrap_or(address).trim_end_matches('/');
-        Self { host: host.to_owned() }
+        Self::of(ServiceClient::new(address))
+    }
+
+    /// A client that may have TLS and a login.
+    pub const fn of(client: ServiceClient) -> Self {
+        Self { client }
+    }
+
+    /// The worker's address, and the login.
+    pub const fn client(&self) -> &ServiceClient {
+        &self.client
     }
 
     /// The worker's address as `HOST:PORT`.
     pub fn host(&self) -> &str {
-        &self.host
+        self.client.host()
     }
 
     /// Sends a request and returns the answer, or null if it is empty. Repeats the request while the worker is in a rebalance, and for the
@@ -131,9 +140,8 @@ impl Rest {
     ) -> Result<(u16, Value), RestError> {
         let headers = [("Content-Type", "application/json"), ("Accept", "application/json")];
         let headers = [&headers, more_headers].concat();
-        let request = HttpRequest { method, host: &self.host, target, headers: &headers, body };
-        let unreachable = |source| RestError::Unreachable { host: self.host.clone(), source };
-        let response = request.send(limit).await.map_err(unreachable)?;
+        let unreachable = |source| RestError::Unreachable { url: self.client.url().to_owned(), source };
+        let response = self.client.send(method, target, &headers, body, limit).await.map_err(unreachable)?;
         Ok((response.status, serde_json::from_slice(&response.body).unwrap_or_default()))
     }
 }

@@ -107,6 +107,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-http",
             "ottla-schema",
             "ottla-connect-formats",
+            "ottla-service",
         ],
     ),
     (
@@ -135,12 +136,14 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-registry",
             "ottla-http",
             "ottla-schema",
+            "ottla-service",
         ],
     ),
     (
         "ottla-console",
         &[
             "ottla-io",
+            "ottla-service",
             "ottla-link",
             "ottla-wire",
             "ottla-record",

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::time::Duration;
 
-use ottla_client::schema_registry::HttpStream;
 use ottla_schema::{Comments, Json};
+use ottla_service::ServiceClient;
 use serde_json::{Value, json};
 
 pub use self::completion::completions;
@@ -23,12 +23,20 @@ const NAMES_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 pub enum ShellError {
     /// The server is unreachable.
-    #[error("no SQL server answers at http://{host}: {source}")]
+    #[error("no SQL server answers at {url}: {source}")]
     Unreachable {
-        /// `HOST:PORT`
-        host: String,
+        /// Its address.
+        url: String,
         /// The error of the connection.
         source: io::Error,
+    },
+    /// The server does not take the login (401), or the user lacks a right (403).
+    #[error("{message}")]
+    Denied {
+        /// The HTTP status.
+        status: u16,
+        /// The server's message.
+        message: String,
     },
     /// The statement is invalid, or the server could not run it.
     #[error("{0}")]
@@ -41,7 +49,7 @@ pub enum ShellError {
 /// A session with a server, with its properties and variables.
 #[derive(Debug)]
 pub struct Session {
-    host: String,
+    server: ServiceClient,
     /// The width of the terminal.
     width: usize,
     properties: BTreeMap<String, String>,
@@ -49,10 +57,14 @@ pub struct Session {
 }
 
 impl Session {
-    /// A session with the server at `HOST:PORT` or `http://HOST:PORT`, for a terminal of this width.
-    pub fn new(server: &str, width: usize) -> Self {
-        let host = server.strip_prefix("http://").unwrap_or(server).trim_end_matches('/').to_owned();
-        Self { host, width, properties: BTreeMap::new(), variables: Variables::new() }
+    /// A session with a server, for a terminal of this width.
+    pub fn new(server: ServiceClient, width: usize) -> Self {
+        Self { server, width, properties: BTreeMap::new(), variables: Variables::new() }
+    }
+
+    /// The server's address, and the login.
+    pub const fn server(&self) -> &ServiceClient {
+        &self.server
     }
 
     /// Whether a text ends with a complete statement.
@@ -98,7 +110,7 @@ impl Session {
     /// The names of all streams, tables and columns; none if the server is unreachable.
     pub async fn names(&self) -> BTreeSet<String> {
         let body = json!({ "ksql": "DESCRIBE STREAMS; DESCRIBE TABLES;" }).to_string();
-        let asked = async { HttpStream::post(&self.host, "/ksql", &body).await?.text().await };
+        let asked = async { self.server.post("/ksql", &body).await?.text().await };
         let Ok(Ok(text)) = tokio::time::timeout(NAMES_TIMEOUT, asked).await else { return BTreeSet::new() };
         let entities: Value = serde_json::from_str(&text).unwrap_or_default();
         let all = entities.as_array().into_iter().flatten();
@@ -111,20 +123,19 @@ impl Session {
     }
 
     fn unreachable(&self, source: io::Error) -> ShellError {
-        ShellError::Unreachable { host: self.host.clone(), source }
+        ShellError::Unreachable { url: self.server.url().to_owned(), source }
     }
 
     async fn statement(&self, text: &str, out: &mut dyn Write) -> Result<(), ShellError> {
         let body =
             json!({ "ksql": text, "streamsProperties": self.properties, "sessionVariables": self.variables });
         let body = body.to_string();
-        let mut answer =
-            HttpStream::post(&self.host, "/ksql", &body).await.map_err(|error| self.unreachable(error))?;
+        let mut answer = self.server.post("/ksql", &body).await.map_err(|error| self.unreachable(error))?;
         let text = answer.text().await.map_err(|error| self.unreachable(error))?;
-        let value: Value = serde_json::from_str(&text).unwrap_or_default();
         if answer.status != 200 {
-            return Err(refused(&value, &text));
+            return Err(refused(answer.status, &text));
         }
+        let value: Value = serde_json::from_str(&text).unwrap_or_default();
         for entity in value.as_array().into_iter().flatten() {
             out.write_all(answers::text(entity, self.width).as_bytes())?;
         }
@@ -134,11 +145,11 @@ impl Session {
     /// Runs a query, and writes each row as soon as it arrives.
     async fn query(&self, text: &str, out: &mut dyn Write) -> Result<(), ShellError> {
         let body = json!({ "sql": text, "properties": self.properties }).to_string();
-        let posted = HttpStream::post(&self.host, "/query-stream", &body).await;
+        let posted = self.server.post("/query-stream", &body).await;
         let mut answer = posted.map_err(|error| self.unreachable(error))?;
         if answer.status != 200 {
             let text = answer.text().await.map_err(|error| self.unreachable(error))?;
-            return Err(refused(&serde_json::from_str(&text).unwrap_or_default(), &text));
+            return Err(refused(answer.status, &text));
         }
         let mut rows = answers::Rows::new(self.width);
         while let Some(line) = answer.line().await.map_err(|error| self.unreachable(error))? {
@@ -149,7 +160,7 @@ impl Session {
                 continue;
             };
             if value.get("error_code").is_some() {
-                return Err(refused(&serde_json::from_str(&line).unwrap_or_default(), &line));
+                return Err(refused(answer.status, &line));
             }
             out.write_all(rows.text(&value).as_bytes())?;
             out.flush()?;
@@ -158,6 +169,11 @@ impl Session {
     }
 }
 
-fn refused(value: &Value, text: &str) -> ShellError {
-    ShellError::Refused(value["message"].as_str().unwrap_or(text).to_owned())
+fn refused(status: u16, text: &str) -> ShellError {
+    let value: Value = serde_json::from_str(text).unwrap_or_default();
+    let message = value["message"].as_str().unwrap_or(text).to_owned();
+    match status {
+        401 | 403 => ShellError::Denied { status, message },
+        _ => ShellError::Refused(message),
+    }
 }

@@ -10,8 +10,8 @@ use ottla_console::EmptyTails;
 use ottla_wire::{ErrorCode, KafkaString};
 
 use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
-    TIMEOUT, Tool, most_similar, write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Service, Stop,
+    Syntax, TIMEOUT, Tool, most_similar, write_columns,
 };
 use crate::tools::kafka::consumer_groups::{OffsetRow, consumer_groups, offsets_of};
 use crate::tools::node::disk::size;
@@ -36,12 +36,9 @@ pub(crate) const TOOL: Tool = Tool {
 const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "The REST API of a Connect worker, for the log that databases keep for connectors. Without --bootstrap-server, the \
-     local one is asked.",
+    "The REST API of a Connect worker, for the log that databases keep for connectors. By default \
+     ottla.connect.url of --command-config; without a file and servers, the local one.",
 );
-
-/// The REST API of the connectors of a local node.
-const LOCAL_WORKER: &str = "127.0.0.1:8083";
 
 const WORKER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -57,7 +54,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         Some(id) => Err(Stop::Message(absence(id, &known, is_hidden(&admin, id).await))),
         None => {
             of_all(&admin, &known, console).await?;
-            match worker(arguments)? {
+            match worker(arguments).await? {
                 Some(worker) => of_databases(&admin, &worker, console).await,
                 None => Ok(()),
             }
@@ -65,14 +62,14 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     }
 }
 
-/// The Connect worker to ask. Without `--worker`, only the local node has one that belongs to it.
-fn worker(arguments: &Arguments) -> Result<Option<Rest>, Stop> {
-    if let Some(url) = arguments.value(&WORKER)? {
-        return Ok(Some(Rest::new(url)));
+/// The Connect worker to ask. Unless the user names one, only the local node has one that belongs to it.
+async fn worker(arguments: &Arguments) -> Result<Option<Rest>, Stop> {
+    let is_named =
+        arguments.has(&WORKER) || Service::CONNECT.named_in(&arguments.service_properties()?).is_some();
+    if !is_named && (arguments.has(&BOOTSTRAP_SERVER) || arguments.has(&COMMAND_CONFIG)) {
+        return Ok(None);
     }
-    let is_local =
-        arguments.value(&BOOTSTRAP_SERVER)?.is_none() && arguments.value(&COMMAND_CONFIG)?.is_none();
-    Ok(is_local.then(|| Rest::new(LOCAL_WORKER)))
+    Ok(Some(Rest::of(arguments.service(Service::CONNECT, &WORKER).await?)))
 }
 
 /// Shows the log that databases keep for connectors: what their sources have not read yet.

@@ -12,7 +12,7 @@ use super::console_consumer::{
 };
 use crate::frame::{
     Arguments, ClientProperties, Console, OptionSpec, Run, Stop, StopSignals, Syntax, TIMEOUT, Tool,
-    load_properties, parse_pairs, put_servers, reader_gone, remove_serializers,
+    inherit_login, load_properties, parse_pairs, put_servers, reader_gone, remove_serializers,
 };
 
 pub(crate) const TOOL: Tool = Tool {
@@ -77,7 +77,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         (false, false) => AcknowledgeType::Accept,
     };
     let properties = consumer_properties(arguments)?;
-    let settings = formatter_properties(arguments, console)?;
+    let settings = inherit_login(formatter_properties(arguments, console)?, &properties);
     let formatter = by_class(arguments.value(&FORMATTER)?.unwrap_or_default(), &settings, console)?;
     let mut signals = StopSignals::listen()?;
     let config = ShareConsumerConfig::new(&properties).map_err(|error| Stop::Failed(error.into()))?;

@@ -13,10 +13,10 @@ use ottla_record::Offset;
 
 use super::topic_names::partitions_of;
 use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run, Stop,
-    StopSignal, StopSignals, Syntax, TIMEOUT, Tool, reader_gone,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run,
+    Service, Stop, StopSignal, StopSignals, Syntax, TIMEOUT, Tool, reader_gone,
 };
-use crate::schemas::{Decoder, url_beside};
+use crate::schemas::Decoder;
 use printer::Printer;
 use start::{Offsets, Start};
 
@@ -93,13 +93,11 @@ const ISOLATION_LEVEL: OptionSpec = OptionSpec::value(
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The URL of the schema registry; by default port 8081 of the connected node.",
+    "The URL of the schema registry; by default schema.registry.url of --command-config, or port 8081 of the connected node.",
 );
 const RAW: OptionSpec =
     OptionSpec::flag("raw", "Print raw keys and values, without decoding them by schemas.");
 
-/// The property that names a schema registry in the files of Confluent's clients.
-const REGISTRY_KEY: &str = "schema.registry.url";
 /// The property of consumers that decides about records of transactions.
 const ISOLATION_KEY: &str = "isolation.level";
 
@@ -113,13 +111,12 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let start = arguments.value(&FROM)?.unwrap_or_default();
     let start = Start::parse(start, &Zoned::now()).map_err(Stop::Usage)?;
     let mut printer = Printer::new(arguments)?;
-    let mut properties = arguments.client_properties()?;
-    let registry_of_file = properties.remove(REGISTRY_KEY);
-    let mut consumer = consumer(arguments, properties)?;
+    let properties = arguments.client_properties()?;
+    let mut consumer = consumer(arguments, properties.clone())?;
     let mut signals = StopSignals::listen()?;
     let work = async {
         let node = arguments.find_node(consumer.client().config()).await?;
-        if let Some(decoder) = decoder(arguments, registry_of_file, node.as_ref())? {
+        if let Some(decoder) = decoder(arguments, properties, node.as_ref())? {
             printer.decode_by(decoder);
         }
         read(arguments, start, &mut consumer, &mut printer, console).await
@@ -142,22 +139,22 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
 /// else it is the one that `ottla` without options starts with its node.
 fn decoder(
     arguments: &Arguments,
-    of_file: Option<String>,
+    mut properties: ClientProperties,
     node: Option<&Address>,
 ) -> Result<Option<Decoder>, Stop> {
     if arguments.has(&RAW) {
         return Ok(None);
     }
-    if let Some(url) = arguments.value(&REGISTRY)? {
-        return Ok(Some(Decoder::new(url)?));
-    }
-    if let Some(url) = of_file {
+    properties.extend(node.map(|node| ("bootstrap.servers".to_owned(), node.to_string())));
+    let given = arguments.value(&REGISTRY)?;
+    match Service::REGISTRY.client(given, &properties) {
         // The file may be for other programs as well, which support more kinds of URLs.
-        let decoder =
-            Decoder::new(&url).inspect_err(|error| tracing::warn!("{error:#}; no schemas are read"));
-        return Ok(decoder.ok());
+        Err(error) if given.is_none() => {
+            tracing::warn!("{error:#}; no schemas are read");
+            Ok(None)
+        }
+        registry => Ok(Some(Decoder::new(registry?))),
     }
-    Ok(node.map(|node| Decoder::new(&url_beside(node))).transpose()?)
 }
 
 fn consumer(arguments: &Arguments, mut properties: ClientProperties) -> Result<Consumer, Stop> {

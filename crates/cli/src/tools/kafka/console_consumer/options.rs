@@ -5,8 +5,8 @@ use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
 
 use crate::frame::{
-    Arguments, ClientProperties, Console, OptionSpec, Stop, TIMEOUT, load_properties, parse_pairs,
-    put_servers, remove_serializers,
+    Arguments, ClientProperties, Console, OptionSpec, Stop, TIMEOUT, inherit_login, load_properties,
+    parse_pairs, put_servers, remove_serializers,
 };
 
 pub(super) const OPTIONS: &[OptionSpec] = &[
@@ -129,11 +129,11 @@ impl Settings {
         let timeout_ms = arguments.long(&TIMEOUT_MS)?.and_then(|timeout| u64::try_from(timeout).ok());
         let max_messages = arguments.integer(&MAX_MESSAGES)?.filter(|max| *max != -1);
         Ok(Self {
+            formatter: inherit_login(formatter_properties(arguments, console)?, &consumer),
             consumer,
             start,
             timeout_ms,
             max_messages: max_messages.map(|max| u64::try_from(max).unwrap_or(0)),
-            formatter: formatter_properties(arguments, console)?,
         })
     }
 }

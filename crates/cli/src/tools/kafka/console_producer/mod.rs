@@ -8,7 +8,7 @@ mod session;
 
 use ottla_client::producer::{Producer, ProducerConfig};
 
-use crate::frame::{Arguments, ClientProperties, Console, Run, Stop, Syntax, Tool};
+use crate::frame::{Arguments, ClientProperties, Console, Run, Stop, Syntax, Tool, inherit_login};
 use reader::LineReader;
 use schema::SchemaLines;
 pub(crate) use session::{LineHeader, LineRecord, RecordReader, Session, ToolStyle};
@@ -26,13 +26,14 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     options::check(arguments, console)?;
     let properties = options::reader_properties(arguments)?;
     let lines = LineReader::new(&properties)?;
-    let config = ProducerConfig::from_properties(&options::producer_properties(arguments)?);
+    let producer = options::producer_properties(arguments)?;
+    let config = ProducerConfig::from_properties(&producer);
     let config = config.map_err(|error| Stop::Failed(error.into()))?;
     arguments.find_node_within(None, &config.client).await?;
     let session = Session {
         producer: Producer::with_own_thread(config).map_err(|error| Stop::Failed(error.into()))?,
         topic: lines.topic().to_owned(),
-        reader: Box::new(SchemaLines::new(lines, &properties).await?),
+        reader: Box::new(SchemaLines::new(lines, &inherit_login(properties, &producer)).await?),
         style: ToolStyle::Kafka,
         is_sync: arguments.has(&options::SYNC),
     };

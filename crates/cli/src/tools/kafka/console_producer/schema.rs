@@ -10,8 +10,8 @@ use ottla_schema::{Form, Schema};
 
 use super::reader::LineReader;
 use super::{LineRecord, RecordReader};
-use crate::frame::{ClientProperties, read_text};
-use crate::schemas::{DEFAULT_URL, schemas};
+use crate::frame::{ClientProperties, Service, read_text};
+use crate::schemas::explained;
 
 /// Parses lines whose keys or values are encoded by schemas.
 #[derive(Debug)]
@@ -31,10 +31,14 @@ struct Known {
 impl SchemaLines {
     /// Registers the schemas in the properties, unless they give an id.
     pub(super) async fn new(lines: LineReader, properties: &ClientProperties) -> anyhow::Result<Self> {
-        let url = properties.get("schema.registry.url").map_or(DEFAULT_URL, String::as_str);
-        let schemas = schemas(url)?;
-        let key = known(&schemas, properties, lines.topic(), Part::Key).await?;
-        let value = known(&schemas, properties, lines.topic(), Part::Value).await?;
+        if !properties.keys().any(|key| key.starts_with("key.schema") || key.starts_with("value.schema")) {
+            return Ok(Self { lines, key: None, value: None });
+        }
+        let registry = Service::REGISTRY.client(None, properties)?;
+        let (schemas, explain) =
+            (Schemas::new(registry.registry().await?), |error| explained(&registry, error));
+        let key = known(&schemas, properties, lines.topic(), Part::Key).await.map_err(explain)?;
+        let value = known(&schemas, properties, lines.topic(), Part::Value).await.map_err(explain)?;
         Ok(Self { lines, key, value })
     }
 }

@@ -38,7 +38,7 @@ pub(super) async fn create(
         Err(RestError::Refused { message, .. }) if message.contains(HIDDEN_ERRORS) => {
             return Err(Stop::Message(refusal(&errors(&found).join("\n"))));
         }
-        answer => answer.map_err(|error| with_similar_class(failed(error), &config))?,
+        answer => answer.map_err(|error| with_similar_class(failed(&worker.rest, &error), &config))?,
     };
     writeln!(console.out(), "{name}: created. Check it with: ottla connector status {name}")?;
     if let Some(hint) = unreadable_decimals(&config) {

@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep};
 pub(crate) use self::file::read as read_connector;
 pub(crate) use self::show::retained_logs;
 use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, TIMEOUT,
+    Tool,
 };
 use crate::times::parse_duration;
 
@@ -31,8 +32,11 @@ pub(crate) const TOOL: Tool = Tool {
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
-const WORKER: OptionSpec = OptionSpec::value("worker", "url", "The REST API of a Connect worker.")
-    .with_default("http://127.0.0.1:8083");
+const WORKER: OptionSpec = OptionSpec::value(
+    "worker",
+    "url",
+    "The REST API of a Connect worker. By default ottla.connect.url of --command-config, or port 8083 of its first server, or of this machine.",
+);
 const WITH_SCHEMAS: OptionSpec = OptionSpec::flag(
     "with-schemas",
     "With create: records include their schemas, which sinks such as jdbc need.",
@@ -53,12 +57,12 @@ struct Worker {
 
 impl Worker {
     async fn ask(&self, method: &str, target: &str, body: Option<&Value>) -> Result<Value, Stop> {
-        self.rest.request(method, target, body, self.wait).await.map_err(failed)
+        self.rest.request(method, target, body, self.wait).await.map_err(|error| failed(&self.rest, &error))
     }
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let rest = Rest::new(arguments.value(&WORKER)?.unwrap_or_default());
+    let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER).await?);
     let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
     let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
     let worker = Worker { rest, wait: wait.ok_or_else(wrong)? };
@@ -146,11 +150,19 @@ fn request(verb: &str) -> Option<(&'static str, &'static str, &'static str)> {
     })
 }
 
-fn failed(error: RestError) -> Stop {
-    Stop::Message(match &error {
+fn failed(worker: &Rest, error: &RestError) -> Stop {
+    Stop::Message(access_problem(worker, error).unwrap_or_else(|| match error {
         RestError::Unreachable { .. } => format!(
             "{error}\nRun ottla in another terminal to start one, or name another with --worker. --timeout 30s waits longer."
         ),
         RestError::Refused { message, .. } => refusal(message),
-    })
+    }))
+}
+
+/// Cause and remedy, if a worker is there and TLS, the login or a right is in the way.
+pub(crate) fn access_problem(worker: &Rest, error: &RestError) -> Option<String> {
+    match error {
+        RestError::Unreachable { source, .. } => Service::CONNECT.mismatch(worker.client(), source),
+        RestError::Refused { status, message } => Service::CONNECT.denial(worker.client(), *status, message),
+    }
 }

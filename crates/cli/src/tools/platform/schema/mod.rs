@@ -6,20 +6,25 @@ use anyhow::{Context, anyhow};
 use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
 use serde_json::Value;
 
-use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool, write_table};
-use crate::schemas::DEFAULT_URL;
+use crate::frame::{
+    Arguments, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool, write_table,
+};
+use crate::schemas::explained;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "schema",
     script: None,
     summary: "List, show, register and check schemas.",
     description: "USAGE: ottla schema list [PREFIX] | show SUBJECT [VERSION] | register SUBJECT FILE [--dry-run]",
-    syntax: Syntax::Options(&[REGISTRY, TYPE, REFERENCE, NORMALIZE, DRY_RUN]),
+    syntax: Syntax::Options(&[REGISTRY, TYPE, REFERENCE, NORMALIZE, DRY_RUN, COMMAND_CONFIG]),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
-const REGISTRY: OptionSpec =
-    OptionSpec::value("registry", "url", "The URL of the schema registry.").with_default(DEFAULT_URL);
+const REGISTRY: OptionSpec = OptionSpec::value(
+    "registry",
+    "url",
+    "The URL of the schema registry. By default schema.registry.url of --command-config, or port 8081 of its first server, or of this machine.",
+);
 const TYPE: OptionSpec = OptionSpec::value(
     "type",
     "AVRO|JSON|PROTOBUF",
@@ -40,18 +45,30 @@ const DRY_RUN: OptionSpec = OptionSpec::flag(
 );
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let registry = SchemaRegistry::new(arguments.value(&REGISTRY)?.unwrap_or(DEFAULT_URL)).map_err(failed)?;
+    let client = arguments.service(Service::REGISTRY, &REGISTRY).await?;
+    let registry = client.registry().await.map_err(failed)?;
+    run_command(&registry, arguments, console).await.map_err(|stop| match stop {
+        Stop::Failed(error) => Stop::Failed(explained(&client, error)),
+        other => other,
+    })
+}
+
+async fn run_command(
+    registry: &SchemaRegistry,
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
-        ["list"] => list(&registry, "", console).await,
-        ["list", prefix] => list(&registry, prefix, console).await,
-        ["show", subject] => show(&registry, subject, "latest", console).await,
-        ["show", subject, version] => show(&registry, subject, version, console).await,
+        ["list"] => list(registry, "", console).await,
+        ["list", prefix] => list(registry, prefix, console).await,
+        ["show", subject] => show(registry, subject, "latest", console).await,
+        ["show", subject, version] => show(registry, subject, version, console).await,
         ["register", subject, file] => {
             let schema = files::read(file, arguments.value(&TYPE)?, &arguments.values(&REFERENCE))?;
             let normalizes = arguments.has(&NORMALIZE);
             if arguments.has(&DRY_RUN) {
-                return files::check(&registry, subject, &schema, normalizes, console).await;
+                return files::check(registry, subject, &schema, normalizes, console).await;
             }
             let id = registry.id(subject, &schema, true, normalizes).await.map_err(failed)?;
             writeln!(console.out(), "{subject}: registered with id {id}")?;

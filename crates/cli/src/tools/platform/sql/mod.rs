@@ -5,13 +5,16 @@ mod prompt;
 mod script;
 
 use anyhow::Context;
+use ottla_service::ServiceClient;
 use ottla_sql::server::ServerConfig;
 use ottla_sql::shell::{Session, ShellError};
 
 use self::prompt::{Prompt, is_exit};
 use self::script::{run_input, run_text};
 use super::standalone;
-use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool, read_text};
+use crate::frame::{
+    Arguments, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool, read_text,
+};
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL};
 
 pub(crate) const SHELL: Tool = Tool {
@@ -21,7 +24,7 @@ pub(crate) const SHELL: Tool = Tool {
     description: "Runs ksqlDB statements. Without -e and -f they come from standard input; each ends with a semicolon.",
     syntax: Syntax::Operands {
         operands: &[],
-        options: &[EXECUTE, FILE, SERVER],
+        options: &[EXECUTE, FILE, SERVER, COMMAND_CONFIG],
         examples: &[("ottla sql", "A shell."), ("ottla sql -e 'SHOW TOPICS;'", "The topics of the cluster.")],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -36,8 +39,11 @@ pub(crate) const SERVE: Tool = Tool {
     run: Run::Plain(serve),
 };
 
-const SERVER: OptionSpec = OptionSpec::value("server", "url", "The REST API of an SQL server.")
-    .with_default("http://127.0.0.1:8088");
+const SERVER: OptionSpec = OptionSpec::value(
+    "server",
+    "url",
+    "The REST API of an SQL server. By default ottla.sql.url of --command-config, or port 8088 of its first server, or of this machine.",
+);
 const EXECUTE: OptionSpec =
     OptionSpec::value("execute", "statement", "Run these statements and exit.").short('e');
 const FILE: OptionSpec =
@@ -49,7 +55,7 @@ const WIDTH: usize = 120;
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let default = if console.terminals().out { WIDTH } else { usize::MAX };
     let width = console.variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(default);
-    let mut session = Session::new(arguments.value(&SERVER)?.unwrap_or_default(), width);
+    let mut session = Session::new(arguments.service(Service::SQL, &SERVER).await?, width);
     let text = match (arguments.value(&EXECUTE)?, arguments.value(&FILE)?) {
         (Some(_), Some(_)) => return Err(Stop::Usage("-e and -f exclude each other".to_owned())),
         (Some(text), None) => text.to_owned(),
@@ -60,14 +66,15 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     run_text(&text, &mut session, console.out()).await
 }
 
-fn failed(error: ShellError) -> Stop {
-    match error {
-        ShellError::Output(error) => Stop::Output(error),
-        ShellError::Unreachable { .. } => Stop::Message(format!(
-            "{error}\nA node started with ottla alone has one; name another with --server, or run ottla sql-server FILE."
-        )),
-        ShellError::Refused(message) => Stop::Message(message),
-    }
+fn failed(server: &ServiceClient, error: ShellError) -> Stop {
+    Stop::Message(match error {
+        ShellError::Output(error) => return Stop::Output(error),
+        ShellError::Unreachable { ref source, .. } => Service::SQL.mismatch(server, source).unwrap_or_else(|| {
+            format!("{error}\nA node started with ottla alone has one; name another with --server, or run ottla sql-server FILE.")
+        }),
+        ShellError::Denied { status, message } => Service::SQL.denial(server, status, &message).unwrap_or(message),
+        ShellError::Refused(message) => message,
+    })
 }
 
 /// Runs the shell at a terminal. A wrong statement does not end it, and Ctrl-C ends only the running query.
@@ -81,7 +88,7 @@ async fn run_interactive(session: &mut Session, console: &mut Console<'_>) -> Re
             result = session.run(&text, console.out()) => result,
             _ = tokio::signal::ctrl_c() => Ok(()),
         };
-        if let Err(Stop::Message(message)) = result.map_err(failed) {
+        if let Err(Stop::Message(message)) = result.map_err(|error| failed(session.server(), error)) {
             writeln!(console.err()?, "{message}")?;
         }
         console.flush()?;

@@ -54,7 +54,8 @@ pub(super) async fn run_text(text: &str, session: &mut Session, out: &mut dyn Wr
     let mut lines_before = 0;
     while !rest.is_empty() {
         let (part, after) = rest.split_at(part_length(rest, PART_BYTES));
-        session.run(&with_lines_before(part, lines_before), out).await.map_err(failed)?;
+        let result = session.run(&with_lines_before(part, lines_before), out).await;
+        result.map_err(|error| failed(session.server(), error))?;
         lines_before += lines(part).count();
         rest = after;
     }

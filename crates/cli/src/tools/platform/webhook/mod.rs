@@ -10,7 +10,7 @@ mod show;
 mod test;
 mod worker;
 
-use ottla_gateway::webhook::check_name;
+use ottla_gateway::webhook::{TOPIC, check_name};
 use settings_topic::SettingsTopic;
 use worker::Worker;
 
@@ -103,11 +103,22 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
 /// Lists the webhooks that receive, then those that send.
 async fn list(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let topics = SettingsTopic::open(arguments).await?;
-    let state = topics.read().await?;
-    let sending = match Worker::find(arguments, &topics.admin).await? {
+    let state = topics.read_if_allowed().await?;
+    if state.is_none() {
+        writeln!(
+            console.err()?,
+            "Webhooks that receive are left out: they need the right READ on the topic {TOPIC}."
+        )?;
+    }
+    let worker = Worker::find(arguments, &topics.admin).await?;
+    let sending = match &worker {
         Some(worker) => worker.webhooks().await?,
         None => Vec::new(),
     };
+    if state.is_none() && sending.is_empty() {
+        return Err(Stop::Status(1));
+    }
+    let state = state.unwrap_or_default();
     if state.webhooks.is_empty() && sending.is_empty() {
         let hint = "There are no webhooks. ottla webhook create stripe --topic payments makes one.";
         return Ok(writeln!(console.err()?, "{hint}")?);
@@ -118,8 +129,8 @@ async fn list(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), St
     if !state.webhooks.is_empty() && !sending.is_empty() {
         writeln!(console.out())?;
     }
-    if !sending.is_empty() {
-        outgoing::list(&topics, &sending, console).await?;
+    if let Some(worker) = worker.filter(|_| !sending.is_empty()) {
+        outgoing::list(&topics, &worker, &sending, console).await?;
     }
     Ok(())
 }
@@ -132,7 +143,7 @@ async fn of_existing(
     console: &mut Console<'_>,
 ) -> Result<(), Stop> {
     let topics = SettingsTopic::open(arguments).await?;
-    if !topics.read().await?.webhooks.contains_key(name)
+    if !topics.read_if_allowed().await?.unwrap_or_default().webhooks.contains_key(name)
         && let Some(worker) = Worker::find(arguments, &topics.admin).await?
         && let Some(webhook) = worker.webhooks().await?.into_iter().find(|webhook| webhook.name == name)
     {
@@ -140,7 +151,7 @@ async fn of_existing(
             "secret" => send::change_secret(arguments, &worker, webhook, console).await,
             "delete" => outgoing::delete(&worker, &webhook, console).await,
             "test" => outgoing::test(arguments, &webhook, console).await,
-            _ => outgoing::show(&topics, &webhook, console).await,
+            _ => outgoing::show(&topics, &worker, &webhook, console).await,
         };
     }
     match command {

@@ -1,7 +1,5 @@
 //! Lists, shows, tests and deletes webhooks that send.
 
-use std::collections::BTreeMap;
-
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_connect::rest::escape;
 use ottla_connectors::webhook::{OLD_SECRET, OLD_SECRET_UNTIL, SECRET, Signer};
@@ -17,12 +15,14 @@ use crate::frame::{Arguments, Column, Console, Stop, write_columns};
 
 pub(super) async fn list(
     topics: &SettingsTopic,
+    worker: &Worker,
     webhooks: &[Outgoing],
     console: &mut Console<'_>,
 ) -> Result<(), Stop> {
     let mut rows = Vec::new();
     for webhook in webhooks {
-        let waiting = waiting(topics, webhook).await?.map_or_else(|| NONE.to_owned(), |lag| lag.to_string());
+        let waiting =
+            waiting(topics, worker, webhook).await?.map_or_else(|| NONE.to_owned(), |lag| lag.to_string());
         let problem = webhook.problem.clone().unwrap_or_default().replace('\n', " ");
         let [name, topic, url] = [&webhook.name, webhook.topic(), webhook.url()].map(str::to_owned);
         rows.push([name, topic, url, waiting, webhook.state.to_owned(), problem]);
@@ -39,14 +39,9 @@ pub(super) async fn list(
 }
 
 /// How many records are still to be sent. None if the topic is gone.
-async fn waiting(topics: &SettingsTopic, webhook: &Outgoing) -> Result<Option<i64>, Stop> {
+async fn waiting(topics: &SettingsTopic, worker: &Worker, webhook: &Outgoing) -> Result<Option<i64>, Stop> {
     let Some(ends) = topics.ends(webhook.topic()).await? else { return Ok(None) };
-    let group = format!("connect-{}", webhook.name).into();
-    let committed = topics.admin.list_group_offsets(&group, None, false).await?;
-    let committed: BTreeMap<_, _> = committed
-        .into_iter()
-        .filter_map(|(partition, offset)| Some((partition, offset.ok()??.offset.0)))
-        .collect();
+    let committed = worker.offsets(&webhook.name).await?;
     let earliest = ends.keys().map(|partition| (partition.clone(), OffsetSpec::Earliest)).collect();
     let starts = topics.admin.list_offsets(earliest, IsolationLevel::default()).await;
     let mut unread = Vec::new();
@@ -62,6 +57,7 @@ async fn waiting(topics: &SettingsTopic, webhook: &Outgoing) -> Result<Option<i6
 
 pub(super) async fn show(
     topics: &SettingsTopic,
+    worker: &Worker,
     webhook: &Outgoing,
     console: &mut Console<'_>,
 ) -> Result<(), Stop> {
@@ -74,7 +70,7 @@ pub(super) async fn show(
     if until > now_ms() {
         secret += &format!(", the old one {} until {}", place(webhook.setting(OLD_SECRET)), time(until));
     }
-    let waiting = waiting(topics, webhook).await?;
+    let waiting = waiting(topics, worker, webhook).await?;
     let waiting = waiting.map_or_else(|| "the topic is gone".to_owned(), |lag| lag.to_string());
     let letters = webhook.setting("errors.deadletterqueue.topic.name");
     for (title, text) in [
@@ -97,6 +93,9 @@ pub(super) async fn show(
 
 /// How many records are in the topic for dead letters.
 async fn refused(topics: &SettingsTopic, letters: &str) -> Result<String, Stop> {
+    if !letters.is_empty() && !topics.may_read(letters).await? {
+        return Ok(format!("unknown without the right READ on the topic {letters}"));
+    }
     let Some(ends) = topics.ends(letters).await? else { return Ok("none".to_owned()) };
     let wanted = ends.keys().map(|partition| (partition.clone(), OffsetSpec::Earliest)).collect();
     let starts = topics.admin.list_offsets(wanted, IsolationLevel::default()).await;
@@ -142,7 +141,7 @@ pub(super) async fn test(
         ("webhook-timestamp", &seconds.to_string()),
         ("webhook-signature", &signer.sign(&id, seconds, body.as_bytes())),
     ];
-    let status = post(url, &headers, body.as_bytes()).await?;
+    let status = post(url, None, &headers, body.as_bytes()).await?;
     let said = format!("{url} has answered {status} to {body} from this machine.");
     if !(200..300).contains(&status) {
         return Err(Stop::Message(said));

@@ -10,6 +10,7 @@ use ottla_connectors::webhook::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET
 use ottla_http::ResourceUrl;
 use ottla_io::now_ms;
 use ottla_record::Offset;
+use ottla_wire::ErrorCode;
 use serde_json::{Map, Value, json};
 
 use super::create::OLD_SECRET_MS;
@@ -19,7 +20,6 @@ use super::test::TO;
 use super::worker::{Outgoing, Worker};
 use crate::frame::{Arguments, Console, OptionSpec, Stop};
 use crate::random::random_bytes;
-use crate::schemas::DEFAULT_URL;
 use crate::times::parse_duration;
 
 pub(super) const GIVE_UP: OptionSpec = OptionSpec::value(
@@ -37,9 +37,11 @@ pub(super) const FORMAT: OptionSpec = OptionSpec::value(
     "NAME",
     "With send: avro, protobuf or json-schema, if values have a schema in the registry. They are sent as JSON.",
 );
-pub(super) const REGISTRY: OptionSpec =
-    OptionSpec::value("registry", "URL", "With --format: the schema registry, as the worker reaches it.")
-        .with_default(DEFAULT_URL);
+pub(super) const REGISTRY: OptionSpec = OptionSpec::value(
+    "registry",
+    "URL",
+    "With --format: the schema registry, as the worker reaches it; by default that of the worker's node.",
+);
 
 const BYTES: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";
 
@@ -48,7 +50,7 @@ pub(super) async fn send(arguments: &Arguments, name: &str, console: &mut Consol
     let (topic, url) = (text(&settings, "topics"), text(&settings, URL));
     let topics = SettingsTopic::open(arguments).await?;
     let worker = Worker::open(arguments, &topics.admin).await?;
-    if topics.read().await?.webhooks.contains_key(name) {
+    if topics.read_if_allowed().await?.unwrap_or_default().webhooks.contains_key(name) {
         return Err(Stop::Message(format!(
             "The webhook {name} receives events already: choose another name for the one that sends."
         )));
@@ -77,9 +79,16 @@ pub(super) async fn send(arguments: &Arguments, name: &str, console: &mut Consol
         worker.change(name, settings).await?;
         writeln!(console.out(), "{name} sends the records of {topic} to {url}.")?;
     } else {
-        begin(&topics, name, ends, arguments.has(&FROM_BEGINNING)).await?;
-        let connector = json!({ "name": name, "config": settings });
-        worker.ask("POST", "/connectors", Some(&connector)).await?;
+        let offsets = first_offsets(&topics, ends, arguments.has(&FROM_BEGINNING)).await?;
+        match commit(&topics, name, &offsets).await {
+            Err(error) if error.code() == ErrorCode::GroupAuthorizationFailed => {
+                worker.create_at(name, settings, &offsets).await?;
+            }
+            committed => {
+                committed?;
+                worker.ask("POST", "/connectors", Some(&json!({ "name": name, "config": settings }))).await?;
+            }
+        }
         let which = if arguments.has(&FROM_BEGINNING) { "all" } else { "new" };
         writeln!(console.out(), "{name} sends {which} records of {topic} to {url}.")?;
     }
@@ -135,8 +144,8 @@ fn settings(arguments: &Arguments) -> Result<Map<String, Value>, Stop> {
         }
     };
     set("value.converter", converter);
-    if converter != BYTES {
-        set("value.converter.schema.registry.url", arguments.value(&REGISTRY)?.unwrap_or_default());
+    if let Some(url) = arguments.value(&REGISTRY)?.filter(|_| converter != BYTES) {
+        set("value.converter.schema.registry.url", url);
     }
     Ok(settings)
 }
@@ -156,25 +165,31 @@ fn add_secret(arguments: &Arguments, settings: &mut Map<String, Value>) -> Resul
     Ok(Some(secret))
 }
 
-/// Has the webhook begin at the end of the topic, or with its first record. Its group may have offsets of an older webhook with this name.
-async fn begin(
+/// Where a new webhook begins: at the end of the topic, or with its first record.
+async fn first_offsets(
     topics: &SettingsTopic,
-    name: &str,
     ends: BTreeMap<TopicPartition, i64>,
     is_from_beginning: bool,
-) -> Result<(), Stop> {
-    let mut offsets = ends;
-    if is_from_beginning {
-        let wanted = offsets.into_keys().map(|partition| (partition, OffsetSpec::Earliest)).collect();
-        let starts = topics.admin.list_offsets(wanted, IsolationLevel::default()).await;
-        let starts = starts.into_iter().map(|(partition, start)| Ok((partition, start?.offset.0)));
-        offsets = starts.collect::<Result<_, ClientError>>()?;
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    if !is_from_beginning {
+        return Ok(ends);
     }
-    let offsets =
-        offsets.into_iter().map(|(partition, offset)| (partition, OffsetAndMetadata::new(Offset(offset))));
+    let wanted = ends.into_keys().map(|partition| (partition, OffsetSpec::Earliest)).collect();
+    let starts = topics.admin.list_offsets(wanted, IsolationLevel::default()).await;
+    starts.into_iter().map(|(partition, start)| Ok((partition, start?.offset.0))).collect()
+}
+
+/// Commits offsets for the webhook's group, which may have those of an older webhook with this name.
+async fn commit(
+    topics: &SettingsTopic,
+    name: &str,
+    offsets: &BTreeMap<TopicPartition, i64>,
+) -> Result<(), ClientError> {
+    let offsets = offsets
+        .iter()
+        .map(|(partition, offset)| (partition.clone(), OffsetAndMetadata::new(Offset(*offset))));
     let group = format!("connect-{name}").into();
-    let changed = topics.admin.alter_group_offsets(&group, &offsets.collect()).await?;
-    changed.into_values().collect::<Result<(), ClientError>>().map_err(Stop::from)
+    topics.admin.alter_group_offsets(&group, &offsets.collect()).await?.into_values().collect()
 }
 
 /// Makes a new secret. Requests are signed with both for another day.
@@ -230,7 +245,7 @@ mod tests {
             assert_eq!(text(&found, key), value);
         }
         let avro = settings(&format!("{line} --format avro --give-up 90s")).unwrap();
-        assert_eq!(text(&avro, "value.converter.schema.registry.url"), "http://127.0.0.1:8081");
+        assert_eq!(text(&avro, "value.converter.schema.registry.url"), "");
         assert_eq!(text(&avro, "webhook.give.up.ms"), "90000");
         for (line, problem) in [
             ("send shop --to https://a", "--topic is missing"),

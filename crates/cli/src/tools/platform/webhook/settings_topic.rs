@@ -21,6 +21,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Small segments, since the newest one is never compacted.
 const SEGMENT_BYTES: &str = "16777216";
 
+/// The bit of READ in the authorized operations of a topic.
+const READ: i32 = 1 << 3;
+
 pub(super) struct SettingsTopic {
     pub(super) admin: Admin,
     properties: ClientProperties,
@@ -68,6 +71,23 @@ impl SettingsTopic {
         let ends = self.admin.list_offsets(wanted, IsolationLevel::default()).await;
         let ends = ends.into_iter().map(|(partition, end)| Ok((partition, end?.offset.0)));
         ends.collect::<Result<_, ClientError>>().map(Some).map_err(Stop::from)
+    }
+
+    /// Whether the user may read a topic, or could if it existed.
+    pub(super) async fn may_read(&self, name: &str) -> Result<bool, Stop> {
+        let options =
+            DescribeTopicsOptions { include_authorized_operations: true, ..DescribeTopicsOptions::default() };
+        let described = self.admin.describe_topics(&[TopicSelector::Name(name.into())], options).await?;
+        Ok(match described.into_values().next() {
+            Some(Ok(topic)) => topic.authorized_operations.is_none_or(|operations| operations & READ != 0),
+            Some(Err(error)) => error.code() != ErrorCode::TopicAuthorizationFailed,
+            None => true,
+        })
+    }
+
+    /// What the topic says, unless the user may not read it. Webhooks that send need no right on it.
+    pub(super) async fn read_if_allowed(&self) -> Result<Option<TopicState>, Stop> {
+        if self.may_read(TOPIC).await? { self.read().await.map(Some) } else { Ok(None) }
     }
 
     /// What the topic says; nothing if it does not exist.

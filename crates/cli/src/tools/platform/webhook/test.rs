@@ -1,6 +1,7 @@
 //! Sends a signed event to a webhook, and shows the record that it becomes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -8,13 +9,13 @@ use ottla_client::TopicPartition;
 use ottla_gateway::webhook::{NAME_HEADER, Place, Proof, Sample, Settings, sample};
 use ottla_http::{HttpRequest, ResourceUrl};
 use ottla_io::now_ms;
-use ottla_link::Security;
 use ottla_record::Offset;
+use ottla_tls::rustls::ClientConfig;
 
 use super::secret::random_text;
 use super::settings_topic::{SettingsTopic, existing, failed};
 use super::show::url_of;
-use crate::frame::{Arguments, Console, OptionSpec, Stop};
+use crate::frame::{Arguments, ClientProperties, Console, OptionSpec, Stop, tls_of};
 
 pub(super) const TO: OptionSpec = OptionSpec::value(
     "to",
@@ -45,7 +46,11 @@ pub(super) async fn test(arguments: &Arguments, name: &str, console: &mut Consol
     let sample = sample.map_err(|refusal| Stop::Message(refusal.to_string()))?;
     let ends = topic.ends(&settings.topic).await?.unwrap_or_default();
     let begun = (Instant::now(), now_ms());
-    let status = post(&url, &headers_of(&sample), sample.body.as_bytes()).await?;
+    // A proxy has a certificate of a public authority, which the trust store of the cluster may lack.
+    let is_node = state.listeners.values().any(|listener| url.starts_with(&format!("{listener}/")));
+    let tls = (is_node && url.starts_with("https://")).then(|| arguments.client_properties());
+    let tls = tls.transpose()?.as_ref().map(tls_of).transpose()?;
+    let status = post(&url, tls, &headers_of(&sample), sample.body.as_bytes()).await?;
     let elapsed = begun.0.elapsed().as_millis();
     if status == 200 {
         writeln!(console.out(), "{url} has answered 200 after {elapsed} ms.")?;
@@ -61,13 +66,21 @@ fn headers_of(sample: &Sample) -> Vec<(&str, &str)> {
     headers.filter_map(|(name, value)| Some((name.as_str(), value.to_str().ok()?))).collect()
 }
 
-pub(super) async fn post(url: &str, headers: &[(&str, &str)], body: &[u8]) -> Result<u16, Stop> {
+/// Without `tls`, an encrypted URL needs a certificate that the machine trusts.
+pub(super) async fn post(
+    url: &str,
+    tls: Option<Arc<ClientConfig>>,
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> Result<u16, Stop> {
     let wrong = || Stop::Usage(format!("{url} is no URL: http://HOST:PORT/NAME would be right."));
     let Ok(ResourceUrl::Http { is_encrypted, host, target }) = url.parse() else { return Err(wrong()) };
-    let tls = if is_encrypted { Some(ottla_tls::TlsSettings::default()) } else { None };
-    let security = Security::new(tls, None).context("TLS cannot be used")?;
+    let tls = match tls {
+        None if is_encrypted => Some(tls_of(&ClientProperties::new())?),
+        tls => tls,
+    };
     let request = HttpRequest { method: "POST", host: &host, target: &target, headers, body };
-    let answer = request.send_protected(&security, TIMEOUT).await;
+    let answer = request.send_protected(&tls, TIMEOUT).await;
     Ok(answer.with_context(|| format!("{url} does not answer"))?.status)
 }
 

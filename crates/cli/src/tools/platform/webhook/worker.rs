@@ -1,20 +1,27 @@
 //! Webhooks out are connectors of a Connect worker, which is asked here.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_client::Admin;
 use ottla_client::admin::DescribeClusterOptions;
+use ottla_client::{Admin, TopicPartition};
 use ottla_connect::cause::{refusal, root_cause};
 use ottla_connect::rest::{Rest, RestError, escape};
 use ottla_connectors::webhook::{CLASS_NAME, URL};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
-use crate::frame::{Arguments, OptionSpec, Stop, TIMEOUT};
+use crate::frame::{Arguments, OptionSpec, Service, Stop, TIMEOUT};
 use crate::times::parse_duration;
+use crate::tools::platform::connector::access_problem;
 
-pub(super) const WORKER: OptionSpec =
-    OptionSpec::value("worker", "URL", "The REST API of the Connect worker that sends webhooks.")
-        .with_default("http://127.0.0.1:8083");
+pub(super) const WORKER: OptionSpec = OptionSpec::value(
+    "worker",
+    "URL",
+    "The REST API of the Connect worker that sends webhooks. By default ottla.connect.url of --command-config, or port 8083 of its first server, or of this machine.",
+);
+
+/// How long a worker that the user has not named may take to answer. A firewall may hide its port.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A worker of the cluster that the command line names.
 pub(super) struct Worker {
@@ -41,13 +48,9 @@ impl Worker {
     pub(super) async fn open(arguments: &Arguments, admin: &Admin) -> Result<Self, Stop> {
         let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
         let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
-        Self::open_within(wait.ok_or_else(wrong)?, arguments, admin).await
-    }
-
-    async fn open_within(wait: Duration, arguments: &Arguments, admin: &Admin) -> Result<Self, Stop> {
-        let worker = Self { rest: Rest::new(arguments.value(&WORKER)?.unwrap_or_default()), wait };
-        let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?.cluster_id;
-        if worker.ask("GET", "/", None).await?["kafka_cluster_id"].as_str() != cluster.as_deref() {
+        let wait = wait.ok_or_else(wrong)?;
+        let worker = Self { rest: Rest::of(arguments.service(Service::CONNECT, &WORKER).await?), wait };
+        if !is_of_cluster(&worker.ask("GET", "/", None).await?, admin).await? {
             let host = worker.rest.host();
             return Err(Stop::Message(format!(
                 "The Connect worker at {host} belongs to another cluster: --worker names the right one."
@@ -56,27 +59,67 @@ impl Worker {
         Ok(worker)
     }
 
-    /// The worker, unless there is none and the user has not named one.
+    /// The worker, unless there is none and the user has not named one. One that does not let the user in causes a warning.
     pub(super) async fn find(arguments: &Arguments, admin: &Admin) -> Result<Option<Self>, Stop> {
         if arguments.has(&WORKER) {
             return Self::open(arguments, admin).await.map(Some);
         }
-        match Self::open_within(Duration::ZERO, arguments, admin).await {
-            Ok(worker) => Ok(Some(worker)),
-            Err(Stop::Message(_)) => Ok(None),
-            Err(error) => Err(error),
+        let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER).await?);
+        match rest.exchange("GET", "/", None, SEARCH_TIMEOUT).await {
+            Ok(root) => Ok(is_of_cluster(&root, admin).await?.then_some(Self { rest, wait: Duration::ZERO })),
+            Err(error) => {
+                if let Some(problem) = access_problem(&rest, &error) {
+                    tracing::warn!("webhooks that send are left out: {problem}");
+                }
+                Ok(None)
+            }
         }
     }
 
     pub(super) async fn ask(&self, method: &str, target: &str, body: Option<&Value>) -> Result<Value, Stop> {
         self.rest.request(method, target, body, self.wait).await.map_err(|error| {
-            Stop::Message(match &error {
+            Stop::Message(access_problem(&self.rest, &error).unwrap_or_else(|| match &error {
                 RestError::Unreachable { .. } => format!(
                     "{error}\nWebhooks are sent by a node with ottla.connect.listener, or by ottla connect. --worker names its address."
                 ),
                 RestError::Refused { message, .. } => refusal(message),
-            })
+            }))
         })
+    }
+
+    /// The committed offsets of a webhook. Its owner need not have a right on its group.
+    pub(super) async fn offsets(&self, name: &str) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
+        let found = self.ask("GET", &format!("/connectors/{}/offsets", escape(name)), None).await?;
+        let offset = |entry: &Value| {
+            let index = i32::try_from(entry["partition"]["kafka_partition"].as_i64()?).ok()?;
+            let partition = TopicPartition::new(entry["partition"]["kafka_topic"].as_str()?, index);
+            Some((partition, entry["offset"]["kafka_offset"].as_i64()?))
+        };
+        Ok(found["offsets"].as_array().into_iter().flatten().filter_map(offset).collect())
+    }
+
+    /// Creates a webhook that begins at these offsets, for a user without a right on its group.
+    pub(super) async fn create_at(
+        &self,
+        name: &str,
+        settings: Map<String, Value>,
+        offsets: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<(), Stop> {
+        let connector = json!({"name": name, "config": settings, "initial_state": "STOPPED"});
+        self.ask("POST", "/connectors", Some(&connector)).await?;
+        let entries = offsets.iter().map(|(partition, offset)| {
+            let partition =
+                json!({"kafka_topic": partition.topic.as_str(), "kafka_partition": partition.partition});
+            json!({"partition": partition, "offset": {"kafka_offset": offset}})
+        });
+        let (target, body) =
+            (format!("/connectors/{}", escape(name)), json!({"offsets": entries.collect::<Vec<_>>()}));
+        if let Err(error) = self.ask("PATCH", &format!("{target}/offsets"), Some(&body)).await {
+            // Once resumed, it would send other records than the user has asked for.
+            let _ = self.ask("DELETE", &target, None).await;
+            return Err(error);
+        }
+        self.ask("PUT", &format!("{target}/resume"), None).await.map(drop)
     }
 
     /// All webhooks that send.
@@ -91,6 +134,12 @@ impl Worker {
         let target = format!("/connectors/{}/config", escape(name));
         self.ask("PUT", &target, Some(&settings.into())).await.map(drop)
     }
+}
+
+/// Whether a worker with this answer at `/` belongs to the cluster.
+async fn is_of_cluster(root: &Value, admin: &Admin) -> Result<bool, Stop> {
+    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?.cluster_id;
+    Ok(root["kafka_cluster_id"].as_str() == cluster.as_deref())
 }
 
 impl Outgoing {
@@ -139,8 +188,6 @@ fn state_of(status: &Value) -> (&'static str, Option<String>) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

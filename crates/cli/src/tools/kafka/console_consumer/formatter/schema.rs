@@ -4,17 +4,16 @@ use std::thread;
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::Part;
-use ottla_registry::Schemas;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::frame::{ClientProperties, Stop};
-use crate::schemas::{schemas, text};
+use crate::frame::{ClientProperties, Service, Stop};
+use crate::schemas::{SchemaCache, text};
 
 /// Decodes data by its schema. Requests to the registry, one for each schema, run on a separate thread, since a
 /// formatter is not asynchronous.
 #[derive(Debug)]
 pub(super) struct SchemaReader {
-    schemas: Schemas,
+    schemas: SchemaCache,
     /// `None` only while being dropped: a runtime must not end within another one, so it is shut down in the background.
     runtime: Option<Runtime>,
 }
@@ -24,7 +23,10 @@ impl SchemaReader {
         let Some(url) = settings.get("schema.registry.url") else { return Ok(None) };
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Stop::Failed(error.into()))?;
-        Ok(Some(Self { schemas: schemas(url)?, runtime: Some(runtime) }))
+        Ok(Some(Self {
+            schemas: SchemaCache::new(Service::REGISTRY.client(Some(url), settings)?),
+            runtime: Some(runtime),
+        }))
     }
 
     /// The JSON text of a key or value.
