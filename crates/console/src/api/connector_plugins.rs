@@ -5,7 +5,7 @@ use ottla_registry::api::{Method, Request};
 use serde_json::{Map, Value, json};
 
 use super::connectors::{TIMEOUT, refused, worker};
-use super::rights::{Purpose, need_cluster};
+use super::rights::{Purpose, need_worker};
 use super::{Answer, Context, reply};
 use crate::server::error::ApiError;
 
@@ -16,12 +16,12 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
     let worker = worker(context)?;
     match (request.method, path) {
         (Method::Get, []) => {
-            need_cluster(context, Purpose::Look, "seeing the worker's plugins").await?;
+            need_worker(context, Purpose::Look, "seeing the worker's plugins").await?;
             list(&worker).await
         }
         (Method::Post, [class]) => {
             // Some connectors validate their settings by connecting to the database.
-            need_cluster(context, Purpose::Change, "creating a connector").await?;
+            need_worker(context, Purpose::Change, "creating a connector").await?;
             check(&worker, class, request).await
         }
         _ => Err(ApiError::not_found("plugins can be listed, and configurations validated")),

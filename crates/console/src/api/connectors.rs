@@ -1,5 +1,6 @@
 //! Lists connectors with the causes of their failures, and creates, restarts, pauses and deletes them.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use ottla_connect::cause::{connector_remedy, root_cause};
@@ -8,7 +9,7 @@ use ottla_registry::api::{Method, Request};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::rights::{Purpose, need_cluster};
+use super::rights::{Purpose, need_worker};
 use super::{Answer, Context, connector_letters, reply, text};
 use crate::core::concern::Concern;
 use crate::core::connector_health::{self, warnings};
@@ -26,14 +27,14 @@ const LIST: &str = "/connectors?expand=info&expand=status";
 /// The Connect worker.
 pub(super) fn worker(context: &Context) -> Result<Rest, ApiError> {
     let missing = || ApiError::not_found("the node's configuration names no Connect worker");
-    context.services.connect.as_deref().map(Rest::new).ok_or_else(missing)
+    context.access.ports.connect.as_ref().map(|port| Rest::of(port.client.clone())).ok_or_else(missing)
 }
 
 pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) -> Answer {
     let worker = worker(context)?;
     match request.method {
-        Method::Get => need_cluster(context, Purpose::Look, "seeing connectors").await?,
-        _ => need_cluster(context, Purpose::Change, "changing connectors").await?,
+        Method::Get => need_worker(context, Purpose::Look, "seeing connectors").await?,
+        _ => need_worker(context, Purpose::Change, "changing connectors").await?,
     }
     let (method, target) = match (request.method, path) {
         (Method::Get, []) => return list(context, &worker).await,
@@ -66,14 +67,16 @@ async fn create(worker: &Rest, request: &Request) -> Answer {
 async fn list(context: &Context, worker: &Rest) -> Answer {
     let answer = match worker.exchange("GET", LIST, None, TIMEOUT).await {
         Ok(answer) => answer,
-        // Most clusters have no worker, which is no failure.
-        Err(RestError::Unreachable { host, .. }) => return Ok(reply(&json!({"missingWorker": host}))),
+        // Most clusters have no worker, which is no failure. Trouble with TLS is one.
+        Err(RestError::Unreachable { source, .. }) if source.kind() != ErrorKind::InvalidData => {
+            return Ok(reply(&json!({"missingWorker": worker.host()})));
+        }
         Err(error) => return Err(refused(error)),
     };
     let connectors: Vec<(&String, &Value)> = answer.as_object().into_iter().flatten().collect();
     let configs: Vec<(&String, &Value)> =
         connectors.iter().map(|(name, known)| (*name, &known["info"]["config"])).collect();
-    let settings = context.services.connector_passwords.shown(worker, &configs).await;
+    let settings = context.access.ports.connector_passwords.shown(worker, &configs).await;
     let letters = connector_letters::count(context, &answer).await;
     let deadline = Instant::now() + SHORT_TIMEOUT;
     let mut shown = Vec::new();
@@ -92,7 +95,7 @@ async fn list(context: &Context, worker: &Rest) -> Answer {
 /// The warnings about groups, and those about connectors if the user may see them and the worker answers in time.
 pub(super) async fn add_concerns(context: &Context, of_groups: &[Concern]) -> Vec<Concern> {
     let asked = async {
-        need_cluster(context, Purpose::Look, "seeing connectors").await.ok()?;
+        need_worker(context, Purpose::Look, "seeing connectors").await.ok()?;
         worker(context).ok()?.exchange("GET", LIST, None, SHORT_TIMEOUT).await.ok()
     };
     let connectors = timeout(SHORT_TIMEOUT, Box::pin(asked)).await.ok().flatten().unwrap_or_default();
@@ -140,7 +143,7 @@ fn failure(part: &Value) -> Option<Value> {
 
 pub(super) fn refused(error: RestError) -> ApiError {
     match error {
-        RestError::Refused { status, message } => ApiError::new(status, message),
+        RestError::Refused { status, message } => ApiError::of_service(status, message),
         other => ApiError::new(503, other.to_string()),
     }
 }

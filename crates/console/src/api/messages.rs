@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use ottla_client::TopicPartition;
 use ottla_client::admin::IsolationLevel;
+use ottla_registry::Schemas;
 use ottla_registry::api::Request;
 use serde_json::json;
 
@@ -16,7 +17,7 @@ use super::chosen_schema::ChosenSchema;
 use super::decoder::{Decoder, WHOLE};
 use super::page::{Page, named};
 use super::reader::{Place, Reader, any_record_at, described, no_record, ranges};
-use super::{Answer, Context, Services, parse, reply, sql_keys};
+use super::{Answer, Context, parse, reply, sql_keys};
 use crate::core::content::Content;
 use crate::core::filter::Filter;
 use crate::core::masks::Mask;
@@ -49,6 +50,8 @@ pub(super) struct Selection {
     pub(super) mask: Mask,
     pub(super) chosen: Option<ChosenSchema>,
     pub(super) keys: Option<KeyLayout>,
+    /// The schemas that the user may fetch.
+    pub(super) schemas: Option<Schemas>,
 }
 
 impl Selection {
@@ -89,12 +92,13 @@ impl Selection {
             mask,
             chosen,
             keys: None,
+            schemas: None,
         })
     }
 
     /// Decodes the records of this request.
-    pub(super) fn decoder(&self, services: &Services) -> Decoder {
-        Decoder::new(services.schemas.clone(), &self.mask, self.chosen.clone(), self.keys)
+    pub(super) fn decoder(&self) -> Decoder {
+        Decoder::new(self.schemas.clone(), &self.mask, self.chosen.clone(), self.keys)
     }
 
     /// Whether any record may have a text that its bytes do not contain.
@@ -119,6 +123,7 @@ pub(super) async fn read(context: &Context, topic: &str, request: &Request) -> A
     let chosen = ChosenSchema::of(context, topic, request).await?;
     let mut selection = Selection::read(topic, request, context.mask(topic), chosen)?;
     selection.keys = sql_keys::layout(context, topic).await;
+    selection.schemas = context.access.ports.schemas().await.ok();
     let place = context.services.reader()?;
     let partitions = described(&context.access.admin, topic, selection.partition).await?;
     let (access, services) = (Arc::clone(&context.access), Arc::clone(&context.services));
@@ -126,7 +131,7 @@ pub(super) async fn read(context: &Context, topic: &str, request: &Request) -> A
         Box::pin(async move {
             let _place = place;
             let mut ranges = ranges(&access.admin, &selection.topic, &partitions, &selection.place).await?;
-            let decoder = selection.decoder(&services);
+            let decoder = selection.decoder();
             if selection.place.start == Start::End {
                 if !ranges.missing.is_empty() {
                     lines.put(&json!({"missing": named(&ranges.missing)})).await?;
@@ -195,7 +200,7 @@ pub(super) async fn one(
     let mask = context.mask(topic);
     let chosen = ChosenSchema::of(context, topic, request).await?;
     let keys = sql_keys::layout(context, topic).await;
-    let mut decoder = Decoder::new(context.services.schemas.clone(), &mask, chosen, keys);
+    let mut decoder = Decoder::new(context.access.ports.schemas().await.ok(), &mask, chosen, keys);
     let _permit = context.services.reader()?;
     let (records, is_committed) = any_record_at(&context.access, &place, offset).await?;
     let record = records.iter().next().ok_or_else(|| no_record(&place, offset))?;

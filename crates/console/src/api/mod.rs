@@ -36,7 +36,6 @@ use std::sync::Arc;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
-use ottla_registry::Schemas;
 use ottla_registry::api::{Method, Request};
 use serde_json::{Map, Value};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -99,19 +98,14 @@ fn check_secrets(topic: &str, sees_all: bool) -> Result<(), ApiError> {
 pub(crate) struct Services {
     /// `bootstrap.servers`, for the commands that the page shows.
     pub(crate) bootstrap_servers: String,
-    pub(crate) schemas: Option<Schemas>,
-    /// `HOST:PORT`
-    pub(crate) sql: Option<String>,
-    /// `HOST:PORT`
-    pub(crate) connect: Option<String>,
-    /// Settings of the worker's connectors that are passwords.
-    pub(crate) connector_passwords: PasswordSettings,
     /// The hidden fields of messages.
     pub(crate) masks: Masks,
     /// Limits searches and live views.
     pub(crate) readers: Arc<Semaphore>,
     /// The surrounding node, unless the console is standalone.
     pub(crate) node: Option<Arc<dyn HostNode>>,
+    /// Clients with the rights of that node itself.
+    pub(crate) node_access: Option<ClusterAccess>,
     /// Threads for one search in the logs of that node.
     pub(crate) search_threads: usize,
     /// Limits the threads of all searches that run at the same time.

@@ -1,5 +1,5 @@
-//! Checks the user's rights before requests to the schema registry, the Connect worker and the SQL server. These have no users of their
-//! own, and would do everything for every user.
+//! Checks the user's rights before requests to a schema registry, a Connect worker or an SQL server outside the node. These may have no
+//! users of their own, and then would do everything for every user. The node's own services decide by themselves.
 //!
 //! For schemas, the ACLs of topics apply as in Confluent's registry: the subjects `orders-key` and `orders-value` belong to the topic
 //! `orders`. Everything else needs `DESCRIBE` or `ALTER` on the cluster. Users with `ALTER` could grant themselves all other rights, too.
@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Context;
 use crate::server::access::{ALTER, DESCRIBE, READ, WRITE};
 use crate::server::error::ApiError;
+use crate::server::ports::UserPort;
 
 /// What the user wants to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +40,18 @@ impl Purpose {
 /// The topic of a subject.
 fn topic_of(subject: &str) -> Option<&str> {
     subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key")).filter(|topic| !topic.is_empty())
+}
+
+fn checks_rights(service: Option<&UserPort>) -> bool {
+    service.is_some_and(|service| service.checks_rights)
+}
+
+/// Refuses users without the right on the cluster, unless the worker decides.
+pub(super) async fn need_worker(context: &Context, purpose: Purpose, what: &str) -> Result<(), ApiError> {
+    if checks_rights(context.access.ports.connect.as_ref()) {
+        return Ok(());
+    }
+    need_cluster(context, purpose, what).await
 }
 
 /// Refuses users without the right on the cluster. `what` begins the error message.
@@ -75,14 +88,16 @@ pub(super) async fn need_subject(context: &Context, purpose: Purpose, subject: &
     Err(ApiError::new(403, problem))
 }
 
-/// The subjects for which the user has the right.
+/// The subjects for which the user has the right; all if the registry decides.
 pub(super) async fn allowed(
     context: &Context,
     purpose: Purpose,
     subjects: &[String],
 ) -> Result<Vec<String>, ApiError> {
     let access = &context.access;
-    if access.cluster_operations().await? & purpose.of_cluster() != 0 {
+    if checks_rights(access.ports.registry.as_ref())
+        || access.cluster_operations().await? & purpose.of_cluster() != 0
+    {
         return Ok(subjects.to_vec());
     }
     let topics: BTreeSet<&str> = subjects.iter().filter_map(|subject| topic_of(subject)).collect();

@@ -80,7 +80,7 @@ impl Scan {
         selection: &Selection,
         units: Vec<Unit>,
     ) -> Arc<Self> {
-        let has_schemas = match &services.schemas {
+        let has_schemas = match &selection.schemas {
             _ if selection.decodes_all() => true,
             None => false,
             Some(schemas) => {
@@ -114,7 +114,7 @@ impl Scan {
                 runtime: Handle::current(),
                 buffer: Vec::new(),
                 decompressor: Decompressor::with_limit(DECOMPRESSED_BYTES_MAX),
-                decoder: self.selection.decoder(&self.services),
+                decoder: self.selection.decoder(),
                 done,
             };
             let thread = std::thread::Builder::new().name("console-search".to_owned());

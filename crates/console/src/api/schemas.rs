@@ -11,8 +11,8 @@ use super::{Answer, Context, reply, text};
 use crate::server::error::ApiError;
 
 pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) -> Answer {
-    let schemas = context.services.schemas.as_ref();
-    let registry = schemas.ok_or_else(|| ApiError::not_found("this node has no schema registry"))?.registry();
+    let schemas = context.access.ports.schemas().await?;
+    let registry = schemas.registry();
     if let [subject, ..] = path {
         let purpose = if request.method == Method::Get { Purpose::Look } else { Purpose::Change };
         need_subject(context, purpose, subject).await?;
@@ -35,8 +35,7 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
 
 /// The latest schema of a subject with its id, if the user may read it.
 pub(super) async fn latest_schema(context: &Context, subject: &str) -> Result<(i32, Schema), ApiError> {
-    let schemas = context.services.schemas.as_ref();
-    let schemas = schemas.ok_or_else(|| ApiError::not_found("this node has no schema registry"))?;
+    let schemas = context.access.ports.schemas().await?;
     need_subject(context, Purpose::Look, subject).await?;
     let latest = schemas.registry().version(subject, "latest").await?;
     let schema = schemas.read(&latest.schema).await;

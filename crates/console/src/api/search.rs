@@ -45,7 +45,7 @@ impl Page<'_> {
         if self.is_full() || unread.is_empty() {
             return Ok(());
         }
-        let decoder = self.selection.decoder(services);
+        let decoder = self.selection.decoder();
         Box::pin(self.search_network(access, decoder, unread, total, lines)).await
     }
 

@@ -4,6 +4,7 @@ use std::io;
 
 use ottla_client::schema_registry::HttpStream;
 use ottla_registry::api::Request;
+use ottla_service::ServiceClient;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -19,18 +20,20 @@ use crate::server::lines::{Ended, Lines, respond};
 /// With a `session`, which may be `{}`, the response always has lines. `{"session": …}` is the session after `SET` and `DEFINE`, for the next
 /// request. Rows are `{"cells": […]}` with the text of each value, since a browser would round long numbers.
 pub(super) async fn run(context: &Context, request: &Request) -> Answer {
-    let host = context.services.sql.clone();
-    let host =
-        host.ok_or_else(|| ApiError::not_found("SQL is off on this node; ottla.sql.listener turns it on"))?;
+    let port = context.access.ports.sql.clone();
+    let port =
+        port.ok_or_else(|| ApiError::not_found("SQL is off on this node; ottla.sql.listener turns it on"))?;
     let body = request.object()?;
     let parts = parts(text(&body, "sql")?);
     let wrong = || ApiError::bad_request("'session' must have strings in 'properties' and 'variables'");
     let session =
         body.get("session").map(|session| SqlSession::read(session).ok_or_else(wrong)).transpose()?;
-    // The server may read and write all topics.
-    need_cluster(context, Purpose::Change, "SQL").await?;
+    if !port.checks_rights {
+        // The server may read and write all topics.
+        need_cluster(context, Purpose::Change, "SQL").await?;
+    }
     let has_session = session.is_some();
-    let mut server = Server { host, session: session.unwrap_or_default(), has_session };
+    let mut server = Server { client: port.client, session: session.unwrap_or_default(), has_session };
     if !has_session && !parts.iter().any(|part| matches!(part, Part::Query(_))) {
         return server.run_at_once(parts).await;
     }
@@ -73,8 +76,7 @@ pub(super) async fn run(context: &Context, request: &Request) -> Answer {
 
 /// The SQL server, and the session that is sent with each statement.
 struct Server {
-    /// `HOST:PORT`
-    host: String,
+    client: ServiceClient,
     session: SqlSession,
     /// Whether the request has a session, as those of the page do.
     has_session: bool,
@@ -94,18 +96,18 @@ impl Server {
     }
 
     async fn post(&self, path: &str, body: &Value) -> Result<HttpStream, ApiError> {
-        let posted = HttpStream::post(&self.host, path, &body.to_string()).await;
+        let posted = self.client.post(path, &body.to_string()).await;
         let mut answer = posted.map_err(|error| self.unreachable(&error))?;
         if answer.status == 200 {
             return Ok(answer);
         }
         let text = answer.text().await.map_err(|error| self.unreachable(&error))?;
         let refusal: Value = serde_json::from_str(&text).unwrap_or_default();
-        Err(ApiError::new(answer.status, message(&refusal, &text)))
+        Err(ApiError::of_service(answer.status, message(&refusal, &text)))
     }
 
     fn unreachable(&self, error: &io::Error) -> ApiError {
-        ApiError::new(503, format!("the SQL server at {} does not answer: {error}", self.host))
+        ApiError::new(503, format!("the SQL server at {} does not answer: {error}", self.client.host()))
     }
 
     async fn statements(&self, sql: &str) -> Result<Vec<Value>, ApiError> {

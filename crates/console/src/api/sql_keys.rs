@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_client::schema_registry::HttpStream;
+use ottla_service::ServiceClient;
 use serde_json::{Value, json};
 
 use super::Context;
@@ -14,22 +14,25 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The layout of keys, if the topic belongs to a stream or table with windows or binary numbers in its keys.
 pub(super) async fn layout(context: &Context, topic: &str) -> Option<KeyLayout> {
-    let host = context.services.sql.as_deref()?;
+    let port = context.access.ports.sql.as_ref()?;
+    let server = &port.client;
     let asked = async {
         // A server that was never used would start, and create its topic.
-        let topics = context.access.admin.list_topics().await.ok()?;
+        // The user may have no right to see that topic.
+        let node = context.services.node_access.as_ref().filter(|_| port.checks_rights);
+        let topics = node.unwrap_or(&context.access).admin.list_topics().await.ok()?;
         topics.iter().find(|topic| is_command_topic(&topic.name))?;
-        let lists = run(host, "SHOW TABLES; SHOW STREAMS;").await?;
+        let lists = run(server, "SHOW TABLES; SHOW STREAMS;").await?;
         let lists = [&lists[0]["tables"], &lists[1]["streams"]];
         let mut sources = lists.into_iter().filter_map(Value::as_array).flatten();
         let name = sources.find(|source| source["topic"] == topic)?["name"].as_str()?;
-        let described = run(host, &format!("DESCRIBE `{}`;", name.replace('`', "``"))).await?;
+        let described = run(server, &format!("DESCRIBE `{}`;", name.replace('`', "``"))).await?;
         KeyLayout::of(&described[0]["sourceDescription"])
     };
     tokio::time::timeout(TIMEOUT, Box::pin(asked)).await.ok()?
 }
 
-async fn run(host: &str, statements: &str) -> Option<Value> {
-    let mut answer = HttpStream::post(host, "/ksql", &json!({"ksql": statements}).to_string()).await.ok()?;
+async fn run(server: &ServiceClient, statements: &str) -> Option<Value> {
+    let mut answer = server.post("/ksql", &json!({"ksql": statements}).to_string()).await.ok()?;
     serde_json::from_str(&answer.text().await.ok()?).ok()
 }

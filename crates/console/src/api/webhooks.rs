@@ -21,10 +21,10 @@ pub(super) async fn list(context: &Context) -> Answer {
         operations.get(topic).is_some_and(|bits| bits & READ != 0)
     };
     let reads_settings = may_read(&user.topic_operations(&[TOPIC].into()).await?, TOPIC);
-    let state = match &context.services.node {
+    let state = match &context.services.node_access {
         Some(node) if !reads_settings => {
             need_cluster(context, Purpose::Look, "seeing webhooks").await?;
-            read(context, &ClusterAccess::of_node(&**node)?).await?
+            read(context, node).await?
         }
         _ => read(context, user).await?,
     };

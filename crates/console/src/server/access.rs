@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, IsolationLevel, TopicSelector};
-use ottla_client::consumer::{Consumer, ConsumerConfig};
-use ottla_client::producer::{Producer, ProducerConfig};
-use ottla_client::{Admin, ClientConfig, ConfigError, TopicPartition};
+use ottla_client::consumer::Consumer;
+use ottla_client::producer::Producer;
+use ottla_client::{Admin, ConfigError, TopicPartition};
 use ottla_io::now_ms;
-use ottla_link::Security;
+use ottla_service::{Caller, Cluster, KafkaLogin};
 use ottla_wire::KafkaString;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::config::{ClusterConfig, HostNode};
+use super::config::{ClusterConfig, ServicePorts};
 use super::error::ApiError;
 use super::group_view::{self, GroupView};
+use super::ports::{Identity, UserPorts};
 use super::view;
 use crate::core::health::ClusterView;
 use crate::core::history::History;
@@ -47,9 +48,11 @@ pub(crate) const DESCRIBE: i32 = 1 << 8;
 
 /// The clients of one user. Has no `Debug`, because the settings include a password.
 pub(crate) struct ClusterAccess {
+    kafka: KafkaLogin,
+    /// Settings of all clients. Those for TLS and SASL replace the login above.
     settings: Vec<(String, String)>,
-    /// The login of the node, if the clients are its own.
-    security: Option<Security>,
+    /// The registry, the SQL server and the worker.
+    pub(crate) ports: UserPorts,
     /// The admin client.
     pub(crate) admin: Admin,
     /// The values for this user's graphs.
@@ -65,49 +68,61 @@ pub(crate) struct ClusterAccess {
 }
 
 impl ClusterAccess {
-    /// Creates clients with the settings of a login. They connect when they are first used. Must be called within a runtime.
+    /// Creates clients with the settings of a user's login; without any, they have the console's own. They connect when they are first
+    /// used. Must be called within a runtime.
     ///
     /// # Errors
     ///
     /// A setting is wrong.
-    pub(crate) fn new(
+    pub(super) fn new(
         cluster: &ClusterConfig,
+        ports: &ServicePorts,
         login: Vec<(String, String)>,
         history: Arc<Mutex<History>>,
     ) -> Result<Self, ConfigError> {
-        Self::open(cluster, login, None, history)
+        let (kafka, is_user) = (KafkaLogin::plain(&*cluster.bootstrap_servers), !login.is_empty());
+        let settings = [cluster.settings.clone(), login].concat();
+        let security = kafka.admin_config(&with(&settings, &[]))?.security;
+        let ports =
+            UserPorts::new(ports, if is_user { Identity::Password(&security) } else { Identity::Console });
+        Self::open(kafka, settings, ports, history)
+    }
+
+    /// Creates clients that the brokers and the node's services take for those of this caller.
+    ///
+    /// # Errors
+    ///
+    /// A setting is wrong.
+    pub(super) fn acting_for(
+        cluster: &Cluster,
+        ports: &ServicePorts,
+        caller: &Caller,
+    ) -> Result<Self, ConfigError> {
+        let ports = UserPorts::new(ports, Identity::Caller(caller));
+        Self::open(cluster.acting_for(caller), Vec::new(), ports, Arc::default())
     }
 
     /// Creates clients with the login of the node itself. The caller must check the user's rights.
     ///
     /// # Errors
     ///
-    /// The node cannot log in to its own cluster.
-    pub(crate) fn of_node(node: &dyn HostNode) -> Result<Self, ApiError> {
-        let (bootstrap_servers, security) = node.login().map_err(|problem| ApiError::new(503, problem))?;
-        let cluster = ClusterConfig { bootstrap_servers, settings: Vec::new() };
-        Ok(Self::open(&cluster, Vec::new(), Some(security), Arc::default())?)
+    /// A setting is wrong.
+    pub(super) fn of_node(login: &KafkaLogin) -> Result<Self, ConfigError> {
+        let ports = UserPorts::new(&ServicePorts::default(), Identity::Console);
+        Self::open(login.clone(), Vec::new(), ports, Arc::default())
     }
 
     fn open(
-        cluster: &ClusterConfig,
-        login: Vec<(String, String)>,
-        security: Option<Security>,
+        kafka: KafkaLogin,
+        settings: Vec<(String, String)>,
+        ports: UserPorts,
         history: Arc<Mutex<History>>,
     ) -> Result<Self, ConfigError> {
-        let mut settings = vec![
-            ("bootstrap.servers".to_owned(), cluster.bootstrap_servers.clone()),
-            ("client.id".to_owned(), "ottla-console".to_owned()),
-            ("request.timeout.ms".to_owned(), TIMEOUT_MS.to_owned()),
-        ];
-        settings.extend(cluster.settings.iter().cloned());
-        settings.extend(login);
-        let mut config = ClientConfig::admin(with(&settings, &[("default.api.timeout.ms", TIMEOUT_MS)]))?;
-        config.security = security.clone().unwrap_or(config.security);
         Ok(Self {
+            admin: kafka.admin(&with(&settings, &[("default.api.timeout.ms", TIMEOUT_MS)]))?,
+            kafka,
             settings,
-            security,
-            admin: Admin::new(config),
+            ports,
             history,
             view: tokio::sync::Mutex::default(),
             groups: tokio::sync::Mutex::default(),
@@ -194,17 +209,6 @@ impl ClusterAccess {
         Ok(known.collect())
     }
 
-    /// Whether the clients log in with these settings. The comparison takes constant time for values of the same length.
-    pub(crate) fn logs_in_with(&self, login: &[(String, String)]) -> bool {
-        let is_same = |one: &str, other: &str| {
-            let differences = one.bytes().zip(other.bytes()).fold(0, |sum, (one, other)| sum | (one ^ other));
-            one.len() == other.len() && differences == 0
-        };
-        login.iter().all(|(key, value)| {
-            self.settings.iter().any(|(known, setting)| known == key && is_same(setting, value))
-        })
-    }
-
     /// Clears the cached description of the cluster after a change.
     pub(crate) async fn forget_view(&self) {
         *self.view.lock().await = None;
@@ -229,9 +233,7 @@ impl ClusterAccess {
                 ("max.poll.records", "2000"),
             ],
         );
-        let mut config = ConsumerConfig::new(settings)?;
-        config.client.security = self.security.clone().unwrap_or(config.client.security);
-        Ok(Consumer::new(config))
+        Ok(self.kafka.consumer(&settings)?)
     }
 
     /// A producer that sends each record at once.
@@ -245,7 +247,7 @@ impl ClusterAccess {
                 ("max.request.size", RECORD_BYTES_MAX),
             ],
         );
-        Ok(Producer::new(ProducerConfig::from_properties(settings)?))
+        Ok(self.kafka.producer(&settings)?)
     }
 }
 
@@ -257,5 +259,6 @@ impl Drop for ClusterAccess {
 
 fn with<'a>(settings: &'a [(String, String)], own: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
     let common = settings.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    common.chain(own.iter().copied()).collect()
+    let defaults = [("client.id", "ottla-console"), ("request.timeout.ms", TIMEOUT_MS)];
+    defaults.into_iter().chain(common).chain(own.iter().copied()).collect()
 }

@@ -1,12 +1,10 @@
 //! Writes the changes that users make to a topic, as a client of the node.
 
-use std::sync::Arc;
-
-use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use ottla_client::producer::ProducerRecord;
 use ottla_io::now_ms;
+use ottla_service::KafkaLogin;
 use tokio::sync::mpsc;
 
-use super::config::HostNode;
 use crate::core::audit::{Change, TOPIC};
 
 /// Records that wait until the cluster takes them. Further ones are only in the log.
@@ -18,11 +16,11 @@ pub(super) struct Audit {
 }
 
 impl Audit {
-    /// Must be called within a runtime.
-    pub(super) fn new(node: Option<&Arc<dyn HostNode>>) -> Self {
+    /// Writes with the login of the node. Must be called within a runtime.
+    pub(super) fn new(node: Option<&KafkaLogin>) -> Self {
         let records = node.map(|node| {
             let (sender, receiver) = mpsc::channel(WAITING_MAX);
-            tokio::spawn(write(Arc::clone(node), receiver));
+            tokio::spawn(write(node.clone(), receiver));
             sender
         });
         Self { records }
@@ -40,12 +38,13 @@ impl Audit {
     }
 }
 
-async fn write(node: Arc<dyn HostNode>, mut records: mpsc::Receiver<String>) {
+async fn write(node: KafkaLogin, mut records: mpsc::Receiver<String>) {
     let mut producer = None;
     while let Some(record) = records.recv().await {
         let written = async {
             if producer.is_none() {
-                producer = Some(open(&*node)?);
+                let made = node.producer(&[("client.id", "console-audit"), ("linger.ms", "0")]);
+                producer = Some(made.map_err(|error| error.to_string())?);
             }
             let Some(producer) = &producer else { return Ok(()) };
             let sent = producer.send(&ProducerRecord::value(TOPIC, record.as_bytes())).await;
@@ -55,16 +54,4 @@ async fn write(node: Arc<dyn HostNode>, mut records: mpsc::Receiver<String>) {
             tracing::warn!(problem, record, "{TOPIC} has no record of this change");
         }
     }
-}
-
-fn open(node: &dyn HostNode) -> Result<Producer, String> {
-    let (servers, security) = node.login()?;
-    let config = ProducerConfig::from_properties([
-        ("bootstrap.servers", servers.as_str()),
-        ("client.id", "console-audit"),
-        ("linger.ms", "0"),
-    ]);
-    let mut config = config.map_err(|error| error.to_string())?;
-    config.client.security = security;
-    Ok(Producer::new(config))
 }

@@ -55,7 +55,7 @@ impl<T> Clusters<T> {
 ///
 /// Users of the console sign in, and this cluster would not check who they are.
 pub(super) fn config_of(other: &OtherCluster, own: &ServerConfig) -> Result<ServerConfig, String> {
-    let OtherCluster { name, mut cluster, schema_registry, sql, connect } = other.clone();
+    let OtherCluster { name, mut cluster, ports } = other.clone();
     if own.sign_in != SignIn::None {
         let protocol = cluster.settings.iter().find(|(key, _)| key == "security.protocol");
         if !protocol.is_some_and(|(_, protocol)| protocol.trim().to_ascii_uppercase().starts_with("SASL_")) {
@@ -66,7 +66,7 @@ pub(super) fn config_of(other: &OtherCluster, own: &ServerConfig) -> Result<Serv
         // They sign in with their own names.
         cluster.settings.retain(|(key, _)| !LOGIN.contains(&key.as_str()));
     }
-    Ok(ServerConfig { cluster, schema_registry, sql, connect, node: None, others: Vec::new(), ..own.clone() })
+    Ok(ServerConfig { cluster, ports, node: None, context: None, others: Vec::new(), ..own.clone() })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_client::TopicPartition;
-use ottla_link::Security;
+use ottla_service::{Peer, ServiceClient, ServiceContext};
 use tokio_rustls::rustls;
 
 use crate::core::masks::Masks;
@@ -23,13 +23,6 @@ pub trait HostNode: Send + Sync {
     /// incomplete. Returns the number of bytes: 0 at the end of the partition for consumers, none if the node does not lead the partition.
     /// Does not check whether the user may read it.
     fn read_log(&self, partition: &TopicPartition, offset: i64, buffer: &mut Vec<u8>) -> Option<usize>;
-
-    /// `bootstrap.servers` and the login of the node itself, for the audit of changes.
-    ///
-    /// # Errors
-    ///
-    /// The node cannot log in to its own cluster.
-    fn login(&self) -> Result<(String, Security), String>;
 
     /// What decides beside the ACLs. No Kafka client can ask for it.
     fn acl_defaults(&self) -> AclDefaults;
@@ -51,12 +44,28 @@ pub struct OtherCluster {
     pub name: String,
     /// The cluster.
     pub cluster: ClusterConfig,
-    /// As in [`ServerConfig`].
-    pub schema_registry: Option<String>,
-    /// As in [`ServerConfig`].
-    pub sql: Option<String>,
-    /// As in [`ServerConfig`].
-    pub connect: Option<String>,
+    /// Its services.
+    pub ports: ServicePorts,
+}
+
+/// The services of a cluster. They need not run.
+#[derive(Debug, Clone, Default)]
+pub struct ServicePorts {
+    /// The schema registry.
+    pub registry: Option<ServicePort>,
+    /// The server for SQL.
+    pub sql: Option<ServicePort>,
+    /// A Connect worker.
+    pub connect: Option<ServicePort>,
+}
+
+/// Where a service is.
+#[derive(Debug, Clone)]
+pub enum ServicePort {
+    /// In the surrounding node. It learns who the user is, and applies the ACLs.
+    Own(Peer),
+    /// Elsewhere. Users who sign in to another cluster call it with their password in place of this client's login.
+    Other(ServiceClient),
 }
 
 /// The configuration of a console.
@@ -66,12 +75,8 @@ pub struct ServerConfig {
     pub cluster: ClusterConfig,
     /// How users sign in.
     pub sign_in: SignIn,
-    /// The schema registry, as `http://HOST:PORT`.
-    pub schema_registry: Option<String>,
-    /// The server for SQL, as `HOST:PORT`.
-    pub sql: Option<String>,
-    /// A Connect worker, as `HOST:PORT`; it need not run.
-    pub connect: Option<String>,
+    /// The cluster's services.
+    pub ports: ServicePorts,
     /// TLS for the page; none for plain HTTP.
     pub tls: Option<Arc<rustls::ServerConfig>>,
     /// What users may do, beside what the ACLs allow.
@@ -80,6 +85,9 @@ pub struct ServerConfig {
     pub masks: Masks,
     /// The surrounding node, unless the console is standalone.
     pub node: Option<Arc<dyn HostNode>>,
+    /// The logins of that node, and its clients that act for users. With them, `cluster` only has the address for commands that the
+    /// page shows.
+    pub context: Option<ServiceContext>,
     /// Further clusters.
     pub others: Vec<OtherCluster>,
 }
@@ -98,24 +106,39 @@ pub struct ClusterConfig {
 pub enum SignIn {
     /// Without sign-in: visitors have the rights of anonymous clients.
     None,
-    /// With a name and password of the cluster, by one of these SASL mechanisms.
+    /// With a login of the cluster. Other clusters than that of the node are asked by one of these SASL mechanisms.
     Sasl(Vec<String>),
 }
 
 impl fmt::Debug for ServerConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cluster, sign_in, schema_registry, sql, connect, tls, roles, masks, node: _, others } =
-            self;
+        let Self { cluster, sign_in, ports, tls, roles, masks, others, .. } = self;
         f.debug_struct("ServerConfig")
             .field("cluster", cluster)
             .field("sign_in", sign_in)
-            .field("schema_registry", schema_registry)
-            .field("sql", sql)
-            .field("connect", connect)
+            .field("ports", ports)
             .field("has_tls", &tls.is_some())
             .field("roles", roles)
             .field("masks", masks)
             .field("others", others)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+impl ServerConfig {
+    /// A standalone console whose cluster does not exist.
+    pub(super) fn for_test(sign_in: SignIn) -> Self {
+        Self {
+            cluster: ClusterConfig { bootstrap_servers: "localhost:1".to_owned(), settings: Vec::new() },
+            sign_in,
+            ports: ServicePorts::default(),
+            tls: None,
+            roles: Roles::default(),
+            masks: Masks::default(),
+            node: None,
+            context: None,
+            others: Vec::new(),
+        }
     }
 }

@@ -6,6 +6,7 @@ use ottla_client::consumer::ConsumerError;
 use ottla_client::producer::ProduceError;
 use ottla_client::schema_registry::RegistryError;
 use ottla_client::{ClientError, ConfigError};
+use ottla_service::LoginError;
 use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
@@ -29,6 +30,11 @@ impl ApiError {
 
     pub(crate) fn not_found(message: impl Into<String>) -> Self {
         Self::new(404, message)
+    }
+
+    /// A refusal of another service. The page takes the status 401 for the end of its own session.
+    pub(crate) fn of_service(status: u16, message: impl Into<String>) -> Self {
+        Self::new(if status == 401 { 403 } else { status }, message)
     }
 
     pub(crate) fn to_json(&self) -> Value {
@@ -84,6 +90,12 @@ impl From<ConfigError> for ApiError {
     }
 }
 
+impl From<LoginError> for ApiError {
+    fn from(error: LoginError) -> Self {
+        Self::new(error.status(), error.to_string())
+    }
+}
+
 impl From<RegistryError> for ApiError {
     fn from(error: RegistryError) -> Self {
         let status = match &error {
@@ -92,7 +104,10 @@ impl From<RegistryError> for ApiError {
             }
             _ => Ok(503),
         };
-        Self::new(status.ok().filter(|status| (400..600).contains(status)).unwrap_or(400), error.to_string())
+        Self::of_service(
+            status.ok().filter(|status| (400..600).contains(status)).unwrap_or(400),
+            error.to_string(),
+        )
     }
 }
 

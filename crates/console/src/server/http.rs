@@ -8,23 +8,23 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use futures_util::future::join_all;
-use ottla_client::schema_registry::SchemaRegistry;
 use ottla_http::server::{BodyError, BodyLimits, Listener, read_body};
-use ottla_registry::Schemas;
 use ottla_registry::api::{Method as Verb, Request};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, watch};
 
+use super::access::ClusterAccess;
 use super::audit::Audit;
 use super::clusters::{Clusters, Target, config_of};
 use super::config::ServerConfig;
 use super::error::ApiError;
-use super::sessions::{IDLE_MAX, Sessions};
+use super::sessions::{IDLE_MAX, Sessions, Visitor};
 use super::{assets, guard, metrics, sampler};
-use crate::api::{self, Context, PasswordSettings, Services};
+use crate::api::{self, Context, Services};
 use crate::core::audit::Change;
 use crate::core::roles::{Role, Roles};
 
@@ -63,21 +63,18 @@ struct Console {
 impl Console {
     /// Must be called within a runtime.
     fn new(config: ServerConfig, address: SocketAddr, audit: Arc<Audit>) -> io::Result<Self> {
-        let ServerConfig { cluster, sign_in, schema_registry, sql, connect, tls, roles, masks, node, others } =
-            config;
-        let registry = schema_registry.as_deref().map(SchemaRegistry::new).transpose();
+        let sessions = Arc::new(Sessions::new(&config).map_err(io::Error::other)?);
+        let ServerConfig { cluster, tls, roles, masks, node, context, others, .. } = config;
+        let node_access = context.map(|context| ClusterAccess::of_node(context.cluster.own()));
         // One processor stays free, so that clients of the node do not wait for searches.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let search_threads = processors.saturating_sub(1).max(1);
         let services = Services {
-            bootstrap_servers: cluster.bootstrap_servers.clone(),
-            schemas: registry.map_err(io::Error::other)?.map(Schemas::new),
-            sql,
-            connect,
-            connector_passwords: PasswordSettings::default(),
+            bootstrap_servers: cluster.bootstrap_servers,
             masks,
             readers: Arc::new(Semaphore::new(READERS_MAX)),
             node,
+            node_access: node_access.transpose().map_err(io::Error::other)?,
             search_threads,
             search_turns: Semaphore::new(search_threads),
         };
@@ -86,7 +83,7 @@ impl Console {
             clusters: others.into_iter().map(|other| other.name).collect(),
             port: address.port(),
             has_tls: tls.is_some(),
-            sessions: Arc::new(Sessions::new(cluster, sign_in).map_err(io::Error::other)?),
+            sessions,
             services: Arc::new(services),
             roles,
             audit,
@@ -107,6 +104,7 @@ pub(super) async fn serve(
     listener: Listener,
     stopped: watch::Receiver<bool>,
 ) -> io::Result<()> {
+    let context = config.context.clone();
     let clusters = Arc::new(open(config, listener.address())?);
     let samplers = clusters
         .all()
@@ -114,6 +112,10 @@ pub(super) async fn serve(
     // Each has its own, since a cluster may be slow to answer.
     let samplers = join_all(samplers.collect::<Vec<_>>());
     let routes = Router::new().fallback(route).with_state(Arc::clone(&clusters));
+    let routes = match context {
+        Some(context) => context.counted(routes),
+        None => routes,
+    };
     tokio::select! {
         answered = listener.answer(routes, stopped) => answered,
         _ = samplers => Ok(()),
@@ -122,7 +124,7 @@ pub(super) async fn serve(
 
 /// The consoles of all clusters. One that is configured wrongly is left out.
 fn open(config: ServerConfig, address: SocketAddr) -> io::Result<Clusters<Console>> {
-    let audit = Arc::new(Audit::new(config.node.as_ref()));
+    let audit = Arc::new(Audit::new(config.context.as_ref().map(|context| context.cluster.own())));
     let others = config.others.iter().filter_map(|other| {
         let console = config_of(other, &config).and_then(|config| {
             Console::new(config, address, Arc::clone(&audit)).map_err(|error| error.to_string())
@@ -158,7 +160,7 @@ async fn handle(console: &Console, path: &str, request: axum::extract::Request) 
     let cookie = cookie_name(&head.headers, console.port, console.cluster.as_deref());
     let token = token(&head.headers, &cookie);
     if path == "/metrics" {
-        return metrics::serve(&console.sessions, console.services.node.as_ref(), &head.headers, token).await;
+        return metrics::serve(&console.sessions, console.services.node.as_ref(), &head, token).await;
     }
     if !path.starts_with("/api/") {
         return assets::serve(path, &head.headers);
@@ -167,7 +169,7 @@ async fn handle(console: &Console, path: &str, request: axum::extract::Request) 
     let _turn = console.turns.acquire().await;
     let answered = async {
         let request = read(&head.method, path, head.uri.query().unwrap_or_default(), body).await?;
-        answer(console, &request, &cookie, token).await
+        answer(console, &head, &request, &cookie, token).await
     };
     let mut response = answered.await.unwrap_or_else(ApiError::into_response);
     let headers = response.headers_mut();
@@ -207,15 +209,15 @@ async fn read(method: &Method, path: &str, query: &str, body: Body) -> Result<Re
 
 async fn answer(
     console: &Console,
+    head: &Parts,
     request: &Request,
     cookie: &str,
     token: Option<&str>,
 ) -> Result<Response, ApiError> {
     if request.path.get(1).is_some_and(|part| part == "session") {
-        return Box::pin(session(console, request, cookie, token)).await;
+        return Box::pin(session(console, head, request, cookie, token)).await;
     }
-    let access = console.sessions.access(token)?;
-    let user = token.and_then(|token| console.sessions.get(token)).map(|session| session.user);
+    let Visitor { user, access } = console.sessions.visitor(head, token).await?;
     check_role(&console.roles, user.as_deref(), request)?;
     let sees_all = console.roles.of(user.as_deref()) == Some(Role::Administer);
     let context = Context { access, services: Arc::clone(&console.services), sees_all };
@@ -245,6 +247,7 @@ fn check_role(roles: &Roles, user: Option<&str>, request: &Request) -> Result<()
 /// Returns the signed-in user, signs in, or signs out.
 async fn session(
     console: &Console,
+    head: &Parts,
     request: &Request,
     cookie: &str,
     token: Option<&str>,
@@ -255,9 +258,12 @@ async fn session(
     };
     match request.method {
         Verb::Get => {
-            let user = token.and_then(|token| sessions.get(token)).map(|session| session.user);
-            let services = &console.services;
-            let is_known = user.is_some() || !sessions.needs_sign_in();
+            let visitor = match sessions.visitor(head, token).await {
+                Err(error) if error.status == 401 => None,
+                visitor => Some(visitor?),
+            };
+            let (services, ports, is_known) = (&console.services, sessions.ports(), visitor.is_some());
+            let user = visitor.and_then(|visitor| visitor.user);
             let state = json!({
                 "needsSignIn": !is_known,
                 "user": user,
@@ -267,16 +273,16 @@ async fn session(
                 "clusters": is_known.then_some(&*console.clusters),
                 "hasNode": services.node.is_some(),
                 "bootstrap": is_known.then_some(&services.bootstrap_servers),
-                "hasSchemas": services.schemas.is_some(),
-                "hasSql": services.sql.is_some(),
-                "hasConnect": services.connect.is_some(),
+                "hasSchemas": ports.registry.is_some(),
+                "hasSql": ports.sql.is_some(),
+                "hasConnect": ports.connect.is_some(),
             });
             Ok(api::reply(&state))
         }
         Verb::Post | Verb::Put => {
             let body = request.object()?;
             let text = |key: &str| body.get(key).and_then(Value::as_str).unwrap_or_default();
-            let token = sessions.sign_in(text("user"), text("password")).await?;
+            let token = sessions.sign_in(head, text("user"), text("password")).await?;
             Ok(with_cookie(&token))
         }
         Verb::Delete => {
@@ -305,22 +311,11 @@ fn token<'a>(headers: &'a HeaderMap, cookie: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::{ClusterConfig, Masks, SignIn};
+    use crate::server::SignIn;
 
     /// A console whose cluster does not exist.
     fn console(sign_in: SignIn) -> Arc<Console> {
-        let config = ServerConfig {
-            cluster: ClusterConfig { bootstrap_servers: "localhost:1".to_owned(), settings: Vec::new() },
-            sign_in,
-            schema_registry: None,
-            sql: None,
-            connect: None,
-            tls: None,
-            roles: Roles::default(),
-            masks: Masks::default(),
-            node: None,
-            others: Vec::new(),
-        };
+        let config = ServerConfig::for_test(sign_in);
         Arc::new(Console::new(config, ([127, 0, 0, 1], 8080).into(), Arc::new(Audit::new(None))).unwrap())
     }
 

@@ -11,7 +11,8 @@ mod guard;
 mod http;
 pub(crate) mod lines;
 mod metrics;
-pub(crate) mod sampler;
+pub(crate) mod ports;
+mod sampler;
 pub(crate) mod sessions;
 mod traffic;
 pub(crate) mod view;
@@ -21,7 +22,9 @@ use tokio::sync::watch;
 
 pub use crate::core::masks::{InvalidMasks, Masks};
 pub use crate::core::roles::{InvalidRoles, Role, Roles};
-pub use config::{AclDefaults, ClusterConfig, HostNode, OtherCluster, ServerConfig, SignIn};
+pub use config::{
+    AclDefaults, ClusterConfig, HostNode, OtherCluster, ServerConfig, ServicePort, ServicePorts, SignIn,
+};
 pub use ottla_http::server::{Listener, Server, Standby};
 
 /// Connections at the same time; a browser opens up to six.

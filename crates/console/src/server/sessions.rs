@@ -1,11 +1,20 @@
-//! The sessions of signed-in users. Each has its own Kafka clients, with the user's credentials.
+//! Finds out who sends a request, and keeps the clients of each user.
+//!
+//! A node checks logins itself, and its clients act for a user at the browser's address. Other clusters get the user's name and password
+//! by SASL.
 
 use std::collections::HashMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::ConnectInfo;
+use axum::http::request::Parts;
 use ottla_client::ConfigError;
 use ottla_client::admin::DescribeClusterOptions;
+use ottla_http::server::ClientAddress;
+use ottla_sasl::Secret;
+use ottla_service::{Caller, LoginError, Principal, ServiceContext, random_text};
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use rustix::rand::{GetRandomFlags, getrandom};
@@ -13,11 +22,11 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::access::ClusterAccess;
-use super::config::{ClusterConfig, SignIn};
+use super::config::{ClusterConfig, ServerConfig, ServicePorts, SignIn};
 use super::error::ApiError;
 use crate::core::history::History;
 
-/// The maximum number of sessions. A new one replaces the session that was idle for longest.
+/// The maximum number of sessions, and of callers with clients. A new one replaces the one that was idle for longest.
 const SESSIONS_MAX: usize = 64;
 
 /// How long a session may be idle before it ends.
@@ -32,21 +41,41 @@ const SIGN_INS_MAX: usize = 4;
 /// The sessions of a console.
 pub(super) struct Sessions {
     cluster: ClusterConfig,
+    ports: ServicePorts,
     sign_in: SignIn,
-    /// The clients that all visitors share if there is no sign-in.
+    /// The surrounding node, if the cluster is its own.
+    node: Option<ServiceContext>,
+    /// The clients that visitors share if there is no sign-in.
     open: Option<Arc<ClusterAccess>>,
     by_token: Mutex<HashMap<String, Session>>,
+    /// The clients that act for the node's callers, with the time of their last request.
+    by_caller: Mutex<HashMap<Caller, (Arc<ClusterAccess>, Instant)>>,
     sign_ins: Semaphore,
 }
 
 /// The session of a signed-in user.
 #[derive(Clone)]
-pub(super) struct Session {
-    pub(super) user: String,
-    pub(super) access: Arc<ClusterAccess>,
+struct Session {
+    user: String,
+    login: SessionLogin,
     used: Instant,
     /// When the browser last got its cookie.
     renewed: Instant,
+}
+
+#[derive(Clone)]
+enum SessionLogin {
+    /// The node checks it again and again, so that the session ends with the password.
+    Password(Secret),
+    /// Clients that log in to another cluster.
+    Clients(Arc<ClusterAccess>),
+}
+
+/// The sender of a request.
+pub(super) struct Visitor {
+    /// None if there is no sign-in.
+    pub(super) user: Option<String>,
+    pub(super) access: Arc<ClusterAccess>,
 }
 
 impl Sessions {
@@ -55,33 +84,45 @@ impl Sessions {
     /// # Errors
     ///
     /// A setting of the clients is wrong.
-    pub(super) fn new(cluster: ClusterConfig, sign_in: SignIn) -> Result<Self, ConfigError> {
-        let open = match sign_in {
-            SignIn::None => Some(Arc::new(ClusterAccess::new(&cluster, Vec::new(), Arc::default())?)),
-            SignIn::Sasl(_) => None,
+    pub(super) fn new(config: &ServerConfig) -> Result<Self, ConfigError> {
+        let ServerConfig { cluster, ports, sign_in, context: node, .. } = config.clone();
+        let open = match (&sign_in, &node) {
+            (SignIn::Sasl(_), _) => None,
+            (SignIn::None, Some(node)) => {
+                Some(ClusterAccess::acting_for(&node.cluster, &ports, &Caller::local_anonymous())?)
+            }
+            (SignIn::None, None) => Some(ClusterAccess::new(&cluster, &ports, Vec::new(), Arc::default())?),
         };
-        let sign_ins = Semaphore::new(SIGN_INS_MAX);
-        Ok(Self { cluster, sign_in, open, by_token: Mutex::default(), sign_ins })
+        Ok(Self {
+            cluster,
+            ports,
+            sign_in,
+            node,
+            open: open.map(Arc::new),
+            by_token: Mutex::default(),
+            by_caller: Mutex::default(),
+            sign_ins: Semaphore::new(SIGN_INS_MAX),
+        })
     }
 
-    /// Whether users sign in.
-    pub(super) const fn needs_sign_in(&self) -> bool {
-        self.open.is_none()
+    /// The services of the cluster.
+    pub(super) const fn ports(&self) -> &ServicePorts {
+        &self.ports
     }
 
-    /// The clients of all users, once for each user.
+    /// The clients of all users, once for each history.
     pub(super) fn accesses(&self) -> Vec<Arc<ClusterAccess>> {
-        let mut sessions = self.by_token.lock();
+        let (mut sessions, mut callers) = (self.by_token.lock(), self.by_caller.lock());
         sessions.retain(|_, session| session.used.elapsed() < IDLE_MAX);
-        let mut users: HashMap<&str, &Session> = HashMap::new();
-        for session in sessions.values() {
-            users.insert(&session.user, session);
-        }
-        self.open.iter().chain(users.values().map(|session| &session.access)).map(Arc::clone).collect()
+        callers.retain(|_, (_, used)| used.elapsed() < IDLE_MAX);
+        let users: HashMap<&str, &Arc<ClusterAccess>> =
+            sessions.values().filter_map(|session| Some((&*session.user, session.clients()?))).collect();
+        let callers = callers.values().map(|(access, _)| access);
+        self.open.iter().chain(users.into_values()).chain(callers).map(Arc::clone).collect()
     }
 
     /// The session of a token.
-    pub(super) fn get(&self, token: &str) -> Option<Session> {
+    fn get(&self, token: &str) -> Option<Session> {
         let mut sessions = self.by_token.lock();
         let session = sessions.get_mut(token).filter(|session| session.used.elapsed() < IDLE_MAX)?;
         session.used = Instant::now();
@@ -98,14 +139,60 @@ impl Sessions {
         session.map(|session| session.renewed = Instant::now()).is_some()
     }
 
-    /// The clients for a request with this token.
+    /// The sender of a request with this token. Without a session, a node also takes the logins of its other ports.
     ///
     /// # Errors
     ///
     /// The user must sign in first.
-    pub(super) fn access(&self, token: Option<&str>) -> Result<Arc<ClusterAccess>, ApiError> {
-        let session = || self.get(token?).map(|session| session.access);
-        self.open.clone().or_else(session).ok_or_else(|| ApiError::new(401, "sign in first"))
+    pub(super) async fn visitor(&self, head: &Parts, token: Option<&str>) -> Result<Visitor, ApiError> {
+        let address = address_of(head);
+        if let Some(open) = &self.open {
+            // ACLs may name hosts.
+            let access =
+                match self.node.as_ref().filter(|node| node.cluster.has_acls() && !address.is_loopback()) {
+                    Some(node) => self.access_for(node, Caller::new(Principal::anonymous(), address))?,
+                    None => Arc::clone(open),
+                };
+            return Ok(Visitor { user: None, access });
+        }
+        let unknown = || ApiError::new(401, "sign in first");
+        let session = token.and_then(|token| self.get(token)).map(|session| (session.user, session.login));
+        let (node, caller) = match (&self.node, session) {
+            (_, Some((user, SessionLogin::Clients(access)))) => {
+                return Ok(Visitor { user: Some(user), access });
+            }
+            (None, _) => return Err(unknown()),
+            (Some(node), Some((user, SessionLogin::Password(password)))) => {
+                let caller = node.logins.of_password(&user, password.expose(), address).await;
+                if let (Err(LoginError::WrongPassword), Some(token)) = (&caller, token) {
+                    self.sign_out(token);
+                }
+                (node, caller)
+            }
+            (Some(node), None) => (node, node.logins.of_request(&head.headers, &head.extensions).await),
+        };
+        match caller {
+            Ok(caller) if !caller.is_anonymous() => {
+                let user = Some(caller.principal.name().to_owned());
+                Ok(Visitor { user, access: self.access_for(node, caller)? })
+            }
+            Ok(_) | Err(LoginError::Missing(_)) => Err(unknown()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn access_for(&self, node: &ServiceContext, caller: Caller) -> Result<Arc<ClusterAccess>, ConfigError> {
+        let mut callers = self.by_caller.lock();
+        let access = match callers.remove(&caller) {
+            Some((access, _)) => access,
+            None => Arc::new(ClusterAccess::acting_for(&node.cluster, &self.ports, &caller)?),
+        };
+        if callers.len() >= SESSIONS_MAX {
+            let oldest = callers.iter().min_by_key(|(_, (_, used))| *used).map(|(caller, _)| caller.clone());
+            oldest.and_then(|oldest| callers.remove(&oldest));
+        }
+        callers.insert(caller, (Arc::clone(&access), Instant::now()));
+        Ok(access)
     }
 
     /// Begins a session if the cluster accepts name and password, and returns its token.
@@ -113,69 +200,45 @@ impl Sessions {
     /// # Errors
     ///
     /// The cluster refuses them, or does not answer.
-    pub(super) async fn sign_in(&self, user: &str, password: &str) -> Result<String, ApiError> {
+    pub(super) async fn sign_in(&self, head: &Parts, user: &str, password: &str) -> Result<String, ApiError> {
         let SignIn::Sasl(mechanisms) = &self.sign_in else {
             return Err(ApiError::bad_request("this console has no sign-in"));
         };
+        let wrong = || ApiError::new(403, "the cluster does not accept this name and password");
+        if let Some(node) = &self.node {
+            return match node.logins.of_password(user, password, address_of(head)).await {
+                Ok(_) => Ok(self.begin(user, SessionLogin::Password(password.into()))),
+                Err(LoginError::WrongPassword) => Err(wrong()),
+                Err(error) => Err(error.into()),
+            };
+        }
         let busy = || ApiError::new(503, "too many users are signing in; try again in a moment");
         let _turn = self.sign_ins.try_acquire().map_err(|_| busy())?;
         let mut refusal = ApiError::new(403, "the node has no SASL mechanism for names and passwords");
         for mechanism in mechanisms {
             let login = login(mechanism, user, password);
-            let access = ClusterAccess::new(&self.cluster, login, self.history_of(user))?;
+            let access = ClusterAccess::new(&self.cluster, &self.ports, login, self.history_of(user))?;
             match access.admin.describe_cluster(DescribeClusterOptions::default()).await {
-                Ok(_) => return Ok(self.begin(user, access)),
+                Ok(_) => return Ok(self.begin(user, SessionLogin::Clients(Arc::new(access)))),
                 // The user may exist for another mechanism.
-                Err(error) if error.code() == ErrorCode::SaslAuthenticationFailed => {
-                    refusal = ApiError::new(403, "the cluster does not accept this name and password");
-                }
+                Err(error) if error.code() == ErrorCode::SaslAuthenticationFailed => refusal = wrong(),
                 Err(error) => return Err(error.into()),
             }
         }
         Err(refusal)
     }
 
-    /// The clients of a user who sends name and password with each request. They only log in for the first one.
-    ///
-    /// # Errors
-    ///
-    /// As for [`sign_in`](Self::sign_in).
-    pub(super) async fn access_by_password(
-        &self,
-        user: &str,
-        password: &str,
-    ) -> Result<Arc<ClusterAccess>, ApiError> {
-        let SignIn::Sasl(mechanisms) = &self.sign_in else { return self.access(None) };
-        let logins: Vec<_> = mechanisms.iter().map(|mechanism| login(mechanism, user, password)).collect();
-        let is_same = |session: &&mut Session| {
-            session.user == user
-                && session.used.elapsed() < IDLE_MAX
-                && logins.iter().any(|login| session.access.logs_in_with(login))
-        };
-        let known = self.by_token.lock().values_mut().find(is_same).map(|session| {
-            session.used = Instant::now();
-            Arc::clone(&session.access)
-        });
-        match known {
-            Some(access) => Ok(access),
-            None => {
-                let token = self.sign_in(user, password).await?;
-                self.access(Some(&token))
-            }
-        }
-    }
-
     /// The graphs of the user's other session, if there is one.
     fn history_of(&self, user: &str) -> Arc<Mutex<History>> {
         let sessions = self.by_token.lock();
-        let known = sessions.values().find(|session| session.user == user);
-        known.map_or_else(Arc::default, |session| Arc::clone(&session.access.history))
+        let known = sessions.values().find(|session| session.user == user).and_then(Session::clients);
+        known.map_or_else(Arc::default, |access| Arc::clone(&access.history))
     }
 
-    fn begin(&self, user: &str, access: ClusterAccess) -> String {
-        let token = token();
+    fn begin(&self, user: &str, login: SessionLogin) -> String {
+        let token = random_text::<32>();
         let now = Instant::now();
-        let session = Session { user: user.to_owned(), access: Arc::new(access), used: now, renewed: now };
+        let session = Session { user: user.to_owned(), login, used: now, renewed: now };
         let mut sessions = self.by_token.lock();
         if sessions.len() >= SESSIONS_MAX {
             let oldest =
@@ -186,10 +249,30 @@ impl Sessions {
         token
     }
 
-    /// Ends a session.
+    /// Ends a session, and with the user's last one its clients.
     pub(super) fn sign_out(&self, token: &str) {
-        self.by_token.lock().remove(token);
+        let mut sessions = self.by_token.lock();
+        if let Some(Session { user, .. }) = sessions.remove(token)
+            && sessions.values().all(|session| session.user != user)
+        {
+            self.by_caller.lock().retain(|caller, _| caller.principal.name() != user);
+        }
     }
+}
+
+impl Session {
+    const fn clients(&self) -> Option<&Arc<ClusterAccess>> {
+        match &self.login {
+            SessionLogin::Clients(access) => Some(access),
+            SessionLogin::Password(_) => None,
+        }
+    }
+}
+
+/// The address of the browser, or of a proxy in front of the console.
+fn address_of(head: &Parts) -> IpAddr {
+    let client = head.extensions.get::<ConnectInfo<ClientAddress>>();
+    client.map_or_else(|| Ipv4Addr::UNSPECIFIED.into(), |client| client.0.0.ip().to_canonical())
 }
 
 /// The client configuration for a login by name and password.
@@ -213,43 +296,62 @@ pub(crate) fn random_bytes() -> [u8; 32] {
     bytes
 }
 
-/// A random token.
-fn token() -> String {
-    random_bytes().iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[cfg(test)]
 impl Sessions {
     /// Begins a session without a login.
     pub(super) fn begin_for_test(&self, user: &str) -> String {
-        let access = ClusterAccess::new(&self.cluster, Vec::new(), self.history_of(user)).unwrap();
-        self.begin(user, access)
+        let access =
+            ClusterAccess::new(&self.cluster, &self.ports, Vec::new(), self.history_of(user)).unwrap();
+        self.begin(user, SessionLogin::Clients(Arc::new(access)))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use ottla_service::LoginRules;
+    use ottla_service::testing::FakeNode;
+
     use super::*;
 
     fn sessions(sign_in: SignIn) -> Sessions {
-        let cluster = ClusterConfig { bootstrap_servers: "localhost:1".to_owned(), settings: Vec::new() };
-        Sessions::new(cluster, sign_in).unwrap()
+        Sessions::new(&ServerConfig::for_test(sign_in)).unwrap()
+    }
+
+    fn of_node(sign_in: SignIn) -> Sessions {
+        let rules = LoginRules { takes_passwords: true, takes_tokens: true, ..LoginRules::default() };
+        let context = Some(ServiceContext::new("console", FakeNode::with_acls(&[]).cluster(), rules));
+        Sessions::new(&ServerConfig { context, ..ServerConfig::for_test(sign_in) }).unwrap()
+    }
+
+    fn head(address: [u8; 4], authorization: &str) -> Parts {
+        let request = axum::http::Request::builder().header("authorization", authorization);
+        request.extension(ConnectInfo(ClientAddress((address, 1).into()))).body(()).unwrap().into_parts().0
+    }
+
+    /// The user of a request, or the status of its refusal.
+    async fn user(
+        sessions: &Sessions,
+        authorization: &str,
+        token: Option<&str>,
+    ) -> Result<Option<String>, u16> {
+        let visitor = sessions.visitor(&head([10, 0, 0, 7], authorization), token).await;
+        visitor.map(|visitor| visitor.user).map_err(|error| error.status)
     }
 
     #[tokio::test]
-    async fn console_without_sign_in() {
-        let sessions = sessions(SignIn::None);
-        assert!(!sessions.needs_sign_in() && sessions.access(None).is_ok());
+    async fn console_without_sign_in_ignores_the_login_of_a_proxy() {
+        assert_eq!(user(&sessions(SignIn::None), "", None).await, Ok(None));
+        assert_eq!(user(&of_node(SignIn::None), "Basic YTpi", None).await, Ok(None));
     }
 
     #[tokio::test(start_paused = true)]
     async fn sessions_end_by_sign_out_and_when_idle() {
         let sessions = sessions(SignIn::Sasl(vec!["PLAIN".to_owned()]));
-        assert_eq!(sessions.access(None).err().map(|error| error.status), Some(401));
+        assert_eq!(user(&sessions, "", None).await, Err(401));
         let (ann, bob) = (sessions.begin_for_test("ann"), sessions.begin_for_test("bob"));
-        assert_eq!(sessions.get(&ann).map(|session| session.user).as_deref(), Some("ann"));
+        assert_eq!(user(&sessions, "", Some(&ann)).await, Ok(Some("ann".to_owned())));
         sessions.sign_out(&ann);
-        assert!(sessions.get(&ann).is_none() && sessions.access(Some(&bob)).is_ok());
+        assert!(sessions.get(&ann).is_none() && sessions.get(&bob).is_some());
         tokio::time::advance(IDLE_MAX).await;
         assert!(sessions.get(&bob).is_none() && sessions.accesses().is_empty());
     }
@@ -268,19 +370,40 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn password_in_each_request_uses_one_session() {
-        let sessions = sessions(SignIn::Sasl(vec!["SCRAM-SHA-512".to_owned(), "PLAIN".to_owned()]));
-        let access =
-            ClusterAccess::new(&sessions.cluster, login("PLAIN", "ann", "a"), Arc::default()).unwrap();
-        sessions.begin("ann", access);
-        assert!(sessions.access_by_password("ann", "a").await.is_ok());
-        assert_eq!(sessions.by_token.lock().len(), 1);
-        let known: Vec<bool> = [("PLAIN", "a"), ("PLAIN", "b"), ("SCRAM-SHA-512", "a")]
-            .map(|(mechanism, password)| {
-                sessions.accesses()[0].logs_in_with(&login(mechanism, "ann", password))
-            })
-            .to_vec();
-        assert_eq!(known, [true, false, false]);
+    async fn programs_send_their_login_with_each_request() {
+        let sessions = of_node(SignIn::Sasl(Vec::new()));
+        for (authorization, expected) in [
+            ("Basic YW5uOmFubi1zZWNyZXQ=", Ok("ann")),
+            ("Bearer ann-token", Ok("ann")),
+            ("Basic YW5uOmE=", Err(401)),
+            ("", Err(401)),
+        ] {
+            let expected = expected.map(|name| Some(name.to_owned()));
+            assert_eq!(user(&sessions, authorization, None).await, expected, "{authorization}");
+        }
+        assert_eq!(sessions.accesses().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn each_address_of_a_user_has_its_own_clients() {
+        let sessions = of_node(SignIn::Sasl(Vec::new()));
+        let (home, office) = (head([10, 0, 0, 7], ""), head([10, 0, 0, 8], ""));
+        assert_eq!(sessions.sign_in(&home, "ann", "wrong").await.map_err(|error| error.status), Err(403));
+        let token = sessions.sign_in(&home, "ann", "ann-secret").await.unwrap();
+        for head in [&home, &office, &home] {
+            assert!(sessions.visitor(head, Some(&token)).await.is_ok());
+        }
+        assert_eq!(sessions.accesses().len(), 2);
+        sessions.sign_out(&token);
+        assert!(sessions.accesses().is_empty());
+    }
+
+    #[tokio::test]
+    async fn session_ends_with_its_password() {
+        let sessions = of_node(SignIn::Sasl(Vec::new()));
+        let token = sessions.begin("ann", SessionLogin::Password("former".into()));
+        assert_eq!(user(&sessions, "", Some(&token)).await, Err(401));
+        assert!(sessions.get(&token).is_none());
     }
 
     #[test]

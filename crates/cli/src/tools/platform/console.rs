@@ -1,12 +1,13 @@
 //! `console`: serves the console for any Kafka cluster, as a process of its own.
 
 use anyhow::{Context, anyhow};
-use ottla_console::server::{ClusterConfig, Listener, Masks, Roles, ServerConfig, SignIn};
+use ottla_console::server::{ClusterConfig, Listener, Masks, Roles, ServerConfig, ServicePorts, SignIn};
 use tokio::runtime::Builder;
 
-use super::console_clusters::{host_of, read_clusters};
+use super::console_clusters::{port, read_clusters};
 use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Stop, StopSignals, Syntax, Tool,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, StopSignals,
+    Syntax, Tool,
 };
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 
@@ -48,13 +49,25 @@ pub(crate) const TOOL: Tool = Tool {
 const LISTEN: OptionSpec = OptionSpec::value("listen", "HOST:PORT", "The address of the page.")
     .with_default("127.0.0.1:8080")
     .short('l');
-const REGISTRY: OptionSpec = OptionSpec::value("registry", "URL", "The cluster's schema registry.");
-const SQL: OptionSpec = OptionSpec::value("sql", "HOST:PORT", "A server for streaming SQL.");
-const WORKER: OptionSpec = OptionSpec::value("worker", "HOST:PORT", "A Connect worker, for its connectors.");
+const REGISTRY: OptionSpec = OptionSpec::value(
+    "registry",
+    "URL",
+    "The cluster's schema registry; by default schema.registry.url of --command-config.",
+);
+const SQL: OptionSpec = OptionSpec::value(
+    "sql",
+    "URL",
+    "A server for streaming SQL; by default ottla.sql.url of --command-config.",
+);
+const WORKER: OptionSpec = OptionSpec::value(
+    "worker",
+    "URL",
+    "A Connect worker, for its connectors; by default ottla.connect.url of --command-config.",
+);
 const CLUSTER: OptionSpec = OptionSpec::value(
     "cluster",
     "NAME=FILE",
-    "Another cluster for the page, with a file of client properties. Its schema.registry.url, ottla.console.connect and ottla.console.sql are optional. Repeat it for more clusters.",
+    "Another cluster for the page, with a file of client properties. Its schema.registry.url, ottla.sql.url and ottla.connect.url are optional. Repeat it for more clusters.",
 )
 .repeated();
 const ALLOW_HOSTS: OptionSpec = OptionSpec::value(
@@ -70,21 +83,21 @@ const ALLOW_EVERYONE: OptionSpec = OptionSpec::flag(
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     LogOptions::new(arguments, console)?.with_default_level("warn").install(console)?;
     let mut settings = arguments.client_properties()?;
-    let bootstrap_servers = settings.remove("bootstrap.servers").unwrap_or_default();
-    let host = |option: &OptionSpec| {
-        let text = arguments.value(option)?;
-        Ok::<_, Stop>(text.map(host_of))
+    let ports = ServicePorts {
+        registry: port(Service::REGISTRY, arguments.value(&REGISTRY)?, &settings)?,
+        sql: port(Service::SQL, arguments.value(&SQL)?, &settings)?,
+        connect: port(Service::CONNECT, arguments.value(&WORKER)?, &settings)?,
     };
+    let bootstrap_servers = settings.remove("bootstrap.servers").unwrap_or_default();
     let config = ServerConfig {
         cluster: ClusterConfig { bootstrap_servers, settings: settings.into_iter().collect() },
         sign_in: SignIn::None,
-        schema_registry: arguments.value(&REGISTRY)?.map(str::to_owned),
-        sql: host(&SQL)?,
-        connect: host(&WORKER)?,
+        ports,
         tls: None,
         roles: Roles::default(),
         masks: Masks::default(),
         node: None,
+        context: None,
         others: read_clusters(arguments.values(&CLUSTER).into_iter(), '=').context("--cluster")?,
     };
     let address = arguments.value(&LISTEN)?.unwrap_or_default();

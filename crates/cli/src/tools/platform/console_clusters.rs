@@ -1,12 +1,11 @@
 //! Further clusters of a console. Each has a file with the properties of a Kafka client, and the addresses of its services.
 
 use anyhow::{Context, bail, ensure};
-use ottla_console::server::{ClusterConfig, OtherCluster};
+use ottla_console::server::{ClusterConfig, OtherCluster, ServicePort, ServicePorts};
 
-use crate::frame::load_properties;
+use crate::frame::{ClientProperties, Service, load_properties};
 
-/// Keys of the file for services that are no part of the cluster.
-const REGISTRY: &str = "schema.registry.url";
+/// Keys of the file that only the console reads. They go before those of all tools.
 const CONNECT: &str = "ottla.console.connect";
 const SQL: &str = "ottla.console.sql";
 
@@ -34,18 +33,28 @@ pub(crate) fn read_clusters<'a>(
 
 fn read_cluster(name: &str, file: &str) -> anyhow::Result<OtherCluster> {
     let mut settings = load_properties(file)?;
-    let servers = settings.remove("bootstrap.servers").filter(|servers| !servers.trim().is_empty());
-    let bootstrap_servers = servers.with_context(|| format!("{file} has no bootstrap.servers"))?;
-    let mut service = |key: &str| settings.remove(key).filter(|value| !value.trim().is_empty());
-    let schema_registry = service(REGISTRY);
-    let [connect, sql] = [service(CONNECT), service(SQL)].map(|address| address.map(|text| host_of(&text)));
+    let named = |key: &str| settings.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
+    let bootstrap_servers =
+        named("bootstrap.servers").with_context(|| format!("{file} has no bootstrap.servers"))?.to_owned();
+    let ports = ServicePorts {
+        registry: port(Service::REGISTRY, None, &settings)?,
+        sql: port(Service::SQL, named(SQL), &settings)?,
+        connect: port(Service::CONNECT, named(CONNECT), &settings)?,
+    };
+    settings.remove("bootstrap.servers");
     let cluster = ClusterConfig { bootstrap_servers, settings: settings.into_iter().collect() };
-    Ok(OtherCluster { name: name.to_owned(), cluster, schema_registry, sql, connect })
+    Ok(OtherCluster { name: name.to_owned(), cluster, ports })
 }
 
-/// `HOST:PORT` of an address that may be a URL.
-pub(crate) fn host_of(address: &str) -> String {
-    address.trim().trim_start_matches("http://").trim_end_matches('/').to_owned()
+/// A service outside the node, if it is given or the properties name it. The console guesses no address: the page would offer a service
+/// that the cluster may lack.
+pub(crate) fn port(
+    service: Service,
+    given: Option<&str>,
+    properties: &ClientProperties,
+) -> anyhow::Result<Option<ServicePort>> {
+    let address = given.or_else(|| service.named_in(properties));
+    address.map(|address| service.client(Some(address), properties).map(ServicePort::Other)).transpose()
 }
 
 #[cfg(test)]
@@ -60,14 +69,21 @@ mod tests {
         let file = folder.path().join("west.properties");
         fs::write(
             &file,
-            "bootstrap.servers=west:9092\nclient.id=page\nschema.registry.url=http://west:8081\n",
+            "bootstrap.servers=west:9092\nschema.registry.url=http://west:8081\nottla.console.connect=west:8083\n",
         )
         .unwrap();
         let read = |text: String| read_clusters(text.split(';'), ':').map_err(|error| format!("{error:#}"));
         let west = read(format!("west:{}", file.display())).unwrap().remove(0);
         assert_eq!((west.name.as_str(), west.cluster.bootstrap_servers.as_str()), ("west", "west:9092"));
-        assert_eq!(west.cluster.settings, [("client.id".to_owned(), "page".to_owned())]);
-        assert_eq!((west.schema_registry.as_deref(), west.sql), (Some("http://west:8081"), None));
+        let url = |port: Option<ServicePort>| match port? {
+            ServicePort::Other(client) => Some(client.url().to_owned()),
+            ServicePort::Own(_) => panic!("another cluster must get no ticket"),
+        };
+        let ServicePorts { registry, sql, connect } = west.ports;
+        assert_eq!(
+            [registry, sql, connect].map(url),
+            [Some("http://west:8081".to_owned()), None, Some("http://west:8083".to_owned())]
+        );
         let twice = format!("west:{0};west:{0}", file.display());
         assert_eq!(read(twice).unwrap_err(), "two clusters have the name west");
         assert_eq!(read("west".to_owned()).unwrap_err(), "'west' is no NAME:FILE");

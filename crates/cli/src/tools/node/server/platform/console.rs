@@ -1,26 +1,21 @@
 //! The console of a node: `ottla.console.listener`.
 
-use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use ottla_broker::{BoundListener, LocalAccess, LocalLogs, Monitor};
+use ottla_broker::{LocalLogs, Monitor};
 use ottla_client::TopicPartition;
-use ottla_config::{Endpoint, SecurityProtocol, ServerConfig, Written};
+use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
 use ottla_console::server::{
     AclDefaults, ClusterConfig, HostNode, Listener, Masks, OtherCluster, Roles,
-    ServerConfig as ConsoleConfig, SignIn, Standby,
+    ServerConfig as ConsoleConfig, ServicePort, ServicePorts, SignIn, Standby,
 };
-use ottla_link::Security;
 use ottla_record::Offset;
-use ottla_service::ServiceContext;
-use ottla_tls::TlsSettings;
+use ottla_service::{LoginRules, ServiceClient, ServiceContext};
 
-use super::host_node::reachable;
+use super::host_node::address_of;
 use super::{Need, Site};
-use crate::tools::platform::console_clusters::read_clusters;
+use crate::frame::{ClientProperties, Service};
+use crate::tools::platform::console_clusters::{port, read_clusters};
 
 /// Mechanisms with a user name and a password, the strongest first.
 const MECHANISMS: [&str; 3] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
@@ -30,9 +25,6 @@ struct RunningNode {
     monitor: Monitor,
     logs: LocalLogs,
     acl_defaults: AclDefaults,
-    /// `bootstrap.servers`
-    servers: String,
-    access: LocalAccess,
 }
 
 /// What the configuration says about ACLs.
@@ -59,10 +51,6 @@ impl HostNode for RunningNode {
         self.logs.read(&partition.topic, partition.partition, Offset(offset), buffer)
     }
 
-    fn login(&self) -> Result<(String, Security), String> {
-        Ok((self.servers.clone(), self.access.login()?))
-    }
-
     fn acl_defaults(&self) -> AclDefaults {
         self.acl_defaults.clone()
     }
@@ -75,55 +63,55 @@ pub(super) fn open(
     context: ServiceContext,
 ) -> Result<(Standby, Need), String> {
     let (config, keys) = (site.config, &site.config.keys.platform);
-    let is_open = !context.logins.rules().is_required
-        && (keys.console_allow_everyone || listener.address().ip().is_loopback());
-    let access = NodeAccess::choose(config, site.node.listeners(), is_open)?;
+    let is_open = keys.console_allow_everyone || listener.address().ip().is_loopback();
+    let (endpoint, sign_in) = admission(config, context.logins.rules(), is_open)?;
     let (roles, masks) = read_rules(keys.console_roles.as_deref(), keys.console_masks.as_deref())?;
     let node = RunningNode {
         monitor: site.node.monitor(),
         logs: site.node.local_logs(),
         acl_defaults: acl_defaults(config),
-        servers: context.cluster.own().servers().to_owned(),
-        access: site.node.local_access(),
     };
+    let bootstrap_servers = endpoint.and_then(|endpoint| address_of(config, site.node.listeners(), endpoint));
+    let bootstrap_servers = bootstrap_servers.unwrap_or_else(|| context.cluster.own().servers().to_owned());
     let console = ConsoleConfig {
-        cluster: access.cluster(config, site.written),
-        sign_in: access.sign_in,
-        schema_registry: context.registry.map(|registry| registry.url),
-        sql: site.peer("sql").map(|sql| sql.host().to_owned()),
-        connect: keys.console_connect.clone().filter(|address| !address.is_empty()),
-        tls: context.tls,
+        cluster: ClusterConfig { bootstrap_servers, settings: Vec::new() },
+        sign_in,
+        ports: ServicePorts {
+            registry: context.registry.clone().map(ServicePort::Own),
+            sql: site.peer("sql").map(ServicePort::Own),
+            connect: worker(site)?,
+        },
+        tls: context.tls.clone(),
         roles,
         masks,
         node: Some(Arc::new(node)),
+        context: Some(context),
         others: others(keys.console_clusters.as_deref()),
     };
     Ok((listener.stand_by(console), Need::Records))
 }
 
-/// The trust store of the console's clients: the configured one, or else the node's own certificate.
-fn trust(written: &Written) -> Vec<(String, String)> {
+/// The worker of `ottla.console.connect`, or else the node's own.
+fn worker(site: &Site<'_>) -> Result<Option<ServicePort>, String> {
+    let (keys, own) = (&site.config.keys.platform, site.peer("connect"));
+    let Some(address) = keys.console_connect.as_deref() else { return Ok(own.map(ServicePort::Own)) };
+    let listener = keys.connect_listener.as_deref().unwrap_or_default();
+    if let Some(own) = own.filter(|own| names_worker(address, listener, own.host())) {
+        return Ok(Some(ServicePort::Own(own)));
+    }
+    // With the node's key store, every user would be the node at that worker.
     let is_trust =
         |key: &str| key.starts_with("ssl.truststore.") || key == "ssl.endpoint.identification.algorithm";
-    let mut trust: Vec<_> = written
-        .iter()
-        .filter(|(key, _)| is_trust(key))
-        .map(|(key, value)| (key.to_owned(), value.text.clone()))
-        .collect();
-    let Ok(own) = TlsSettings::from_keys(|key| Ok::<_, Infallible>(written.text(key).map(str::to_owned)));
-    if !trust.iter().any(|(key, _)| key.starts_with("ssl.truststore."))
-        && let Ok(Some(pair)) = own.key_pair()
-    {
-        let pem = |certificate| {
-            format!(
-                "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
-                BASE64_STANDARD.encode(certificate)
-            )
-        };
-        trust.push(("ssl.truststore.type".to_owned(), "PEM".to_owned()));
-        trust.push(("ssl.truststore.certificates".to_owned(), pair.chain.iter().map(pem).collect()));
-    }
-    trust
+    let trust = site.written.iter().filter(|(key, _)| is_trust(key));
+    let trust: ClientProperties = trust.map(|(key, value)| (key.to_owned(), value.text.clone())).collect();
+    port(Service::CONNECT, Some(address).filter(|address| !address.is_empty()), &trust)
+        .map_err(|error| format!("ottla.console.connect: {error:#}"))
+}
+
+/// Whether an address names the worker that has this listener, and that the node reaches at `own`.
+fn names_worker(address: &str, listener: &str, own: &str) -> bool {
+    let host = |address: &str| ServiceClient::new(address).host().replace("localhost:", "127.0.0.1:");
+    [listener, own].iter().any(|known| host(known) == host(address))
 }
 
 /// The clusters of `ottla.console.clusters`. Without them the console shows its own.
@@ -149,68 +137,36 @@ fn read_rules(roles: Option<&str>, masks: Option<&str>) -> Result<(Roles, Masks)
     Ok((roles, masks))
 }
 
-/// The broker listener that the console connects to, and how its users sign in.
-#[derive(Debug, PartialEq, Eq)]
-struct NodeAccess {
-    /// The listener's name.
-    listener: String,
-    address: SocketAddr,
-    protocol: SecurityProtocol,
-    sign_in: SignIn,
-}
-
-impl NodeAccess {
-    /// Chooses a listener without login if `is_open` allows users without sign-in and there is such a listener; else
-    /// one with SASL.
-    fn choose(config: &ServerConfig, listeners: &[BoundListener], is_open: bool) -> Result<Self, String> {
-        let is_controller = |name: &String| config.listeners.controller_listener_names.contains(name);
-        let of = |wanted: SecurityProtocol| {
-            let found =
-                config.listeners.listeners.iter().filter(|endpoint| endpoint.security_protocol == wanted);
-            let names =
-                found.map(|endpoint| endpoint.listener.to_string()).filter(|name| !is_controller(name));
-            let mut bound = names.filter_map(|name| listeners.iter().find(|listener| listener.name == name));
-            bound.next().map(|listener| (listener, wanted))
-        };
-        let access = |(bound, protocol): (&BoundListener, SecurityProtocol), sign_in| Self {
-            listener: bound.name.clone(),
-            address: bound.address,
-            protocol,
-            sign_in,
-        };
-        if listeners.iter().all(|listener| is_controller(&listener.name)) {
-            return Err("a node without a broker has nothing to show".to_owned());
-        }
-        let open = || of(SecurityProtocol::Plaintext).or_else(|| of(SecurityProtocol::Ssl));
-        if let Some(found) = is_open.then(open).flatten() {
-            return Ok(access(found, SignIn::None));
-        }
-        let enabled = &config.keys.sasl.sasl_enabled_mechanisms;
-        let mechanisms = MECHANISMS.iter().filter(|name| enabled.iter().any(|enabled| enabled == *name));
-        let mechanisms: Vec<String> = mechanisms.map(|name| (*name).to_owned()).collect();
-        match of(SecurityProtocol::SaslPlaintext).or_else(|| of(SecurityProtocol::SaslSsl)) {
-            Some(found) if !mechanisms.is_empty() => Ok(access(found, SignIn::Sasl(mechanisms))),
-            _ => Err("other machines can connect to this address, and the node has no SASL listener for users to sign in; set \
-                      ottla.console.listener=127.0.0.1:8080, or allow access without sign-in by ottla.console.allow.everyone=true"
-                .to_owned()),
-        }
+/// How users sign in, and the listener of their own clients, for the commands that the page shows. There is no sign-in if `is_open`
+/// allows that, and Kafka's clients need no login either.
+fn admission<'a>(
+    config: &'a ServerConfig,
+    rules: &LoginRules,
+    is_open: bool,
+) -> Result<(Option<&'a Endpoint>, SignIn), String> {
+    let of =
+        |wanted| config.listeners.broker_listeners().find(|endpoint| endpoint.security_protocol == wanted);
+    let takes_all = |endpoint: &&Endpoint| {
+        config.for_listener(&endpoint.listener).is_ok_and(|keys| keys.ssl.ssl_client_auth != "required")
+    };
+    let open = of(SecurityProtocol::Plaintext).or_else(|| of(SecurityProtocol::Ssl).filter(takes_all));
+    if is_open && !rules.is_required && open.is_some() {
+        return Ok((open, SignIn::None));
     }
-
-    /// The connection to the node. With TLS it uses the advertised host name, since the certificate is for that.
-    fn cluster(&self, config: &ServerConfig, written: &Written) -> ClusterConfig {
-        let mut settings = vec![("security.protocol".to_owned(), self.protocol.name().to_owned())];
-        let mut bootstrap_servers = reachable(self.address).to_string();
-        if self.protocol.uses_tls() {
-            settings.extend(trust(written));
-            let mut endpoints = config.listeners.advertised_broker.iter();
-            let endpoint = endpoints.find(|endpoint| endpoint.listener.to_string() == self.listener);
-            if let Some(Endpoint { host: Some(host), port: port @ 1.., .. }) = endpoint {
-                let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
-                bootstrap_servers = format!("{host}:{port}");
-            }
-        }
-        ClusterConfig { bootstrap_servers, settings }
+    if !rules.takes_passwords && rules.certificates.is_none() {
+        let problem = if is_open || rules.is_required {
+            "its users must sign in, and the node has no SASL listener with passwords; give the console TLS, and set \
+             listener.name.console.ssl.client.auth=required"
+        } else {
+            "other machines can connect to this address, and the node has no SASL listener for users to sign in; set \
+             ottla.console.listener=127.0.0.1:8080, or allow access without sign-in by ottla.console.allow.everyone=true"
+        };
+        return Err(problem.to_owned());
     }
+    let enabled = &config.keys.sasl.sasl_enabled_mechanisms;
+    let mechanisms = MECHANISMS.iter().filter(|name| enabled.iter().any(|enabled| enabled == *name));
+    let endpoint = of(SecurityProtocol::SaslPlaintext).or_else(|| of(SecurityProtocol::SaslSsl));
+    Ok((endpoint, SignIn::Sasl(mechanisms.map(|name| (*name).to_owned()).collect())))
 }
 
 #[cfg(test)]
@@ -220,13 +176,21 @@ mod tests {
     use super::*;
 
     fn choose(listeners: &str, is_open: bool) -> Result<(u16, SignIn), String> {
+        choose_by(listeners, is_open, false)
+    }
+
+    fn choose_by(listeners: &str, is_open: bool, is_required: bool) -> Result<(u16, SignIn), String> {
         let mut written = Written::default();
         for (key, value) in [
             ("process.roles", "broker,controller"),
             ("node.id", "1"),
             ("controller.listener.names", "CONTROLLER"),
             ("controller.quorum.bootstrap.servers", "localhost:5"),
-            ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,OPEN:PLAINTEXT,USERS:SASL_PLAINTEXT"),
+            (
+                "listener.security.protocol.map",
+                "CONTROLLER:PLAINTEXT,OPEN:PLAINTEXT,USERS:SASL_PLAINTEXT,KEYS:SSL",
+            ),
+            ("ssl.client.auth", "required"),
             ("inter.broker.listener.name", listeners.split(':').next().unwrap_or_default()),
             ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
             ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
@@ -237,12 +201,31 @@ mod tests {
             written.set(key, value, Origin::File { name: "test".to_owned(), line: 1 });
         }
         let config = ServerConfig::from_written(&written).unwrap();
-        let bound = config.listeners.listeners.iter().map(|endpoint| BoundListener {
-            name: endpoint.listener.to_string(),
-            address: ([127, 0, 0, 1], endpoint.port).into(),
-        });
-        let access = NodeAccess::choose(&config, &bound.collect::<Vec<_>>(), is_open)?;
-        Ok((access.address.port(), access.sign_in))
+        let rules =
+            LoginRules { is_required, takes_passwords: listeners.contains("USERS"), ..LoginRules::default() };
+        let (endpoint, sign_in) = admission(&config, &rules, is_open)?;
+        Ok((endpoint.map_or(0, |endpoint| endpoint.port), sign_in))
+    }
+
+    #[test]
+    fn required_login_leaves_no_console_open() {
+        let (_, sign_in) = choose_by("OPEN://localhost:1,USERS://localhost:2", true, true).unwrap();
+        assert_ne!(sign_in, SignIn::None);
+        assert!(
+            choose_by("OPEN://localhost:1", true, true).unwrap_err().starts_with("its users must sign in")
+        );
+    }
+
+    #[test]
+    fn listener_that_requires_certificates_opens_no_console() {
+        assert!(choose("KEYS://localhost:1", true).is_err());
+    }
+
+    #[test]
+    fn addresses_of_the_own_worker() {
+        let names = |address| names_worker(address, "https://0.0.0.0:8083", "127.0.0.1:8083");
+        assert!(names("localhost:8083") && names("http://127.0.0.1:8083/") && names("0.0.0.0:8083"));
+        assert!(!names("127.0.0.1:8183") && !names("worker:8083") && !names(""));
     }
 
     #[test]
