@@ -1,4 +1,4 @@
-//! A console whose users sign in. They can do only what their ACLs allow, also through servers that do not know users.
+//! A console whose users sign in. They can do only what their ACLs allow, through the node's services and through a worker that does not know users.
 
 use anyhow::ensure;
 use ottla_rival::{Node, Product, ports, run as run_tool};
@@ -39,16 +39,21 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, browser: &Browser) -> an
     let page = format!("http://127.0.0.1:{console}/");
     let doors =
         [("schemas", "GET", "{}"), ("connectors", "GET", "{}"), ("sql", "POST", r#"{"sql":"SHOW TOPICS;"}"#)];
-    report.check("users without rights reach neither SQL nor connectors", || {
+    report.check("users without rights reach neither topics by SQL nor connectors", || {
         sign_in(browser, &page, "eve")?;
         let register = ("schemas/orders-value", "POST", r#"{"type":"AVRO","schema":"\"string\""}"#);
         let create = ("connectors", "POST", r#"{"name":"a","settings":{}}"#);
-        for (path, method, body) in doors.into_iter().skip(1).chain([register, create]) {
+        let stream = (
+            "sql",
+            "POST",
+            r#"{"sql":"CREATE STREAM s (a INT) WITH (KAFKA_TOPIC='s', PARTITIONS=1, VALUE_FORMAT='JSON');"}"#,
+        );
+        for (path, method, body) in [doors[1], register, create, stream] {
             let status = status(browser, path, method, body)?;
             ensure!(status == 403, "{method} {path} of a user without rights has status {status}");
         }
-        browser.click("SQL")?;
-        browser.see("SQL needs the operation Alter on the cluster")?;
+        browser.click("Connectors")?;
+        browser.see("seeing connectors needs the operation Describe on the cluster")?;
         browser.click("Sign out")
     });
     report.check("users with rights on the cluster do", || {
