@@ -70,17 +70,34 @@ const CHAPTERS: &[Chapter] = &[
     },
 ];
 
-/// The page, as Markdown. Internal keys are left out.
+/// The page, as Markdown. Kafka's internal keys are left out.
 pub fn reference_page() -> String {
     let mut page = String::from(
-        "# Configuration\n\nEvery key of Kafka 4.3, with the same name, type, default and meaning. Keys with \
+        "# Configuration\n\nEvery key of Kafka 4.3, with the same name, type, default and meaning, and [Ottla's own](#ottlas-own-keys). Keys with \
          **No effect yet** are checked and described, but a node does not use them. \
          `cargo xtask docs` writes this page from the code.\n",
     );
     for chapter in CHAPTERS {
         write_chapter(&mut page, chapter);
     }
+    write_own_keys(&mut page);
     page
+}
+
+/// They are internal, so that DescribeConfigs lists what Kafka lists.
+fn write_own_keys(page: &mut String) {
+    page.push_str(
+        "\n## Ottla's own keys\n\nIn the file of a node. Apache Kafka ignores them. [connect-settings.md](connect-settings.md) has those of connectors.\n\n\
+         | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
+    );
+    let mut keys: Vec<&Key> =
+        Definition::BROKER.keys().filter(|key| key.name.starts_with("ottla.")).collect();
+    keys.sort_by_key(|key| key.name);
+    for key in keys {
+        let (name, kind) = (key.name, key.value_type.name().to_lowercase());
+        let (default, valid) = (code(&default_text(key)), code(&key.validator.to_string()));
+        push(page, format_args!("| `{name}` | {kind} | {default} | {valid} | {} |\n", what_it_does(key)));
+    }
 }
 
 fn write_chapter(page: &mut String, chapter: &Chapter) {

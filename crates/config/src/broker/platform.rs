@@ -6,11 +6,11 @@ use crate::section::section;
 section! {
     /// The services beside Kafka that run in a node.
     pub struct PlatformConfig {
-        /// Address of the schema registry with Confluent's HTTP API, as `HOST:PORT`. Empty or not set: none. Kafka does
-        /// not have this key.
+        /// Address of the schema registry with Confluent's HTTP API, as `HOST:PORT`, or with TLS as `https://HOST:PORT`.
+        /// Empty or not set: none.
         registry_listener: Option<String> = Key::optional(Type::String, "ottla.registry.listener").internal(),
         /// Address of the console, a web page for the cluster, as `HOST:PORT`, or with TLS as `https://HOST:PORT`.
-        /// Empty or not set: none. Kafka does not have this key.
+        /// Empty or not set: none.
         console_listener: Option<String> = Key::optional(Type::String, "ottla.console.listener").internal(),
         /// Whether the console can be used from other machines without signing in.
         console_allow_everyone: bool = Key::boolean("ottla.console.allow.everyone", false).internal(),
@@ -24,25 +24,25 @@ section! {
         /// Further clusters that the console shows, each with a file of client properties, such as
         /// `west:/etc/ottla/west.properties;east:/etc/ottla/east.properties`. Not set: none.
         console_clusters: Option<String> = Key::optional(Type::String, "ottla.console.clusters").internal(),
-        /// Address of Kafka Connect's REST API, whose connectors run in the node, as `HOST:PORT`. Empty or not set: none.
-        /// Kafka does not have this key.
+        /// Address of Kafka Connect's REST API, whose connectors run in the node, as `HOST:PORT`, or with TLS as
+        /// `https://HOST:PORT`. Empty or not set: none.
         connect_listener: Option<String> = Key::optional(Type::String, "ottla.connect.listener").internal(),
         /// Approximate memory in bytes for the records of all connectors in the node. Each task has 4 MiB of it, and the
         /// rest is for those that need more.
         connect_memory: i64 = Key::long("ottla.connect.memory", 256 << 20).at_least(16 << 20).internal(),
-        /// Address of the Kafka Connect worker whose connectors the console shows, as `HOST:PORT`.
+        /// Address of the Kafka Connect worker whose connectors the console shows, as `HOST:PORT`. Not set: the node's own.
         console_connect: Option<String> = Key::optional(Type::String, "ottla.console.connect").internal(),
         /// Address for webhooks, by which other services send events, as `HOST:PORT`, or with TLS as `https://HOST:PORT`.
-        /// Empty or not set: none. Kafka does not have this key.
+        /// Empty or not set: none.
         webhook_listener: Option<String> = Key::optional(Type::String, "ottla.webhook.listener").internal(),
-        /// Addresses and networks of proxies in front of that listener, such as `127.0.0.1,10.0.0.0/8`. Their headers
+        /// Addresses and networks of proxies in front of `ottla.webhook.listener`, such as `127.0.0.1,10.0.0.0/8`. Their headers
         /// `X-Forwarded-For` and `Forwarded` name the sender, whose address counts for ACLs and logs.
         webhook_proxies: Option<String> = Key::optional(Type::String, "ottla.webhook.proxies").internal(),
         /// Whether webhooks that send records to a URL may call addresses of this machine and of local networks. They always
         /// may if the node itself listens on loopback addresses only.
         webhook_allow_private: bool = Key::boolean("ottla.webhook.allow.private", false).internal(),
         /// Address of the REST proxy, by which programs without a Kafka client produce and consume, as `HOST:PORT`, or with
-        /// TLS as `https://HOST:PORT`. Empty or not set: none. Kafka does not have this key.
+        /// TLS as `https://HOST:PORT`. Empty or not set: none.
         rest_listener: Option<String> = Key::optional(Type::String, "ottla.rest.listener").internal(),
         /// Web pages that may call the REST proxy or open a WebSocket for MQTT, by their origins such as `https://shop.example`,
         /// separated by commas; `*` for all. Without this key, only pages of the proxy's own address may.
@@ -53,8 +53,7 @@ section! {
         /// With `required`, no port of the platform admits callers without a login. With `auto`, a port admits them as
         /// `User:ANONYMOUS` where Kafka's listeners do.
         http_login: String = Key::string("ottla.http.login", "auto").one_of(&["auto", "required"]).internal(),
-        /// Address for MQTT, as `HOST:PORT`, or with TLS as `mqtts://HOST:PORT`. Empty or not set: none. Kafka does not have
-        /// this key.
+        /// Address for MQTT, as `HOST:PORT`, or with TLS as `mqtts://HOST:PORT`. Empty or not set: none.
         mqtt_listener: Option<String> = Key::optional(Type::String, "ottla.mqtt.listener").internal(),
         /// Which Kafka topic has which MQTT topics: `FILTER:TOPIC`, separated by `;`. The first filter that matches counts. `%u`
         /// in a filter stands for the client's user, `%c` for its client id.
@@ -63,8 +62,8 @@ section! {
         mqtt_connections: i32 = Key::int("ottla.mqtt.connections", 10_000).at_least(1).internal(),
         /// Bytes of a Kafka topic that an MQTT client which was away reads at most. It goes on at the end if there are more.
         mqtt_offline_bytes: i64 = Key::long("ottla.mqtt.offline.bytes", 256 << 20).at_least(1 << 20).internal(),
-        /// Address of streaming SQL with ksqlDB's HTTP API, as `HOST:PORT`. Empty or not set: none. Kafka does not have
-        /// this key.
+        /// Address of streaming SQL with ksqlDB's HTTP API, as `HOST:PORT`, or with TLS as `https://HOST:PORT`.
+        /// Empty or not set: none.
         sql_listener: Option<String> = Key::optional(Type::String, "ottla.sql.listener").internal(),
         /// Directory for the state of SQL queries. Not set: the first of `log.dirs` with `-sql` appended to its name.
         sql_state_dir: Option<String> = Key::optional(Type::String, "ottla.sql.state.dir").internal(),
