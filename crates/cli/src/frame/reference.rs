@@ -10,8 +10,8 @@ use crate::tools::TOOLS;
 /// The page that lists every tool with its options, in Markdown.
 pub fn reference_page() -> String {
     let mut page = format!(
-        "# Tools\n\nEvery tool of the `ottla` binary, derived from the code. Those of Apache Kafka {KAFKA_VERSION} take its options, except those \
-         that add and remove controllers, and print what it prints; they also run when the binary is called \
+        "# Tools\n\nEvery tool of the `ottla` binary, derived from the code. Those of Apache Kafka {KAFKA_VERSION} take its options \
+         and print what it prints; they also run when the binary is called \
          by the name of Kafka's script. `--help` comes with each, `--version` with those that have it in Kafka. What fails ends with a status other than 0; by the \
          name of a script, with the status of Kafka's, which is 0 for some failures.\n"
     );
