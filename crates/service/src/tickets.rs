@@ -112,6 +112,11 @@ async fn fetch(fetcher: &mut Option<Fetcher>, cluster: &Cluster, issuer: i32) ->
         });
     }
     let Fetcher { client, asked } = fetcher.as_mut()?;
+    // A forged ticket may name any node, and a request for an unknown one would wait.
+    if !client.metadata().known(client.deadline()).await.ok()?.brokers.contains_key(&issuer) {
+        client.metadata().request_update();
+        return None;
+    }
     asked.retain(|_, at| at.elapsed() < FETCH_INTERVAL);
     if asked.insert(issuer, Instant::now()).is_some() {
         return None;
