@@ -128,6 +128,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sql",
         &[
+            "ottla-io",
             "ottla-link",
             "ottla-wire",
             "ottla-record",

@@ -11,6 +11,7 @@ use ottla_client::admin::{NewTopic, OffsetSpec};
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::producer::{ProduceError, Producer, ProducerRecord};
 use ottla_client::{Admin, TopicPartition};
+use ottla_io::now_ms;
 use ottla_record::{Offset, Timestamp};
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
@@ -54,11 +55,6 @@ pub(crate) struct AuditTopic {
     spending: Mutex<Spending>,
     /// The offset after the last record in `spending`.
     counted: watch::Sender<i64>,
-}
-
-/// Milliseconds since 1970.
-fn now() -> i64 {
-    jiff::Timestamp::now().as_millisecond()
 }
 
 fn partition() -> TopicPartition {
@@ -151,7 +147,7 @@ impl AuditTopic {
         let producer = self.open().await.map_err(|error| (ErrorCode::UnknownServerError, error))?;
         let record = ProducerRecord {
             partition: Some(0),
-            timestamp: Some(Timestamp(now())),
+            timestamp: Some(Timestamp(now_ms())),
             ..ProducerRecord::keyed(TOPIC, query.as_bytes(), record.as_bytes())
         };
         let failed =
@@ -221,7 +217,7 @@ impl AuditTopic {
         counting
             .map_err(|_| "its tokens of today are still being counted".to_owned())?
             .map_err(|error| error.to_string())?;
-        Ok(self.spending.lock().of(model, now()))
+        Ok(self.spending.lock().of(model, now_ms()))
     }
 
     /// Counts the tokens of all records as they arrive, until the process ends.
@@ -238,7 +234,7 @@ impl AuditTopic {
     async fn read_tokens(&self) -> Result<(), String> {
         let text = |error: ottla_client::consumer::ConsumerError| error.to_string();
         let end = self.offset(OffsetSpec::Latest).await?;
-        let midnight = Timestamp(midnight_before(now()));
+        let midnight = Timestamp(midnight_before(now_ms()));
         let start = match self.offset(OffsetSpec::AtTimestamp(midnight)).await? {
             // There is no record of today yet.
             -1 => end,

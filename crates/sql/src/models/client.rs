@@ -255,7 +255,7 @@ impl Models {
         if used < *tokens {
             return Ok(());
         }
-        let now = jiff::Timestamp::now().as_millisecond();
+        let now = ottla_io::now_ms();
         let why = format!(
             "it has used {used} tokens today, and TOKENS_PER_DAY is {tokens}; it goes on at midnight UTC"
         );

@@ -3,8 +3,10 @@
 
 use std::time::{Duration, Instant};
 
+use ottla_io::Backoff;
+
 /// The pause after the first busy response that does not say how long to wait. It doubles with each further one.
-const BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// A model keeps at least this part of its rate, however often its server asks for fewer requests.
 const SLOWEST: f64 = 1.0 / 64.0;
@@ -21,15 +23,14 @@ pub(crate) struct Pace {
     busy_until: Option<(Instant, String)>,
     /// The time of the last busy response that has changed the backoff; `None` after an answer.
     busy_since: Option<Instant>,
-    backoff: Duration,
+    failures: u32,
 }
 
 impl Pace {
     /// The pace of this many requests a second.
     pub(crate) fn new(rate: u32, now: Instant) -> Self {
         let rate = f64::from(rate.max(1));
-        let backoff = *BACKOFF.start();
-        Self { rate_max: rate, rate, next: now, busy_until: None, busy_since: None, backoff }
+        Self { rate_max: rate, rate, next: now, busy_until: None, busy_since: None, failures: 0 }
     }
 
     /// Takes a turn for a request, or returns the time at which to ask for one again.
@@ -47,7 +48,7 @@ impl Pace {
     /// The model has answered, if only to refuse a text.
     pub(crate) fn answered(&mut self) {
         self.rate = (self.rate + self.rate_max / 100.0).min(self.rate_max);
-        self.backoff = *BACKOFF.start();
+        self.failures = 0;
         self.busy_since = None;
     }
 
@@ -70,16 +71,11 @@ impl Pace {
 
     /// Requests that were under way together fail together, which counts as one failure.
     fn backoff(&mut self, now: Instant, started: Instant) -> Duration {
-        match self.busy_since {
-            Some(since) if started < since => {}
-            since => {
-                if since.is_some() {
-                    self.backoff = (self.backoff * 2).min(*BACKOFF.end());
-                }
-                self.busy_since = Some(now);
-            }
+        if self.busy_since.is_none_or(|since| started >= since) {
+            self.failures += 1;
+            self.busy_since = Some(now);
         }
-        self.backoff
+        BACKOFF.after(self.failures)
     }
 
     /// The server asks for fewer requests.

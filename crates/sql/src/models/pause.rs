@@ -3,23 +3,20 @@
 
 use std::time::{Duration, Instant};
 
+use ottla_io::Backoff;
+
 /// The length of the first pause. The model then gets one request, and the next pause is twice as long.
-const LENGTH: std::ops::RangeInclusive<Duration> = Duration::from_secs(60)..=Duration::from_secs(1800);
+const LENGTH: Backoff = Backoff::new(Duration::from_secs(60), Duration::from_secs(1800));
 
 /// How long all others wait for the response to the first request after a pause.
 const PROBE: Duration = Duration::from_secs(30);
 
 /// The pauses of a model.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Pauses {
     current: Option<(Instant, String)>,
-    length: Duration,
-}
-
-impl Default for Pauses {
-    fn default() -> Self {
-        Self { current: None, length: *LENGTH.start() }
-    }
+    /// The pauses in a row after the first one.
+    repeats: u32,
 }
 
 impl Pauses {
@@ -48,9 +45,9 @@ impl Pauses {
             if *until > now + PROBE {
                 return;
             }
-            self.length = (self.length * 2).min(*LENGTH.end());
+            self.repeats += 1;
         }
-        self.current = Some((now + self.length, why));
+        self.current = Some((now + LENGTH.after(self.repeats + 1), why));
     }
 
     /// Begins a pause whose end is known.

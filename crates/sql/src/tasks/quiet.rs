@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, ClientError, OffsetAndMetadata, TopicPartition};
+use ottla_io::Backoff;
 use tokio::task::JoinSet;
 
 use super::runner::Job;
@@ -21,8 +22,8 @@ use crate::topics::{list_offsets_with, partitions_of};
 /// How long a partition may be silent before it counts as quiet. Producers send each partition's batch at another moment.
 pub(super) const QUIET_AFTER: Duration = Duration::from_secs(1);
 
-/// The pause between two looks at the committed offsets. It doubles each time.
-const PAUSE: std::ops::RangeInclusive<Duration> = Duration::from_millis(50)..=Duration::from_secs(1);
+/// The pause between two looks at the committed offsets.
+const PAUSE: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// The highest time of a stage in each task, by partition.
 pub(super) type Times = Vec<(i32, i64)>;
@@ -125,7 +126,7 @@ async fn until_committed(
     mut is_met: impl FnMut(&TopicPartition, &OffsetAndMetadata) -> bool,
 ) -> Result<(), ClientError> {
     let group = job.group.as_str().into();
-    let mut pause = *PAUSE.start();
+    let mut looks = 0;
     loop {
         for (partition, committed) in admin.list_group_offsets(&group, Some(&partitions), false).await? {
             if committed?.is_some_and(|committed| is_met(&partition, &committed)) {
@@ -135,7 +136,7 @@ async fn until_committed(
         if partitions.is_empty() {
             return Ok(());
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(*PAUSE.end());
+        looks += 1;
+        tokio::time::sleep(PAUSE.after(looks)).await;
     }
 }

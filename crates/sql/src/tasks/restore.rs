@@ -1,10 +1,11 @@
 //! Restores stores from their changelog topics.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::{Admin, TopicPartition};
+use ottla_io::now_ms;
 use ottla_record::Offset;
 
 use super::runner::{Job, RunError};
@@ -27,12 +28,6 @@ struct Changelog {
     end: i64,
 }
 
-/// Milliseconds since 1970.
-pub(super) fn now() -> i64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-}
-
 /// Reads the changelogs of a task up to their end. If the local entries are valid, only the missing records are read.
 /// Waits for the end of open transactions of a dead process, since later records belong to the state, too.
 pub(super) async fn restore(
@@ -49,12 +44,12 @@ pub(super) async fn restore(
     let changelogs = look_up_changelogs(admin, &topics).await?;
     let committed = task.committed();
     let mut checkpoint = match committed.checkpoint()? {
-        Some(checkpoint) if can_continue(&checkpoint, &changelogs, now()) => checkpoint,
+        Some(checkpoint) if can_continue(&checkpoint, &changelogs, now_ms()) => checkpoint,
         _ => {
             committed.clear()?;
             let start =
                 |changelog: &Changelog| Position { topic_id: changelog.topic_id, offset: changelog.start };
-            Checkpoint { written_at: now(), positions: changelogs.iter().map(start).collect() }
+            Checkpoint { written_at: now_ms(), positions: changelogs.iter().map(start).collect() }
         }
     };
     let is_behind = |store: &usize| !is_complete(&checkpoint.positions[*store], &changelogs[*store]);
@@ -106,7 +101,7 @@ async fn read_changelog(
         }
         restored += changes.len();
         checkpoint.positions[store].offset = consumer.position(topic).await?.0;
-        checkpoint.written_at = now();
+        checkpoint.written_at = now_ms();
         task.state.restore(changes, checkpoint.clone())?;
         // If records are already buffered, poll returns at once. Without this yield, no heartbeats would be sent.
         tokio::task::yield_now().await;

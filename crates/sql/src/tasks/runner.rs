@@ -12,6 +12,7 @@ use ottla_client::consumer::{
 };
 use ottla_client::producer::{ProduceError, Producer, TransactionError};
 use ottla_client::{Admin, ClientConfig, ClientError, ConfigError, TopicPartition};
+use ottla_io::Backoff;
 use serde_json::json;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
@@ -53,8 +54,9 @@ const LINGER: Duration = Duration::from_millis(25);
 /// The maximum time between two polls, without the time for answers of models.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(300);
 
-/// The pause after a failure. It doubles with each failure.
-const BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(20);
+/// The pause after a failure. It is the shortest again after an attempt that has outlasted the longest.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), BACKOFF_MAX);
+const BACKOFF_MAX: Duration = Duration::from_secs(20);
 
 /// The timeout for closing a client.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -218,7 +220,7 @@ impl Drop for Runners {
 
 /// Runs one thread, and restarts it after errors until the query is stopped.
 async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) {
-    let mut backoff = *BACKOFF.start();
+    let mut failures = 0;
     let share = Arc::new(job.budget.add_runner());
     let mut transaction_timeout = TRANSACTION_TIMEOUT;
     // The other runners must wait until this one has its partitions.
@@ -236,13 +238,11 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
         };
         tracing::warn!(query = job.query_id, %error, "the query restarts after an error");
         job.status.set_error(number, error.to_string());
-        if started.elapsed() > *BACKOFF.end() {
-            backoff = *BACKOFF.start();
-        }
+        failures = if started.elapsed() > BACKOFF_MAX { 1 } else { failures + 1 };
         let pause = async {
             match &error {
                 RunError::Model(unanswered) => job.models.until_open(unanswered).await,
-                _ => tokio::time::sleep(backoff).await,
+                _ => tokio::time::sleep(BACKOFF.after(failures)).await,
             }
         };
         tokio::select! {
@@ -252,7 +252,6 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
                 return;
             }
         }
-        backoff = (backoff * 2).min(*BACKOFF.end());
     }
 }
 

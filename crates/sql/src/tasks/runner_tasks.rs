@@ -16,7 +16,7 @@ use super::budget::Share;
 use super::pace::schedule;
 use super::purge::Purge;
 use super::quiet::QuietChecks;
-use super::restore::{now, restore};
+use super::restore::restore;
 use super::runner::{Job, RunError};
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
 use crate::models::{Asker, rows_at_once};
@@ -587,7 +587,7 @@ impl RunnerTasks {
             .collect();
         self.producer.send_offsets_to_transaction(offsets, &group).await?;
         self.end_transaction().await?;
-        let now = now();
+        let now = ottla_io::now_ms();
         for ((number, store), delivery) in deliveries {
             let written = delivery.done().await?;
             if let Some(task) = self.tasks.get_mut(&number) {

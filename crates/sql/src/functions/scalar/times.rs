@@ -1,7 +1,7 @@
 //! Functions of dates and times.
 
 use super::super::{Call, Fault, Function};
-use super::volatile::{now, today};
+use super::volatile::today;
 use crate::types::Value;
 
 const DAY_MS: i64 = 86_400_000;
@@ -126,7 +126,7 @@ pub(super) const ALL: &[Function] = &[
         signatures: &["(TIMESTAMP) BIGINT", "() BIGINT"],
         examples: &[("UNIX_TIMESTAMP(FROM_UNIXTIME(1000))", "1000")],
         call: Call::Strict(|values| {
-            Ok(Value::Bigint(if let [Value::Timestamp(time)] = values { *time } else { now() }))
+            Ok(Value::Bigint(if let [Value::Timestamp(time)] = values { *time } else { ottla_io::now_ms() }))
         }),
     },
     Function {

@@ -1,17 +1,10 @@
 //! Functions that read the clock, the time zone or random numbers. No other functions do.
 
-use std::time::SystemTime;
-
 use jiff::tz::TimeZone;
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use super::super::{Call, Fault, Function};
 use crate::types::Value;
-
-/// Milliseconds since 1970.
-pub(super) fn now() -> i64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
-}
 
 /// The time zone of the system, or of `TZ`.
 pub(crate) fn system_zone() -> TimeZone {
@@ -20,7 +13,7 @@ pub(crate) fn system_zone() -> TimeZone {
 
 /// Days since 1970 of the current date in the system's time zone.
 pub(super) fn today() -> i32 {
-    let moment = jiff::Timestamp::from_millisecond(now()).unwrap_or_default();
+    let moment = jiff::Timestamp::from_millisecond(ottla_io::now_ms()).unwrap_or_default();
     let seconds = moment.as_second() + i64::from(system_zone().to_offset(moment).seconds());
     seconds.div_euclid(86_400) as i32
 }
