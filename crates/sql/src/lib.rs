@@ -5,6 +5,7 @@
 //! - `operators` process rows, and evaluate `expressions` with `functions`. None of them accesses disks or Kafka.
 //! - `tasks` runs a query partition by partition, exactly once: output, state and offsets are committed in one transaction.
 //! - `models` asks language models, for columns such as `AI_COMPLETE`.
+//! - `rights` decides what a caller may do.
 //! - [`server`] is the REST API. It stores all statements in Kafka.
 //! - [`shell`] is a client of it.
 
@@ -15,6 +16,7 @@ mod models;
 mod operators;
 mod parser;
 mod plan;
+mod rights;
 pub mod server;
 pub mod shell;
 mod state;

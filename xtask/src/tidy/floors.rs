@@ -128,6 +128,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sql",
         &[
+            "ottla-tls",
             "ottla-io",
             "ottla-link",
             "ottla-wire",

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_client::admin::{NewTopic, OffsetSpec};
-use ottla_client::consumer::{Consumer, ConsumerConfig};
+use ottla_client::consumer::Consumer;
 use ottla_client::producer::{ProduceError, Producer, ProducerRecord};
 use ottla_client::{Admin, TopicPartition};
 use ottla_io::now_ms;
 use ottla_record::{Offset, Timestamp};
+use ottla_service::KafkaLogin;
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use serde_json::Value as Json;
@@ -42,7 +43,7 @@ pub(crate) type Outcomes = BTreeMap<i32, BTreeMap<String, Outcome>>;
 /// The audit topic.
 #[derive(Debug)]
 pub(crate) struct AuditTopic {
-    bootstrap_servers: String,
+    login: KafkaLogin,
     service: String,
     replicas: Option<i16>,
     admin: Admin,
@@ -62,14 +63,9 @@ fn partition() -> TopicPartition {
 }
 
 impl AuditTopic {
-    pub(crate) fn new(
-        bootstrap_servers: String,
-        service: String,
-        replicas: Option<i16>,
-        admin: Admin,
-    ) -> Self {
+    pub(crate) fn new(login: KafkaLogin, service: String, replicas: Option<i16>, admin: Admin) -> Self {
         Self {
-            bootstrap_servers,
+            login,
             service,
             replicas,
             admin,
@@ -92,8 +88,7 @@ impl AuditTopic {
                 created.map_err(|error| format!("cannot create the topic {TOPIC}: {error}"))?;
             }
             self.end.fetch_max(self.offset(OffsetSpec::Latest).await?, Ordering::Relaxed);
-            let producer = Producer::from_properties([
-                ("bootstrap.servers", self.bootstrap_servers.as_str()),
+            let producer = self.login.producer(&[
                 ("client.id", "ottla-sql-models"),
                 ("compression.type", "lz4"),
                 ("max.request.size", "17000000"),
@@ -163,12 +158,9 @@ impl AuditTopic {
     }
 
     fn consumer(&self) -> Result<Consumer, String> {
-        let config = ConsumerConfig::new([
-            ("bootstrap.servers", self.bootstrap_servers.as_str()),
-            ("client.id", "ottla-sql-models"),
-            ("auto.offset.reset", "earliest"),
-        ]);
-        Ok(Consumer::new(config.map_err(|error| error.to_string())?))
+        let consumer =
+            self.login.consumer(&[("client.id", "ottla-sql-models"), ("auto.offset.reset", "earliest")]);
+        consumer.map_err(|error| error.to_string())
     }
 
     /// The outcomes that a query has written, for each partition from an offset on.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_service::Caller;
+
 use super::RowTime;
 use crate::formats::{Column, Columns, Layout};
 use crate::models::Definition;
@@ -56,6 +58,14 @@ impl Source {
     }
 }
 
+/// Who has created a stream, table or query, and from what. It stays the same when a statement replaces that.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Origin {
+    pub(crate) owner: Caller,
+    /// The topics that the query reads; none for a statement without a query.
+    pub(crate) inputs: Vec<String>,
+}
+
 /// A query that runs until it is terminated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PersistentQuery {
@@ -69,12 +79,15 @@ pub(crate) struct PersistentQuery {
     /// Whether the same statement created the sink.
     pub(crate) creates_sink: bool,
     pub(crate) is_paused: bool,
+    pub(crate) origin: Origin,
 }
 
 /// Everything that a statement can refer to by name.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Catalogue {
     pub(crate) sources: BTreeMap<String, Arc<Source>>,
+    /// The origin of each of `sources`.
+    pub(crate) origins: BTreeMap<String, Origin>,
     pub(crate) types: BTreeMap<String, SqlType>,
     pub(crate) models: BTreeMap<String, Arc<Definition>>,
     pub(crate) queries: BTreeMap<String, PersistentQuery>,
@@ -84,10 +97,21 @@ impl Catalogue {
     /// The stream or table of this name.
     pub(crate) fn source(&self, name: &Name) -> Result<&Arc<Source>> {
         self.sources.get(&name.text).ok_or_else(|| {
-            let folded = self.sources.keys().find(|other| other.eq_ignore_ascii_case(&name.text));
-            let hint = folded.map_or_else(String::new, |other| format!("; did you mean `{other}`?"));
+            let similar = self.similar_source(name);
+            let hint = similar.map_or_else(String::new, |other| format!("; did you mean `{}`?", other.name));
             StatementError::new(name.at, format!("{} does not exist{hint}", name.text))
         })
+    }
+
+    /// Adds a stream or table, or replaces the one with its name.
+    pub(crate) fn add_source(&mut self, source: Arc<Source>, origin: Origin) {
+        self.origins.entry(source.name.clone()).or_insert(origin);
+        self.sources.insert(source.name.clone(), source);
+    }
+
+    /// The first stream or table whose name differs at most by case.
+    pub(crate) fn similar_source(&self, name: &Name) -> Option<&Arc<Source>> {
+        self.sources.values().find(|other| other.name.eq_ignore_ascii_case(&name.text))
     }
 
     /// Replaces names from `CREATE TYPE` by their types.

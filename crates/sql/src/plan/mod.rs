@@ -19,7 +19,7 @@ mod with;
 
 use std::sync::Arc;
 
-pub(crate) use self::catalogue::{Catalogue, KeyWindow, PersistentQuery, Source};
+pub(crate) use self::catalogue::{Catalogue, KeyWindow, Origin, PersistentQuery, Source};
 pub(crate) use self::change::{alter, check_replacement, check_upgrade};
 pub(crate) use self::create::{Sink, create_source, plan_create_as, plan_insert};
 pub(crate) use self::insert::{Inserted, insert_object, insert_values};

@@ -16,9 +16,8 @@ impl QueryNames {
         &self.prefix
     }
 
-    /// The prefix of transactional ids. Each thread of the process appends its number.
-    pub(crate) fn transactional_id(&self, process: &str) -> String {
-        format!("{}-{process}", self.prefix)
+    pub(crate) fn transactional_id(&self, process: &str, runner: usize) -> String {
+        format!("{}-{process}-{runner}", self.prefix)
     }
 
     pub(crate) fn repartition(&self, name: &str) -> String {

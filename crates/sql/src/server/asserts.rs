@@ -2,46 +2,43 @@
 
 use std::time::Duration;
 
-use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
+use ottla_client::Admin;
+use ottla_client::schema_registry::RegistryError;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::engine::Engine;
-use super::error::ApiError;
+use super::error::{ApiError, FORBIDDEN, RequestError};
 use super::start::topic_size;
 use crate::parser::StatementError;
-use crate::parser::ast::{Assert, Asserted, CreateSource, Properties, PropertyValue};
+use crate::parser::ast::{Assert, Asserted, CreateSource, Properties, PropertyValue, Statement};
 use crate::plan::create_source;
+use crate::rights::Rights;
+use crate::tasks::{SchemaStore, is_denial};
 
 /// The time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Why an assertion failed.
-pub(super) enum AssertError {
-    Statement(StatementError),
-    Api(ApiError),
-}
-
-impl From<StatementError> for AssertError {
-    fn from(error: StatementError) -> Self {
-        Self::Statement(error)
-    }
-}
-
-impl From<ApiError> for AssertError {
-    fn from(error: ApiError) -> Self {
-        Self::Api(error)
-    }
-}
-
 /// Checks until the assertion holds or its timeout has passed.
-pub(super) async fn assert(engine: &Engine, assert: &Assert, text: &str) -> Result<Value, AssertError> {
+pub(super) async fn assert(
+    engine: &Engine,
+    rights: &Rights,
+    assert: &Assert,
+    text: &str,
+) -> Result<Value, RequestError> {
     let end = Instant::now() + assert.timeout;
+    let (caller, statement) = (rights.caller(), Statement::Assert(assert.clone()));
     loop {
+        // A stream that the caller may not see can appear while the assertion waits.
+        rights.check(&engine.catalogue.lock(), &statement).map_err(ApiError::from)?;
         // `None` if it exists and is as described.
         let difference = match &assert.what {
-            Asserted::Topic { name, properties } => topic(engine, name, properties).await?,
-            Asserted::Schema { subject, id } => schema(engine, subject.as_deref(), *id).await?,
+            Asserted::Topic { name, properties } => {
+                topic(&engine.clients.admin(caller)?, name, properties).await?
+            }
+            Asserted::Schema { subject, id } => {
+                schema(&engine.clients.schemas(caller)?, subject.as_deref(), *id).await?
+            }
             Asserted::Source(source) => self::source(engine, source, text)?,
         };
         let (what, mut fields) = description(&assert.what);
@@ -78,8 +75,8 @@ fn description(asserted: &Asserted) -> (String, Value) {
     }
 }
 
-async fn topic(engine: &Engine, name: &str, properties: &Properties) -> Result<Option<String>, AssertError> {
-    let (partitions, replicas) = match topic_size(engine.admin(), name).await {
+async fn topic(admin: &Admin, name: &str, properties: &Properties) -> Result<Option<String>, RequestError> {
+    let (partitions, replicas) = match topic_size(admin, name).await {
         Ok(size) => size,
         Err(error) if error.code == 40001 => return Ok(Some(format!("the topic {name} does not exist"))),
         Err(error) => return Err(error.into()),
@@ -106,15 +103,14 @@ async fn topic(engine: &Engine, name: &str, properties: &Properties) -> Result<O
 }
 
 async fn schema(
-    engine: &Engine,
+    schemas: &SchemaStore,
     subject: Option<&str>,
     id: Option<i32>,
-) -> Result<Option<String>, AssertError> {
-    let Some(urls) = &engine.config().schema_registry else {
+) -> Result<Option<String>, RequestError> {
+    let Some(registry) = schemas.registry() else {
         let message = "ASSERT SCHEMA needs a schema registry: ksql.schema.registry.url=http://HOST:PORT";
         return Err(ApiError::new(42801, message).into());
     };
-    let registry = SchemaRegistry::new(urls).map_err(|error| ApiError::failed(error.to_string()))?;
     let found = async {
         let latest = match subject {
             Some(subject) => Some(registry.version(subject, "latest").await?),
@@ -131,12 +127,13 @@ async fn schema(
         Err(RegistryError::Refused { code: 404 | 40400..40500, message }) => {
             Ok(Some(format!("the schema does not exist: {message}")))
         }
+        Err(error) if is_denial(&error) => Err(ApiError::new(FORBIDDEN, error.to_string()).into()),
         Err(error) => Err(ApiError::failed(error.to_string()).into()),
     }
 }
 
 /// Compares a stream or table with the one that `CREATE` with the same columns and properties would declare.
-fn source(engine: &Engine, expected: &CreateSource, text: &str) -> Result<Option<String>, AssertError> {
+fn source(engine: &Engine, expected: &CreateSource, text: &str) -> Result<Option<String>, RequestError> {
     let catalogue = engine.catalogue.lock();
     let (kind, name) = (expected.kind.name(), &expected.name.text);
     let Some(actual) = catalogue.sources.get(name).filter(|source| source.kind == expected.kind) else {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, NewTopic, OffsetSpec};
-use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::producer::{Producer, ProducerRecord};
 use ottla_client::{Admin, TopicPartition};
+use ottla_service::Caller;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -33,12 +33,20 @@ pub(super) struct Command {
     pub(super) properties: BTreeMap<String, String>,
     /// The columns that the statement omits, as SQL. They come from the schema registry.
     pub(super) columns: Option<String>,
+    /// The user who has sent it. Earlier releases store none, and ignore it.
+    pub(super) caller: Option<Caller>,
 }
 
 impl Command {
+    /// The owner of what the command creates.
+    pub(super) fn owner(&self) -> Caller {
+        self.caller.clone().unwrap_or_else(Caller::local_anonymous)
+    }
+
     fn to_bytes(&self) -> Vec<u8> {
-        let Self { statement, properties, columns } = self;
-        json!({ "version": VERSION, "statement": statement, "properties": properties, "columns": columns })
+        let Self { statement, properties, columns, caller } = self;
+        let owner = caller.as_ref().map(Caller::to_string);
+        json!({ "version": VERSION, "statement": statement, "properties": properties, "columns": columns, "owner": owner })
             .to_string()
             .into()
     }
@@ -51,7 +59,8 @@ impl Command {
         let text = |(name, value): (&String, &Value)| Some((name.clone(), value.as_str()?.to_owned()));
         let properties = value["properties"].as_object()?.iter().map(text).collect::<Option<_>>()?;
         let columns = value["columns"].as_str().map(str::to_owned);
-        Some(Self { statement: value["statement"].as_str()?.to_owned(), properties, columns })
+        let caller = value["owner"].as_str().map(str::parse).transpose().ok()?;
+        Some(Self { statement: value["statement"].as_str()?.to_owned(), properties, columns, caller })
     }
 }
 
@@ -69,15 +78,15 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) async fn open(config: &ServerConfig, admin: &Admin) -> Result<Self, ApiError> {
+    pub(super) async fn open(engine: &Engine) -> Result<Self, ApiError> {
+        let (config, admin) = (engine.config(), engine.admin());
         let failed = |error: String| ApiError::failed(format!("cannot write to the command topic: {error}"));
         let topic = config.command_topic();
         let mut new = NewTopic::new(topic.as_str(), Some(1), config.internal_replicas);
         new.configs =
             [("cleanup.policy", "delete"), ("retention.ms", "-1")].map(|(k, v)| (k.into(), v.into())).into();
         create_topic(admin, new).await?;
-        let producer = Producer::from_properties([
-            ("bootstrap.servers", config.bootstrap_servers.as_str()),
+        let producer = engine.cluster().own().producer(&[
             ("client.id", "ottla-sql-commands"),
             ("transactional.id", config.service_id.as_str()),
             ("transaction.timeout.ms", "10000"),
@@ -113,7 +122,7 @@ impl Writer {
 pub(super) async fn create_topic(admin: &Admin, topic: NewTopic) -> Result<(), ApiError> {
     let name = topic.name.clone();
     let created = topics::create_topic(admin, topic).await;
-    created.map_err(|error| ApiError::failed(format!("cannot create the topic {name}: {error}")))
+    created.map_err(|error| ApiError::of_kafka(&format!("create the topic {name}"), &error))
 }
 
 /// Runs the commands of all servers until this server stops.
@@ -145,13 +154,12 @@ async fn read(engine: &Engine) -> Result<(), String> {
             () = engine.command_written() => {}
         }
     }
-    let consumer = ConsumerConfig::new([
-        ("bootstrap.servers", config.bootstrap_servers.as_str()),
+    let consumer = engine.cluster().own().consumer(&[
         ("client.id", "ottla-sql-commands"),
         ("isolation.level", "read_committed"),
         ("auto.offset.reset", "earliest"),
     ]);
-    let mut consumer = Consumer::new(consumer.map_err(|error| error.to_string())?);
+    let mut consumer = consumer.map_err(|error| error.to_string())?;
     let text = |error: ottla_client::consumer::ConsumerError| error.to_string();
     consumer.assign([partition.clone()]).await.map_err(text)?;
     let applied = engine.applied();
@@ -188,8 +196,22 @@ mod tests {
     fn command_round_trip_and_ksqldb_command() {
         let properties = BTreeMap::from([("auto.offset.reset".to_owned(), "earliest".to_owned())]);
         let columns = Some("`A` INTEGER".to_owned());
-        let command = Command { statement: "DROP STREAM a;".to_owned(), properties, columns };
+        let caller = Some(ottla_service::testing::caller("ann"));
+        let command = Command { statement: "DROP STREAM a;".to_owned(), properties, columns, caller };
         assert_eq!(Command::from_bytes(&command.to_bytes()), Some(command));
         assert_eq!(Command::from_bytes(br#"{"statement":"DROP STREAM a;","plan":null}"#), None);
+    }
+
+    #[test]
+    fn owner_of_stored_command() {
+        let owner = |member: &str| {
+            let record = format!(
+                r#"{{"version":1,"statement":"DROP TYPE a;","properties":{{}},"columns":null{member}}}"#
+            );
+            Command::from_bytes(record.as_bytes()).map(|command| command.owner().to_string())
+        };
+        assert_eq!(owner("").as_deref(), Some("User:ANONYMOUS@127.0.0.1"));
+        assert_eq!(owner(r#","owner":"User:ann@::1""#).as_deref(), Some("User:ann@::1"));
+        assert_eq!(owner(r#","owner":"ann""#), None);
     }
 }

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ottla_client::schema_registry::SchemaRegistry;
-
 use crate::models::{Audit, ModelConfig};
 
 /// The configuration of a server.
@@ -13,16 +11,12 @@ use crate::models::{Audit, ModelConfig};
 pub struct ServerConfig {
     /// `HOST:PORT` to listen on: the first of `listeners`.
     pub listener: String,
-    /// `bootstrap.servers`, also as `ksql.streams.bootstrap.servers`
-    pub bootstrap_servers: String,
     /// `ksql.service.id`: servers with the same id share statements and queries.
     pub service_id: String,
     /// `ksql.internal.topic.replicas`; `None` for the cluster default.
     pub internal_replicas: Option<i16>,
     /// `ksql.output.topic.name.prefix`
     pub topic_prefix: String,
-    /// `ksql.schema.registry.url`, for the formats `AVRO`, `PROTOBUF` and `JSON_SR`.
-    pub schema_registry: Option<String>,
     /// `ksql.queries.file`: statements to run at the start.
     pub queries_file: Option<PathBuf>,
     /// `ksql.streams.state.dir`: the directory for the state of queries. Each process has its own subdirectory.
@@ -42,11 +36,18 @@ pub struct ServerConfig {
 
 /// A key has an invalid value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{key}: '{value}' is wrong; {expected}")]
-pub struct ServerConfigError {
-    key: String,
-    value: String,
-    expected: &'static str,
+#[error("{0}")]
+pub struct ServerConfigError(String);
+
+impl ServerConfigError {
+    pub(super) fn new(key: &str, value: &str, expected: &str) -> Self {
+        Self(format!("{key}: '{value}' is wrong; {expected}"))
+    }
+
+    /// For values that may be secret.
+    pub(super) fn of(what: &str, error: &dyn std::error::Error) -> Self {
+        Self(format!("{what}: {error}"))
+    }
 }
 
 /// The properties that a statement may have, without the prefix `ksql.streams.`.
@@ -72,8 +73,6 @@ const MODEL_TIMEOUTS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 /// The valid numbers of concurrent requests to models. Rows are committed in batches of 16, so more have no use.
 const MODEL_CONCURRENCY: std::ops::RangeInclusive<usize> = 1..=16;
 
-const HTTP_ONLY: &str = "use http://HOST:PORT; TLS is not supported yet";
-
 /// The default number of threads for each query, depending on the number of cores.
 const QUERY_THREADS: std::ops::RangeInclusive<usize> = 2..=4;
 const QUERY_THREADS_MAX: usize = 64;
@@ -83,14 +82,12 @@ const MEMORY_MIN: u64 = 16 << 20;
 
 impl ServerConfig {
     /// A server with ksqlDB's defaults.
-    pub fn new(listener: impl Into<String>, bootstrap_servers: impl Into<String>) -> Self {
+    pub fn new(listener: impl Into<String>) -> Self {
         Self {
             listener: listener.into(),
-            bootstrap_servers: bootstrap_servers.into(),
             service_id: "default_".to_owned(),
             internal_replicas: None,
             topic_prefix: String::new(),
-            schema_registry: None,
             queries_file: None,
             state_dir: std::env::temp_dir().join("ottla-sql"),
             query_threads: default_threads(),
@@ -101,17 +98,13 @@ impl ServerConfig {
         }
     }
 
-    /// Reads ksqlDB's keys. An unknown key only causes a warning.
-    ///
-    /// # Errors
-    ///
-    /// A value is invalid, or asks for a feature that is not supported.
-    pub fn from_properties<'a>(
-        entries: impl IntoIterator<Item = (&'a str, &'a str)>,
+    /// Reads the keys of ksqlDB that are not about connections. An unknown key only causes a warning.
+    pub(super) fn from_properties(
+        listener: String,
+        entries: Vec<(&str, &str)>,
     ) -> Result<Self, ServerConfigError> {
-        let mut config = Self::new("0.0.0.0:8088", "127.0.0.1:9092");
+        let mut config = Self::new(listener);
         for (key, value) in entries {
-            let value = value.trim();
             if key == "config.providers" || key.starts_with("config.providers.") {
                 config.config_providers.insert(key.to_owned(), value.to_owned());
                 continue;
@@ -121,9 +114,7 @@ impl ServerConfig {
             } else {
                 config.set(key, value)
             };
-            let invalid =
-                |expected| ServerConfigError { key: key.to_owned(), value: value.to_owned(), expected };
-            set.map_err(invalid)?;
+            set.map_err(|expected| ServerConfigError::new(key, value, expected))?;
         }
         Ok(config)
     }
@@ -131,25 +122,12 @@ impl ServerConfig {
     /// Sets one key. An error says which values are valid.
     fn set(&mut self, key: &str, value: &str) -> Result<(), &'static str> {
         match key.strip_prefix("ksql.streams.").unwrap_or(key) {
-            "listeners" => {
-                let first = value.split(',').next().unwrap_or_default().trim();
-                let address = first.strip_prefix("http://").ok_or(HTTP_ONLY)?;
-                self.listener = address.trim_end_matches('/').to_owned();
-            }
-            "bootstrap.servers" => {
-                let servers = value.split(',').map(|server| server.trim().trim_start_matches("PLAINTEXT://"));
-                self.bootstrap_servers = servers.collect::<Vec<_>>().join(",");
-            }
-            "security.protocol" if value.eq_ignore_ascii_case("PLAINTEXT") => {}
-            "security.protocol" => return Err("only PLAINTEXT is supported yet"),
             "ksql.service.id" => value.clone_into(&mut self.service_id),
             "ksql.output.topic.name.prefix" => value.clone_into(&mut self.topic_prefix),
             "ksql.internal.topic.replicas" => {
                 let replicas = value.parse().map_err(|_| "use a whole number")?;
                 self.internal_replicas = Some(replicas).filter(|replicas| *replicas > 0);
             }
-            "ksql.schema.registry.url" if SchemaRegistry::new(value).is_err() => return Err(HTTP_ONLY),
-            "ksql.schema.registry.url" => self.schema_registry = Some(value.to_owned()),
             "state.dir" => self.state_dir = value.into(),
             "num.stream.threads" => {
                 let threads = value.parse().ok().filter(|threads| (1..=QUERY_THREADS_MAX).contains(threads));
@@ -253,19 +231,8 @@ mod tests {
 
     #[test]
     fn ksqldb_properties() {
-        let config = ServerConfig::from_properties([
-            ("listeners", "http://0.0.0.0:8089"),
-            ("ksql.streams.bootstrap.servers", "PLAINTEXT://one:9092, two:9092"),
-            ("ksql.service.id", "shop_"),
-            ("ksql.streams.auto.offset.reset", "earliest"),
-            ("ksql.schema.registry.url", "http://one:8081,http://two:8081"),
-        ]);
-        let config = config.unwrap();
-        assert_eq!(
-            (config.listener.as_str(), config.bootstrap_servers.as_str()),
-            ("0.0.0.0:8089", "one:9092,two:9092")
-        );
-        assert_eq!(config.schema_registry.as_deref(), Some("http://one:8081,http://two:8081"));
+        let entries = vec![("ksql.service.id", "shop_"), ("ksql.streams.auto.offset.reset", "earliest")];
+        let config = ServerConfig::from_properties(String::new(), entries).unwrap();
         assert_eq!(config.command_topic(), "_confluent-ksql-shop__command_topic");
         assert!(!config.with_defaults(&BTreeMap::new()).from_latest);
         let own = BTreeMap::from([("auto.offset.reset".to_owned(), "latest".to_owned())]);
@@ -273,10 +240,9 @@ mod tests {
     }
 
     #[test]
-    fn invalid_value_error() {
-        let error = ServerConfig::from_properties([("listeners", "https://0.0.0.0:8088")]).unwrap_err();
-        let expected =
-            "listeners: 'https://0.0.0.0:8088' is wrong; use http://HOST:PORT; TLS is not supported yet";
-        assert_eq!(error.to_string(), expected);
+    fn properties_of_statements_never_reach_clients() {
+        let connects = |name: &&str| ottla_service::KafkaLogin::is_connection_key(name);
+        assert!(!STATEMENT_PROPERTIES.iter().any(connects));
+        assert!(!is_statement_property("ksql.streams.bootstrap.servers"));
     }
 }

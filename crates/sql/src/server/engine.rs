@@ -5,23 +5,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::TopicSelector;
-use ottla_client::producer::Producer;
-use ottla_client::{Admin, ClientConfig, ConfigError};
+use ottla_client::{Admin, ConfigError};
+use ottla_service::{Caller, Cluster, Principal};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 
+use super::clients::Clients;
 use super::commands::Command;
 use super::config::ServerConfig;
-use super::error::ApiError;
-use super::inserts::new_producer;
 use super::{inference, start};
 use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::parse;
-use crate::plan::{Catalogue, PersistentQuery, Plan, Source, alter, create_source};
+use crate::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, alter, create_source};
+use crate::rights::{Needs, Rights};
 use crate::state::StateDirectory;
-use crate::tasks::{Budget, Runners, SchemaStore, Status, Stores, member_name};
+use crate::tasks::{Budget, Runners, Status, Stores, member_name};
 
 /// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +43,8 @@ pub(super) struct Running {
     /// The topics to delete when the query ends.
     pub(super) internal_topics: Vec<String>,
     pub(super) group: String,
+    pub(super) owner: Rights,
+    pub(super) needs: Needs,
 }
 
 /// The maximum number of outcomes in memory.
@@ -54,8 +56,11 @@ pub(super) struct Engine {
     config: ServerConfig,
     /// The name of this process, which stays the same after a restart.
     process: String,
+    /// `HOST:PORT` at which other servers reach this one, if it knows its name.
+    pub(super) address: Option<String>,
+    /// Has the rights of the service itself.
     admin: Admin,
-    schemas: SchemaStore,
+    pub(super) clients: Clients,
     pub(super) catalogue: Mutex<Catalogue>,
     pub(super) running: Mutex<BTreeMap<String, Running>>,
     outcomes: Mutex<BTreeMap<i64, Outcome>>,
@@ -66,36 +71,26 @@ pub(super) struct Engine {
     written: Notify,
     /// Held while a request writes a command.
     pub(super) turn: tokio::sync::Mutex<()>,
-    /// The latest offset of each command key, for `/status`.
-    offsets: Mutex<BTreeMap<String, i64>>,
-    /// Writes inserted rows. Created for the first row.
-    producer: Mutex<Option<Producer>>,
+    /// The latest offset of each command key with the user who sent it, for `/status`.
+    offsets: Mutex<BTreeMap<String, (i64, Principal)>>,
     /// The state of queries on disk.
     pub(super) directory: Arc<StateDirectory>,
     pub(super) budget: Arc<Budget>,
     pub(super) models: Arc<Models>,
-    /// Push queries by their ids, with handles to stop them.
-    pub(super) pushes: Mutex<BTreeMap<String, AbortHandle>>,
+    /// Push queries by their ids, with their users and handles to stop them.
+    pub(super) pushes: Mutex<BTreeMap<String, (Principal, AbortHandle)>>,
 }
 
 impl Engine {
-    pub(super) fn new(
-        config: ServerConfig,
-        process: String,
-        schemas: SchemaStore,
-    ) -> Result<Self, ConfigError> {
-        let client = ClientConfig::admin([
-            ("bootstrap.servers", config.bootstrap_servers.as_str()),
-            ("client.id", "ottla-sql"),
-        ])?;
-        let admin = Admin::new(client);
+    /// For a server that listens on this port.
+    pub(super) fn new(config: ServerConfig, clients: Clients, port: u16) -> Result<Self, ConfigError> {
+        let process = format!("{}-{port}", rustix::system::uname().nodename().to_string_lossy());
+        let address = clients.context().advertised_host.as_ref().map(|host| format!("{host}:{port}"));
+        let own = clients.context().cluster.own();
+        let admin = own.admin(&[("client.id", "ottla-sql")])?;
         let budget = Budget::new(config.memory);
-        let audit = AuditTopic::new(
-            config.bootstrap_servers.clone(),
-            config.service_id.clone(),
-            config.internal_replicas,
-            admin.clone(),
-        );
+        let audit =
+            AuditTopic::new(own.clone(), config.service_id.clone(), config.internal_replicas, admin.clone());
         let keys = Keys::new(&config.config_providers, Callers::of(&config.listener))?;
         Ok(Self {
             admin,
@@ -105,7 +100,8 @@ impl Engine {
             pushes: Mutex::default(),
             config,
             process,
-            schemas,
+            address,
+            clients,
             catalogue: Mutex::default(),
             running: Mutex::default(),
             outcomes: Mutex::default(),
@@ -114,42 +110,36 @@ impl Engine {
             written: Notify::new(),
             turn: tokio::sync::Mutex::default(),
             offsets: Mutex::default(),
-            producer: Mutex::default(),
         })
     }
 
-    pub(super) fn producer(&self) -> Result<Producer, ApiError> {
-        let mut producer = self.producer.lock();
-        if producer.is_none() {
-            *producer = Some(new_producer(&self.config.bootstrap_servers)?);
-        }
-        producer.clone().ok_or_else(|| ApiError::failed("there is no producer"))
-    }
-
     /// Stores the offset of a command for `/status`.
-    pub(super) fn set_command_offset(&self, key: &str, offset: i64) {
-        self.offsets.lock().insert(key.to_owned(), offset);
+    pub(super) fn set_command_offset(&self, key: &str, offset: i64, user: Principal) {
+        self.offsets.lock().insert(key.to_owned(), (offset, user));
     }
 
-    pub(super) fn command_offset(&self, key: &str) -> Option<i64> {
-        self.offsets.lock().get(key).copied()
-    }
-
-    /// The keys of the commands whose offsets are stored.
-    pub(super) fn command_keys(&self) -> Vec<String> {
-        self.offsets.lock().keys().cloned().collect()
+    /// The stored offsets of the commands that a caller may see, by their keys.
+    pub(super) fn command_offsets(&self, rights: &Rights) -> BTreeMap<String, i64> {
+        let offsets = self.offsets.lock();
+        let seen = offsets.iter().filter(|(_, (_, user))| rights.manages(user));
+        seen.map(|(key, (offset, _))| (key.clone(), *offset)).collect()
     }
 
     pub(super) const fn config(&self) -> &ServerConfig {
         &self.config
     }
 
+    /// The client with the rights of the service itself, for its own topics and groups.
     pub(super) const fn admin(&self) -> &Admin {
         &self.admin
     }
 
-    pub(super) const fn schemas(&self) -> &SchemaStore {
-        &self.schemas
+    pub(super) const fn cluster(&self) -> &Cluster {
+        &self.clients.context().cluster
+    }
+
+    pub(super) fn rights(&self, caller: &Caller) -> Rights {
+        Rights::new(self.cluster(), caller)
     }
 
     pub(super) fn process(&self) -> &str {
@@ -232,7 +222,8 @@ impl Engine {
                 let create = inference::complete(create, command).map_err(located)?;
                 let (source, _) = create_source(&self.catalogue.lock(), &create, text).map_err(located)?;
                 let source = Arc::new(source);
-                self.catalogue.lock().sources.insert(source.name.clone(), Arc::clone(&source));
+                let origin = Origin { owner: command.owner(), inputs: Vec::new() };
+                self.catalogue.lock().add_source(Arc::clone(&source), origin);
                 if source.is_source && source.kind == SourceKind::Table {
                     start::start_source_table(self, offset, command, &source).await?;
                 }
@@ -298,6 +289,7 @@ impl Engine {
         let writers: Vec<String> = {
             let mut catalogue = self.catalogue.lock();
             catalogue.sources.remove(name);
+            catalogue.origins.remove(name);
             catalogue.users(name).1.iter().map(|query| query.id.clone()).collect()
         };
         for id in writers {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_service::Principal;
 use serde_json::{Value, json};
 
 use super::engine::{Engine, Outcome, Running};
@@ -15,6 +16,7 @@ use crate::parser::{StatementError, Variables};
 use crate::plan::{
     Catalogue, KeyWindow, PersistentQuery, Source, plan_create_as, plan_insert, plan_transient,
 };
+use crate::rights::Rights;
 use crate::tasks::Health;
 use crate::types::SqlType;
 
@@ -47,22 +49,24 @@ pub(super) fn nothing_to_do(text: &str) -> Value {
 
 pub(super) async fn listing(
     engine: &Engine,
+    rights: &Rights,
     listing: Listing,
     variables: &Variables,
     text: &str,
 ) -> Result<Value, ApiError> {
     let entity = |kind: &str, field: &str, items: Value| json!({ "@type": kind, "statementText": text, field: items, "warnings": [] });
     Ok(match listing {
-        Listing::Streams => entity("streams", "streams", sources(engine, SourceKind::Stream)),
-        Listing::Tables => entity("tables", "tables", sources(engine, SourceKind::Table)),
-        Listing::Queries => entity("queries", "queries", queries(engine)),
+        Listing::Streams => entity("streams", "streams", sources(engine, rights, SourceKind::Stream)),
+        Listing::Tables => entity("tables", "tables", sources(engine, rights, SourceKind::Table)),
+        Listing::Queries => entity("queries", "queries", queries(engine, rights)),
         Listing::Types => {
             let catalogue = engine.catalogue.lock();
             let types = catalogue.types.iter().map(|(name, sql_type)| (name.clone(), schema(sql_type)));
             entity("type_list", "types", Value::Object(types.collect()))
         }
         Listing::Models => {
-            let definitions: Vec<_> = engine.catalogue.lock().models.values().cloned().collect();
+            let mut definitions: Vec<_> = engine.catalogue.lock().models.values().cloned().collect();
+            definitions.retain(|model| rights.may_use_model(&model.name));
             let item = |model: Arc<Definition>| json!({ "name": model.name, "provider": model.provider.name(), "model": model.model, "url": model.url });
             entity("models", "models", definitions.into_iter().map(item).collect())
         }
@@ -81,7 +85,8 @@ pub(super) async fn listing(
             entity("variables", "variables", variables.iter().map(variable).collect())
         }
         Listing::Topics { all } => {
-            let topics = engine.admin().list_topics().await;
+            let admin = engine.clients.admin(rights.caller())?;
+            let topics = admin.list_topics().await;
             let topics =
                 topics.map_err(|error| ApiError::failed(format!("cannot list the topics: {error}")))?;
             let is_internal = |name: &str| name.starts_with("_confluent") || name.starts_with("__");
@@ -89,7 +94,7 @@ pub(super) async fn listing(
                 topics.into_iter().filter(|topic| all || !topic.is_internal && !is_internal(&topic.name));
             let mut items = Vec::new();
             for name in names.map(|topic| topic.name) {
-                let (partitions, replicas) = super::start::topic_size(engine.admin(), &name).await?;
+                let (partitions, replicas) = super::start::topic_size(&admin, &name).await?;
                 items.push(
                     json!({ "name": name.as_str(), "replicaInfo": vec![replicas; partitions as usize] }),
                 );
@@ -99,9 +104,9 @@ pub(super) async fn listing(
     })
 }
 
-fn sources(engine: &Engine, kind: SourceKind) -> Value {
+fn sources(engine: &Engine, rights: &Rights, kind: SourceKind) -> Value {
     let catalogue = engine.catalogue.lock();
-    let sources = catalogue.sources.values().filter(|source| source.kind == kind);
+    let sources = catalogue.sources.values().filter(|source| source.kind == kind && rights.sees(source));
     let item = |source: &Arc<Source>| {
         json!({
             "type": source.kind.name(), "name": source.name, "topic": source.topic,
@@ -121,17 +126,18 @@ fn properties(properties: &BTreeMap<String, String>, text: &str) -> Value {
     })
 }
 
-fn queries(engine: &Engine) -> Value {
+fn queries(engine: &Engine, rights: &Rights) -> Value {
     let running = engine.running.lock();
     let catalogue = engine.catalogue.lock();
-    catalogue.queries.values().map(|query| running_query(query, &health(&running, query))).collect()
+    let seen = catalogue.queries.values().filter(|query| rights.sees_query(query));
+    seen.map(|query| running_query(query, &health(&running, query), rights)).collect()
 }
 
 fn health(running: &BTreeMap<String, Running>, query: &PersistentQuery) -> Health {
     running.get(&query.id).map(|running| running.status.health()).unwrap_or_default()
 }
 
-fn state(query: &PersistentQuery, health: &Health) -> &'static str {
+pub(super) fn state(query: &PersistentQuery, health: &Health) -> &'static str {
     match health.error() {
         Some(_) => "ERROR",
         None if query.is_paused => "PAUSED",
@@ -139,14 +145,21 @@ fn state(query: &PersistentQuery, health: &Health) -> &'static str {
     }
 }
 
+/// Why a query does not run, as far as the caller may know.
+fn error<'a>(query: &PersistentQuery, health: &'a Health, rights: &Rights) -> Option<&'a str> {
+    const HIDDEN: &str = "only its owner, administrators and readers of its topics see the cause";
+    health.error().map(|error| if rights.sees_error(query) { error } else { HIDDEN })
+}
+
 /// A query with its state and errors.
-fn running_query(query: &PersistentQuery, health: &Health) -> Value {
+fn running_query(query: &PersistentQuery, health: &Health, rights: &Rights) -> Value {
     let state = state(query, health);
+    let last_problem = health.last_problem.as_ref().filter(|_| rights.sees_problems(query));
     json!({
         "queryString": query.statement, "sinks": [query.sink], "sinkKafkaTopics": [query.sink_topic],
         "id": query.id, "statusCount": { state: 1 }, "queryType": "PERSISTENT", "state": state,
-        "error": health.error(), "skippedRecords": health.problems, "lateRecords": health.late,
-        "lastProblem": health.last_problem,
+        "error": error(query, health, rights), "skippedRecords": health.problems, "lateRecords": health.late,
+        "lastProblem": last_problem, "owner": query.origin.owner.principal.as_str(),
     })
 }
 
@@ -199,44 +212,60 @@ const fn window_type(window: Option<KeyWindow>) -> Option<&'static str> {
     }
 }
 
-pub(super) async fn source(engine: &Engine, name: &Name, text: &str) -> Result<Value, StatementError> {
+pub(super) async fn source(
+    engine: &Engine,
+    rights: &Rights,
+    name: &Name,
+    text: &str,
+) -> Result<Value, StatementError> {
     let source = Arc::clone(engine.catalogue.lock().source(name)?);
-    let description = description(engine, &source).await;
+    let description = description(engine, rights, &source).await;
     Ok(json!({
         "@type": "sourceDescription", "statementText": text, "warnings": [], "sourceDescription": description,
     }))
 }
 
-pub(super) async fn all_sources(engine: &Engine, kind: SourceKind, text: &str) -> Value {
+pub(super) async fn all_sources(engine: &Engine, rights: &Rights, kind: SourceKind, text: &str) -> Value {
     let sources: Vec<Arc<Source>> = {
         let catalogue = engine.catalogue.lock();
-        catalogue.sources.values().filter(|source| source.kind == kind).cloned().collect()
+        catalogue
+            .sources
+            .values()
+            .filter(|source| source.kind == kind && rights.sees(source))
+            .cloned()
+            .collect()
     };
     let mut descriptions = Vec::new();
     for source in &sources {
-        descriptions.push(description(engine, source).await);
+        descriptions.push(description(engine, rights, source).await);
     }
     json!({
         "@type": "source_descriptions", "statementText": text, "warnings": [], "sourceDescriptions": descriptions,
     })
 }
 
-async fn description(engine: &Engine, source: &Source) -> Value {
+async fn description(engine: &Engine, rights: &Rights, source: &Source) -> Value {
     let size = super::start::topic_size(engine.admin(), &source.topic).await.unwrap_or((0, 0));
     let running = engine.running.lock();
     let catalogue = engine.catalogue.lock();
-    let entity = |query: &PersistentQuery| running_query(query, &health(&running, query));
-    source_description(source, &catalogue, size, &entity)
+    let entity = |query: &PersistentQuery| running_query(query, &health(&running, query), rights);
+    source_description(source, &catalogue, rights, size, &entity)
 }
 
 /// Has all fields that ksqlDB's client requires in a `SourceDescription`.
 fn source_description(
     source: &Source,
     catalogue: &Catalogue,
+    rights: &Rights,
     (partitions, replicas): (i32, i16),
     entity: &dyn Fn(&PersistentQuery) -> Value,
 ) -> Value {
-    let (readers, writers) = catalogue.users(&source.name);
+    let (mut readers, mut writers) = catalogue.users(&source.name);
+    readers.retain(|query| rights.sees_query(query));
+    writers.retain(|query| rights.sees_query(query));
+    let origin = catalogue.origins.get(&source.name);
+    let statement =
+        if origin.is_some_and(|origin| rights.sees_statement(origin)) { &source.statement } else { "" };
     // These must be dropped first.
     let dependents: Vec<&str> =
         readers.iter().filter(|query| query.creates_sink).map(|query| query.sink.as_str()).collect();
@@ -248,9 +277,10 @@ fn source_description(
         "timestamp": source.row_time.as_ref().map_or("", |row_time| row_time.column.as_str()),
         "statistics": "", "errorStats": "", "extended": false,
         "keyFormat": source.key.format.name(), "valueFormat": source.value.format.name(),
-        "topic": source.topic, "partitions": partitions, "replication": replicas, "statement": source.statement,
+        "topic": source.topic, "partitions": partitions, "replication": replicas, "statement": statement,
         "queryOffsetSummaries": [], "sourceConstraints": dependents,
         "clusterStatistics": [], "clusterErrorStats": [],
+        "owner": origin.map(|origin| origin.owner.principal.as_str()),
     })
 }
 
@@ -319,12 +349,18 @@ fn split_types(text: &str) -> Vec<&str> {
     text.split(is_separator).map(str::trim).filter(|text| !text.is_empty()).collect()
 }
 
-pub(super) fn explain(engine: &Engine, explained: &Explained, text: &str) -> Result<Value, StatementError> {
+pub(super) fn explain(
+    engine: &Engine,
+    rights: &Rights,
+    explained: &Explained,
+    text: &str,
+) -> Result<Value, StatementError> {
     let running = engine.running.lock();
     let catalogue = engine.catalogue.lock();
     let description = match explained {
         Explained::QueryId(id) => {
-            let (Some(known), Some(query)) = (running.get(id), catalogue.queries.get(id)) else {
+            let query = catalogue.queries.get(id).filter(|query| rights.sees_query(query));
+            let (Some(known), Some(query)) = (running.get(id), query) else {
                 return Err(StatementError::new(
                     0,
                     format!("there is no query {id}; SHOW QUERIES lists them"),
@@ -343,7 +379,8 @@ pub(super) fn explain(engine: &Engine, explained: &Explained, text: &str) -> Res
                 sink: Some(&query.sink),
                 plan: known.plan.describe(),
                 status: Some((host, state(query, &health))),
-                error: health.error().map(str::to_owned),
+                error: error(query, &health, rights).map(str::to_owned),
+                owner: Some(&query.origin.owner.principal),
                 group: &known.group,
             }
             .to_json()
@@ -383,6 +420,7 @@ fn explain_statement(
         plan: planned.plan.describe(),
         status: None,
         error: None,
+        owner: None,
         group: "",
     };
     Ok(description.to_json())
@@ -400,6 +438,7 @@ struct QueryDescription<'a> {
     /// The server and the state there; `None` for a query that does not run.
     status: Option<(String, &'static str)>,
     error: Option<String>,
+    owner: Option<&'a Principal>,
     group: &'a str,
 }
 
@@ -417,13 +456,19 @@ impl QueryDescription<'_> {
             "queryType": if self.sink.is_some() { "PERSISTENT" } else { "PUSH" },
             "queryErrors": self.error.iter().map(error).collect::<Value>(), "tasksMetadata": [],
             "consumerGroupId": self.group, "state": self.status.as_ref().map(|(_, state)| state),
+            "owner": self.owner.map(Principal::as_str),
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use ottla_service::testing::caller;
+
     use super::*;
+    use crate::plan::Origin;
+    use crate::rights::tests::{rights, shop};
+    use crate::tasks::Status;
 
     /// ksqlDB's client refuses a response if one of these fields is missing or null.
     #[track_caller]
@@ -448,6 +493,7 @@ mod tests {
             sink_topic: "T".to_owned(),
             creates_sink: true,
             is_paused: false,
+            origin: Origin { owner: caller("ann"), inputs: vec!["s".to_owned()] },
         };
         catalogue.queries.insert(query.id.clone(), query);
         catalogue
@@ -456,8 +502,9 @@ mod tests {
     #[test]
     fn source_description_fields() {
         let catalogue = catalogue();
-        let entity = |query: &PersistentQuery| running_query(query, &Health::default());
-        let description = source_description(&catalogue.sources["S"], &catalogue, (1, 1), &entity);
+        let rights = rights("admin", &[]);
+        let entity = |query: &PersistentQuery| running_query(query, &Health::default(), &rights);
+        let description = source_description(&catalogue.sources["S"], &catalogue, &rights, (1, 1), &entity);
         check_fields(
             &description,
             "name readQueries writeQueries fields type timestamp statistics errorStats extended keyFormat valueFormat topic \
@@ -471,6 +518,38 @@ mod tests {
             &properties(&BTreeMap::new(), "SHOW PROPERTIES;"),
             "properties overwrittenProperties defaultProperties",
         );
+    }
+
+    #[test]
+    fn description_leaves_out_hidden_queries() {
+        let catalogue = shop();
+        for (name, acl) in [("ORDERS", "bob READ TOPIC t-orders"), ("SUMS", "bob READ TOPIC t-sums")] {
+            let rights = rights("bob", &[acl]);
+            let entity = |query: &PersistentQuery| running_query(query, &Health::default(), &rights);
+            let description =
+                source_description(&catalogue.sources[name], &catalogue, &rights, (1, 1), &entity);
+            let text = description.to_string().to_uppercase();
+            assert_eq!(
+                [text.contains("ORDERS"), text.contains("SUMS")],
+                [name == "ORDERS", name == "SUMS"],
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn values_of_rows_are_only_for_readers() {
+        let status = Status::default();
+        status.add_problem(&crate::operators::Problem { message: "value".to_owned(), is_late: false });
+        status.set_error(0, "value".to_owned());
+        let query = &shop().queries["CTAS_SUMS_3"];
+        let values = |acl| {
+            running_query(query, &status.health(), &rights("bob", &[acl]))
+                .to_string()
+                .matches("value")
+                .count()
+        };
+        assert_eq!(["bob DESCRIBE TOPIC *", "bob READ TOPIC *"].map(values), [0, 2]);
     }
 
     #[test]

@@ -1,9 +1,15 @@
 //! Errors of the REST API, in ksqlDB's format.
 
+use ottla_client::{ClientError, ConfigError};
+use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::parser::StatementError;
+use crate::rights::Forbidden;
 use crate::tasks::SchemaError;
+
+/// ksqlDB's code for a caller that lacks a right.
+pub(super) const FORBIDDEN: u32 = 40300;
 
 /// Why a request failed. The first three digits of ksqlDB's code are the HTTP status.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -18,7 +24,52 @@ pub(crate) struct ApiError {
 /// A wrong schema is an error in the statement, but an unreachable registry is not.
 impl From<SchemaError> for ApiError {
     fn from(error: SchemaError) -> Self {
-        Self::new(if error.is_temporary() { 50000 } else { 40001 }, error.to_string())
+        let code = match () {
+            () if error.is_denial() => FORBIDDEN,
+            () if error.is_temporary() => 50000,
+            () => 40001,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<Forbidden> for ApiError {
+    fn from(error: Forbidden) -> Self {
+        Self::new(FORBIDDEN, error.to_string())
+    }
+}
+
+impl From<ConfigError> for ApiError {
+    fn from(error: ConfigError) -> Self {
+        Self::failed(error.to_string())
+    }
+}
+
+/// An error that may have a position in the text of the request.
+pub(super) enum RequestError {
+    Statement(StatementError),
+    Api(ApiError),
+}
+
+impl From<StatementError> for RequestError {
+    fn from(error: StatementError) -> Self {
+        Self::Statement(error)
+    }
+}
+
+impl From<ApiError> for RequestError {
+    fn from(error: ApiError) -> Self {
+        Self::Api(error)
+    }
+}
+
+impl RequestError {
+    /// `text` has the statements of the request.
+    pub(super) fn in_text(self, text: &str) -> ApiError {
+        match self {
+            Self::Statement(error) => ApiError::statement(&error, text),
+            Self::Api(error) => error,
+        }
     }
 }
 
@@ -34,6 +85,18 @@ impl ApiError {
     /// An error outside the statement, for example in Kafka.
     pub(crate) fn failed(message: impl Into<String>) -> Self {
         Self::new(50000, message)
+    }
+
+    /// An error of Kafka, after the action that has failed.
+    pub(crate) fn of_kafka(action: &str, error: &ClientError) -> Self {
+        Self::of_code(error.code(), format!("cannot {action}: {error}"))
+    }
+
+    /// A broker may know of a lost right a moment before this node does.
+    pub(crate) fn of_code(code: ErrorCode, message: String) -> Self {
+        let is_denial =
+            [ErrorCode::TopicAuthorizationFailed, ErrorCode::ClusterAuthorizationFailed].contains(&code);
+        Self::new(if is_denial { FORBIDDEN } else { 50000 }, message)
     }
 
     /// An error in a statement. The position of the error refers to `text`.

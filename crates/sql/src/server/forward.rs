@@ -1,15 +1,16 @@
 //! Pull queries on partitions of other servers of the service.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_client::schema_registry::HttpRequest;
+use ottla_service::{Caller, ServiceContext};
 use serde_json::{Value, json};
 
 use super::engine::Engine;
 use super::error::ApiError;
-use crate::tasks::process_of;
+use crate::tasks::{address_of, process_of};
 
 /// ksqlDB's property for a request that the server must not forward again.
 pub(super) const SKIP_FORWARDING: &str = "request.ksql.query.pull.skip.forwarding";
@@ -27,6 +28,7 @@ pub(super) const PARTITIONS: &str = "partitions";
 /// JSON array.
 pub(super) async fn request_rows(
     engine: &Engine,
+    caller: &Caller,
     group: &str,
     statement: &str,
     mut missing: BTreeSet<i32>,
@@ -40,11 +42,17 @@ pub(super) async fn request_rows(
     let others = members.iter().filter_map(|member| {
         let process = process_of(member.instance_id.as_deref()?);
         let port = process.rsplit('-').next().filter(|_| process != engine.process())?;
-        Some(format!("{}:{port}", member.host.trim_start_matches('/')))
+        Some(match address_of(&member.client_id) {
+            Some(address) => (address.to_owned(), Some(caller)),
+            // A standalone server, or one of an earlier release. Neither has logins.
+            None => (format!("{}:{port}", member.host.trim_start_matches('/')), None),
+        })
     });
-    // A set, since each thread of a process is a member of the group.
-    let others: BTreeSet<String> = others.collect();
-    let answers = join_all(others.iter().map(|host| request_from(host, statement))).await;
+    // A map, since each thread of a process is a member of the group.
+    let others: BTreeMap<String, Option<&Caller>> = others.collect();
+    let context = engine.clients.context();
+    let answers =
+        join_all(others.iter().map(|(host, caller)| request_from(context, host, *caller, statement))).await;
     let mut rows = Vec::new();
     let mut failure = "a partition is being moved".to_owned();
     for answer in answers {
@@ -61,10 +69,17 @@ pub(super) async fn request_rows(
     if missing.is_empty() { Ok(rows) } else { Err(misdirected(failure)) }
 }
 
-/// Requests the rows of one server. Returns their partitions, too.
-async fn request_from(host: &str, statement: &str) -> Result<(BTreeSet<i32>, Vec<String>), String> {
+/// Requests the rows of one server. Returns their partitions, too. That server checks the rights of the caller again.
+async fn request_from(
+    context: &ServiceContext,
+    host: &str,
+    caller: Option<&Caller>,
+    statement: &str,
+) -> Result<(BTreeSet<i32>, Vec<String>), String> {
     let body = json!({ "sql": statement, "properties": { SKIP_FORWARDING: "true" } }).to_string();
-    let headers = [("Content-Type", "application/json")];
+    let ticket = caller.and_then(|caller| context.forwarding_authorization(caller));
+    let mut headers = vec![("Content-Type", "application/json")];
+    headers.extend(ticket.as_deref().map(|ticket| ("Authorization", ticket)));
     let request = HttpRequest {
         method: "POST",
         host,
@@ -72,7 +87,8 @@ async fn request_from(host: &str, statement: &str) -> Result<(BTreeSet<i32>, Vec
         headers: &headers,
         body: body.as_bytes(),
     };
-    let response = request.send(TIMEOUT).await.map_err(|error| format!("{host}: {error}"))?;
+    let response = request.send_protected(&context.peer_tls, TIMEOUT).await;
+    let response = response.map_err(|error| format!("{host}: {error}"))?;
     let text = String::from_utf8_lossy(&response.body);
     if response.status != 200 {
         let error: Value = serde_json::from_str(&text).unwrap_or_default();

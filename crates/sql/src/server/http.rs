@@ -10,6 +10,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_http::server::{BodyError, BodyLimits, read_body};
+use ottla_service::Caller;
 use serde_json::{Value, json};
 
 use super::accept::negotiate;
@@ -37,6 +38,7 @@ const MEDIA_TYPE: &str = "application/vnd.ksql.v1+json";
 pub(super) const LINES: &str = "application/vnd.ksqlapi.delimited.v1";
 pub(super) const JSON: &str = "application/json";
 
+/// Each request must have a [`Caller`] among its extensions.
 pub(super) fn routes(engine: Arc<Engine>) -> Router {
     Router::new().fallback(handle).with_state(engine)
 }
@@ -54,6 +56,9 @@ fn reply(value: &Value) -> Response {
 
 async fn respond(engine: &Arc<Engine>, request: axum::extract::Request) -> Result<Response, ApiError> {
     let (head, body) = request.into_parts();
+    let caller =
+        head.extensions.get::<Caller>().ok_or_else(|| ApiError::new(40100, "the request has no caller"))?;
+    let rights = &engine.rights(caller);
     let path = super::percent::decode(head.uri.path().trim_end_matches('/'));
     match (head.method.as_str(), path.as_str()) {
         ("GET", "") => Ok((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, "/info")]).into_response()),
@@ -68,40 +73,46 @@ async fn respond(engine: &Arc<Engine>, request: axum::extract::Request) -> Resul
         ("GET", "/chc/live") => Ok(reply(&json!({}))),
         ("GET", "/chc/ready") if engine.until_ready(HEALTH_TIMEOUT).await => Ok(reply(&json!({}))),
         ("GET", "/chc/ready") => Err(not_ready()),
-        ("GET", "/status") => Ok(reply(&statements::statuses(engine))),
-        ("GET", "/clusterStatus") => Ok(reply(&service::cluster_status(engine).await)),
+        ("GET", "/status") => Ok(reply(&statements::statuses(engine, rights))),
+        ("GET", "/clusterStatus") => Ok(reply(&service::cluster_status(engine, rights).await)),
         ("GET", "/v1/metadata") => Ok(reply(&service::metadata(engine).await)),
         ("GET", "/v1/metadata/id") => Ok(reply(&json!({ "id": "" }))),
         ("GET", path) if path.starts_with("/status/") => {
-            statements::status(engine, &path["/status/".len()..]).map(|status| reply(&status))
+            statements::status(engine, rights, &path["/status/".len()..]).map(|status| reply(&status))
         }
         ("GET", path) if path.starts_with("/is_valid_property/") => {
             service::is_valid_property(&path["/is_valid_property/".len()..]).map(|is_valid| reply(&is_valid))
         }
         ("POST", "/inserts-stream") => {
             wait_until_ready(engine).await?;
-            inserts::insert(Arc::clone(engine), body, negotiate(&head.headers, &[LINES, JSON])).await
+            inserts::insert(
+                Arc::clone(engine),
+                rights.clone(),
+                body,
+                negotiate(&head.headers, &[LINES, JSON]),
+            )
+            .await
         }
         ("POST", "/close-query") => {
-            service::close_query(engine, &read_json(body).await?).map(|()| reply(&json!({})))
+            service::close_query(engine, rights, &read_json(body).await?).map(|()| reply(&json!({})))
         }
         ("POST", "/ksql/terminate") => {
             let body = read_json(body).await?;
             wait_until_ready(engine).await?;
-            service::terminate(engine, &body).await.map(|answers| reply(&answers))
+            service::terminate(engine, rights, &body).await.map(|answers| reply(&answers))
         }
         ("POST", "/ksql" | "/query" | "/query-stream") => {
             let request = read_request(body).await?;
             wait_until_ready(engine).await?;
             match (path.as_str(), negotiate(&head.headers, &[LINES, MEDIA_TYPE, JSON])) {
-                ("/ksql", _) => {
-                    statements::run(engine, request).await.map(|answers| reply(&Value::Array(answers)))
-                }
+                ("/ksql", _) => statements::run(engine, rights, request)
+                    .await
+                    .map(|answers| reply(&Value::Array(answers))),
                 ("/query", _) | (_, MEDIA_TYPE) => {
-                    queries::run(engine, &request, ResponseFormat::Array).await
+                    queries::run(engine, rights, &request, ResponseFormat::Array).await
                 }
-                (_, JSON) => queries::run(engine, &request, ResponseFormat::List).await,
-                _ => queries::run(engine, &request, ResponseFormat::Lines).await,
+                (_, JSON) => queries::run(engine, rights, &request, ResponseFormat::List).await,
+                _ => queries::run(engine, rights, &request, ResponseFormat::Lines).await,
             }
         }
         (method, path) => Err(ApiError::new(40400, format!("there is no {method} {path}"))),

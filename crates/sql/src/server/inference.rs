@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use ottla_client::schema_registry::Part;
 
 use super::commands::Command;
-use super::engine::Engine;
+use super::error::RequestError;
 use crate::formats::{Format, FormatError, Layout};
 use crate::parser::ast::{ColumnRole, CreateSource, Name, PropertyValue, SourceKind};
 use crate::parser::{Result, StatementError, parse_columns};
 use crate::plan::With;
-use crate::tasks::SchemaError;
+use crate::tasks::{SchemaError, SchemaStore};
 use crate::types::SqlType;
 
 /// The column names of a key and a value that are not records.
@@ -19,10 +19,10 @@ const VALUE: &str = "ROWVAL";
 
 /// The columns that the statement omits, as SQL. Returns `None` if no columns are missing.
 pub(super) async fn columns(
-    engine: &Engine,
+    schemas: &SchemaStore,
     create: &CreateSource,
     properties: &BTreeMap<String, String>,
-) -> Result<Option<String>> {
+) -> std::result::Result<Option<String>, RequestError> {
     let with = With::new(&with_default_formats(create, properties).properties)?;
     let has =
         |is_wanted: fn(&ColumnRole) -> bool| create.columns.iter().any(|column| is_wanted(&column.role));
@@ -33,19 +33,22 @@ pub(super) async fn columns(
     let (key, value) =
         (missing_format(with.key_format, has_key), missing_format(with.value_format, has_value));
     let Some(topic) = with.topic.as_deref().filter(|_| key.or(value).is_some()) else { return Ok(None) };
-    let failed = |error: SchemaError| StatementError::new(create.name.at, error.to_string());
+    let failed = |error: SchemaError| match error.is_denial() {
+        true => RequestError::Api(error.into()),
+        false => StatementError::new(create.name.at, error.to_string()).into(),
+    };
     let mut columns = Vec::new();
     if let Some(format) = key {
         let layout = Layout { options: with.key_schema.clone(), ..Layout::key(format, Vec::new()) };
         let role = if create.kind == SourceKind::Table { " PRIMARY KEY" } else { " KEY" };
         let is_single = format.can_unwrap();
-        let found = registered_columns(engine, topic, Part::Key, &layout, is_single, role).await;
+        let found = registered_columns(schemas, topic, Part::Key, &layout, is_single, role).await;
         columns.extend(found.map_err(failed)?);
     }
     if let Some(format) = value {
         let layout = Layout { options: with.value_schema.clone(), ..Layout::key(format, Vec::new()) };
         let is_single = with.wrap_single_value == Some(false);
-        let found = registered_columns(engine, topic, Part::Value, &layout, is_single, "").await;
+        let found = registered_columns(schemas, topic, Part::Value, &layout, is_single, "").await;
         columns.extend(found.map_err(failed)?);
     }
     Ok(Some(columns.join(", ")))
@@ -53,14 +56,14 @@ pub(super) async fn columns(
 
 /// The columns of the schema of a topic's keys or values, as SQL.
 async fn registered_columns(
-    engine: &Engine,
+    schemas: &SchemaStore,
     topic: &str,
     part: Part,
     layout: &Layout,
     is_single: bool,
     role: &str,
 ) -> std::result::Result<Vec<String>, SchemaError> {
-    let data_type = engine.schemas().data_type(topic, part, layout).await?;
+    let data_type = schemas.data_type(topic, part, layout).await?;
     // If the statement names a schema by its id, the columns have exactly the names of its fields.
     let keeps_names = layout.options.id.is_some();
     let sql_type = renamed(SqlType::from(&data_type), keeps_names);

@@ -10,8 +10,9 @@ use axum::body::{Body, BodyDataStream, Bytes};
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{Stream, StreamExt as _, stream};
-use ottla_client::producer::{Producer, ProducerRecord};
+use ottla_client::producer::{ProduceError, ProducerRecord};
 use ottla_record::Timestamp;
+use ottla_service::AclOperation;
 use serde_json::{Value, json};
 
 use super::engine::Engine;
@@ -19,6 +20,7 @@ use super::error::ApiError;
 use super::http::JSON;
 use crate::parser::ast::Name;
 use crate::plan::{Inserted, Source, encode_key, insert_object};
+use crate::rights::{Needs, Rights};
 
 /// The maximum length of a line.
 const LINE_BYTES_MAX: usize = 16 << 20;
@@ -70,6 +72,7 @@ fn text(line: &[u8]) -> Result<Option<String>, ApiError> {
 /// Responds as soon as the first line has arrived.
 pub(super) async fn insert(
     engine: Arc<Engine>,
+    rights: Rights,
     body: Body,
     media_type: &'static str,
 ) -> Result<Response, ApiError> {
@@ -83,18 +86,23 @@ pub(super) async fn insert(
         Some(quoted) => quoted.to_owned(),
         None => target.to_uppercase(),
     };
-    let source = engine.catalogue.lock().source(&Name { text, at: 0 }).cloned();
-    let source = source.map_err(|error| ApiError::new(40001, error.message))?;
-    let rows = Some((engine, source, lines, 0_u64));
+    let source = {
+        let (catalogue, name) = (engine.catalogue.lock(), Name { text, at: 0 });
+        rights.require_source(&catalogue, &name, AclOperation::Write)?;
+        Arc::clone(catalogue.source(&name).map_err(|error| ApiError::new(40001, error.message))?)
+    };
+    let rows = Some((engine, rights, source, lines, 0_u64));
     let answers = stream::unfold(rows, |rows| async move {
-        let (engine, source, mut lines, number) = rows?;
+        let (engine, rights, source, mut lines, number) = rows?;
         let result = match lines.next().await {
-            Ok(Some(line)) => write(&engine, &source, &line).await,
+            Ok(Some(line)) => write(&engine, &rights, &source, &line).await,
             Ok(None) => return None,
             Err(error) => Err(error),
         };
         let (answer, next) = match result {
-            Ok(()) => (json!({ "status": "ok", "seq": number }), Some((engine, source, lines, number + 1))),
+            Ok(()) => {
+                (json!({ "status": "ok", "seq": number }), Some((engine, rights, source, lines, number + 1)))
+            }
             Err(error) => {
                 let mut answer = error.to_json();
                 answer["status"] = "error".into();
@@ -122,19 +130,27 @@ fn response_body(answers: impl Stream<Item = Value> + Send + 'static, media_type
     Body::from_stream(edge("[").chain(items).chain(edge("]")).map(chunk))
 }
 
-async fn write(engine: &Engine, source: &Source, line: &str) -> Result<(), ApiError> {
+async fn write(engine: &Engine, rights: &Rights, source: &Source, line: &str) -> Result<(), ApiError> {
+    // The request may outlast the right.
+    rights.require_needs(&Needs { writes: vec![source.topic.clone()], ..Needs::default() })?;
     let row = insert_object(source, line).map_err(|message| ApiError::new(40001, message))?;
-    write_row(engine, source, &row).await
+    write_row(engine, rights, source, &row).await
 }
 
 /// Writes a row, and waits until Kafka has stored it.
-pub(super) async fn write_row(engine: &Engine, source: &Source, row: &Inserted) -> Result<(), ApiError> {
+pub(super) async fn write_row(
+    engine: &Engine,
+    rights: &Rights,
+    source: &Source,
+    row: &Inserted,
+) -> Result<(), ApiError> {
     let wrong = |error: crate::formats::FormatError| ApiError::new(40001, error.to_string());
-    let source = engine.schemas().with_registered_schemas(source).await?;
+    let (clients, caller) = (&engine.clients, rights.caller());
+    let source = clients.schemas(caller)?.with_registered_schemas(source).await?;
     let (key, _) = encode_key(&source, &row.key).map_err(wrong)?;
     let value =
         row.value.as_ref().map(|values| source.value.encode(values)).transpose().map_err(wrong)?.flatten();
-    let producer = engine.producer()?;
+    let producer = clients.producer(caller)?;
     let record = ProducerRecord {
         topic: &source.topic,
         key: key.as_deref(),
@@ -142,20 +158,12 @@ pub(super) async fn write_row(engine: &Engine, source: &Source, row: &Inserted) 
         timestamp: row.time.map(Timestamp),
         ..ProducerRecord::default()
     };
-    let failed =
-        |error: String| ApiError::failed(format!("cannot write the row to {}: {error}", source.topic));
-    let delivery = producer.send(&record).await.map_err(|error| failed(error.to_string()))?;
-    delivery.done().await.map_err(|error| failed(error.to_string()))?;
+    let failed = |error: ProduceError| {
+        clients.forget_producer(caller);
+        ApiError::of_code(error.code(), format!("cannot write the row to {}: {error}", source.topic))
+    };
+    producer.send(&record).await.map_err(failed)?.done().await.map_err(failed)?;
     Ok(())
-}
-
-/// The producer for inserted rows.
-pub(super) fn new_producer(bootstrap_servers: &str) -> Result<Producer, ApiError> {
-    let producer = Producer::from_properties([
-        ("bootstrap.servers", bootstrap_servers),
-        ("client.id", "ottla-sql-inserts"),
-    ]);
-    producer.map_err(|error| ApiError::failed(error.to_string()))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod accept;
 mod asserts;
+mod clients;
 mod commands;
 mod config;
 mod engine;
@@ -11,38 +12,68 @@ mod forward;
 mod http;
 mod inference;
 mod inserts;
+mod metrics;
 mod percent;
 mod print;
 mod queries;
 mod queries_file;
 mod service;
+mod standalone;
 mod start;
 mod statements;
 mod validation;
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ottla_http::server::{Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
+use ottla_service::ServiceContext;
 use tokio::sync::watch;
 
+use self::clients::Clients;
 use self::engine::Engine;
+use self::standalone::RegistrySettings;
 pub use config::{ServerConfig, ServerConfigError};
 pub use ottla_http::server::{Listener, Server, Standby};
 
 pub use crate::models::ModelConfig;
 
-use crate::tasks::SchemaStore;
-
 /// How often the server removes state that it no longer needs.
 const SWEEP: Duration = Duration::from_secs(60);
 
-/// The server starts before Kafka is reachable: requests wait until it has read the command topic. After a restart, its
-/// queries continue where they stopped.
-impl Service for ServerConfig {
+/// A server that does not run yet.
+///
+/// It starts before Kafka is reachable: requests wait until it has read the command topic. After a restart, its queries continue
+/// where they stopped.
+pub struct SqlServer {
+    config: ServerConfig,
+    context: ServiceContext,
+    registry: Option<RegistrySettings>,
+}
+
+impl SqlServer {
+    /// The server of a node.
+    pub const fn new(config: ServerConfig, context: ServiceContext) -> Self {
+        Self { config, context, registry: None }
+    }
+
+    /// Its configuration.
+    pub const fn config(&self) -> &ServerConfig {
+        &self.config
+    }
+}
+
+impl Service for SqlServer {
     const THREADS: Threads = Threads { name: "sql", workers: 0, stack_bytes: crate::tasks::STACK_BYTES };
+
+    fn connections(&self) -> ConnectionOptions {
+        ConnectionOptions { tls: self.context.tls.clone(), ..ConnectionOptions::default() }
+    }
+
+    fn guard(&self) -> Option<Guard> {
+        Some(self.context.guard())
+    }
 
     async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
         if let Err(error) = run(self, listener, stopped).await {
@@ -51,10 +82,14 @@ impl Service for ServerConfig {
     }
 }
 
-async fn run(config: ServerConfig, listener: Listener, stopped: watch::Receiver<bool>) -> io::Result<()> {
-    let process = process_name(listener.address());
-    let schemas = SchemaStore::new(config.schema_registry.as_deref()).map_err(io::Error::other)?;
-    let engine = Arc::new(Engine::new(config, process, schemas).map_err(io::Error::other)?);
+async fn run(server: SqlServer, listener: Listener, stopped: watch::Receiver<bool>) -> io::Result<()> {
+    let SqlServer { config, context, registry } = server;
+    let clients = Clients::new(context.clone(), registry);
+    let engine = Arc::new(Engine::new(config, clients, listener.address().port()).map_err(io::Error::other)?);
+    let measured = Arc::downgrade(&engine);
+    context
+        .metrics
+        .add(move || measured.upgrade().map(|engine| metrics::samples(&engine)).unwrap_or_default());
     let directory = Arc::clone(&engine.directory);
     // Runs while the command topic is read. If it fails, the first query reports the error.
     tokio::task::spawn_blocking(move || directory.prepare());
@@ -67,7 +102,7 @@ async fn run(config: ServerConfig, listener: Listener, stopped: watch::Receiver<
     }
     let sweeper = Arc::clone(&engine);
     tokio::spawn(async move { sweep(&sweeper).await });
-    let served = listener.answer(http::routes(Arc::clone(&engine)), stopped).await;
+    let served = listener.answer(context.with_logins(http::routes(Arc::clone(&engine))), stopped).await;
     let _ = reading.await;
     engine.stop();
     served
@@ -85,10 +120,4 @@ async fn sweep(engine: &Engine) {
             tracing::warn!(%error, "cannot remove old state");
         }
     }
-}
-
-/// The name of this process in consumer groups. It stays the same after a restart.
-fn process_name(address: SocketAddr) -> String {
-    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    format!("{host}-{}", address.port())
 }

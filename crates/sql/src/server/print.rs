@@ -7,13 +7,14 @@ use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream;
 use ottla_client::TopicPartition;
-use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError, ConsumerRecord};
+use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecord};
 use tokio::sync::mpsc;
 
 use super::engine::Engine;
 use super::error::ApiError;
 use super::start::topic_size;
 use crate::parser::ast::Print;
+use crate::rights::Rights;
 use crate::types::timestamp_text;
 
 const POLL: Duration = Duration::from_millis(200);
@@ -22,15 +23,13 @@ const POLL: Duration = Duration::from_millis(200);
 const LINES_MAX: usize = 100;
 
 /// Runs a `PRINT` statement.
-pub(super) async fn print(engine: &Engine, print: &Print) -> Result<Response, ApiError> {
-    let (partitions, _) = topic_size(engine.admin(), &print.topic).await?;
-    let consumer = ConsumerConfig::new([
-        ("bootstrap.servers", engine.config().bootstrap_servers.as_str()),
+pub(super) async fn print(engine: &Engine, rights: &Rights, print: &Print) -> Result<Response, ApiError> {
+    let (partitions, _) = topic_size(&engine.clients.admin(rights.caller())?, &print.topic).await?;
+    let mut consumer = engine.clients.login(rights.caller()).consumer(&[
         ("client.id", "ottla-sql-print"),
         ("isolation.level", "read_committed"),
         ("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" }),
-    ]);
-    let mut consumer = Consumer::new(consumer.map_err(|error| ApiError::failed(error.to_string()))?);
+    ])?;
     let partitions = (0..partitions).map(|number| TopicPartition::new(print.topic.as_str(), number));
     consumer.assign(partitions).await.map_err(|error| ApiError::failed(error.to_string()))?;
     let (sender, lines) = mpsc::channel(LINES_MAX);

@@ -9,6 +9,7 @@ use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream;
+use ottla_service::{AclOperation, QuotaKind};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -21,6 +22,7 @@ use crate::formats::{Column, json_text};
 use crate::parser::ast::{Emit, Query, SourceKind, Statement};
 use crate::parser::{StatementError, parse_all};
 use crate::plan::{plan_pull, plan_transient};
+use crate::rights::{Needs, Rights};
 use crate::tasks::{PullError, Pulled, Push, PushRow, pull};
 use crate::types::Value;
 
@@ -63,6 +65,7 @@ enum Rows {
 /// Runs a `SELECT` or `PRINT`.
 pub(super) async fn run(
     engine: &Engine,
+    rights: &Rights,
     request: &Request,
     format: ResponseFormat,
 ) -> Result<Response, ApiError> {
@@ -71,8 +74,11 @@ pub(super) async fn run(
     let (Some(parsed), true) = (statements.pop(), statements.is_empty()) else {
         return Err(ApiError::bad_request("the request must have exactly one statement"));
     };
+    rights
+        .check(&engine.catalogue.lock(), &parsed.statement)
+        .map_err(|error| ApiError::from(error).about(&parsed.text))?;
     if let Statement::Print(print) = &parsed.statement {
-        return super::print::print(engine, print).await;
+        return super::print::print(engine, rights, print).await;
     }
     let Statement::Query(query) = &parsed.statement else {
         return Err(ApiError::bad_request(
@@ -86,18 +92,23 @@ pub(super) async fn run(
     };
     let answer = match query.emit {
         // Ends with the last record that the stream has now.
-        Emit::Nothing if reads_stream => start_push_query(engine, query, request, true)?,
-        Emit::Nothing => run_pull_query(engine, query, request).await?,
-        _ => start_push_query(engine, query, request, false)?,
+        Emit::Nothing if reads_stream => start_push_query(engine, rights, query, request, true)?,
+        Emit::Nothing => run_pull_query(engine, rights, query, request).await?,
+        _ => start_push_query(engine, rights, query, request, false)?,
     };
     Ok(respond(answer, format))
 }
 
 /// Runs a pull query on the stores of a persistent query. Waits for partitions that move from one process to another.
-async fn run_pull_query(engine: &Engine, query: &Query, request: &Request) -> Result<Answer, ApiError> {
+async fn run_pull_query(
+    engine: &Engine,
+    rights: &Rights,
+    query: &Query,
+    request: &Request,
+) -> Result<Answer, ApiError> {
     let deadline = Instant::now() + PARTITION_TIMEOUT;
     loop {
-        let answer = try_pull_query(engine, query, request).await;
+        let answer = try_pull_query(engine, rights, query, request).await;
         let is_moving = answer.as_ref().is_err_and(|error| error.code == forward::MISDIRECTED);
         if !is_moving
             || request.properties.contains_key(forward::SKIP_FORWARDING)
@@ -109,16 +120,33 @@ async fn run_pull_query(engine: &Engine, query: &Query, request: &Request) -> Re
     }
 }
 
-async fn try_pull_query(engine: &Engine, query: &Query, request: &Request) -> Result<Answer, ApiError> {
+async fn try_pull_query(
+    engine: &Engine,
+    rights: &Rights,
+    query: &Query,
+    request: &Request,
+) -> Result<Answer, ApiError> {
     let invalid = |error| ApiError::statement(&error, &request.text);
-    let planned = plan_pull(&engine.catalogue.lock(), query).map_err(invalid)?;
+    let planned = {
+        // No broker sees this request. Table and rights may have changed while an earlier attempt waited.
+        let catalogue = engine.catalogue.lock();
+        rights.require_source(&catalogue, &query.from.name, AclOperation::Read)?;
+        plan_pull(&catalogue, query).map_err(invalid)?
+    };
     let not_materialized =
         || ApiError::new(40001, PullError::NotMaterialized.to_string()).about(&request.text);
     let (plan, stores, partitions, group) = {
         let running = engine.running.lock();
-        let owner =
+        let maker =
             running.values().find(|running| running.sink == planned.source).ok_or_else(not_materialized)?;
-        (Arc::clone(&owner.plan), owner.stores.clone(), owner.partitions, owner.group.clone())
+        if !maker.owner.meets(&maker.needs) {
+            let message = format!(
+                "the query that fills {} has stopped, since its owner has lost a right; SHOW QUERIES tells the owner which",
+                planned.source.name
+            );
+            return Err(ApiError::new(50300, message).about(&request.text));
+        }
+        (Arc::clone(&maker.plan), maker.stores.clone(), maker.partitions, maker.group.clone())
     };
     let planned = Arc::new(planned);
     let asked = Arc::clone(&planned);
@@ -137,9 +165,16 @@ async fn try_pull_query(engine: &Engine, query: &Query, request: &Request) -> Re
         return Err(ApiError::new(forward::MISDIRECTED, message));
     }
     if !missing.is_empty() && !is_forwarded {
-        rows.extend(forward::request_rows(engine, &group, &request.text, missing).await?);
+        rows.extend(forward::request_rows(engine, rights.caller(), &group, &request.text, missing).await?);
     }
     rows.truncate(planned.limit.map_or(usize::MAX, |limit| limit as usize));
+    if !is_forwarded {
+        let bytes = rows.iter().map(String::len).sum();
+        let throttle = engine.cluster().charge(rights.caller(), QuotaKind::Fetch, bytes);
+        if !throttle.is_zero() {
+            tokio::time::sleep(throttle).await;
+        }
+    }
     Ok(Answer {
         id: String::new(),
         columns: planned.header.clone(),
@@ -151,6 +186,7 @@ async fn try_pull_query(engine: &Engine, query: &Query, request: &Request) -> Re
 
 fn start_push_query(
     engine: &Engine,
+    rights: &Rights,
     query: &Query,
     request: &Request,
     ends_at_latest: bool,
@@ -162,6 +198,8 @@ fn start_push_query(
     }
     let planned = plan_transient(&engine.catalogue.lock(), query);
     let planned = planned.map_err(|error| ApiError::statement(&error, &request.text))?;
+    let (caller, needs) = (rights.caller(), Needs::of(&planned.plan, &engine.catalogue.lock()));
+    rights.require_needs(&needs)?;
     let id = format!("transient_{}_{}", planned.from.name, NUMBER.fetch_add(1, Ordering::Relaxed));
     let columns = planned.value.iter().map(|column| (column.clone(), false)).collect();
     let limit = planned.limit;
@@ -170,19 +208,21 @@ fn start_push_query(
         id: id.clone(),
         service: engine.config().service_id.clone(),
         planned,
-        admin: engine.admin().clone(),
-        bootstrap_servers: engine.config().bootstrap_servers.clone(),
+        rights: rights.clone(),
+        needs,
+        admin: engine.clients.admin(caller)?,
+        login: engine.clients.login(caller),
         from_latest: properties.from_latest && !ends_at_latest,
         ends_at_latest,
         bytes_max: engine.budget.state_bytes(),
-        schemas: engine.schemas().clone(),
+        schemas: engine.clients.schemas(caller)?,
         models: Arc::clone(&engine.models),
     };
     let (sender, rows) = mpsc::channel(ROWS_MAX);
     let work = tokio::spawn(push.run(sender));
     let mut pushes = engine.pushes.lock();
-    pushes.retain(|_, push| !push.is_finished());
-    pushes.insert(id.clone(), work.abort_handle());
+    pushes.retain(|_, (_, push)| !push.is_finished());
+    pushes.insert(id.clone(), (caller.principal.clone(), work.abort_handle()));
     drop(pushes);
     Ok(Answer { id, columns, rows: Rows::Pushed(rows), limit, partitions: None })
 }

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use ottla_service::Caller;
+
 use super::engine::Engine;
 use super::statements::{self, Request};
 use crate::parser::ast::{IfTaken, Statement};
@@ -29,6 +31,7 @@ pub(super) async fn run(engine: &Engine, file: &Path) {
     if !engine.until_ready(START_TIMEOUT).await {
         return tracing::error!("cannot run the statements of {name}: Kafka is not reachable");
     }
+    let rights = engine.rights(&Caller::local_anonymous());
     let mut request = Request::default();
     for parsed in statements.into_iter().filter(|parsed| !has_run(engine, parsed)) {
         match &parsed.statement {
@@ -42,7 +45,7 @@ pub(super) async fn run(engine: &Engine, file: &Path) {
             }
             _ => request.text = parsed.text,
         }
-        if let Err(error) = statements::run(engine, request.clone()).await {
+        if let Err(error) = statements::run(engine, &rights, request.clone()).await {
             return tracing::error!("{name}: {error}: {}", request.text);
         }
     }

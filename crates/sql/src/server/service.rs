@@ -9,6 +9,7 @@ use super::config::{STATEMENT_PROPERTIES, is_statement_property};
 use super::engine::Engine;
 use super::error::ApiError;
 use super::statements::{self, Request};
+use crate::rights::Rights;
 use crate::tasks::process_of;
 
 async fn cluster_id(engine: &Engine) -> Option<String> {
@@ -32,10 +33,16 @@ pub(super) async fn metadata(engine: &Engine) -> Value {
 }
 
 /// `/clusterStatus`: the servers that run queries, according to the consumer groups of the queries.
-pub(super) async fn cluster_status(engine: &Engine) -> Value {
+pub(super) async fn cluster_status(engine: &Engine, rights: &Rights) -> Value {
     let queries: Vec<(String, String)> = {
         let running = engine.running.lock();
-        running.iter().map(|(id, running)| (id.clone(), running.group.clone())).collect()
+        let catalogue = engine.catalogue.lock();
+        let is_seen = |id: &str| catalogue.queries.get(id).is_some_and(|query| rights.sees_query(query));
+        running
+            .iter()
+            .filter(|(id, _)| is_seen(id))
+            .map(|(id, running)| (id.clone(), running.group.clone()))
+            .collect()
     };
     let groups: Vec<_> = queries.iter().map(|(_, group)| group.as_str().into()).collect();
     let described = engine.admin().describe_groups(&groups, false).await;
@@ -74,18 +81,21 @@ pub(super) fn is_valid_property(name: &str) -> Result<Value, ApiError> {
     Err(ApiError::bad_request(format!("{name} has no effect on statements; use one of {known}")))
 }
 
-/// `/close-query`: stops a push query.
-pub(super) fn close_query(engine: &Engine, body: &Value) -> Result<(), ApiError> {
+/// `/close-query`: stops a push query of the caller.
+pub(super) fn close_query(engine: &Engine, rights: &Rights, body: &Value) -> Result<(), ApiError> {
     let id = body["queryId"].as_str();
     let id = id.ok_or_else(|| ApiError::bad_request("the body has no query id: {\"queryId\": \"…\"}"))?;
-    let push = engine.pushes.lock().remove(id).filter(|push| !push.is_finished());
-    push.ok_or_else(|| ApiError::bad_request(format!("there is no running push query {id}")))?.abort();
+    let mut pushes = engine.pushes.lock();
+    let push = pushes.get(id).filter(|(user, push)| rights.manages(user) && !push.is_finished());
+    push.ok_or_else(|| ApiError::bad_request(format!("there is no running push query {id}")))?.1.abort();
+    pushes.remove(id);
     Ok(())
 }
 
 /// `/ksql/terminate`: ends all queries and drops all streams, tables, models and types. Deletes only the topics in
 /// `deleteTopicList`.
-pub(super) async fn terminate(engine: &Engine, body: &Value) -> Result<Value, ApiError> {
+pub(super) async fn terminate(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
+    rights.require_administrator()?;
     let topics: Vec<&str> =
         body["deleteTopicList"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let mut text = "TERMINATE ALL;".to_owned();
@@ -107,6 +117,6 @@ pub(super) async fn terminate(engine: &Engine, body: &Value) -> Result<Value, Ap
             text.push_str(&format!("DROP TYPE `{}`;", name.replace('`', "``")));
         }
     }
-    let answers = statements::run(engine, Request { text, ..Request::default() }).await?;
+    let answers = statements::run(engine, rights, Request { text, ..Request::default() }).await?;
     Ok(Value::Array(answers))
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_client::admin::{DescribeTopicsOptions, NewTopic, OffsetSpec, TopicSelector};
 use ottla_client::{Admin, CallOptions, ClientError, OffsetAndMetadata, Target, TopicPartition};
 use ottla_record::Offset;
+use ottla_service::{Caller, ResourceType, ServiceResource};
 use ottla_wire::ErrorCode;
 use ottla_wire::api::leave_group::{LeaveGroupRequest, MemberIdentity};
 
@@ -16,9 +17,10 @@ use super::error::ApiError;
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Result, StatementError};
 use crate::plan::{
-    Catalogue, PersistentQuery, Planned, QueryNames, Sink, Source, With, plan_create_as, plan_insert,
+    Catalogue, Origin, PersistentQuery, Planned, QueryNames, Sink, Source, With, plan_create_as, plan_insert,
     plan_source_table,
 };
+use crate::rights::Needs;
 use crate::tasks::{Job, Pace, Runners, Status, Stores, repartition_sizes};
 use crate::topics::{list_offsets, partitions_of};
 
@@ -79,12 +81,35 @@ impl PlannedQuery {
         repartitions.map(|repartition| self.names.repartition(&repartition.name)).collect()
     }
 
-    /// Creates the topics that the query writes to.
+    /// The rights that the owner must have.
+    pub(super) fn needs(&self, catalogue: &Catalogue) -> Needs {
+        let mut needs = Needs::of(&self.planned.plan, catalogue);
+        let topic = &self.sink.source.topic;
+        if !self.sink.source.is_source {
+            needs.writes.push(topic.clone());
+        }
+        if !needs.models.is_empty() {
+            needs.writes.push(dead_letter_topic(topic));
+        }
+        needs
+    }
+
+    /// What the query may use besides the topics of its owner. No grant is a prefix, which could cover the names of another query.
+    fn grants(&self, transactional_ids: &[String], processing_log: String) -> Vec<ServiceResource> {
+        let topics = self.changelogs().into_iter().chain(self.repartitions()).chain([processing_log]);
+        let topics = topics.map(|topic| ServiceResource::literal(ResourceType::Topic, topic));
+        let ids =
+            transactional_ids.iter().map(|id| ServiceResource::literal(ResourceType::TransactionalId, id));
+        topics.chain(ids).chain([ServiceResource::literal(ResourceType::Group, self.names.group())]).collect()
+    }
+
+    /// Creates the topics that the query writes to: the internal ones as the service, and the others as the caller.
     pub(super) async fn create_topics(
         &self,
-        config: &ServerConfig,
-        admin: &Admin,
+        engine: &Engine,
+        caller: &Caller,
     ) -> std::result::Result<(), ApiError> {
+        let (config, admin) = (engine.config(), engine.admin());
         let (partitions, replicas) = topic_size(admin, &self.planned.from.topic).await?;
         let mut inputs = Vec::new();
         for input in &self.planned.plan.inputs {
@@ -94,7 +119,7 @@ impl PlannedQuery {
         let repartitions = repartitions.map_err(|error| ApiError::new(40001, error.to_string()))?;
         let replicas = self.sink.with.replicas.unwrap_or(replicas);
         if !self.sink.source.is_source {
-            self.create_output_topics(admin, partitions, replicas).await?;
+            self.create_output_topics(&engine.clients.admin(caller)?, partitions, replicas).await?;
         }
         let internal_replicas = config.internal_replicas.or(Some(replicas));
         for (name, partitions) in self.repartitions().iter().zip(&repartitions) {
@@ -128,15 +153,15 @@ impl PlannedQuery {
         if let Some(retention) = with.retention_ms {
             topic.configs.insert("retention.ms".into(), retention.to_string().into());
         }
-        create_topic(admin, topic).await?;
-        if self.planned.plan.models.is_empty() {
-            return Ok(());
+        let dead_letters = new_topic(&dead_letter_topic(&source.topic), partitions, Some(replicas), "delete");
+        let dead_letters = Some(dead_letters).filter(|_| !self.planned.plan.models.is_empty());
+        for topic in [Some(topic), dead_letters].into_iter().flatten() {
+            // Without CREATE, the request fails even if the topic exists.
+            if !has_topic(admin, &topic.name).await? {
+                create_topic(admin, topic).await?;
+            }
         }
-        create_topic(
-            admin,
-            new_topic(&dead_letter_topic(&source.topic), partitions, Some(replicas), "delete"),
-        )
-        .await
+        Ok(())
     }
 
     async fn create_changelogs(
@@ -247,7 +272,14 @@ pub(super) async fn topic_size(admin: &Admin, name: &str) -> std::result::Result
             let message = format!("the Kafka topic '{name}' does not exist; WITH (PARTITIONS=1) creates it");
             Err(ApiError::new(40001, message))
         }
-        Err(error) => Err(ApiError::failed(format!("cannot describe the topic {name}: {error}"))),
+        Err(error) => Err(ApiError::of_kafka(&format!("describe the topic {name}"), &error)),
+    }
+}
+
+pub(super) async fn has_topic(admin: &Admin, name: &str) -> std::result::Result<bool, ApiError> {
+    match topic_size(admin, name).await {
+        Err(error) if error.code == 40001 => Ok(false),
+        size => size.map(|_| true),
     }
 }
 
@@ -279,7 +311,7 @@ pub(super) async fn start_source_table(
         creates_sink: true,
     };
     // Not before the command is written, as for other queries, since the commands of earlier releases have no topics.
-    if let Err(error) = query.create_topics(engine.config(), engine.admin()).await {
+    if let Err(error) = query.create_topics(engine, &command.owner()).await {
         tracing::warn!(%error, query = query.id, "cannot create the topics of a source table");
     }
     run(engine, command, query).await
@@ -302,11 +334,13 @@ async fn run(
         .map_or(1, |(count, _)| count as usize);
     let internal_topics = new_query.changelogs().into_iter().chain(new_query.repartitions()).collect();
     let (reads, creates_sink) = (new_query.planned.reads.clone(), new_query.creates_sink);
-    let job = job(engine, command, new_query);
-    let replaced = engine.catalogue.lock().queries.get(&job.query_id).cloned();
+    let replaced = engine.catalogue.lock().queries.get(&new_query.id).cloned();
+    let owner = replaced.as_ref().map_or_else(|| command.owner(), |query| query.origin.owner.clone());
+    let job = job(engine, command, new_query, &owner).map_err(|error| error.message)?;
+    let origin = Origin { owner, inputs: job.needs.reads.clone() };
     engine.suspend(&job.query_id).await;
     if creates_sink {
-        engine.catalogue.lock().sources.insert(job.sink.name.clone(), Arc::clone(&job.sink));
+        engine.catalogue.lock().add_source(Arc::clone(&job.sink), origin.clone());
     }
     let id = job.query_id.clone();
     let query = PersistentQuery {
@@ -317,32 +351,53 @@ async fn run(
         sink_topic: job.sink.topic.clone(),
         creates_sink,
         is_paused: replaced.is_some_and(|query| query.is_paused),
+        origin,
     };
     let (status, stores, group) = (job.status.clone(), job.stores.clone(), job.group.clone());
     let (plan, sink) = (Arc::clone(&job.plan), Arc::clone(&job.sink));
+    let (owner, needs) = (job.owner.clone(), job.needs.clone());
     let threads = job.pace.runner_count(config.query_threads.min(partitions.max(1)));
     let runners = Runners::start(job, threads, query.is_paused);
     let runners = runners.map_err(|error| format!("cannot start the threads of the query: {error}"))?;
-    engine.add(query, Running { runners, status, stores, plan, sink, partitions, internal_topics, group });
+    let running =
+        Running { runners, status, stores, plan, sink, partitions, internal_topics, group, owner, needs };
+    engine.add(query, running);
     Ok(id)
 }
 
 /// What the threads of a query need.
-fn job(engine: &Engine, command: &Command, query: PlannedQuery) -> Job {
+fn job(
+    engine: &Engine,
+    command: &Command,
+    query: PlannedQuery,
+    owner: &Caller,
+) -> std::result::Result<Job, ApiError> {
     let config = engine.config();
+    let mut needs = query.needs(&engine.catalogue.lock());
+    if command.caller.is_none() {
+        // The release that has stored the command had no right to use a model.
+        needs.models.clear();
+    }
+    let transactional_ids: Vec<String> = (0..config.query_threads)
+        .map(|runner| query.names.transactional_id(engine.process(), runner))
+        .collect();
+    let granted = owner.with_grants(query.grants(&transactional_ids, config.processing_log()));
     let properties = config.with_defaults(&command.properties);
     let inputs = query.planned.plan.inputs.iter().map(|input| input.source.topic.clone());
     let topics = inputs.chain(query.repartitions()).collect();
     let changelogs = query.changelogs();
     let sink = Arc::new(query.sink.source);
     let plan = Arc::new(query.planned.plan);
-    Job {
+    Ok(Job {
         query_id: query.id,
         service: config.service_id.clone(),
-        bootstrap_servers: config.bootstrap_servers.clone(),
+        login: engine.clients.login(&granted),
+        owner: engine.rights(owner),
+        needs,
         group: query.names.group().to_owned(),
         process: engine.process().to_owned(),
-        transactional_id: query.names.transactional_id(engine.process()),
+        address: engine.address.clone(),
+        transactional_ids,
         topics,
         changelogs,
         processing_log: config.processing_log(),
@@ -352,14 +407,14 @@ fn job(engine: &Engine, command: &Command, query: PlannedQuery) -> Job {
         stores: Stores::default(),
         directory: Arc::clone(&engine.directory),
         budget: Arc::clone(&engine.budget),
-        schemas: engine.schemas().clone(),
+        schemas: engine.clients.new_schemas(owner)?,
         dead_letters: dead_letter_topic(&sink.topic),
         models: Arc::clone(&engine.models),
         recent: Arc::default(),
         pace: Pace::new(&plan),
         plan,
         sink,
-    }
+    })
 }
 
 /// Removes members from a group, and deletes the group if it has no other members.
@@ -383,6 +438,26 @@ pub(super) async fn leave_group(admin: &Admin, group: &str, members: &[String]) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn grants_cover_only_what_is_internal() {
+        let catalogue = crate::rights::tests::shop();
+        let text = "CREATE TABLE t AS SELECT n, COUNT(*) FROM orders GROUP BY n;";
+        let statement = crate::parser::parse(text).unwrap().pop().unwrap();
+        let query = plan_query(&ServerConfig::new(""), &catalogue, 8, &statement, text).unwrap();
+        let grants = query.grants(&[query.names.transactional_id("host-8088", 0)], "log".to_owned());
+        let prefix = "_confluent-ksql-default_query_CTAS_T_7";
+        let expected = [
+            (ResourceType::Topic, format!("{prefix}-Aggregate-Aggregate-Materialize-changelog")),
+            (ResourceType::Topic, format!("{prefix}-Aggregate-GroupBy-repartition")),
+            (ResourceType::Topic, "log".to_owned()),
+            (ResourceType::TransactionalId, format!("{prefix}-host-8088-0")),
+            (ResourceType::Group, prefix.to_owned()),
+        ];
+        assert_eq!(grants, expected.map(|(kind, name)| ServiceResource::literal(kind, name)));
+        let Needs { reads, writes, .. } = query.needs(&catalogue);
+        assert_eq!([reads, writes], [["t-orders"], ["T"]]);
+    }
 
     #[test]
     fn warning_only_for_stream_with_records() {

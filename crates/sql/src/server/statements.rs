@@ -3,22 +3,25 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_client::Admin;
 use ottla_client::admin::{NewTopic, TopicSelector};
+use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
-use super::asserts::{self, AssertError};
+use super::asserts;
 use super::commands::{Command, Writer, create_topic};
 use super::config::{ServerConfig, is_statement_property};
 use super::engine::Engine;
 use super::entities;
-use super::error::ApiError;
+use super::error::{ApiError, RequestError};
 use super::inference;
 use super::inserts::write_row;
-use super::start::topic_size;
+use super::start::{has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
 use crate::parser::ast::{SourceKind, Statement};
-use crate::parser::{Parsed, StatementError, Variables, parse_all};
+use crate::parser::{Parsed, Variables, parse_all};
 use crate::plan::{Source, With, insert_values};
+use crate::rights::Rights;
 
 /// How long a request waits until its command has run.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -38,7 +41,11 @@ pub(super) struct Request {
 }
 
 /// Runs the statements in order, up to the first that fails. Returns their results.
-pub(super) async fn run(engine: &Engine, mut request: Request) -> Result<Vec<Value>, ApiError> {
+pub(super) async fn run(
+    engine: &Engine,
+    rights: &Rights,
+    mut request: Request,
+) -> Result<Vec<Value>, ApiError> {
     let statements = parse_all(&request.text).map_err(|error| ApiError::statement(&error, &request.text))?;
     if let Some(command) = request.after_command
         && !engine.until_applied(command + 1, COMMAND_TIMEOUT).await
@@ -48,7 +55,8 @@ pub(super) async fn run(engine: &Engine, mut request: Request) -> Result<Vec<Val
     let mut answers = Vec::new();
     for parsed in statements {
         let text = parsed.text.clone();
-        let answer = run_statement(engine, parsed, &mut request).await.map_err(|error| error.about(&text))?;
+        let answer = run_statement(engine, rights, parsed, &mut request).await;
+        let answer = answer.map_err(|error| error.in_text(&request.text).about(&text))?;
         answers.extend(answer);
     }
     Ok(answers)
@@ -57,15 +65,16 @@ pub(super) async fn run(engine: &Engine, mut request: Request) -> Result<Vec<Val
 /// Returns `None` for statements without a result, such as `SET`.
 async fn run_statement(
     engine: &Engine,
+    rights: &Rights,
     parsed: Parsed,
     request: &mut Request,
-) -> Result<Option<Value>, ApiError> {
+) -> Result<Option<Value>, RequestError> {
     let Parsed { statement, text, .. } = parsed;
-    let invalid = |error: StatementError| ApiError::statement(&error, &request.text);
+    rights.check(&engine.catalogue.lock(), &statement).map_err(ApiError::from)?;
     Ok(Some(match statement {
         Statement::Query(_) | Statement::Print(_) => {
             let message = "/ksql does not run SELECT and PRINT; send them to /query or /query-stream";
-            return Err(ApiError::new(40002, message).about(&text));
+            return Err(ApiError::new(40002, message).into());
         }
         Statement::Set { name, value } => {
             request.properties.insert(name, value);
@@ -83,29 +92,27 @@ async fn run_statement(
             request.variables.remove(&name);
             return Ok(None);
         }
-        Statement::Show(listing) => entities::listing(engine, listing, &request.variables, &text).await?,
-        Statement::Assert(assert) => {
-            asserts::assert(engine, &assert, &text).await.map_err(|error| match error {
-                AssertError::Statement(error) => invalid(error),
-                AssertError::Api(error) => error,
-            })?
+        Statement::Show(listing) => {
+            entities::listing(engine, rights, listing, &request.variables, &text).await?
         }
-        Statement::Describe { name } => entities::source(engine, &name, &text).await.map_err(invalid)?,
-        Statement::DescribeAll(kind) => entities::all_sources(engine, kind, &text).await,
+        Statement::Assert(assert) => asserts::assert(engine, rights, &assert, &text).await?,
+        Statement::Describe { name } => entities::source(engine, rights, &name, &text).await?,
+        Statement::DescribeAll(kind) => entities::all_sources(engine, rights, kind, &text).await,
         Statement::DescribeFunction(name) => entities::function(&name, &text)?,
-        Statement::DescribeModel(name) => entities::model(engine, &name, &text).await.map_err(invalid)?,
-        Statement::Explain(explained) => entities::explain(engine, &explained, &text).map_err(invalid)?,
+        Statement::DescribeModel(name) => entities::model(engine, &name, &text).await?,
+        Statement::Explain(explained) => entities::explain(engine, rights, &explained, &text)?,
         Statement::InsertValues(insert) => {
-            let (source, row) = insert_values(&engine.catalogue.lock(), &insert).map_err(invalid)?;
-            write_row(engine, &source, &row).await?;
+            let (source, row) = insert_values(&engine.catalogue.lock(), &insert)?;
+            write_row(engine, rights, &source, &row).await?;
             return Ok(None);
         }
         statement => {
             // Other properties have no effect, and may be keys or passwords, which the command topic would keep for ever.
             let mut properties = request.properties.clone();
             properties.retain(|name, _| is_statement_property(name));
-            let command = Command { statement: text, properties, columns: None };
-            run_command(engine, &statement, command, invalid).await?
+            let caller = Some(rights.caller().clone());
+            let command = Command { statement: text, properties, columns: None, caller };
+            run_command(engine, rights, &statement, command).await?
         }
     }))
 }
@@ -113,28 +120,31 @@ async fn run_statement(
 /// Validates a statement, writes it to the command topic, and waits until this server has run it.
 async fn run_command(
     engine: &Engine,
+    rights: &Rights,
     statement: &Statement,
     mut command: Command,
-    invalid: impl Fn(StatementError) -> ApiError,
-) -> Result<Value, ApiError> {
+) -> Result<Value, RequestError> {
     let _turn = engine.turn.lock().await;
     let config = engine.config();
-    let writer = Writer::open(config, engine.admin()).await?;
+    let writer = Writer::open(engine).await?;
     engine.wrote_command();
     let offset = writer.next;
     if !engine.until_applied(offset, CATCH_UP_TIMEOUT).await {
-        return Err(ApiError::new(50301, "the statements before this one have not run in time"));
+        return Err(ApiError::new(50301, "the statements before this one have not run in time").into());
     }
-    engine.schemas().clear_cache();
+    // Other servers may have changed the catalogue since the first check.
+    rights.check(&engine.catalogue.lock(), statement).map_err(ApiError::from)?;
+    engine.clients.forget_schemas();
     if let Statement::CreateSource(create) = statement {
         add_default_formats(config, &mut command);
-        command.columns = inference::columns(engine, create, &command.properties).await.map_err(&invalid)?;
+        let schemas = engine.clients.schemas(rights.caller())?;
+        command.columns = inference::columns(&schemas, create, &command.properties).await?;
     }
-    let valid = validate(engine, statement, &command, offset).map_err(&invalid)?;
+    let valid = validate(engine, rights, statement, &command, offset)?;
     let Some(ValidStatement { key, kafka_change }) = valid else {
         return Ok(entities::nothing_to_do(&command.statement));
     };
-    let warnings = change_kafka(engine, kafka_change, &command.properties).await?;
+    let warnings = change_kafka(engine, rights, kafka_change, &command.properties).await?;
     writer.write(&key, &command).await?;
     engine.wrote_command();
     if !engine.until_applied(offset + 1, COMMAND_TIMEOUT).await {
@@ -142,9 +152,9 @@ async fn run_command(
     }
     let outcome = engine.outcome(offset);
     if let Some(Err(message)) = outcome.as_ref().map(|outcome| &outcome.result) {
-        return Err(ApiError::new(40001, message.clone()));
+        return Err(ApiError::new(40001, message.clone()).into());
     }
-    engine.set_command_offset(&key, offset);
+    engine.set_command_offset(&key, offset, rights.caller().principal.clone());
     Ok(entities::command_status(&command.statement, &key, offset, outcome.as_ref(), &warnings))
 }
 
@@ -160,38 +170,63 @@ fn add_default_formats(config: &ServerConfig, command: &mut Command) {
 /// Makes the changes in Kafka and the schema registry that a command needs. Returns warnings for the user.
 async fn change_kafka(
     engine: &Engine,
+    rights: &Rights,
     change: KafkaChange,
     properties: &BTreeMap<String, String>,
 ) -> Result<Vec<String>, ApiError> {
-    let (config, admin) = (engine.config(), engine.admin());
+    let caller = rights.caller();
+    let (admin, schemas) = (engine.clients.admin(caller)?, engine.clients.schemas(caller)?);
     match change {
         KafkaChange::Nothing => {}
         KafkaChange::DeclareSource(declared) => {
             let (source, with) = *declared;
-            create_missing_topic(engine, &source, &with).await?;
-            if !source.is_source {
-                engine.schemas().register_missing_schemas(&source).await?;
+            create_missing_topic(engine, rights, &source, &with).await?;
+            // A caller that only reads leaves the schemas to the producers.
+            if !source.is_source && rights.may_write(&source.topic) {
+                schemas.register_missing_schemas(&source).await?;
             }
         }
         KafkaChange::PrepareQuery { query, replaces_query } => {
-            engine.schemas().with_registered_schemas(&query.sink.source).await?;
-            query.create_topics(config, admin).await?;
+            let needs = query.needs(&engine.catalogue.lock());
+            rights.require_needs(&needs)?;
+            for topic in &needs.writes {
+                if !has_topic(&admin, topic).await? {
+                    rights.require_creation(topic)?;
+                }
+            }
+            schemas.with_registered_schemas(&query.sink.source).await?;
+            query.create_topics(engine, caller).await?;
             if !replaces_query {
-                return query.commit_starts(config, admin, properties).await;
+                return query.commit_starts(engine.config(), engine.admin(), properties).await;
             }
         }
-        KafkaChange::DeleteTopic(topic) => {
-            let deleted = admin.delete_topics(&[TopicSelector::Name(topic.as_str().into())]).await;
-            deleted.map_err(|error| ApiError::failed(format!("cannot delete the topic {topic}: {error}")))?;
-        }
+        KafkaChange::DeleteTopic(topic) => delete_topic(&admin, &topic).await?,
     }
     Ok(Vec::new())
 }
 
+/// Deletes a topic if it exists.
+async fn delete_topic(admin: &Admin, topic: &str) -> Result<(), ApiError> {
+    let deleted = admin.delete_topics(&[TopicSelector::Name(topic.into())]).await;
+    match deleted.and_then(|results| results.into_values().collect()) {
+        Err(error) if error.code() != ErrorCode::UnknownTopicOrPartition => {
+            Err(ApiError::of_kafka(&format!("delete the topic {topic}"), &error))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
 /// Creates the topic of a stream or table if it does not exist and the statement has `PARTITIONS`.
-async fn create_missing_topic(engine: &Engine, source: &Source, with: &With) -> Result<(), ApiError> {
-    let Err(error) = topic_size(engine.admin(), &source.topic).await else { return Ok(()) };
+async fn create_missing_topic(
+    engine: &Engine,
+    rights: &Rights,
+    source: &Source,
+    with: &With,
+) -> Result<(), ApiError> {
+    let admin = engine.clients.admin(rights.caller())?;
+    let Err(error) = topic_size(&admin, &source.topic).await else { return Ok(()) };
     let Some(partitions) = with.partitions.filter(|_| error.code == 40001) else { return Err(error) };
+    rights.require_creation(&source.topic)?;
     let replicas = with.replicas.or_else(|| engine.config().internal_replicas);
     let mut topic = NewTopic::new(source.topic.as_str(), Some(partitions), replicas);
     let policy = if source.kind == SourceKind::Table { "compact" } else { "delete" };
@@ -199,21 +234,23 @@ async fn create_missing_topic(engine: &Engine, source: &Source, with: &With) -> 
     if let Some(retention) = with.retention_ms {
         topic.configs.insert("retention.ms".into(), retention.to_string().into());
     }
-    create_topic(engine.admin(), topic).await
+    create_topic(&admin, topic).await
 }
 
-/// `/status`: the statuses of the latest commands.
-pub(super) fn statuses(engine: &Engine) -> Value {
-    let status = |key: String| {
-        let status = status(engine, &key).ok()?["status"].clone();
-        Some((key, status))
+/// `/status`: the statuses of the caller's latest commands.
+pub(super) fn statuses(engine: &Engine, rights: &Rights) -> Value {
+    let status = |(key, offset): (String, i64)| {
+        let status = if engine.outcome(offset)?.result.is_ok() { "SUCCESS" } else { "ERROR" };
+        Some((key, Value::from(status)))
     };
-    json!({ "commandStatuses": engine.command_keys().into_iter().filter_map(status).collect::<serde_json::Map<_, _>>() })
+    let statuses: serde_json::Map<_, _> =
+        engine.command_offsets(rights).into_iter().filter_map(status).collect();
+    json!({ "commandStatuses": statuses })
 }
 
 /// `/status/…`: the status of a command.
-pub(super) fn status(engine: &Engine, key: &str) -> Result<Value, ApiError> {
-    let outcome = engine.command_offset(key).and_then(|offset| engine.outcome(offset));
+pub(super) fn status(engine: &Engine, rights: &Rights, key: &str) -> Result<Value, ApiError> {
+    let outcome = engine.command_offsets(rights).get(key).and_then(|offset| engine.outcome(*offset));
     let outcome = outcome.ok_or_else(|| ApiError::new(40400, format!("the command {key} is unknown")))?;
     let (status, message) = match &outcome.result {
         Ok(message) => ("SUCCESS", message),

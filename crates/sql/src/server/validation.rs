@@ -9,6 +9,7 @@ use crate::models::Definition;
 use crate::parser::ast::{CreateAs, CreateModel, CreateSource, IfTaken, Name, SourceKind, Statement};
 use crate::parser::{Result, StatementError};
 use crate::plan::{Catalogue, Source, With, alter, check_replacement, check_upgrade, create_source};
+use crate::rights::Rights;
 use crate::types::SqlType;
 
 /// A statement that can be written to the command topic.
@@ -34,6 +35,7 @@ pub(super) enum KafkaChange {
 /// Checks a statement that gets this offset in the command topic. Returns `None` if there is nothing to do.
 pub(super) fn validate(
     engine: &Engine,
+    rights: &Rights,
     statement: &Statement,
     command: &Command,
     offset: i64,
@@ -65,7 +67,7 @@ pub(super) fn validate(
             if *if_exists && !catalogue.sources.contains_key(&name.text) {
                 return Ok(None);
             }
-            validate_drop(&catalogue, *kind, name, *delete_topic).map(Some)
+            validate_drop(&catalogue, rights, *kind, name, *delete_topic).map(Some)
         }
         Statement::Alter(change) => {
             alter(&catalogue, change)?;
@@ -192,6 +194,7 @@ fn check_models(engine: &Engine, query: &PlannedQuery, name: &Name) -> Result<()
 
 fn validate_drop(
     catalogue: &Catalogue,
+    rights: &Rights,
     kind: SourceKind,
     name: &Name,
     delete_topic: bool,
@@ -201,7 +204,7 @@ fn validate_drop(
         let message = format!("{} is a {}: use DROP {}", name.text, source.kind.name(), source.kind.name());
         return Err(StatementError::new(name.at, message));
     }
-    refuse_used(catalogue, name)?;
+    refuse_used(catalogue, rights, name)?;
     if delete_topic && source.is_source {
         let message = format!("{} was declared as SOURCE, so DROP cannot delete its topic", name.text);
         return Err(StatementError::new(name.at, message));
@@ -300,11 +303,13 @@ fn check_new_query(
 }
 
 /// Refuses to drop a stream or table that queries read or write.
-fn refuse_used(catalogue: &Catalogue, name: &Name) -> Result<()> {
+fn refuse_used(catalogue: &Catalogue, rights: &Rights, name: &Name) -> Result<()> {
     let (readers, writers) = catalogue.users(&name.text);
     // DROP also ends the query that created it.
     let others = readers.into_iter().chain(writers.into_iter().filter(|query| !query.creates_sink));
-    let ids: Vec<&str> = others.map(|query| query.id.as_str()).collect();
+    let (seen, hidden): (Vec<_>, Vec<_>) = others.partition(|query| rights.sees_query(query));
+    let hidden = hidden.first().map(|_| "queries of other users");
+    let ids: Vec<&str> = seen.iter().map(|query| query.id.as_str()).chain(hidden).collect();
     if ids.is_empty() {
         return Ok(());
     }

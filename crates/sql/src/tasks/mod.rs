@@ -27,6 +27,6 @@ pub(crate) use self::pace::Pace;
 pub(crate) use self::partitions::repartition_sizes;
 pub(crate) use self::pull::{PullError, Pulled, pull};
 pub(crate) use self::push::{Push, PushRow};
-pub(crate) use self::runner::{Job, Runners, STACK_BYTES, member_name, process_of};
-pub(crate) use self::schemas::{SchemaError, SchemaStore};
+pub(crate) use self::runner::{Job, Runners, STACK_BYTES, address_of, member_name, process_of};
+pub(crate) use self::schemas::{SchemaError, SchemaStore, is_denial};
 pub(crate) use self::status::{Health, Status, Stores};

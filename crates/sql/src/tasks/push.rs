@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::OffsetSpec;
-use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerRecords};
+use ottla_client::consumer::{Consumer, ConsumerRecords};
 use ottla_client::partitioner::partition_of_key;
 use ottla_client::{Admin, TopicPartition};
+use ottla_service::KafkaLogin;
 use tokio::sync::mpsc;
 
 use super::pace::{Pace, schedule};
@@ -21,6 +22,7 @@ use crate::models::{Asker, Models, Recent, rows_at_once};
 use crate::operators::Row;
 use crate::parser::ast::SourceKind;
 use crate::plan::{Plan, Planned};
+use crate::rights::{Needs, Rights};
 use crate::state::Memory;
 use crate::topics::{list_offsets, partitions_of};
 use crate::types::Value;
@@ -42,8 +44,11 @@ pub(crate) struct Push {
     /// `ksql.service.id`
     pub(crate) service: String,
     pub(crate) planned: Planned,
+    /// The rights of its caller, for which `admin`, `login` and `schemas` act.
+    pub(crate) rights: Rights,
+    pub(crate) needs: Needs,
     pub(crate) admin: Admin,
-    pub(crate) bootstrap_servers: String,
+    pub(crate) login: KafkaLogin,
     pub(crate) from_latest: bool,
     /// The maximum size of its state.
     pub(crate) bytes_max: u64,
@@ -63,13 +68,11 @@ impl Push {
 
     async fn send_rows(self, rows: &mpsc::Sender<Result<PushRow, String>>) -> Result<(), RunError> {
         let plan = Arc::new(self.planned.plan);
-        let consumer = ConsumerConfig::new([
-            ("bootstrap.servers", self.bootstrap_servers.as_str()),
+        let mut consumer = self.login.consumer(&[
             ("client.id", "ottla-sql-push"),
             ("isolation.level", "read_committed"),
             ("fetch.max.wait.ms", "100"),
         ])?;
-        let mut consumer = Consumer::new(consumer);
         let sizes = assign(&mut consumer, &self.admin, &plan, self.from_latest).await?;
         let repartitions =
             repartition_sizes(&plan, &sizes).map_err(|error| RunError::Query(error.to_string()))?;
@@ -97,10 +100,11 @@ impl Push {
                 break;
             }
             let records = tokio::select! {
-                records = consumer.poll(POLL) => records?,
+                records = consumer.poll(POLL) => records,
                 () = rows.closed() => break,
             };
-            tasks.add(&records, &self.schemas).await?;
+            self.rights.require_needs(&self.needs)?;
+            tasks.add(&records?, &self.schemas).await?;
             tasks.update_has_more(&consumer);
             tasks.run()?;
             tasks.check_quiet_partitions(Instant::now())?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
-use ottla_client::consumer::{Consumer, ConsumerConfig};
+use ottla_client::consumer::Consumer;
 use ottla_client::{Admin, TopicPartition};
 use ottla_io::now_ms;
 use ottla_record::Offset;
@@ -56,13 +56,12 @@ pub(super) async fn restore(
     let missing: Vec<usize> = (0..topics.len()).filter(is_behind).collect();
     let mut restored = 0;
     if !missing.is_empty() {
-        let mut properties = job.client_properties();
-        properties.extend([
-            ("isolation.level", "read_committed".to_owned()),
-            ("auto.offset.reset", "earliest".to_owned()),
-            ("fetch.max.bytes", "8388608".to_owned()),
-        ]);
-        let mut consumer = Consumer::new(ConsumerConfig::new(properties)?);
+        let mut consumer = job.login.consumer(&[
+            ("client.id", &job.client_id()),
+            ("isolation.level", "read_committed"),
+            ("auto.offset.reset", "earliest"),
+            ("fetch.max.bytes", "8388608"),
+        ])?;
         for store in missing {
             let end = changelogs[store].end;
             restored +=

@@ -1,18 +1,18 @@
 //! The threads of a persistent query. Each has a consumer, a transactional producer, and the tasks of the partitions
 //! that the group assigns to it.
 //!
-//! After any error, the thread closes both clients and restarts from the committed offsets.
+//! After any error, the thread closes both clients and restarts from the committed offsets. If the owner of the query has lost a
+//! right, the thread first waits until that is back.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use ottla_client::consumer::{
-    Consumer, ConsumerConfig, ConsumerError, ConsumerRecords, Listening, RebalanceListener,
-};
+use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords, Listening, RebalanceListener};
 use ottla_client::producer::{ProduceError, Producer, TransactionError};
-use ottla_client::{Admin, ClientConfig, ClientError, ConfigError, TopicPartition};
+use ottla_client::{ClientError, ConfigError, TopicPartition};
 use ottla_io::Backoff;
+use ottla_service::KafkaLogin;
 use serde_json::json;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
@@ -26,6 +26,7 @@ use super::status::{Status, Stores};
 use super::task::PlanOutput;
 use crate::models::{Models, Recent, Unanswered, rows_at_once};
 use crate::plan::{Plan, Source};
+use crate::rights::{Forbidden, Needs, Rights};
 use crate::state::{StateDirectory, StoreError};
 
 /// Large enough for deeply nested expressions. The system only allocates the pages that are used.
@@ -58,6 +59,9 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_secs(300);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), BACKOFF_MAX);
 const BACKOFF_MAX: Duration = Duration::from_secs(20);
 
+/// How often a runner looks whether the owner has its rights back.
+const RIGHTS_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
 /// The timeout for closing a client.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -70,12 +74,17 @@ pub(crate) struct Job {
     pub(crate) plan: Arc<Plan>,
     /// The result, or the `SOURCE TABLE` whose store the query fills.
     pub(crate) sink: Arc<Source>,
-    pub(crate) bootstrap_servers: String,
+    /// Has the rights of the owner, and grants for the query's internal topics, group and transactional ids.
+    pub(crate) login: KafkaLogin,
+    pub(crate) owner: Rights,
+    pub(crate) needs: Needs,
     pub(crate) group: String,
     /// The name of this process, which stays the same after a restart.
     pub(crate) process: String,
-    /// The prefix of the transactional ids.
-    pub(crate) transactional_id: String,
+    /// `HOST:PORT` at which other servers reach this one, if it knows its name.
+    pub(crate) address: Option<String>,
+    /// The transactional id of each runner.
+    pub(crate) transactional_ids: Vec<String>,
     /// The topics of the plan's inputs, then the repartition topics.
     pub(crate) topics: Vec<String>,
     /// The changelog topics of the plan's stores.
@@ -108,12 +117,21 @@ pub(crate) fn process_of(member_name: &str) -> &str {
     member_name.rsplit_once('.').map_or(member_name, |(process, _)| process)
 }
 
+/// The address of the server that a member of a query's group has put at the end of its client id. The id of a member without one
+/// ends with the name of its process, so the name of a query, which a user chooses, never counts as an address.
+pub(crate) fn address_of(client_id: &str) -> Option<&str> {
+    let (_, address) = client_id.rsplit_once('@')?;
+    address.rsplit_once(':')?.1.parse::<u16>().ok().map(|_| address)
+}
+
 impl Job {
-    pub(super) fn client_properties(&self) -> Vec<(&'static str, String)> {
-        vec![
-            ("bootstrap.servers", self.bootstrap_servers.clone()),
-            ("client.id", format!("{}-{}", self.query_id, self.process)),
-        ]
+    pub(super) fn client_id(&self) -> String {
+        format!("{}-{}", self.query_id, self.process)
+    }
+
+    /// Checks the rights of the owner. That takes no request, but is still too slow for each record.
+    pub(super) fn check_rights(&self) -> Result<(), Forbidden> {
+        self.owner.require_needs(&self.needs)
     }
 
     pub(super) fn input_of(&self, topic: &str) -> Option<usize> {
@@ -153,6 +171,8 @@ pub(crate) enum RunError {
     State(#[from] StoreError),
     #[error(transparent)]
     Schema(#[from] SchemaError),
+    #[error(transparent)]
+    Forbidden(#[from] Forbidden),
     /// A changelog topic has records of another program.
     #[error("{0}")]
     Store(String),
@@ -236,12 +256,15 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
             job.pace.remove(number);
             return;
         };
+        // A broker's refusal does not say which right is missing.
+        let error = job.check_rights().err().map_or(error, RunError::from);
         tracing::warn!(query = job.query_id, %error, "the query restarts after an error");
         job.status.set_error(number, error.to_string());
         failures = if started.elapsed() > BACKOFF_MAX { 1 } else { failures + 1 };
         let pause = async {
             match &error {
                 RunError::Model(unanswered) => job.models.until_open(unanswered).await,
+                RunError::Forbidden(_) => until_allowed(job).await,
                 _ => tokio::time::sleep(BACKOFF.after(failures)).await,
             }
         };
@@ -251,6 +274,16 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
                 job.pace.remove(number);
                 return;
             }
+        }
+    }
+}
+
+/// Waits until the owner has all rights that the query needs.
+async fn until_allowed(job: &Job) {
+    loop {
+        tokio::time::sleep(RIGHTS_CHECK_INTERVAL).await;
+        if job.owner.meets(&job.needs) {
+            return;
         }
     }
 }
@@ -269,6 +302,7 @@ async fn attempt(
     transaction_timeout: &mut Duration,
     orders: watch::Receiver<Order>,
 ) -> Result<(), RunError> {
+    job.check_rights()?;
     let output = match job.sink.is_source {
         true => PlanOutput::Nothing,
         false => PlanOutput::Records(Arc::new(job.schemas.with_registered_schemas(&job.sink).await?)),
@@ -276,7 +310,7 @@ async fn attempt(
     let producer = new_producer(job, number, *transaction_timeout)?;
     // Aborts the open transaction of a killed process with the same name.
     producer.init_transactions().await?;
-    let admin = Admin::new(ClientConfig::admin(job.client_properties())?);
+    let admin = job.login.admin(&[("client.id", &job.client_id())])?;
     let mut consumer = new_consumer(job, number)?;
     let share = Arc::clone(share);
     let tasks =
@@ -296,35 +330,35 @@ async fn attempt(
 }
 
 fn new_producer(job: &Job, number: usize, transaction_timeout: Duration) -> Result<Producer, ConfigError> {
-    let mut properties = job.client_properties();
-    properties.extend([
-        ("transactional.id", format!("{}-{number}", job.transactional_id)),
-        ("transaction.timeout.ms", transaction_timeout.as_millis().to_string()),
-        ("linger.ms", LINGER.as_millis().to_string()),
-        ("batch.size", "32768".to_owned()),
-        ("buffer.memory", "8388608".to_owned()),
-    ]);
-    Producer::from_properties(properties)
+    job.login.producer(&[
+        ("client.id", &job.client_id()),
+        ("transactional.id", &job.transactional_ids[number]),
+        ("transaction.timeout.ms", &transaction_timeout.as_millis().to_string()),
+        ("linger.ms", &LINGER.as_millis().to_string()),
+        ("batch.size", "32768"),
+        ("buffer.memory", "8388608"),
+    ])
 }
 
 fn new_consumer(job: &Job, number: usize) -> Result<Consumer, ConfigError> {
     let models = &job.plan.models;
-    let mut properties = job.client_properties();
-    properties.extend([
-        ("group.id", job.group.clone()),
-        ("group.instance.id", member_name(&job.process, number)),
-        ("enable.auto.commit", "false".to_owned()),
-        ("isolation.level", "read_committed".to_owned()),
-        ("auto.offset.reset", "none".to_owned()),
-        ("session.timeout.ms", "10000".to_owned()),
-        ("fetch.max.wait.ms", "100".to_owned()),
-        ("metadata.max.age.ms", "10000".to_owned()),
+    // For the brokers, the host of this member is that of the owner. So other servers need the address from here.
+    let address = job.address.as_ref().map_or_else(String::new, |address| format!("@{address}"));
+    let mut config = job.login.consumer_config(&[
+        ("client.id", &format!("{}{address}", job.client_id())),
+        ("group.id", &job.group),
+        ("group.instance.id", &member_name(&job.process, number)),
+        ("enable.auto.commit", "false"),
+        ("isolation.level", "read_committed"),
+        ("auto.offset.reset", "none"),
+        ("session.timeout.ms", "10000"),
+        ("fetch.max.wait.ms", "100"),
+        ("metadata.max.age.ms", "10000"),
         // Models answer for each row between two polls.
-        ("max.poll.records", if models.is_empty() { 2000 } else { rows_at_once(models) }.to_string()),
-        ("max.poll.interval.ms", (POLL_INTERVAL_MAX + job.models.duration_max()).as_millis().to_string()),
-        ("fetch.max.bytes", "8388608".to_owned()),
-    ]);
-    let mut config = ConsumerConfig::new(properties)?;
+        ("max.poll.records", &if models.is_empty() { 2000 } else { rows_at_once(models) }.to_string()),
+        ("max.poll.interval.ms", &(POLL_INTERVAL_MAX + job.models.duration_max()).as_millis().to_string()),
+        ("fetch.max.bytes", "8388608"),
+    ])?;
     config.assignors = vec![Box::new(CopartitionAssignor)];
     Ok(Consumer::new(config))
 }
@@ -363,6 +397,7 @@ async fn process_until_stopped(
             return Err(error);
         }
         let polled = polled?;
+        job.check_rights()?;
         tasks.process(consumer, &polled).await?;
         if !polled.is_empty() && !tasks.is_waiting && tasks.has_read_all(consumer) {
             next_poll += gather;
@@ -373,7 +408,8 @@ async fn process_until_stopped(
             tasks.purge(std::time::Instant::now());
             next_commit = Instant::now() + job.commit_interval;
         }
-        if tasks.has_partitions() {
+        // With several servers, the group may have no partition for this runner.
+        if tasks.has_partitions() || consumer.group_metadata()?.generation_id >= 0 {
             job.status.clear_error(number);
         }
     }
@@ -444,5 +480,12 @@ mod tests {
     fn process_of_member() {
         let member = member_name("host.example-8088", 3);
         assert_eq!((member.as_str(), process_of(&member)), ("host.example-8088.3", "host.example-8088"));
+    }
+
+    #[test]
+    fn address_is_never_from_the_name_of_a_query() {
+        assert_eq!(address_of("CTAS_A_1-host-8088@[::1]:8088"), Some("[::1]:8088"));
+        assert_eq!(address_of("CTAS_A@other:80_1-host-8088@host:8088"), Some("host:8088"));
+        assert_eq!(address_of("CTAS_A@other:80_1-host-8088"), None);
     }
 }

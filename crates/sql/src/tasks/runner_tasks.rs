@@ -274,6 +274,9 @@ impl RunnerTasks {
                 continue;
             };
             let source = self.job.plan.inputs.get(input).map(|input| &*input.source);
+            if source.is_some() {
+                self.job.status.add_records(part.len());
+            }
             let with_schemas = source.filter(|source| source.has_schemas());
             for record in part.iter() {
                 let queued = match with_schemas {
@@ -433,6 +436,7 @@ impl RunnerTasks {
     /// Requests the answers of models, and adds the output records. Rows without an answer become dead letters.
     async fn write_with_answers(&mut self, number: i32, rows: Vec<Row>) -> Result<(), RunError> {
         let job = Arc::clone(&self.job);
+        job.check_rights()?;
         let asker = Arc::new(Asker {
             service: job.service.clone(),
             query: job.query_id.clone(),
@@ -552,6 +556,8 @@ impl RunnerTasks {
         if !self.has_changes {
             return Ok(());
         }
+        // A record may have been skipped only because the registry has hidden its schema from the owner.
+        self.job.check_rights()?;
         self.begin()?;
         // The offset of the last record in each changelog becomes the checkpoint of its store.
         let mut deliveries = BTreeMap::new();

@@ -9,7 +9,6 @@ use ottla_client::schema_registry::{
 };
 use ottla_registry::{FetchError, Schemas};
 use ottla_schema::{DataType, Schema};
-use parking_lot::Mutex;
 
 use super::task::QueuedRecord;
 use crate::formats::{Format, FormatError, Layout, RecordSchema, WriterSchema, schema};
@@ -21,11 +20,10 @@ const SUBJECT_NOT_FOUND: i64 = 40401;
 /// The namespace of ksqlDB's Avro schemas.
 const NAMESPACE: &str = "io.confluent.ksql.avro_schemas";
 
-/// A client of the schema registry, if the server has one.
+/// A client of the schema registry, if the server has one. Clones share the cached schemas.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SchemaStore {
-    /// The addresses, and the cached schemas.
-    registry: Option<(String, Arc<Mutex<Schemas>>)>,
+    schemas: Option<Schemas>,
 }
 
 /// Why a schema is not available.
@@ -40,10 +38,28 @@ pub(crate) enum SchemaError {
 }
 
 impl SchemaError {
-    /// Whether the registry was unreachable, so that a retry may succeed.
+    /// Whether a retry may succeed.
     pub(crate) const fn is_temporary(&self) -> bool {
-        matches!(self, Self::Fetch { error, .. } if !error.is_answer())
+        matches!(self, Self::Fetch { error, .. } if is_temporary(error))
     }
+
+    /// Whether the caller lacks a right in the registry.
+    pub(crate) const fn is_denial(&self) -> bool {
+        matches!(self, Self::Fetch { error: FetchError::Registry(error), .. } if is_denial(error))
+    }
+}
+
+/// Whether the registry refuses a request since its caller lacks a right.
+pub(crate) const fn is_denial(error: &RegistryError) -> bool {
+    matches!(error, RegistryError::Refused { code: 403 | 40300..40400, .. })
+}
+
+/// Whether the error says nothing about the schema: the registry has a problem, or refuses the login or the caller.
+const fn is_temporary(error: &FetchError) -> bool {
+    let FetchError::Registry(error) = error else { return false };
+    error.is_temporary()
+        || is_denial(error)
+        || matches!(error, RegistryError::Refused { code: 401 | 40100..40200, .. })
 }
 
 fn subject(topic: &str, part: Part) -> String {
@@ -51,27 +67,16 @@ fn subject(topic: &str, part: Part) -> String {
 }
 
 impl SchemaStore {
-    /// Uses the registries at these addresses.
-    pub(crate) fn new(urls: Option<&str>) -> Result<Self, RegistryError> {
-        let known = |urls: &str| {
-            let schemas = Schemas::new(SchemaRegistry::new(urls)?);
-            Ok::<_, RegistryError>((urls.to_owned(), Arc::new(Mutex::new(schemas))))
-        };
-        Ok(Self { registry: urls.map(known).transpose()? })
+    pub(crate) fn new(registry: SchemaRegistry) -> Self {
+        Self { schemas: Some(Schemas::new(registry)) }
     }
 
-    /// Clears the cache. If a subject was deleted, its schemas get new ids when they are registered again.
-    pub(crate) fn clear_cache(&self) {
-        if let Some((urls, schemas)) = &self.registry
-            && let Ok(registry) = SchemaRegistry::new(urls)
-        {
-            *schemas.lock() = Schemas::new(registry);
-        }
+    pub(crate) fn registry(&self) -> Option<&SchemaRegistry> {
+        self.schemas.as_ref().map(Schemas::registry)
     }
 
-    fn schemas(&self, format: Format) -> Result<Schemas, SchemaError> {
-        let (_, schemas) = self.registry.as_ref().ok_or_else(|| SchemaError::NoRegistry(format.name()))?;
-        Ok(schemas.lock().clone())
+    fn schemas(&self, format: Format) -> Result<&Schemas, SchemaError> {
+        self.schemas.as_ref().ok_or_else(|| SchemaError::NoRegistry(format.name()))
     }
 
     /// A record with the schemas of its key and value. Returns only temporary errors. If the registry does not have a
@@ -121,7 +126,7 @@ impl SchemaStore {
         }
         match self.schemas(layout.format)?.get(id).await {
             Ok(schema) => Ok((framed, Some(Ok(schema)))),
-            Err(error) if error.is_answer() => {
+            Err(error) if !is_temporary(&error) => {
                 Ok((framed, Some(Err(FormatError(format!("the schema {id}: {error}"))))))
             }
             Err(error) => Err(SchemaError::Fetch { subject: format!("id {id}"), error }),
@@ -252,13 +257,24 @@ mod tests {
         let listener = Listener::bind("127.0.0.1:0").expect("a port is free");
         let server = listener.serve(ServerConfig::new("127.0.0.1:0".to_owned(), Storage::Memory));
         let server = server.expect("the registry starts");
-        let store = SchemaStore::new(Some(&format!("http://{}", server.address())));
-        (server, store.expect("a good address"))
+        let store = store_at(server.address());
+        (server, store)
+    }
+
+    fn store_at(address: std::net::SocketAddr) -> SchemaStore {
+        SchemaStore::new(SchemaRegistry::new(&format!("http://{address}")).expect("a good address"))
     }
 
     fn source(columns: &str, options: &str) -> Source {
         let text = format!("CREATE STREAM s ({columns}) WITH (KAFKA_TOPIC='t', FORMAT='AVRO'{options});");
         Source::clone(&catalogue(&[&text]).sources["S"])
+    }
+
+    #[test]
+    fn only_a_missing_schema_skips_a_record() {
+        let waits = |code| is_temporary(&RegistryError::Refused { code, message: String::new() }.into());
+        assert_eq!([401, 403, 40301, 503, 50001].map(waits), [true; 5]);
+        assert_eq!([404, 40403, 42201].map(waits), [false; 3]);
     }
 
     #[tokio::test]
@@ -330,7 +346,7 @@ mod tests {
         let bytes = written.value.encode(&[Value::Integer(1), Value::Null]).unwrap();
         let address = server.address();
         drop(server);
-        let other = SchemaStore::new(Some(&format!("http://{address}"))).unwrap();
+        let other = store_at(address);
         let bytes = bytes.map(Bytes::from);
         let error = other.read_part(&written.value, bytes.clone(), None).await.unwrap_err();
         assert!(error.is_temporary());

@@ -13,6 +13,8 @@ use crate::state::Committed;
 pub(crate) struct Health {
     /// The errors of runners that have stopped, by the number of the runner.
     errors: BTreeMap<usize, String>,
+    /// The number of records that the query has read from its sources.
+    pub(crate) records: u64,
     /// The number of rows that were skipped, or have a null because an expression failed.
     pub(crate) problems: u64,
     /// How many of these rows were late.
@@ -44,6 +46,10 @@ impl Status {
 
     pub(crate) fn clear_error(&self, runner: usize) {
         self.health.lock().errors.remove(&runner);
+    }
+
+    pub(crate) fn add_records(&self, count: usize) {
+        self.health.lock().records += count as u64;
     }
 
     pub(crate) fn add_problem(&self, problem: &Problem) {

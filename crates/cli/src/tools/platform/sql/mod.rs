@@ -6,7 +6,7 @@ mod script;
 
 use anyhow::Context;
 use ottla_service::ServiceClient;
-use ottla_sql::server::ServerConfig;
+use ottla_sql::server::SqlServer;
 use ottla_sql::shell::{Session, ShellError};
 
 use self::prompt::{Prompt, is_exit};
@@ -101,10 +101,9 @@ async fn run_interactive(session: &mut Session, console: &mut Console<'_>) -> Re
 
 fn serve(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     standalone::run(&SERVE, "SQL server", arguments, console, |file, entries, listen| {
-        let config = ServerConfig::from_properties(entries.iter().copied());
-        let config = config.with_context(|| format!("{file} is not valid"))?;
-        let listener = listen(&config.listener)?;
-        let server = listener.serve(config).context("cannot start the SQL server")?;
+        let server = SqlServer::standalone(entries).with_context(|| format!("{file} is not valid"))?;
+        let listener = listen(&server.config().listener)?;
+        let server = listener.serve(server).context("cannot start the SQL server")?;
         let address = server.address();
         Ok((server, address))
     })

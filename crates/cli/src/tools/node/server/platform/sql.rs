@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use ottla_config::{ServerConfig, Written};
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
-use ottla_sql::server::ServerConfig as SqlConfig;
+use ottla_sql::server::{ServerConfig as SqlConfig, SqlServer};
 
 use super::{Need, Site};
 use crate::tools::node::start::sql_state_of;
@@ -17,15 +17,14 @@ pub(super) fn open(
     listener: Listener,
     context: ServiceContext,
 ) -> Result<(Standby, Need), String> {
-    let mut sql = SqlConfig::new(listener.address().to_string(), context.cluster.own().servers());
+    let mut sql = SqlConfig::new(listener.address().to_string());
     sql.config_providers = providers(site.written);
     if let Some(directory) = state_dir(site.config) {
         sql.state_dir = directory;
     }
     sql.memory = site.config.keys.platform.sql_memory.unsigned_abs();
-    sql.schema_registry = context.registry.map(|registry| registry.url);
     let need = Need::Topic(sql.command_topic());
-    Ok((listener.stand_by(sql), need))
+    Ok((listener.stand_by(SqlServer::new(sql, context)), need))
 }
 
 /// The keys `config.providers…`, which limit what statements may use as keys of models.
