@@ -2,34 +2,33 @@
 //! outlives the query that asked.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ottla_client::admin::{NewTopic, OffsetSpec};
-use ottla_client::consumer::Consumer;
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::producer::{ProduceError, Producer, ProducerRecord};
 use ottla_client::{Admin, TopicPartition};
 use ottla_io::now_ms;
-use ottla_record::{Offset, Timestamp};
-use ottla_service::KafkaLogin;
+use ottla_record::Timestamp;
+use ottla_service::{FollowedTopic, FollowedTopicConfig, KafkaLogin, StartAt, TopicEvent};
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use serde_json::Value as Json;
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::OnceCell;
 
 use super::record::{Outcome, outcome_of, remove_texts};
 use super::spending::{Spending, midnight_before};
-use crate::topics::{create_topic, list_offsets, partitions_of};
+use crate::topics::list_offsets;
 
 /// The name of the topic.
 pub(crate) const TOPIC: &str = "_ottla_model_calls";
 
-const CONFIGS: [(&str, &str); 3] =
-    [("cleanup.policy", "delete"), ("retention.ms", "2592000000"), ("max.message.bytes", "16777216")];
+const CONFIGS: &[(&str, &str)] =
+    &[("cleanup.policy", "delete"), ("retention.ms", "2592000000"), ("max.message.bytes", "16777216")];
 
-const POLL: Duration = Duration::from_millis(200);
+const CLIENT_ID: &str = "ottla-sql-models";
 
 /// How long a question waits until the tokens of the day are counted, before its query says so.
 const COUNT_LIMIT: Duration = Duration::from_secs(10);
@@ -52,10 +51,9 @@ pub(crate) struct AuditTopic {
     end: AtomicI64,
     /// Why the topic cannot be written.
     problem: Mutex<Option<String>>,
-    is_counting: AtomicBool,
     spending: Mutex<Spending>,
-    /// The offset after the last record in `spending`.
-    counted: watch::Sender<i64>,
+    /// The records in `spending`. They are read once a request needs the tokens of a model.
+    counted: OnceLock<FollowedTopic>,
 }
 
 fn partition() -> TopicPartition {
@@ -72,24 +70,32 @@ impl AuditTopic {
             producer: OnceCell::new(),
             end: AtomicI64::new(0),
             problem: Mutex::default(),
-            is_counting: AtomicBool::new(false),
             spending: Mutex::default(),
-            counted: watch::Sender::new(0),
+            counted: OnceLock::new(),
         }
+    }
+
+    fn followed_from(&self, start: StartAt) -> FollowedTopic {
+        let topic = FollowedTopicConfig {
+            creates: false,
+            replication_factor: self.replicas,
+            configs: CONFIGS,
+            isolation: IsolationLevel::ReadUncommitted,
+            start,
+            timeout: COUNT_LIMIT,
+            ..FollowedTopicConfig::new(TOPIC, CLIENT_ID)
+        };
+        FollowedTopic::new(self.login.clone(), topic)
     }
 
     /// Creates the topic unless it exists.
     async fn open(&self) -> Result<&Producer, String> {
         let open = async {
-            if partitions_of(&self.admin, TOPIC).await.is_err() {
-                let mut topic = NewTopic::new(TOPIC, Some(1), self.replicas);
-                topic.configs = CONFIGS.map(|(key, value)| (key.into(), value.into())).into();
-                let created = create_topic(&self.admin, topic).await;
-                created.map_err(|error| format!("cannot create the topic {TOPIC}: {error}"))?;
-            }
-            self.end.fetch_max(self.offset(OffsetSpec::Latest).await?, Ordering::Relaxed);
+            let created = self.followed_from(StartAt::Offset(0)).create().await;
+            created.map_err(|error| format!("cannot create the topic {TOPIC}: {error}"))?;
+            self.end.fetch_max(self.end_offset().await?, Ordering::Relaxed);
             let producer = self.login.producer(&[
-                ("client.id", "ottla-sql-models"),
+                ("client.id", CLIENT_ID),
                 ("compression.type", "lz4"),
                 ("max.request.size", "17000000"),
             ]);
@@ -98,8 +104,8 @@ impl AuditTopic {
         self.producer.get_or_try_init(|| open).await
     }
 
-    async fn offset(&self, spec: OffsetSpec) -> Result<i64, String> {
-        let listed = list_offsets(&self.admin, &[partition()], spec).await;
+    async fn end_offset(&self) -> Result<i64, String> {
+        let listed = list_offsets(&self.admin, &[partition()], OffsetSpec::Latest).await;
         let listed = listed.map_err(|error| format!("cannot read the topic {TOPIC}: {error}"))?;
         Ok(listed.get(&partition()).map_or(-1, |offset| offset.0))
     }
@@ -157,28 +163,19 @@ impl AuditTopic {
         self.problem.lock().clone()
     }
 
-    fn consumer(&self) -> Result<Consumer, String> {
-        let consumer =
-            self.login.consumer(&[("client.id", "ottla-sql-models"), ("auto.offset.reset", "earliest")]);
-        consumer.map_err(|error| error.to_string())
-    }
-
     /// The outcomes that a query has written, for each partition from an offset on.
     pub(crate) async fn outcomes(&self, query: &str, from: &BTreeMap<i32, i64>) -> Result<Outcomes, String> {
         self.open().await?;
         let mut outcomes = Outcomes::new();
-        let end = self.offset(OffsetSpec::Latest).await?;
+        let end = self.end_offset().await?;
         self.end.fetch_max(end, Ordering::Relaxed);
         let start = from.values().copied().min().unwrap_or(end);
         if start >= end {
             return Ok(outcomes);
         }
-        let text = |error: ottla_client::consumer::ConsumerError| error.to_string();
-        let mut consumer = self.consumer()?;
-        consumer.assign([partition()]).await.map_err(text)?;
-        consumer.seek(&partition(), Offset(start)).map_err(text)?;
-        while consumer.position(&partition()).await.map_err(text)?.0 < end {
-            for record in consumer.poll(POLL).await.map_err(text)?.iter() {
+        let mut follower = self.followed_from(StartAt::Offset(start)).follower();
+        while let TopicEvent::Records(records) = follower.next().await {
+            for record in records.iter() {
                 if record.key() != Some(query.as_bytes()) {
                     continue;
                 }
@@ -192,53 +189,36 @@ impl AuditTopic {
                 }
             }
         }
-        let _ = consumer.close(POLL).await;
         Ok(outcomes)
     }
 
     /// The tokens that a model has used today, in all processes of the service.
     pub(crate) async fn tokens_today(self: &Arc<Self>, model: &str) -> Result<u64, String> {
         self.open().await?;
-        let end = self.position();
-        if !self.is_counting.swap(true, Ordering::Relaxed) {
-            let audit = Arc::clone(self);
-            tokio::spawn(async move { audit.count().await });
+        let counted = self.counted.get_or_init(|| {
+            let topic = self.followed_from(StartAt::Time(Timestamp(midnight_before(now_ms()))));
+            tokio::spawn(Arc::clone(self).count(topic.clone()));
+            topic
+        });
+        if !counted.has_read(&[self.position()]).await {
+            return Err("its tokens of today are still being counted".to_owned());
         }
-        let mut counted = self.counted.subscribe();
-        let counting = tokio::time::timeout(COUNT_LIMIT, counted.wait_for(|counted| *counted >= end)).await;
-        counting
-            .map_err(|_| "its tokens of today are still being counted".to_owned())?
-            .map_err(|error| error.to_string())?;
         Ok(self.spending.lock().of(model, now_ms()))
     }
 
     /// Counts the tokens of all records as they arrive, until the process ends.
-    async fn count(&self) {
+    async fn count(self: Arc<Self>, topic: FollowedTopic) {
+        let mut follower = topic.follower();
         loop {
-            if let Err(error) = self.read_tokens().await {
-                tracing::warn!(error, "the tokens of models cannot be counted");
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-
-    /// Reads the topic from midnight on until an error occurs.
-    async fn read_tokens(&self) -> Result<(), String> {
-        let text = |error: ottla_client::consumer::ConsumerError| error.to_string();
-        let end = self.offset(OffsetSpec::Latest).await?;
-        let midnight = Timestamp(midnight_before(now_ms()));
-        let start = match self.offset(OffsetSpec::AtTimestamp(midnight)).await? {
-            // There is no record of today yet.
-            -1 => end,
-            start => start,
-        };
-        self.counted.send_replace(0);
-        *self.spending.lock() = Spending::default();
-        let mut consumer = self.consumer()?;
-        consumer.assign([partition()]).await.map_err(text)?;
-        consumer.seek(&partition(), Offset(start)).map_err(text)?;
-        loop {
-            for record in consumer.poll(POLL).await.map_err(text)?.iter() {
+            let records = match follower.next().await {
+                TopicEvent::Records(records) => records,
+                TopicEvent::Loaded => continue,
+                TopicEvent::Reset => {
+                    *self.spending.lock() = Spending::default();
+                    continue;
+                }
+            };
+            for record in records.iter() {
                 let json: Json =
                     serde_json::from_slice(record.value().unwrap_or_default()).unwrap_or_default();
                 if let (Some(model), Some(tokens)) = (json["model"].as_str(), json["tokens"].as_u64())
@@ -247,7 +227,6 @@ impl AuditTopic {
                     self.spending.lock().add(model, tokens, record.timestamp().0);
                 }
             }
-            self.counted.send_replace(consumer.position(&partition()).await.map_err(text)?.0);
         }
     }
 }

@@ -3,28 +3,26 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_client::admin::{IsolationLevel, NewTopic, OffsetSpec};
-use ottla_client::producer::{Producer, ProducerRecord};
-use ottla_client::{Admin, TopicPartition};
-use ottla_service::Caller;
+use ottla_client::TopicPartition;
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::producer::Producer;
+use ottla_service::{Caller, FollowedTopic, FollowedTopicConfig, KafkaLogin, TopicEvent};
 use serde_json::{Value, json};
-use tokio::sync::watch;
 
 use super::config::ServerConfig;
 use super::engine::Engine;
 use super::error::ApiError;
-use crate::topics::{self, list_offsets, partitions_of};
+use crate::topics::list_offsets_with;
 
 /// The version of the record format.
 const VERSION: u64 = 1;
 
-const POLL: Duration = Duration::from_millis(500);
+/// How long this server may take to run the commands before a new one.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The pause after a failure.
-const PAUSE: Duration = Duration::from_millis(500);
+const CLIENT_ID: &str = "ottla-sql-commands";
 
-/// How often to check whether another server has created the command topic.
-const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A statement that changes streams, tables, types or queries.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,126 +62,80 @@ impl Command {
     }
 }
 
-fn partition(config: &ServerConfig) -> TopicPartition {
-    TopicPartition::new(config.command_topic(), 0)
+/// The command topic of a service. The first command creates it.
+pub(super) fn command_topic(config: &ServerConfig, login: &KafkaLogin) -> FollowedTopic {
+    let topic = FollowedTopicConfig {
+        creates: false,
+        replication_factor: config.internal_replicas,
+        configs: &[("cleanup.policy", "delete"), ("retention.ms", "-1")],
+        timeout: CATCH_UP_TIMEOUT,
+        ..FollowedTopicConfig::new(config.command_topic(), CLIENT_ID)
+    };
+    FollowedTopic::new(login.clone(), topic)
 }
 
 /// Writes commands. All servers of a service use one transactional id, so a new writer fences the others and then sees
 /// every earlier command.
 pub(super) struct Writer {
     producer: Producer,
-    topic: String,
+    topic: FollowedTopic,
     /// The offset of the next command.
     pub(super) next: i64,
 }
 
+fn not_written(error: impl std::fmt::Display) -> ApiError {
+    ApiError::failed(format!("cannot write to the command topic: {error}"))
+}
+
 impl Writer {
     pub(super) async fn open(engine: &Engine) -> Result<Self, ApiError> {
-        let (config, admin) = (engine.config(), engine.admin());
-        let failed = |error: String| ApiError::failed(format!("cannot write to the command topic: {error}"));
-        let topic = config.command_topic();
-        let mut new = NewTopic::new(topic.as_str(), Some(1), config.internal_replicas);
-        new.configs =
-            [("cleanup.policy", "delete"), ("retention.ms", "-1")].map(|(k, v)| (k.into(), v.into())).into();
-        create_topic(admin, new).await?;
+        let topic = engine.commands.clone();
+        topic.create().await.map_err(not_written)?;
         let producer = engine.cluster().own().producer(&[
-            ("client.id", "ottla-sql-commands"),
-            ("transactional.id", config.service_id.as_str()),
+            ("client.id", CLIENT_ID),
+            ("transactional.id", &engine.config().service_id),
             ("transaction.timeout.ms", "10000"),
-        ]);
-        let producer = producer.map_err(|error| failed(error.to_string()))?;
-        producer.init_transactions().await.map_err(|error| failed(error.to_string()))?;
-        let asked = BTreeMap::from([(partition(config), OffsetSpec::Latest)]);
-        let ends = admin.list_offsets(asked, IsolationLevel::ReadUncommitted).await;
-        let end = ends.into_values().next().ok_or_else(|| failed("it has no partitions".to_owned()))?;
-        let next = end.map_err(|error| failed(error.to_string()))?.offset.0;
-        Ok(Self { producer, topic, next })
+        ])?;
+        producer.init_transactions().await.map_err(not_written)?;
+        let partition = [TopicPartition::new(topic.name(), 0)];
+        let ends = list_offsets_with(
+            engine.admin(),
+            &partition,
+            OffsetSpec::Latest,
+            IsolationLevel::ReadUncommitted,
+        );
+        let end = ends.await.map_err(not_written)?.into_values().next();
+        Ok(Self { producer, topic, next: end.ok_or_else(|| not_written("it has no partitions"))?.0 })
     }
 
     /// Writes a command at the offset [`next`](Self::next).
     pub(super) async fn write(self, key: &str, command: &Command) -> Result<(), ApiError> {
-        let failed = |error: String| {
-            ApiError::failed(format!("cannot write the statement to the command topic: {error}"))
-        };
-        self.producer.begin_transaction().map_err(|error| failed(error.to_string()))?;
+        self.producer.begin_transaction().map_err(not_written)?;
         let value = command.to_bytes();
-        let record = ProducerRecord {
-            partition: Some(0),
-            ..ProducerRecord::keyed(&self.topic, key.as_bytes(), &value)
-        };
-        self.producer.send(&record).await.map_err(|error| failed(error.to_string()))?;
-        self.producer.commit_transaction().await.map_err(|error| failed(error.to_string()))?;
-        self.producer.close(PAUSE).await;
+        self.producer.send(&self.topic.record(key.as_bytes(), Some(&value))).await.map_err(not_written)?;
+        self.producer.commit_transaction().await.map_err(not_written)?;
+        self.producer.close(CLOSE_TIMEOUT).await;
         Ok(())
     }
 }
 
-/// Creates a topic unless it exists.
-pub(super) async fn create_topic(admin: &Admin, topic: NewTopic) -> Result<(), ApiError> {
-    let name = topic.name.clone();
-    let created = topics::create_topic(admin, topic).await;
-    created.map_err(|error| ApiError::of_kafka(&format!("create the topic {name}"), &error))
-}
-
 /// Runs the commands of all servers until this server stops.
-pub(super) async fn follow(engine: &Engine, mut stopped: watch::Receiver<bool>) {
-    let mut last = String::new();
+pub(super) async fn follow(engine: &Engine) {
+    let mut follower = engine.commands.follower();
     loop {
-        let followed = tokio::select! {
-            followed = read(engine) => followed,
-            _ = stopped.wait_for(|stopped| *stopped) => return,
-        };
-        if let Err(error) = followed
-            && error != last
-        {
-            tracing::warn!(error, "cannot read the command topic");
-            last = error;
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// Reads the command topic until an error occurs.
-async fn read(engine: &Engine) -> Result<(), String> {
-    let config = engine.config();
-    let partition = partition(config);
-    while partitions_of(engine.admin(), &partition.topic).await.is_err() {
-        engine.set_ready();
-        tokio::select! {
-            () = tokio::time::sleep(TOPIC_CHECK_INTERVAL) => {}
-            () = engine.command_written() => {}
-        }
-    }
-    let consumer = engine.cluster().own().consumer(&[
-        ("client.id", "ottla-sql-commands"),
-        ("isolation.level", "read_committed"),
-        ("auto.offset.reset", "earliest"),
-    ]);
-    let mut consumer = consumer.map_err(|error| error.to_string())?;
-    let text = |error: ottla_client::consumer::ConsumerError| error.to_string();
-    consumer.assign([partition.clone()]).await.map_err(text)?;
-    let applied = engine.applied();
-    if applied > 0 {
-        consumer.seek(&partition, ottla_record::Offset(applied)).map_err(text)?;
-    }
-    let end = list_offsets(engine.admin(), std::slice::from_ref(&partition), OffsetSpec::Latest).await;
-    let end = end.map_err(|error| error.to_string())?.get(&partition).map_or(0, |end| end.0);
-    loop {
-        let records = consumer.poll(POLL).await.map_err(text)?;
-        for record in records.iter() {
-            match Command::from_bytes(record.value().unwrap_or_default()) {
-                Some(command) => engine.apply(record.offset().0, &command).await,
-                None => {
-                    let message =
-                        "the command topic has a statement of ksqlDB itself: choose another ksql.service.id";
-                    return Err(format!("{message} (offset {})", record.offset()));
+        match follower.next().await {
+            TopicEvent::Records(records) => {
+                for record in records.iter() {
+                    let offset = record.offset().0;
+                    let Some(command) = Command::from_bytes(record.value().unwrap_or_default()) else {
+                        let message = "the command topic has a statement of ksqlDB itself: choose another ksql.service.id";
+                        return tracing::error!(offset, "{message}");
+                    };
+                    engine.apply(offset, &command).await;
                 }
             }
-        }
-        let position = consumer.position(&partition).await.map_err(text)?.0;
-        engine.set_applied(position);
-        if position >= end {
-            engine.set_ready();
+            TopicEvent::Loaded => engine.models.open(),
+            TopicEvent::Reset => engine.reset().await,
         }
     }
 }

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use ottla_client::admin::TopicSelector;
 use ottla_client::{Admin, ConfigError};
-use ottla_service::{Caller, Cluster, Principal};
+use ottla_service::{Caller, Cluster, FollowedTopic, Principal};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 
 use super::clients::Clients;
-use super::commands::Command;
+use super::commands::{Command, command_topic};
 use super::config::ServerConfig;
 use super::{inference, start};
 use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
@@ -64,11 +63,7 @@ pub(super) struct Engine {
     pub(super) catalogue: Mutex<Catalogue>,
     pub(super) running: Mutex<BTreeMap<String, Running>>,
     outcomes: Mutex<BTreeMap<i64, Outcome>>,
-    /// The offset after the last command that has run.
-    applied: watch::Sender<i64>,
-    is_ready: watch::Sender<bool>,
-    /// Notified when this server writes a command.
-    written: Notify,
+    pub(super) commands: FollowedTopic,
     /// Held while a request writes a command.
     pub(super) turn: tokio::sync::Mutex<()>,
     /// The latest offset of each command key with the user who sent it, for `/status`.
@@ -94,6 +89,7 @@ impl Engine {
         let keys = Keys::new(&config.config_providers, Callers::of(&config.listener))?;
         Ok(Self {
             admin,
+            commands: command_topic(&config, own),
             directory: Arc::new(StateDirectory::new(config.state_dir.join(&process), budget.state_bytes())),
             budget: Arc::new(budget),
             models: Arc::new(Models::new(config.models.clone(), keys, audit)),
@@ -105,9 +101,6 @@ impl Engine {
             catalogue: Mutex::default(),
             running: Mutex::default(),
             outcomes: Mutex::default(),
-            applied: watch::Sender::new(0),
-            is_ready: watch::Sender::new(false),
-            written: Notify::new(),
             turn: tokio::sync::Mutex::default(),
             offsets: Mutex::default(),
         })
@@ -146,46 +139,15 @@ impl Engine {
         &self.process
     }
 
-    /// The offset after the last command that has run.
-    pub(super) fn applied(&self) -> i64 {
-        *self.applied.borrow()
-    }
-
-    /// All commands before this offset have run.
-    pub(super) fn set_applied(&self, offset: i64) {
-        self.applied.send_if_modified(|applied| {
-            let is_new = offset > *applied;
-            *applied = offset.max(*applied);
-            is_new
-        });
-    }
-
-    /// All commands that existed at the start have run.
-    pub(super) fn set_ready(&self) {
-        self.models.open();
-        self.is_ready.send_if_modified(|ready| !std::mem::replace(ready, true));
-    }
-
     /// Waits until all commands that existed at the start have run. Returns `false` after the timeout.
     pub(super) async fn until_ready(&self, timeout: Duration) -> bool {
-        let mut ready = self.is_ready.subscribe();
-        let waited = tokio::time::timeout(timeout, ready.wait_for(|ready| *ready)).await;
-        waited.is_ok()
+        let mut readiness = self.commands.readiness();
+        tokio::time::timeout(timeout, readiness.wait_for(|is_ready| *is_ready)).await.is_ok()
     }
 
     /// Waits until all commands before an offset have run. Returns `false` after the timeout.
     pub(super) async fn until_applied(&self, offset: i64, timeout: Duration) -> bool {
-        let mut applied = self.applied.subscribe();
-        let waited = tokio::time::timeout(timeout, applied.wait_for(|applied| *applied >= offset)).await;
-        waited.is_ok()
-    }
-
-    pub(super) fn wrote_command(&self) {
-        self.written.notify_one();
-    }
-
-    pub(super) async fn command_written(&self) {
-        self.written.notified().await;
+        tokio::time::timeout(timeout, self.commands.has_read(&[offset])).await == Ok(true)
     }
 
     /// The result of the command at an offset; `None` if it has not run yet.
@@ -207,9 +169,6 @@ impl Engine {
         while outcomes.len() > OUTCOMES_MAX {
             outcomes.pop_first();
         }
-        drop(outcomes);
-        // The next offset has the marker of its transaction.
-        self.set_applied(offset + 2);
     }
 
     async fn run(&self, offset: i64, command: &Command) -> Result<(String, Option<String>), String> {
@@ -322,6 +281,17 @@ impl Engine {
             runners.stop();
             let _ = tokio::task::spawn_blocking(move || drop(runners)).await;
         }
+    }
+
+    /// Forgets all commands, since their topic was replaced. Queries keep their state, which those of the new topic may need.
+    pub(super) async fn reset(&self) {
+        let Catalogue { queries, models, .. } = std::mem::take(&mut *self.catalogue.lock());
+        for id in queries.keys() {
+            self.suspend(id).await;
+        }
+        models.keys().for_each(|name| self.models.remove(name));
+        self.outcomes.lock().clear();
+        self.offsets.lock().clear();
     }
 
     /// Adds a query that has started.

@@ -94,8 +94,7 @@ async fn run(server: SqlServer, listener: Listener, stopped: watch::Receiver<boo
     // Runs while the command topic is read. If it fails, the first query reports the error.
     tokio::task::spawn_blocking(move || directory.prepare());
     let reader = Arc::clone(&engine);
-    let stop = stopped.clone();
-    let reading = tokio::spawn(async move { commands::follow(&reader, stop).await });
+    let reading = tokio::spawn(async move { commands::follow(&reader).await });
     if let Some(file) = engine.config().queries_file.clone() {
         let engine = Arc::clone(&engine);
         tokio::spawn(async move { queries_file::run(&engine, &file).await });
@@ -103,6 +102,7 @@ async fn run(server: SqlServer, listener: Listener, stopped: watch::Receiver<boo
     let sweeper = Arc::clone(&engine);
     tokio::spawn(async move { sweep(&sweeper).await });
     let served = listener.answer(context.with_logins(http::routes(Arc::clone(&engine))), stopped).await;
+    reading.abort();
     let _ = reading.await;
     engine.stop();
     served

@@ -10,7 +10,7 @@ use ottla_service::{Caller, ResourceType, ServiceResource};
 use ottla_wire::ErrorCode;
 use ottla_wire::api::leave_group::{LeaveGroupRequest, MemberIdentity};
 
-use super::commands::{Command, create_topic};
+use super::commands::Command;
 use super::config::ServerConfig;
 use super::engine::{Engine, Running};
 use super::error::ApiError;
@@ -22,7 +22,7 @@ use crate::plan::{
 };
 use crate::rights::Needs;
 use crate::tasks::{Job, Pace, Runners, Status, Stores, repartition_sizes};
-use crate::topics::{list_offsets, partitions_of};
+use crate::topics::{self, list_offsets, partitions_of};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -251,6 +251,12 @@ fn new_topic(name: &str, partitions: i32, replicas: Option<i16>, policy: &str) -
     let mut topic = NewTopic::new(name, Some(partitions), replicas);
     topic.configs.insert("cleanup.policy".into(), policy.into());
     topic
+}
+
+/// Creates a topic unless it exists.
+pub(super) async fn create_topic(admin: &Admin, topic: NewTopic) -> std::result::Result<(), ApiError> {
+    let action = format!("create the topic {}", topic.name);
+    topics::create_topic(admin, topic).await.map_err(|error| ApiError::of_kafka(&action, &error))
 }
 
 /// The number of partitions of a topic, and its replication factor.

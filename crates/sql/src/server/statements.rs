@@ -9,14 +9,14 @@ use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
 use super::asserts;
-use super::commands::{Command, Writer, create_topic};
+use super::commands::{Command, Writer};
 use super::config::{ServerConfig, is_statement_property};
 use super::engine::Engine;
 use super::entities;
 use super::error::{ApiError, RequestError};
 use super::inference;
 use super::inserts::write_row;
-use super::start::{has_topic, topic_size};
+use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Parsed, Variables, parse_all};
@@ -25,9 +25,6 @@ use crate::rights::Rights;
 
 /// How long a request waits until its command has run.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long this server may take to run the commands before a new one.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The statements of a request, with their properties.
 #[derive(Debug, Clone, Default)]
@@ -127,9 +124,8 @@ async fn run_command(
     let _turn = engine.turn.lock().await;
     let config = engine.config();
     let writer = Writer::open(engine).await?;
-    engine.wrote_command();
     let offset = writer.next;
-    if !engine.until_applied(offset, CATCH_UP_TIMEOUT).await {
+    if !engine.commands.has_read(&[offset]).await {
         return Err(ApiError::new(50301, "the statements before this one have not run in time").into());
     }
     // Other servers may have changed the catalogue since the first check.
@@ -146,7 +142,6 @@ async fn run_command(
     };
     let warnings = change_kafka(engine, rights, kafka_change, &command.properties).await?;
     writer.write(&key, &command).await?;
-    engine.wrote_command();
     if !engine.until_applied(offset + 1, COMMAND_TIMEOUT).await {
         return Ok(entities::command_status(&command.statement, &key, offset, None, &warnings));
     }
