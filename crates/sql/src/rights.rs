@@ -149,8 +149,7 @@ impl Rights {
         query: &Query,
         operation: AclOperation,
     ) -> Result<(), Forbidden> {
-        let mut relations = [&query.from].into_iter().chain(query.joins.iter().map(|join| &join.right));
-        relations.try_for_each(|relation| self.require_source(catalogue, &relation.name, operation))
+        query.sources().into_iter().try_for_each(|name| self.require_source(catalogue, name, operation))
     }
 
     fn check_replacement(

@@ -250,6 +250,13 @@ pub(crate) struct Query {
     pub(crate) limit: Option<u64>,
 }
 
+impl Query {
+    /// The streams and tables that it reads.
+    pub(crate) fn sources(&self) -> Vec<&Name> {
+        [&self.from.name].into_iter().chain(self.joins.iter().map(|join| &join.right.name)).collect()
+    }
+}
+
 /// An item between `SELECT` and `FROM`.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum SelectItem {

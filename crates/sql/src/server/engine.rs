@@ -15,7 +15,7 @@ use super::commands::{Command, command_topic};
 use super::config::ServerConfig;
 use super::{inference, start};
 use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
-use crate::parser::ast::{SourceKind, Statement};
+use crate::parser::ast::{Name, SourceKind, Statement};
 use crate::parser::parse;
 use crate::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, alter, create_source};
 use crate::rights::{Needs, Rights};
@@ -48,6 +48,9 @@ pub(super) struct Running {
 
 /// The maximum number of outcomes in memory.
 const OUTCOMES_MAX: usize = 10_000;
+
+/// How long a request waits for the commands of other servers, before it takes the catalogue as it is.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The catalogue, the queries and what they share.
 #[derive(Debug)]
@@ -148,6 +151,19 @@ impl Engine {
     /// Waits until all commands before an offset have run. Returns `false` after the timeout.
     pub(super) async fn until_applied(&self, offset: i64, timeout: Duration) -> bool {
         tokio::time::timeout(timeout, self.commands.has_read(&[offset])).await == Ok(true)
+    }
+
+    /// Runs the commands that other servers have acknowledged, so that a caller finds here what it has created there.
+    pub(super) async fn refresh(&self) {
+        let _ = tokio::time::timeout(REFRESH_TIMEOUT, self.commands.catch_up()).await;
+    }
+
+    /// The same only if there is no stream or table with this name, for requests that must not wait for a broker otherwise.
+    pub(super) async fn refresh_unless_known(&self, name: &Name) {
+        let is_known = self.catalogue.lock().sources.contains_key(&name.text);
+        if !is_known {
+            self.refresh().await;
+        }
     }
 
     /// The result of the command at an offset; `None` if it has not run yet.

@@ -86,8 +86,10 @@ pub(super) async fn insert(
         Some(quoted) => quoted.to_owned(),
         None => target.to_uppercase(),
     };
+    let name = Name { text, at: 0 };
+    engine.refresh_unless_known(&name).await;
     let source = {
-        let (catalogue, name) = (engine.catalogue.lock(), Name { text, at: 0 });
+        let catalogue = engine.catalogue.lock();
         rights.require_source(&catalogue, &name, AclOperation::Write)?;
         Arc::clone(catalogue.source(&name).map_err(|error| ApiError::new(40001, error.message))?)
     };

@@ -74,6 +74,11 @@ pub(super) async fn run(
     let (Some(parsed), true) = (statements.pop(), statements.is_empty()) else {
         return Err(ApiError::bad_request("the request must have exactly one statement"));
     };
+    if let Statement::Query(query) = &parsed.statement {
+        for name in query.sources() {
+            engine.refresh_unless_known(name).await;
+        }
+    }
     rights
         .check(&engine.catalogue.lock(), &parsed.statement)
         .map_err(|error| ApiError::from(error).about(&parsed.text))?;

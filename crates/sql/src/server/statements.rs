@@ -49,6 +49,10 @@ pub(super) async fn run(
     {
         return Err(ApiError::new(50301, format!("command {command} has not run in time")));
     }
+    match statements.first().map(|parsed| &parsed.statement) {
+        Some(Statement::InsertValues(insert)) => engine.refresh_unless_known(&insert.target).await,
+        _ => engine.refresh().await,
+    }
     let mut answers = Vec::new();
     for parsed in statements {
         let text = parsed.text.clone();
