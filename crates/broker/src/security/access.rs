@@ -92,6 +92,7 @@ fn service_resources(keys: &PlatformConfig) -> Vec<ServiceResource> {
         resources.extend([
             ServiceResource::literal(TransactionalId, "default_"),
             ServiceResource::literal(Topic, "_ottla_model_calls"),
+            ServiceResource::literal(Topic, "default_ksql_processing_log"),
         ]);
     }
     if runs(&keys.connect_listener) {
