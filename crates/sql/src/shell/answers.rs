@@ -38,9 +38,19 @@ pub(super) fn text(entity: &Value, width: usize) -> String {
             let sources = entity["sourceDescriptions"].as_array().into_iter().flatten();
             sources.map(|description| source(description, width)).collect::<Vec<_>>().join("\n")
         }
-        "queryDescription" => format!("{}\n", cell(&entity["queryDescription"]["executionPlan"])),
+        "queryDescription" => query(&entity["queryDescription"]),
         _ => format!("{entity}\n"),
     }
+}
+
+/// The steps of a query. One that runs also has an owner, and may have an error.
+fn query(description: &Value) -> String {
+    let mut text = format!("{}\n", cell(&description["executionPlan"]));
+    let error = &description["queryErrors"][0]["errorMessage"];
+    for (title, value) in [("Owner", &description["owner"]), ("Does not run", error)] {
+        text.extend(value.as_str().map(|value| format!("{title}: {value}\n")));
+    }
+    text
 }
 
 fn command_status(entity: &Value) -> String {
