@@ -30,7 +30,6 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
             );
         }
         let server = listener.serve(config).context("cannot start the schema registry")?;
-        let address = server.address();
-        Ok((server, address))
+        Ok(server)
     })
 }

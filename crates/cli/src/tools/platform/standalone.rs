@@ -1,10 +1,9 @@
 //! Runs the schema registry or streaming SQL as a process of its own, by a properties file.
 
 use std::fs;
-use std::net::SocketAddr;
 
 use anyhow::Context;
-use ottla_http::server::{ALLOW_HOSTS, Listener};
+use ottla_http::server::{ALLOW_HOSTS, Listener, Server};
 use ottla_java::Properties;
 use tokio::runtime::Builder;
 
@@ -15,12 +14,12 @@ use crate::tools::node::server::LogOptions;
 type Listen<'a> = &'a dyn Fn(&str) -> anyhow::Result<Listener>;
 
 /// Runs a server until a signal stops it. `start` gets the name and the entries of the file, and what opens a port.
-pub(crate) fn run<S>(
+pub(crate) fn run(
     tool: &Tool,
     name: &str,
     arguments: &Arguments,
     console: &mut Console<'_>,
-    start: impl FnOnce(&str, &[(&str, &str)], Listen<'_>) -> anyhow::Result<(S, SocketAddr)>,
+    start: impl FnOnce(&str, &[(&str, &str)], Listen<'_>) -> anyhow::Result<Server>,
 ) -> Result<(), Stop> {
     let [file] = arguments.words() else { return Err(Stop::Usage(tool.description.to_owned())) };
     LogOptions::new(arguments, console)?.with_default_level("info").install(console)?;
@@ -37,8 +36,8 @@ pub(crate) fn run<S>(
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("cannot start the runtime that waits for signals")?;
     let mut signals = runtime.block_on(async { StopSignals::listen() })?;
-    let (server, address) = start(file, &entries, &listen)?;
-    writeln!(console.out(), "The {name} listens on http://{address}")?;
+    let server = start(file, &entries, &listen)?;
+    writeln!(console.out(), "The {name} listens on {}", server.url())?;
     console.flush()?;
     runtime.block_on(signals.next());
     drop(server);

@@ -104,7 +104,6 @@ fn serve(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         let server = SqlServer::standalone(entries).with_context(|| format!("{file} is not valid"))?;
         let listener = listen(&server.config().listener)?;
         let server = listener.serve(server).context("cannot start the SQL server")?;
-        let address = server.address();
-        Ok((server, address))
+        Ok(server)
     })
 }
