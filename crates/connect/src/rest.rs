@@ -157,18 +157,7 @@ fn is_rebalance(message: &str) -> bool {
 }
 
 /// Escapes a name for use in a path.
-pub fn escape(name: &str) -> String {
-    let mut escaped = String::new();
-    for byte in name.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
-                escaped.push(char::from(byte))
-            }
-            _ => escaped.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    escaped
-}
+pub use ottla_http::percent::encode as escape;
 
 #[cfg(test)]
 mod tests {

@@ -5,6 +5,7 @@
 
 mod client;
 mod connection;
+pub mod percent;
 mod proxy;
 mod request;
 mod retry_after;

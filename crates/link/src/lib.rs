@@ -24,6 +24,6 @@ pub use negotiate::{first_answer, first_request, login_answer, login_request, ne
 pub use older_nodes::fit_to_version;
 pub use protocol::OtherProtocol;
 pub use security::{Delegation, Login, LoginCredentials, Security};
-pub use token_endpoint::{ClientCredentials, TokenEndpoint, form_encoded};
+pub use token_endpoint::{ClientCredentials, TokenEndpoint};
 pub use transport::{SocketOptions, Transport, open, resolve};
 pub use versions::{NodeVersions, UnsupportedVersion};

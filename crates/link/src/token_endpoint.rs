@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
+use ottla_http::percent::encode_form;
 use ottla_http::{HttpRequest, ResourceUrl};
 use ottla_sasl::Secret;
 use serde_json::Value;
@@ -125,25 +126,10 @@ const fn may_pass(status: u16) -> bool {
 /// The `Authorization` header and the body of the request (RFC 6749, 4.4).
 fn form(credentials: &ClientCredentials) -> (String, String) {
     let ClientCredentials { id, secret, scope, are_escaped } = credentials;
-    let written = |text: &str| if *are_escaped { form_encoded(text) } else { text.to_owned() };
+    let written = |text: &str| if *are_escaped { encode_form(text) } else { text.to_owned() };
     let pair = format!("{}:{}", written(id), written(secret.expose()));
-    let scope = scope.as_ref().map(|scope| format!("&scope={}", form_encoded(scope))).unwrap_or_default();
+    let scope = scope.as_ref().map(|scope| format!("&scope={}", encode_form(scope))).unwrap_or_default();
     (format!("Basic {}", BASE64_STANDARD.encode(pair)), format!("grant_type=client_credentials{scope}"))
-}
-
-/// URL-encodes a text as HTML forms do.
-pub fn form_encoded(text: &str) -> String {
-    let mut escaped = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_' => {
-                escaped.push(char::from(byte));
-            }
-            b' ' => escaped.push('+'),
-            _ => escaped.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    escaped
 }
 
 fn access_token(answer: &[u8]) -> Option<Secret> {

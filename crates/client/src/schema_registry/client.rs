@@ -356,15 +356,7 @@ pub(super) fn remember<K: std::hash::Hash + Eq, V>(cache: &mut HashMap<K, V>, ke
 
 /// Escapes a part of a path.
 pub(super) fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~:".contains(&byte) {
-            escaped.push(char::from(byte));
-        } else {
-            escaped.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    escaped
+    ottla_http::percent::encode(text).replace("%3A", ":")
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use ottla_connect_data::SourceOffset;
 use ottla_connect_data::topics::{Settings, Status, TargetState, offset_value};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
 
 use super::View;
@@ -34,13 +35,8 @@ impl Answer {
     }
 
     pub(super) fn created(body: Value, name: &str) -> Self {
-        let mut path = "/connectors/".to_owned();
-        for byte in name.bytes() {
-            match byte {
-                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => path.push(byte.into()),
-                _ => path.push_str(&format!("%{byte:02X}")),
-            }
-        }
+        const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+        let path = format!("/connectors/{}", utf8_percent_encode(name, ESCAPED));
         Self { status: 201, body: Some(body), location: Some(path) }
     }
 

@@ -2,7 +2,7 @@
 
 use ottla_connect_data::Schema;
 use ottla_http::HttpResponse;
-use ottla_link::form_encoded;
+use ottla_http::percent::encode_form;
 use serde_json::{Value as Json, json};
 
 use super::mapping::mapping;
@@ -35,7 +35,7 @@ pub(super) type Put = (String, String);
 
 /// The path of the mapping of an index, data stream or alias. It answers with 404 if there is none.
 pub(super) fn mapping_path(name: &str) -> String {
-    format!("/{}/_mapping", form_encoded(name))
+    format!("/{}/_mapping", encode_form(name))
 }
 
 /// Whether an answer for that path has any types of fields.
@@ -54,19 +54,19 @@ pub(super) fn mapping_put(name: &str, schema: &Schema) -> Put {
 /// The request that makes an index.
 pub(super) fn index_put(name: &str, schema: Option<&Schema>) -> Put {
     let body = schema.map_or_else(|| json!({}), |schema| json!({"mappings": mapping(schema)}));
-    (format!("/{}", form_encoded(name)), body.to_string())
+    (format!("/{}", encode_form(name)), body.to_string())
 }
 
 /// The request that makes a data stream.
 pub(super) fn data_stream_put(name: &str) -> Put {
-    (format!("/_data_stream/{}", form_encoded(name)), String::new())
+    (format!("/_data_stream/{}", encode_form(name)), String::new())
 }
 
 impl Template {
     /// The path of the template for a data stream.
     pub(super) fn path(&self, data_stream: &str) -> String {
         let own = || format!("{data_stream}-connector-data-stream-template");
-        format!("/_index_template/{}", form_encoded(&self.name.clone().unwrap_or_else(own)))
+        format!("/_index_template/{}", encode_form(&self.name.clone().unwrap_or_else(own)))
     }
 
     /// The request that makes it.

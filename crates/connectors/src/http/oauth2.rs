@@ -4,8 +4,8 @@ use std::io;
 use std::time::{Duration, SystemTime};
 
 use ottla_connect_core::TaskError;
+use ottla_http::percent::encode_form;
 use ottla_http::{Authorization, HttpClient, HttpOptions};
-use ottla_link::form_encoded;
 use serde_json::Value;
 
 use super::masking::{client, server};
@@ -43,7 +43,7 @@ impl ClientForm {
         let scope = self.scope.as_ref().map(|scope| ("scope".to_owned(), scope.clone()));
         let login = [&self.id, &self.secret].into_iter().filter(|_| self.is_in_body);
         let fields = std::iter::once(&self.grant_type).chain(&scope).chain(login);
-        let fields = fields.map(|(name, value)| format!("{}={}", form_encoded(name), form_encoded(value)));
+        let fields = fields.map(|(name, value)| format!("{}={}", encode_form(name), encode_form(value)));
         fields.collect::<Vec<_>>().join("&")
     }
 

@@ -7,6 +7,7 @@ use object_store::aws::{AmazonS3, AwsAuthorizer};
 use object_store::client::{HttpClient, HttpConnector as _, HttpRequest, HttpRequestBody, ReqwestConnector};
 use object_store::multipart::MultipartStore as _;
 use object_store::path::Path;
+use ottla_http::percent;
 
 /// Finds and ends such uploads.
 #[derive(Debug)]
@@ -38,7 +39,8 @@ impl Leftovers {
 
     async fn try_end(&self, file: &Path) -> Result<(), Box<dyn Error + Send + Sync>> {
         let mut request = HttpRequest::new(HttpRequestBody::empty());
-        *request.uri_mut() = format!("{}?prefix={}&uploads=", self.bucket, encoded(file.as_ref())).parse()?;
+        *request.uri_mut() =
+            format!("{}?prefix={}&uploads=", self.bucket, percent::encode(file.as_ref())).parse()?;
         let credential = self.store.credentials().get_credential().await?;
         AwsAuthorizer::new(&credential, "s3", &self.region).try_authorize(&mut request, None)?;
         let response = self.client.execute(request).await?;
@@ -51,18 +53,6 @@ impl Leftovers {
         }
         Ok(())
     }
-}
-
-/// A name as it stands in the query of a URL.
-fn encoded(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => text.push(byte.into()),
-            _ => text.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    text
 }
 
 /// The ids of a file's uploads in S3's list, which also has those of files whose names only begin like it.
@@ -108,6 +98,6 @@ mod tests {
 
     #[test]
     fn names_in_queries() {
-        assert_eq!(encoded("t/a=ü+0.json"), "t%2Fa%3D%C3%BC%2B0.json");
+        assert_eq!(percent::encode("t/a=ü+0.json"), "t%2Fa%3D%C3%BC%2B0.json");
     }
 }

@@ -91,9 +91,9 @@ fn escaped(text: &str, delimiter: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         if matches!(character, '/' | '\\' | '%') || character.is_control() || delimiter.contains(character) {
-            for byte in character.encode_utf8(&mut [0; 4]).bytes() {
-                let _ = write!(escaped, "%{byte:02X}");
-            }
+            escaped.extend(
+                character.encode_utf8(&mut [0; 4]).bytes().map(percent_encoding::percent_encode_byte),
+            );
         } else {
             escaped.push(character);
         }

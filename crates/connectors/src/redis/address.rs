@@ -1,5 +1,7 @@
 //! Addresses such as `rediss://USER:PASSWORD@HOST:PORT/DATABASE`, as Lettuce reads them.
 
+use ottla_http::percent;
+
 /// Where a server is, and who asks.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Address {
@@ -65,7 +67,7 @@ impl Address {
         let mut address = Self::new(host, port.parse().map_err(|_| "the port is no number")?);
         address.is_encrypted = is_encrypted;
         let (user, password) = login.split_once(':').unwrap_or(("", login));
-        let given = |text: &str| Some(decoded(text)).filter(|text| !text.is_empty());
+        let given = |text: &str| Some(percent::decode(text)).filter(|text| !text.is_empty());
         (address.user, address.password) = (given(user), given(password));
         let mut database = database;
         for parameter in parameters.split('&') {
@@ -88,27 +90,6 @@ impl Address {
         }
         Ok(address)
     }
-}
-
-/// Text whose special characters may be written as `%40`.
-fn decoded(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let [first, after @ ..] = rest {
-        let digits =
-            after.get(..2).filter(|_| *first == b'%').and_then(|digits| std::str::from_utf8(digits).ok());
-        match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) => {
-                bytes.push(byte);
-                rest = &after[2..];
-            }
-            None => {
-                bytes.push(*first);
-                rest = after;
-            }
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use ottla_connect_data::json::JsonConverter;
 use ottla_connect_data::{Bytes, SinkRecord, Value};
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 
 use crate::http::request::content;
 
@@ -81,11 +82,8 @@ pub(super) fn key_of(converter: &mut JsonConverter, record: &SinkRecord) -> Opti
 
 /// A key as a header can have it: `%XX` stands for each byte that is no visible ASCII, and for `%`. None if that is too long.
 pub(super) fn key_header(key: &[u8]) -> Option<String> {
-    let encoded = |byte: &u8| match byte.is_ascii_graphic() && *byte != b'%' {
-        true => char::from(*byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    let header: String = key.iter().take(KEY_CHARS_MAX + 1).map(encoded).collect();
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
+    let header = percent_encode(&key[..key.len().min(KEY_CHARS_MAX + 1)], ESCAPED).to_string();
     (header.len() <= KEY_CHARS_MAX).then_some(header)
 }
 

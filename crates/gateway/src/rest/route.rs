@@ -1,7 +1,8 @@
 //! Which call a method and a path mean.
 
+use ottla_http::percent;
+
 use super::error::RestError;
-use crate::webhook::decoded;
 
 /// A call of the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,11 +84,9 @@ pub enum InstanceCall {
 ///
 /// There is no such path, or it has other methods.
 pub fn route(method: &str, path: &str) -> Result<Call, RestError> {
-    // A plus sign is a space only in queries.
-    let segment = |segment: &str| decoded(segment.replace('+', "%2B").as_bytes());
     // Many join a path that ends with a slash and one that begins with one.
     let parts = path.split('/').filter(|part| !part.is_empty());
-    let segments: Vec<String> = parts.map(segment).collect();
+    let segments: Vec<String> = parts.map(percent::decode).collect();
     let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
     let unknown = || RestError::new(404, format!("HTTP 404 Not Found: {path}"));
     let number = |text: &str| text.parse::<i32>().ok().filter(|number| *number >= 0).ok_or_else(unknown);

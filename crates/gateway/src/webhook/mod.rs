@@ -32,7 +32,7 @@ pub use rate::Rate;
 pub use refusal::Refusal;
 pub use repeats::{Arrival, EventId, Repeats};
 pub use request::Request;
-pub(crate) use request::{decoded, form_fields};
+pub(crate) use request::form_fields;
 pub use sample::{Sample, sample};
 pub use settings::{Place, Secret, Settings, SettingsError, check_name};
 pub use signature::{Encoding, Hash, KeyForm, ParseSchemeError, Scheme};

@@ -59,7 +59,7 @@ async fn respond(engine: &Arc<Engine>, request: axum::extract::Request) -> Resul
     let caller =
         head.extensions.get::<Caller>().ok_or_else(|| ApiError::new(40100, "the request has no caller"))?;
     let rights = &engine.rights(caller);
-    let path = super::percent::decode(head.uri.path().trim_end_matches('/'));
+    let path = ottla_http::percent::decode(head.uri.path().trim_end_matches('/'));
     match (head.method.as_str(), path.as_str()) {
         ("GET", "") => Ok((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, "/info")]).into_response()),
         ("GET", "/info") => Ok(reply(&service::info(engine).await)),

@@ -13,7 +13,6 @@ mod http;
 mod inference;
 mod inserts;
 mod metrics;
-mod percent;
 mod print;
 mod queries;
 mod queries_file;

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use ottla_http::percent;
 use ottla_service::{AclOperation, Caller, Cluster, ResourceType, Sample};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -43,17 +44,8 @@ pub(super) struct Instance {
 impl Name {
     /// The path of its calls.
     pub(super) fn path(&self) -> String {
-        format!("/consumers/{}/instances/{}", escape(&self.group), escape(&self.instance))
+        format!("/consumers/{}/instances/{}", percent::encode(&self.group), percent::encode(&self.instance))
     }
-}
-
-/// Escapes a part of a path.
-pub(super) fn escape(text: &str) -> String {
-    let escaped = |byte: u8| match byte {
-        b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(escaped).collect()
 }
 
 impl Instance {

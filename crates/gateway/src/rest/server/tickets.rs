@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use axum::response::{IntoResponse as _, Response};
+use ottla_http::percent;
 use ottla_io::now_ms;
 use ottla_service::{AclOperation, Caller, random_text};
 use serde_json::{Value, json};
 
 use super::answer::Incoming;
-use super::instances::escape;
 use super::proxy::Proxy;
 use crate::rest::{RestError, TICKET_SECONDS, issuer, read_ticket_topics, ticket, ticket_text};
 
@@ -44,7 +44,7 @@ fn wrong_ticket() -> RestError {
 
 /// Uses a ticket of another node.
 async fn redeem_there(proxy: &Arc<Proxy>, node_id: i32, ticket: &str, topic: &str) -> Option<Caller> {
-    let path = format!("/stream/tickets/{}/{}", escape(ticket), escape(topic));
+    let path = format!("/stream/tickets/{}/{}", percent::encode(ticket), percent::encode(topic));
     let answer = proxy.peers.send(&proxy.clients.admin, node_id, ("DELETE", &path)).await?;
     let body: Value = serde_json::from_slice(&answer.body).ok().filter(|_| answer.status == 200)?;
     let text = |name: &str| body[name].as_str();

@@ -1,5 +1,7 @@
 //! The parts of URLs.
 
+use ottla_http::percent;
+
 use super::super::{Call, Fault, Function};
 use crate::types::Value;
 
@@ -50,34 +52,7 @@ impl<'a> Url<'a> {
 
 fn part(values: &[Value], part: fn(Url<'_>) -> Option<&str>) -> Result<Value, Fault> {
     let url = Url::new(values[0].as_text().unwrap_or_default());
-    Ok(part(url).map_or(Value::Null, |part| Value::text(decoded(part, b'+'))))
-}
-
-/// Decodes escapes. A `+` becomes `plus`: it stands for itself in parts of a URL, and for a space in form data.
-fn decoded(text: &str, plus: u8) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let code = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let code = code.and_then(|digits| u8::from_str_radix(digits, 16).ok()).filter(|_| *first == b'%');
-        bytes.push(code.unwrap_or(if *first == b'+' { plus } else { *first }));
-        rest = if code.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-fn encoded(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'*' => {
-                encoded.push(char::from(byte))
-            }
-            b' ' => encoded.push('+'),
-            _ => encoded.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    encoded
+    Ok(part(url).map_or(Value::Null, |part| Value::text(percent::decode(part))))
 }
 
 const TEXT: &[&str] = &["(VARCHAR) VARCHAR"];
@@ -147,8 +122,8 @@ pub(super) const ALL: &[Function] = &[
             let name = values[1].as_text().unwrap_or_default();
             let query = Url::new(values[0].as_text().unwrap_or_default()).query.unwrap_or_default();
             let mut parameters = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-            let found = parameters.find(|(other, _)| decoded(other, b'+') == name);
-            Ok(found.map_or(Value::Null, |(_, value)| Value::text(decoded(value, b'+'))))
+            let found = parameters.find(|(other, _)| percent::decode(other) == name);
+            Ok(found.map_or(Value::Null, |(_, value)| Value::text(percent::decode(value))))
         }),
     },
     Function {
@@ -156,13 +131,17 @@ pub(super) const ALL: &[Function] = &[
         help: "The text with the escapes of a URL decoded.",
         signatures: TEXT,
         examples: &[("URL_DECODE_PARAM('a%20b+c')", "\"a b c\"")],
-        call: Call::Strict(|values| Ok(Value::text(decoded(values[0].as_text().unwrap_or_default(), b' ')))),
+        call: Call::Strict(|values| {
+            Ok(Value::text(percent::decode(&values[0].as_text().unwrap_or_default().replace('+', " "))))
+        }),
     },
     Function {
         name: "URL_ENCODE_PARAM",
         help: "The text escaped for a URL.",
         signatures: TEXT,
         examples: &[("URL_ENCODE_PARAM('a b/c')", "\"a+b%2Fc\"")],
-        call: Call::Strict(|values| Ok(Value::text(encoded(values[0].as_text().unwrap_or_default())))),
+        call: Call::Strict(|values| {
+            Ok(Value::text(percent::encode_form(values[0].as_text().unwrap_or_default())))
+        }),
     },
 ];

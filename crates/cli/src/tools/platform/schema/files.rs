@@ -62,7 +62,7 @@ pub(super) async fn check(
     });
     let references: Vec<Value> = references.collect();
     let body = json!({"schemaType": schema.schema_type, "schema": schema.text, "references": references});
-    let subject_path: String = subject.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    let subject_path = ottla_http::percent::encode(subject);
     let target =
         format!("/compatibility/subjects/{subject_path}/versions?verbose=true&normalize={normalizes}");
     let answer = registry.request("POST", &target, Some(&body)).await.map_err(failed)?;
