@@ -105,7 +105,7 @@ impl TokenEndpoint {
             ("Content-Type", "application/x-www-form-urlencoded"),
         ];
         let request = HttpRequest { method: "POST", host, target, headers: &headers, body: body.as_bytes() };
-        let answer = request.send_protected(&self.security, limit).await;
+        let answer = request.send_outside(&self.security, limit).await;
         let answer = answer.map_err(|error| TokenError::Unreachable { url: url(), error })?;
         match answer.status {
             200 | 201 => access_token(&answer.body).ok_or_else(|| TokenError::Missing(url())),

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::{Cluster, HostNode};
 
 /// The scheme of the header `Authorization`.
-pub(crate) const SCHEME: &str = "Ottla";
+pub(crate) const SCHEME: &str = ottla_http::TICKET_SCHEME;
 
 /// How long a ticket counts at other nodes, with room for clocks that differ.
 pub(crate) const LIFETIME_MS: i64 = 300_000;

@@ -118,7 +118,7 @@ impl KeySource {
                 let headers = &[("Accept", "application/json")];
                 let request = HttpRequest { method: "GET", host, target, headers, body: &[] };
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-                let response = runtime.block_on(request.send_protected(&self.security, FETCH_MAX))?;
+                let response = runtime.block_on(request.send_outside(&self.security, FETCH_MAX))?;
                 if response.status != 200 {
                     return Err(io::Error::other(format!("status {}", response.status)));
                 }

@@ -250,7 +250,7 @@ impl SchemaRegistry {
                     body: body.as_bytes(),
                 };
                 let tls = if place.is_encrypted { tls } else { &None };
-                match request.send_protected(tls, TIMEOUT).await {
+                match request.send_outside(tls, TIMEOUT).await {
                     Err(error) => failure = RegistryError::Unreachable { url: place.url(), error },
                     Ok(response) => {
                         let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();

@@ -121,7 +121,7 @@ pub(super) const OPENSEARCH_KEYS: &[ConfigKey] = keys![
 ];
 
 fn elasticsearch_needs_java(settings: &Settings) -> Option<String> {
-    first_set(settings, &["proxy.host", "kerberos.user.principal", "kerberos.keytab.path"])
+    first_set(settings, &["kerberos.user.principal", "kerberos.keytab.path"])
 }
 
 fn opensearch_needs_java(settings: &Settings) -> Option<String> {

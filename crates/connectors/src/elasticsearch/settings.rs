@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_connect_core::TaskError;
 use ottla_connect_data::topics::Settings;
-use ottla_http::{Authorization, HttpClient, HttpOptions};
+use ottla_http::{Authorization, HttpClient, HttpOptions, Proxy};
 use ottla_tls::rustls::ClientConfig;
 use ottla_tls::{TlsError, TlsSettings};
 
@@ -16,6 +16,7 @@ use super::keys::{ELASTICSEARCH_KEYS, OPENSEARCH_KEYS};
 use super::names::Naming;
 use super::operation::{Identity, Method, OnNull, Routing, Rules, Topics};
 use crate::http::masking::client;
+use crate::http::settings::proxy;
 use crate::http::verdict::Attempts;
 use crate::key_values::KeyValues;
 use crate::unavailable::Placeholder;
@@ -99,12 +100,18 @@ impl SearchSettings {
             placeholder: Placeholder::read(&values),
             documents: Documents::new(values.is_true("compact.map.entries"), timestamp).map_err(stop)?,
         };
+        let proxy_login = values.optional("proxy.username").map(|user| (user, values.raw("proxy.password")));
         Ok(Self {
             is_compressed: values.is_true("connection.compression"),
             bytes_max: usize::try_from(values.number::<i64>("bulk.size.bytes")).unwrap_or(usize::MAX),
             ..Self::common(
                 &values,
-                HttpOptions { tls, idle_limit, ..HttpOptions::default() },
+                HttpOptions {
+                    tls,
+                    idle_limit,
+                    proxy: proxy(&values, "proxy", proxy_login)?,
+                    ..HttpOptions::default()
+                },
                 naming,
                 resource,
                 rules,
@@ -161,7 +168,7 @@ impl SearchSettings {
             ));
         }
         let prefix = values.optional("data.stream.prefix").filter(|_| is_stream).map(str::to_owned);
-        let options = HttpOptions { tls, ..HttpOptions::default() };
+        let options = HttpOptions { tls, proxy: Proxy::Environment, ..HttpOptions::default() };
         let common = Self::common(&values, options, Naming::OpenSearch(prefix), resource, rules)?;
         Ok(Self { on_conflict: OnRefusal::named(values.text("behavior.on.version.conflict")), ..common })
     }

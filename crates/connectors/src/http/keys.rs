@@ -1,7 +1,6 @@
 //! The settings of the HTTP sink.
 
 use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
-use ottla_connect_data::topics::Settings;
 
 /// The connector as the runtime knows it.
 pub(super) const CLASS: ConnectorClass = ConnectorClass {
@@ -9,7 +8,7 @@ pub(super) const CLASS: ConnectorClass = ConnectorClass {
     kind: ConnectorKind::Sink,
     version: "0.9.0",
     keys: KEYS,
-    needs_java,
+    needs_java: |_| None,
 };
 
 #[rustfmt::skip]
@@ -46,12 +45,6 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("kafka.retry.backoff.ms", ConfigType::Long, "No effect here: the runtime doubles its pauses up to a minute.").valid_if(Validator::AtLeast(0)),
     ConfigKey::new("decimal.format", ConfigType::String, "How decimals are written in JSON.").with_default("BASE64").valid_if(Validator::OneOf(&["BASE64", "NUMERIC"])).importance(Importance::Low),
 ];
-
-/// A proxy is for Java.
-fn needs_java(settings: &Settings) -> Option<String> {
-    let proxy = settings.get("http.proxy.host").filter(|host| !host.trim().is_empty())?;
-    Some(format!("http.proxy.host={proxy}"))
-}
 
 /// Variables such as `${env:URL}` have their values only in the task.
 fn url_error(url: &str) -> Option<String> {

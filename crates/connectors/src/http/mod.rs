@@ -15,7 +15,7 @@ pub(crate) mod masking;
 mod oauth2;
 pub(crate) mod parts;
 pub(crate) mod request;
-mod settings;
+pub(crate) mod settings;
 mod sink;
 pub(crate) mod verdict;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_connect_core::TaskError;
 use ottla_connect_data::json::{DecimalFormat, JsonConverter, JsonOptions};
 use ottla_connect_data::topics::Settings;
-use ottla_http::{HttpClient, HttpOptions};
+use ottla_http::{HttpClient, HttpOptions, Proxy, ProxyServer};
 use ottla_tls::TlsSettings;
 
 use super::keys::KEYS;
@@ -33,6 +33,7 @@ impl HttpSettings {
         let options = HttpOptions {
             tls: tls(&values)?,
             answer_limit: Duration::from_secs(values.number("http.timeout")),
+            proxy: proxy(&values, "http.proxy", None)?,
             ..HttpOptions::default()
         };
         let tokens = match values.text("http.authorization.type") {
@@ -70,6 +71,19 @@ impl HttpSettings {
             },
             converter: JsonConverter::new(json).map_err(|error| stop(error.to_string()))?,
         })
+    }
+}
+
+/// The proxy that `PREFIX.host` and `PREFIX.port` name, or else that of the environment.
+pub(crate) fn proxy(
+    values: &KeyValues<'_>,
+    prefix: &str,
+    login: Option<(&str, &str)>,
+) -> Result<Proxy, TaskError> {
+    let Some(host) = values.optional(&format!("{prefix}.host")) else { return Ok(Proxy::Environment) };
+    match values.number(&format!("{prefix}.port")) {
+        0 => Err(TaskError::Stop(format!("{prefix}.host needs {prefix}.port, a number from 1 to 65535"))),
+        port => Ok(Proxy::Server(ProxyServer::new(host, port, login))),
     }
 }
 

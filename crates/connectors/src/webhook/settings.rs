@@ -6,7 +6,7 @@ use std::time::Duration;
 use md5::{Digest as _, Md5};
 use ottla_connect_core::{TaskContext, TaskError};
 use ottla_connect_data::topics::Settings;
-use ottla_http::{HttpClient, HttpOptions};
+use ottla_http::{HttpClient, HttpOptions, Proxy};
 
 use super::address::is_public;
 use super::keys::{GIVE_UP, KEYS, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, TIMEOUT, URL};
@@ -39,7 +39,8 @@ impl WebhookSettings {
             connect_limit: limit,
             answer_limit: limit,
             answer_bytes_max: ANSWER_BYTES_MAX,
-            allows: if context.allows_private_addresses { |_| true } else { is_public },
+            allows: if context.allows_private_addresses { HttpOptions::default().allows } else { is_public },
+            proxy: Proxy::Environment,
             ..HttpOptions::default()
         };
         let client = client(URL, values.text(URL), options)?;

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use ottla_http::{HttpClient, HttpOptions};
+use ottla_http::{HttpClient, HttpOptions, Proxy};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::sleep_until;
@@ -299,7 +299,12 @@ impl ModelServer {
         let found = self.definition.key.as_ref().map(|reference| keys.find(reference)).transpose()?;
         let key = found.or_else(|| self.key.clone());
         let headers = apis::headers(self.definition.provider, key.as_deref());
-        let options = HttpOptions { headers, answer_limit: ANSWER_LIMIT, ..HttpOptions::default() };
+        let options = HttpOptions {
+            headers,
+            answer_limit: ANSWER_LIMIT,
+            proxy: Proxy::Environment,
+            ..HttpOptions::default()
+        };
         let http = HttpClient::new(&self.definition.url, options).map_err(|error| error.to_string())?;
         Ok(Arc::clone(client.insert(Arc::new(Client { http, key }))))
     }
