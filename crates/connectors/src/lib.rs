@@ -3,6 +3,8 @@
 //! What they decide is pure: bytes, events and the time go in, records and requests come out. Sockets live in a thin shell beside it.
 
 #[cfg(any(feature = "mysql", feature = "postgres"))]
+pub mod databases;
+#[cfg(any(feature = "mysql", feature = "postgres"))]
 pub mod debezium;
 #[cfg(feature = "http")]
 pub mod elasticsearch;

@@ -345,7 +345,7 @@ fn labels(list: &str) -> Vec<String> {
 mod tests {
     use super::Misfit::{Foreign, Rounded, TooFine, TooLarge};
     use super::*;
-    use crate::mysql::Product;
+    use crate::databases::mysql::Product;
 
     const MYSQL: Dialect = Dialect::MySql(Product::MariaDb);
 

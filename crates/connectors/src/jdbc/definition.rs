@@ -106,9 +106,9 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
+    use crate::databases::mysql::Product;
     use crate::jdbc::table::test_table;
     use crate::jdbc::text::Form;
-    use crate::mysql::Product;
 
     #[test]
     fn tables_are_created_and_grow() {

@@ -7,7 +7,7 @@ use super::settings::Settings;
 use super::table::TableName;
 use super::text::Form;
 use super::{mysql, postgres};
-use crate::mysql::Product;
+use crate::databases::mysql::Product;
 
 /// The longest name in PostgreSQL, in bytes.
 const NAME_BYTES_MAX: usize = 63;

@@ -247,11 +247,11 @@ mod tests {
     use ottla_connect_data::{Kind, Value, logical};
 
     use super::*;
+    use crate::databases::mysql::Product;
     use crate::jdbc::change::test_change;
     use crate::jdbc::settings::test_settings;
     use crate::jdbc::table::{own_comment, test_table};
     use crate::jdbc::text::Form;
-    use crate::mysql::Product;
 
     #[test]
     fn joined_type_has_the_values_of_both() {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::dialect::Dialect;
 use super::{mysql, postgres};
-use crate::mysql::Product;
-use crate::{mysql as my, postgres as pg};
+use crate::databases::mysql::Product;
+use crate::databases::{mysql as my, postgres as pg};
 
 /// Where the database is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,12 +19,12 @@ pub(super) struct Target {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Place {
     Postgres {
-        addresses: Vec<pg::connection::Address>,
+        addresses: Vec<pg::Address>,
         /// What the session is asked for at the login: `search_path` and `options`.
         session: Vec<(&'static str, String)>,
     },
     MySql {
-        addresses: Vec<my::connection::Address>,
+        addresses: Vec<my::Address>,
         database: Option<String>,
         /// Whose driver the URL asks for.
         driver: Product,
@@ -182,14 +182,14 @@ mod tests {
         Target::read(url, Some("app"), None).unwrap()
     }
 
-    fn postgres(url: &str) -> Vec<pg::connection::Address> {
+    fn postgres(url: &str) -> Vec<pg::Address> {
         match read(url).place {
             Place::Postgres { addresses, .. } => addresses,
             Place::MySql { .. } => Vec::new(),
         }
     }
 
-    fn mysql(url: &str) -> my::connection::Address {
+    fn mysql(url: &str) -> my::Address {
         match read(url).place {
             Place::MySql { addresses, .. } => addresses[0].clone(),
             Place::Postgres { .. } => panic!("the URL is not MySQL's"),
@@ -221,10 +221,10 @@ mod tests {
             matches!(target.place, Place::Postgres { session, .. } if session == [("search_path", "app".to_owned())])
         );
         let address = &postgres(url)[0];
-        assert_eq!((&*address.password, address.ssl_mode), ("p&q", pg::connection::SslMode::Require));
+        assert_eq!((&*address.password, address.ssl_mode), ("p&q", pg::SslMode::Require));
         assert_eq!(address.tls_files.root_certificate.as_deref(), Some("/ca.pem"));
         let verified = &postgres("jdbc:postgresql://h/d?ssl=true")[0];
-        assert_eq!(verified.ssl_mode, pg::connection::SslMode::VerifyFull);
+        assert_eq!(verified.ssl_mode, pg::SslMode::VerifyFull);
     }
 
     #[test]
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn drivers_of_mysql_and_mariadb_have_their_own_modes_of_tls() {
-        use my::connection::SslMode;
+        use my::SslMode;
         for (url, expected) in [
             ("jdbc:mysql://h/d", SslMode::Preferred),
             ("jdbc:mysql://h/d?useSSL=false", SslMode::Disabled),

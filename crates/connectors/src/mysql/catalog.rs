@@ -7,7 +7,6 @@ use ottla_connect_core::TaskError;
 use super::Product;
 use super::charset::Collations;
 use super::chunk::LogPlace;
-use super::connection::{Connection, ConnectionError, Row};
 use super::definition::Definition;
 use super::gtids::GtidSet;
 use super::inspection::LogFilter;
@@ -16,7 +15,8 @@ use super::position::Position;
 use super::settings::Settings;
 use super::snapshot::SnapshotTable;
 use super::start::{ServerFacts, VARIABLES, grant, text};
-use super::statement::{TableName, literal, quoted};
+use super::statement::TableName;
+use crate::databases::mysql::{Connection, ConnectionError, Row, literal, quoted};
 
 /// Errors of the server.
 const SYNTAX: u16 = 1064;

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use bytestring::ByteString;
 use ottla_connect_data::Value;
 
-use super::connection::Row;
 use super::definition::ColumnDefinition;
 use super::settings::Settings;
 use super::snapshot::{SnapshotTable, columns};
-use super::statement::{literal, quoted};
 use super::table::{Table, TableError};
 use super::value::Kind;
+use crate::databases::mysql::{Row, literal, quoted};
 use crate::debezium::requests::{RequestedTable, TableProgress};
 use crate::debezium::window::{ChunkRow, OpenChunk, RowKey};
 

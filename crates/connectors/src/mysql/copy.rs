@@ -8,7 +8,6 @@ use ottla_connect_core::TaskError;
 
 use super::Product;
 use super::catalog::{self, NO_RIGHTS, NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, refused};
-use super::connection::Connection;
 use super::inspection;
 use super::inventory::Listing;
 use super::log::{Log, OpenError, prove};
@@ -17,8 +16,9 @@ use super::settings::{LockingMode, Settings, SnapshotMode};
 use super::snapshot::{Snapshot, SnapshotTable, select_statement};
 use super::source::{BinlogSource, Phase, list};
 use super::start::cause;
-use super::statement::{TableName, quoted};
+use super::statement::TableName;
 use super::table::Table;
+use crate::databases::mysql::{Connection, quoted};
 use crate::debezium::Requests;
 use crate::debezium::batch::Step;
 use crate::debezium::clock::now;

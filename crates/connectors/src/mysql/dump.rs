@@ -9,11 +9,10 @@ use super::Product;
 use super::binlog::{DecodeError, Decoder, Event, Header};
 use super::catalog;
 use super::chunk::LogPlace;
-use super::connection::{Connection, ConnectionError};
 use super::gtids::GtidSet;
 use super::settings::Settings;
 use super::start::REMEDY;
-use super::statement::literal;
+use crate::databases::mysql::{Connection, ConnectionError, literal};
 
 /// Reads the events of the log, one by one.
 pub(super) struct Dump {

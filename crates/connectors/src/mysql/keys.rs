@@ -4,8 +4,8 @@ use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, I
 use ottla_connect_data::topics::Settings;
 
 use super::binlog::json::JsonFormat;
-use super::connection::{MariaDbSslMode, SslMode};
 use super::settings::{BigintMode, LockingMode, SnapshotMode};
+use crate::databases::mysql::{MariaDbSslMode, SslMode};
 use crate::debezium::modes::Choice;
 use crate::debezium::{TimeMode, VERSION, keys};
 

@@ -9,7 +9,6 @@ use tokio::time::Instant;
 use super::binlog::{Event, Header};
 use super::catalog;
 use super::chunk::LogPlace;
-use super::connection::ConnectionError;
 use super::dump::{Dump, DumpError, FILE_START};
 use super::gtids::GtidSet;
 use super::lookahead::{Lookahead, Release, Replay};
@@ -17,6 +16,7 @@ use super::position::Position;
 use super::proof::{Finding, Landmark, Proof, WENT_BACK};
 use super::settings::Settings;
 use super::start::{BEHIND, REMEDY, ServerFacts, diverged};
+use crate::databases::mysql::ConnectionError;
 
 /// Returns the events of the log, one by one.
 pub(super) struct Log {

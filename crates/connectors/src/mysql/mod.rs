@@ -24,7 +24,6 @@ mod catalog;
 mod charset;
 mod chunk;
 mod column_type;
-pub mod connection;
 mod copy;
 mod datum;
 mod definition;
@@ -40,7 +39,6 @@ mod keys;
 mod lists;
 mod log;
 mod lookahead;
-mod password;
 mod position;
 mod progress;
 mod proof;
@@ -62,6 +60,7 @@ mod vectors;
 use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, TaskError, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 
+pub use crate::databases::mysql::Product;
 pub use charset::Collations;
 pub use datum::{Datum, Day};
 pub use definition::{ColumnDefinition, DefaultValue, Definition};
@@ -72,38 +71,11 @@ pub use position::Position;
 pub use settings::{BigintMode, LockingMode, Settings, SnapshotMode};
 pub use source::BinlogSource;
 pub use statement::Names;
-#[cfg(feature = "jdbc")]
-pub(crate) use statement::{literal, quoted};
 pub use stream::{Outcome, Stream, StreamError};
 pub use table::{Table, TableError};
 pub use value::{Modes, ValueError};
 
-/// The kind of database. Both have the same log, with differences.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Product {
-    /// MySQL, from 8.0.1 on.
-    MySql,
-    /// MariaDB, from 10.5 on.
-    MariaDb,
-}
-
 impl Product {
-    /// The name in events.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::MySql => "mysql",
-            Self::MariaDb => "mariadb",
-        }
-    }
-
-    /// The name in sentences.
-    pub(crate) const fn title(self) -> &'static str {
-        match self {
-            Self::MySql => "MySQL",
-            Self::MariaDb => "MariaDB",
-        }
-    }
-
     /// The class of its connector.
     pub(crate) const fn class(self) -> &'static str {
         match self {

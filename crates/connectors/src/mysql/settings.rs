@@ -8,9 +8,9 @@ use ottla_connect_data::topics::Settings as Configuration;
 
 use super::Product;
 use super::binlog::json::JsonFormat;
-use super::connection::{Address, MariaDbSslMode, SslMode, TlsFiles};
 use super::history::HistorySettings;
 use super::value::Modes;
+use crate::databases::mysql::{Address, MariaDbSslMode, SslMode, TlsFiles};
 use crate::debezium::filter::Patterns;
 use crate::debezium::modes::{Choice, choices};
 use crate::debezium::settings::SettingsReader;

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use ottla_connect_data::SourceRecord;
 
-use super::connection::Row;
 use super::definition::Definition;
 use super::event::{EventWriter, StructureChange, Whence};
 use super::history::{self, HistoryStatement};
 use super::position::Position;
 use super::progress::Progress;
 use super::settings::Settings;
-use super::statement::{TableName, quoted};
+use super::statement::TableName;
 use super::structure::{Action, table_change};
 use super::table::{Table, TableError};
 use super::value::Kind;
+use crate::databases::mysql::{Row, quoted};
 use crate::debezium::{Requests, SnapshotMarks, Timestamp, read_row};
 
 /// Turns the tables of a server into records.

@@ -9,7 +9,6 @@ use ottla_connect_data::{SourceOffset, SourceRecord};
 
 use super::Product;
 use super::catalog::{self, refused};
-use super::connection::{Connection, ConnectionError};
 use super::copy::Copying;
 use super::gtids::GtidSet;
 use super::history::HistoryTopic;
@@ -25,10 +24,12 @@ use super::snapshot::Snapshot;
 use super::start::{Plan, ServerFacts};
 use super::stream::{Outcome, Stream, StreamError};
 use super::table::{Table, TableError};
+use crate::databases::DecodeError;
+use crate::databases::mysql::{Connection, ConnectionError};
+use crate::debezium::Timestamp;
 use crate::debezium::batch::{IDLE, Step, Steps, next_batch};
 use crate::debezium::clock::now;
 use crate::debezium::signal_topic::SignalTopic;
-use crate::debezium::{DecodeError, Timestamp};
 
 /// Reads the changes of all databases of a server.
 pub struct BinlogSource {
@@ -332,7 +333,7 @@ pub(super) async fn reopen<'a>(
 
 impl From<ConnectionError> for TaskError {
     fn from(error: ConnectionError) -> Self {
-        let is_final = error.server().is_some_and(super::connection::ServerError::is_refusal)
+        let is_final = error.server().is_some_and(crate::databases::mysql::ServerError::is_refusal)
             || matches!(error, ConnectionError::Login(_));
         if is_final {
             Self::Stop(error.to_string())

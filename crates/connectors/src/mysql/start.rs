@@ -3,11 +3,11 @@
 use bytestring::ByteString;
 
 use super::Product;
-use super::connection::Row;
 use super::gtids::GtidSet;
 use super::position::Position;
 use super::settings::{Settings, SnapshotMode};
-use super::statement::{Names, literal};
+use super::statement::Names;
+use crate::databases::mysql::{Row, literal};
 
 /// What the server says of itself and its log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use bytestring::ByteString;
 use super::effect::Effect;
 use super::structure::Action;
 use super::tokens::{Token, Tokens};
+use crate::databases::mysql::quoted;
 
 /// A statement in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -265,16 +266,6 @@ impl<'a> Parser<'a> {
     fn kept(&self, name: String) -> ByteString {
         if self.names == Names::LowerCase { name.to_lowercase() } else { name }.into()
     }
-}
-
-/// A name in quotes, for use in a statement.
-pub(crate) fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
-/// Text in quotes, for use in a statement.
-pub(crate) fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
 #[cfg(test)]

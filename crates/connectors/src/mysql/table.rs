@@ -9,12 +9,12 @@ use super::Product;
 use super::binlog::{LogColumn, TableMap};
 use super::charset::{Charset, Collations};
 use super::column_type as of;
-use super::connection::Row;
 use super::datum::Datum;
 use super::definition::{ColumnDefinition, Definition};
 use super::schemas::Schemas;
 use super::settings::Settings;
 use super::value::{Kind, ValueError};
+use crate::databases::mysql::Row;
 use crate::debezium::{ColumnSchema, TableSchema};
 
 /// A table whose changes become events.

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytestring::ByteString;
 
-use super::connection::{Connection, ConnectionError, Row};
 use super::table::{ColumnFacts, KeyFlaw, TableFacts};
 use super::types::{Form, Oid, PgType, Types};
+use crate::databases::postgres::{Connection, ConnectionError, Row};
 
 /// All types: number, name, kind, base type and modifier of a domain, element of an array.
 const TYPES: &str = "SELECT t.oid, t.typname, t.typtype, t.typbasetype, t.typtypmod, \
@@ -149,17 +149,6 @@ fn choose_keys(table: &mut TableFacts, indexes: &[UniqueIndex]) {
     table.row_key = key(sound().min_by_key(|index| (!index.is_identity, !index.is_primary, &index.name)));
 }
 
-/// A name in quotes, for use in a statement.
-pub(crate) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-/// Text in quotes, for use in a statement.
-pub(crate) fn literal(text: &str) -> String {
-    let escape = if text.contains('\\') { " E" } else { "" };
-    format!("{escape}'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
-}
-
 pub(super) fn text(row: &Row, place: usize) -> ByteString {
     row.get(place).cloned().flatten().unwrap_or_default()
 }
@@ -213,12 +202,5 @@ mod tests {
         );
         let table = &facts(&columns, &[row(&["9", "3", "1", "f", "f", "t", "t", "a"])])[&Oid(9)];
         assert_eq!(table.key_flaw, Some(KeyFlaw::NotUnique));
-    }
-
-    #[test]
-    fn names_and_texts_are_quoted() {
-        assert_eq!(quoted("a\"b"), "\"a\"\"b\"");
-        assert_eq!(literal("it's"), "'it''s'");
-        assert_eq!(literal("a\\b"), " E'a\\\\b'");
     }
 }

@@ -2,15 +2,15 @@
 
 use ottla_connect_core::{Checks, TaskContext, TaskError, Work};
 
-use super::catalog::{self, literal, quoted, text};
+use super::catalog::{self, text};
 use super::conditions::conditions;
-use super::connection::Connection;
 use super::keys::without_effect;
 use super::pgoutput::Identity;
 use super::prepare::{examine, open, refuse_unreadable};
 use super::publication::{self, Publication, inserts_name};
 use super::settings::Settings;
 use super::source::drop_slot;
+use crate::databases::postgres::{Connection, literal, quoted};
 
 pub(super) const CHECKS: Checks = Checks {
     without_effect: |values| without_effect(values).into_iter().map(str::to_owned).collect(),

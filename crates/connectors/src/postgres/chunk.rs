@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 
-use super::catalog::{literal, quoted};
-use super::connection::Row;
 use super::pgoutput::{Datum, Old, Relation, RelationColumn, Tuple};
 use super::table::Table;
+use crate::databases::postgres::{Row, literal, quoted};
 use crate::debezium::requests::{RequestedTable, TableProgress};
 use crate::debezium::window::{ChunkRow, OpenChunk, RowKey};
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::catalog::quoted;
 use super::pgoutput::Identity;
 use super::settings::{Settings, SnapshotMode};
 use super::survey::{Channel, Listed, Survey};
 use super::table::{KeyFlaw, Table};
 use super::types::{Oid, Types};
+use crate::databases::postgres::quoted;
 use crate::debezium::shared_topics;
 
 const MONEY: Oid = Oid(790);

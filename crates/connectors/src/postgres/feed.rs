@@ -8,8 +8,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 
 use super::Lsn;
-use super::connection::{Address, Connection, ConnectionError};
 use super::replication::{ServerMessage, receipt, status_update};
+use crate::databases::postgres::{Address, Connection, ConnectionError};
 use crate::debezium::clock::now;
 
 /// The messages of the log. Dropping it ends the connection.

@@ -1,7 +1,7 @@
 //! `replica.identity.autoset.values`: what the log shall say of rows before a change.
 
-use super::catalog::quoted;
 use super::pgoutput::{Identity, Relation};
+use crate::databases::postgres::quoted;
 use crate::debezium::filter::Patterns;
 
 /// Tables with the replica identities that users want for them.

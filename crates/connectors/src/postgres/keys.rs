@@ -3,9 +3,9 @@
 use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
 use ottla_connect_data::topics::Settings;
 
-use super::connection::SslMode;
 use super::settings::{EventForm, PublicationMode, SnapshotMode};
 use super::value::modes::{HstoreMode, IntervalMode};
+use crate::databases::postgres::SslMode;
 use crate::debezium::modes::Choice;
 use crate::debezium::{TimeMode, keys};
 

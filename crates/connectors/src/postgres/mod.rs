@@ -1,6 +1,6 @@
 //! Changes of PostgreSQL's tables, as Debezium writes them.
 //!
-//! [`Connection`](connection::Connection) is the shell. All else is pure: [`pgoutput`] decodes the log's messages, and [`Stream`] makes
+//! [`Connection`](crate::databases::postgres::Connection) is the shell. All else is pure: [`pgoutput`] decodes the log's messages, and [`Stream`] makes
 //! records of them. A survey of the catalogue is checked at `validate`, at each start and every few seconds: `conditions` names what
 //! cannot be handled rightly in the tables as they are, and `memory` what DDL has done to their rows.
 //!
@@ -20,7 +20,6 @@ pub(crate) mod catalog;
 mod checks;
 mod chunk;
 mod conditions;
-pub mod connection;
 mod event;
 mod feed;
 mod identity;

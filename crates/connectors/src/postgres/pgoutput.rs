@@ -4,8 +4,8 @@ use bytes::Bytes;
 use bytestring::ByteString;
 
 use super::{Lsn, Oid};
+use crate::databases::reader::{DecodeError, Reader};
 use crate::debezium::Timestamp;
-use crate::debezium::reader::{DecodeError, Reader};
 
 /// A message of `pgoutput`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,9 +8,8 @@ use bytestring::ByteString;
 use ottla_connect_core::TaskError;
 
 use super::Lsn;
-use super::catalog::{self, literal, quoted, text};
+use super::catalog::{self, text};
 use super::conditions::{conditions, unreadable};
-use super::connection::{Connection, ConnectionError, Row};
 use super::memory::Memory;
 use super::position::{Anchor, Position};
 use super::publication::{self, SHARED};
@@ -21,6 +20,7 @@ use super::start::{self, Plan, ServerFacts};
 use super::stream::make_table;
 use super::survey::{Listed, Survey};
 use super::watch::correct;
+use crate::databases::postgres::{Connection, ConnectionError, Row, literal, quoted};
 use crate::debezium::clock::now;
 
 /// So many tables a warning names.

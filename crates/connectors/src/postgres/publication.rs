@@ -6,12 +6,12 @@
 
 use std::collections::HashMap;
 
-use super::catalog::{is_true, literal, quoted, text};
-use super::connection::{Connection, ConnectionError};
+use super::catalog::{is_true, text};
 use super::settings::{PublicationMode, Settings};
 use super::start::ServerFacts;
 use super::survey::{Channel, Listed, Published, Survey};
 use super::types::Oid;
+use crate::databases::postgres::{Connection, ConnectionError, literal, quoted};
 
 /// Debezium's default, which connectors share.
 pub(super) const SHARED: &str = "dbz_publication";

@@ -3,8 +3,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Lsn;
+use crate::databases::reader::{DecodeError, Reader};
 use crate::debezium::Timestamp;
-use crate::debezium::reader::{DecodeError, Reader};
 
 /// What the server sends.
 #[derive(Debug, Clone, PartialEq, Eq)]

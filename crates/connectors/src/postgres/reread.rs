@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use ottla_connect_core::{TaskError, TopicRecord};
 
-use super::catalog::{self, literal, text};
+use super::catalog::{self, text};
 use super::chunk::{ChunkTable, WaitingChunk};
-use super::connection::{Connection, ConnectionError, ServerError};
 use super::incremental::{MARK_PREFIX, MARK_SIGNAL};
 use super::pgoutput::Relation;
 use super::settings::Settings;
@@ -16,6 +15,7 @@ use super::stream::make_table;
 use super::survey::{Listed, Survey};
 use super::table::{ColumnFacts, Table};
 use super::visibility::{RecentTransactions, VisibleTransactions};
+use crate::databases::postgres::{Connection, ConnectionError, ServerError, literal, quoted};
 use crate::debezium::batch::Step;
 use crate::debezium::chunk_size::ChunkSize;
 use crate::debezium::clock::now;
@@ -231,7 +231,7 @@ fn mark_statement(mark: &str, version: u32, signals: Option<&str>) -> Result<Str
             "before PostgreSQL 14, this needs a signal table: set signal.data.collection".to_owned(),
         )
     })?;
-    let (schema, table) = (catalog::quoted(table.0), catalog::quoted(table.1));
+    let (schema, table) = (quoted(table.0), quoted(table.1));
     Ok(format!("INSERT INTO {schema}.{table} VALUES ({mark}, {}, NULL)", literal(MARK_SIGNAL)))
 }
 

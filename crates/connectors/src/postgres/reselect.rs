@@ -2,12 +2,11 @@
 //!
 //! The table has the value of now, which may be newer than the event. The change that made it newer follows in the topic.
 
-use super::catalog::{literal, quoted};
 use super::chunk::name;
-use super::connection::Row;
 use super::pgoutput::{Datum, Relation, Tuple};
 use super::settings::Settings;
 use super::table::Table;
+use crate::databases::postgres::{Row, literal, quoted};
 
 /// What the table says of the row.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use ottla_connect_core::{RetainedLog, TaskError, Work};
 use ottla_connect_data::topics::Settings as Configuration;
 
 use super::Settings;
-use super::catalog::{literal, text};
-use super::connection::Connection;
+use super::catalog::text;
+use crate::databases::postgres::{Connection, literal};
 
 /// For the table of databases that keep logs.
 pub const RETAINED_LOG: RetainedLog = RetainedLog { class: super::keys::CLASS.class, read };

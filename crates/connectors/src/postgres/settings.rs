@@ -6,10 +6,10 @@ use std::time::Duration;
 use ottla_connect_core::{TaskContext, TaskError, Warnings};
 use ottla_connect_data::topics::Settings as Configuration;
 
-use super::connection::{Address, TlsFiles};
 use super::identity::Identities;
 use super::publication::SHARED;
 use super::value::modes::Modes;
+use crate::databases::postgres::{Address, TlsFiles};
 use crate::debezium::filter::Patterns;
 use crate::debezium::modes::{Choice, choices};
 use crate::debezium::settings::SettingsReader;

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use bytestring::ByteString;
 use ottla_connect_data::SourceRecord;
 
-use super::catalog::quoted;
 use super::event::{EventWriter, Origin, Whence};
 use super::pgoutput::{Datum, Relation, Tuple};
 use super::position::{Position, SnapshotProgress};
 use super::settings::Settings;
 use super::table::{ColumnError, Table};
+use crate::databases::postgres::quoted;
 use crate::debezium::{Requests, SnapshotMarks, Timestamp, read_row};
 
 /// Turns the copied rows of all tables into records.

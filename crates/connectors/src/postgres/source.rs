@@ -9,8 +9,7 @@ use ottla_connect_core::{NOTES, TaskContext, TaskError};
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 
 use super::Lsn;
-use super::catalog::{self, literal};
-use super::connection::{Connection, ConnectionError};
+use super::catalog;
 use super::feed::Feed;
 use super::memory::Memory;
 use super::pgoutput::{Message, Relation};
@@ -26,10 +25,12 @@ use super::stream::{OTHER_TRANSACTIONS, Outcome, Stream, StreamError};
 use super::table::{ColumnError, Table, TableFacts};
 use super::visibility::RecentTransactions;
 use super::watch::Watch;
+use crate::databases::DecodeError;
+use crate::databases::postgres::{Connection, ConnectionError, literal};
+use crate::debezium::Timestamp;
 use crate::debezium::batch::{Step, Steps, next_batch};
 use crate::debezium::clock::now;
 use crate::debezium::signal_topic::SignalTopic;
-use crate::debezium::{DecodeError, Timestamp};
 
 /// Reads the changes of a database.
 pub struct PostgresSource {

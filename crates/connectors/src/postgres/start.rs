@@ -1,11 +1,11 @@
 //! What to do at the start, decided from what the server says.
 
 use super::Lsn;
-use super::catalog::{is_true, literal, quoted, text};
-use super::connection::Row;
+use super::catalog::{is_true, text};
 use super::position::Position;
 use super::publication;
 use super::settings::{Settings, SnapshotMode};
+use crate::databases::postgres::{Row, literal, quoted};
 
 /// What the server says of itself, our role and the slot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytestring::ByteString;
 
-use super::catalog::{self, is_true, literal, oid, quoted, text};
-use super::connection::{Connection, ConnectionError, Row};
+use super::catalog::{self, is_true, oid, text};
 use super::pgoutput::{Identity, Relation, RelationColumn};
 use super::publication::{Publication, inserts_name};
 use super::settings::Settings;
 use super::table::{ColumnFacts, TableFacts};
 use super::types::Oid;
+use crate::databases::postgres::{Connection, ConnectionError, Row, literal, quoted};
 
 /// All tables of users, with the columns of [`Listed::read`].
 const TABLES: &str = "SELECT c.oid, n.nspname, c.relname, c.relreplident, c.relkind, c.relpersistence, c.relfilenode, \

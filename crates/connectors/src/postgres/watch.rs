@@ -7,7 +7,6 @@ use ottla_connect_core::{TaskError, Warnings};
 
 use super::catalog::{self, oid};
 use super::conditions::conditions;
-use super::connection::{Connection, ConnectionError};
 use super::memory::{Gap, Harm, Memory};
 use super::publication::corrections;
 use super::settings::Settings;
@@ -15,6 +14,7 @@ use super::source::{Phase, PostgresSource};
 use super::start::ServerFacts;
 use super::survey::{Listed, Survey};
 use super::types::Oid;
+use crate::databases::postgres::{Connection, ConnectionError};
 
 /// The least and the longest time between two looks.
 const PAUSE_MIN: Duration = Duration::from_secs(2);

@@ -1,12 +1,11 @@
 //! The tables of MySQL's catalogue.
 
 use super::literal::{quoted, text_literal};
+use crate::databases::mysql::{Product, Row};
 use crate::jdbc::capacity::Capacity;
 use crate::jdbc::dialect::Dialect;
 use crate::jdbc::table::{Column, Table, TableName};
 use crate::jdbc::text::Form;
-use crate::mysql::Product;
-use crate::mysql::connection::Row;
 
 /// Both products have the same names and types.
 const DIALECT: Dialect = Dialect::MySql(Product::MySql);

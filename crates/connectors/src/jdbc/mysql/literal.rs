@@ -5,7 +5,7 @@ use crate::debezium::values::hexadecimal as bytes_of;
 use crate::jdbc::ewkb::{hexadecimal, with_leading_srid};
 use crate::jdbc::text::Form;
 
-pub(in crate::jdbc) use crate::mysql::{literal as text_literal, quoted};
+pub(in crate::jdbc) use crate::databases::mysql::{literal as text_literal, quoted};
 
 /// The server would round the digits of a second behind these.
 const SECOND_DIGITS: usize = 6;

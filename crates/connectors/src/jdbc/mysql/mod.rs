@@ -10,8 +10,7 @@ use super::batch::Step;
 use super::database::{Answer, Database, Failure, FailureKind, Opened};
 use super::dialect::Dialect;
 use super::table::{Table, TableName};
-use crate::mysql::Product;
-use crate::mysql::connection::{Address, Connection, ConnectionError, Row};
+use crate::databases::mysql::{Address, Connection, ConnectionError, Product, Row};
 
 pub(super) use self::literal::{literal, quoted, text_literal};
 pub(super) use self::target::{JAVA_PARAMETERS, PARAMETERS, target};

@@ -3,11 +3,11 @@
 use bytestring::ByteString;
 
 use super::literal::quoted;
+use crate::databases::mysql::Product;
 use crate::jdbc::batch::{Step, Verb};
 use crate::jdbc::database::{Failure, FailureKind};
 use crate::jdbc::dialect::Dialect;
 use crate::jdbc::settings::InsertMode;
-use crate::mysql::Product;
 
 /// The length of a statement after which another one begins.
 const LENGTH: usize = 1 << 20;

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use crate::databases::mysql::{Address, MariaDbSslMode, Product, SslMode, TlsFiles};
 use crate::debezium::modes::Choice;
 use crate::jdbc::url::{Parts, Place, Target};
-use crate::mysql::Product;
-use crate::mysql::connection::{Address, MariaDbSslMode, SslMode, TlsFiles};
 
 const PORT: u16 = 3306;
 

@@ -3,11 +3,11 @@
 use ottla_connect_data::{Kind, Schema, logical};
 
 use super::literal::{literal, text_literal};
+use crate::databases::mysql::Product as Server;
 use crate::jdbc::dialect::ColumnType;
 use crate::jdbc::settings::Product;
 use crate::jdbc::source_column::{second_digits, source};
 use crate::jdbc::text::Form;
-use crate::mysql::Product as Server;
 
 /// The longest text in a key that each version accepts.
 const KEY_LENGTH: u32 = 255;

@@ -1,11 +1,11 @@
 //! The tables of PostgreSQL's catalogue.
 
 use super::literal;
+use crate::databases::postgres::Row;
 use crate::jdbc::capacity::Capacity;
 use crate::jdbc::dialect::Dialect;
 use crate::jdbc::table::{Column, Table, TableName};
 use crate::jdbc::text::Form;
-use crate::postgres::connection::Row;
 
 /// The query for the columns of a table. Types of domains are those below them.
 pub(super) fn columns_query(name: &TableName) -> String {

@@ -9,12 +9,12 @@ use super::batch::Step;
 use super::database::{Answer, Database, Failure, FailureKind, Opened};
 use super::dialect::Dialect;
 use super::table::{Table, TableName};
+use crate::databases::postgres::{Address, Connection, ConnectionError, Statement};
 use crate::postgres::catalog::is_true;
-use crate::postgres::connection::{Address, Connection, ConnectionError, Statement};
 
 pub(super) use self::target::{JAVA_PARAMETERS, PARAMETERS, target};
 pub(super) use self::types::column_type;
-pub(super) use crate::postgres::catalog::{literal, quoted};
+pub(super) use crate::databases::postgres::{literal, quoted};
 
 /// Poolers such as PgBouncer accept these, but not all others.
 const SESSION: [(&str, &str); 4] =
@@ -137,7 +137,7 @@ fn kind(code: &str) -> FailureKind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::postgres::connection::ServerError;
+    use crate::databases::postgres::ServerError;
 
     #[test]
     fn refused_rows_differ_from_what_passes() {

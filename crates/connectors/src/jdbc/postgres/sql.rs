@@ -1,11 +1,11 @@
 //! The statements. Rows come as one list of texts for each column, so that a statement is the same for any number of rows.
 
 use super::quoted;
+use crate::databases::postgres::Statement;
 use crate::jdbc::batch::{Step, Verb};
 use crate::jdbc::dialect::Dialect;
 use crate::jdbc::settings::InsertMode;
 use crate::jdbc::table::{Column, Table};
-use crate::postgres::connection::Statement;
 
 /// The statement of a step; none if there is nothing to write.
 pub(super) fn statement(step: &Step<'_>) -> Option<Statement> {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use crate::databases::postgres::{Address, SslMode, TlsFiles};
 use crate::debezium::modes::Choice;
 use crate::jdbc::url::{Parts, Place, Target};
-use crate::postgres::connection::{Address, SslMode, TlsFiles};
 
 const PORT: u16 = 5432;
 

@@ -4,10 +4,11 @@ use bytes::{Buf, Bytes};
 
 use super::column::{ColumnForm, ResultColumn};
 use super::reader::{Reader, Row, View};
+use crate::databases::mysql::{
+    Address, Connection, ConnectionError, OK, Product, QUERY, is_end, read_packed,
+};
 use crate::jdbc::database::{Answer, Failure};
 use crate::jdbc::mysql::{quoted, text_literal};
-use crate::mysql::Product;
-use crate::mysql::connection::{Address, Connection, ConnectionError, OK, QUERY, is_end, read_packed};
 
 struct Session {
     connection: Connection,

@@ -95,7 +95,7 @@ fn literal(dialect: Dialect, micros: i64, is_local: bool, zone: &TimeZone) -> St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mysql::Product;
+    use crate::databases::mysql::Product;
 
     #[test]
     fn offsets_are_those_of_the_java_class() {

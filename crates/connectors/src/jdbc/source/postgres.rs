@@ -7,10 +7,10 @@ use postgres_protocol::message::frontend;
 
 use super::column::{ColumnForm, ResultColumn};
 use super::reader::{Reader, Row, View};
-use crate::debezium::reader::Reader as ByteReader;
+use crate::databases::postgres::{Address, Connection, ConnectionError};
+use crate::databases::reader::Reader as ByteReader;
 use crate::jdbc::database::{Answer, Failure};
 use crate::jdbc::postgres::{connect, literal};
-use crate::postgres::connection::{Address, Connection, ConnectionError};
 
 /// Poolers such as PgBouncer refuse these settings at the login, and would pass those of a whole session on to other clients.
 const BEGIN: &str = "BEGIN; SET LOCAL bytea_output = hex; SET LOCAL extra_float_digits = 3";

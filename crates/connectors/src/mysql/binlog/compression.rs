@@ -5,8 +5,8 @@ use std::io::Read;
 use bytes::Bytes;
 use flate2::read::{DeflateDecoder, ZlibDecoder};
 
-use crate::debezium::DecodeError;
-use crate::debezium::reader::Reader;
+use crate::databases::DecodeError;
+use crate::databases::reader::Reader;
 
 /// The server's own limit of an event, `max_allowed_packet`, is 1 GiB.
 const SIZE_MAX: u64 = 1 << 30;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use bytestring::ByteString;
 
 use super::DecodeError;
-use crate::debezium::reader::Reader;
+use crate::databases::reader::Reader;
 
 /// The number of the transaction that follows.
 #[derive(Debug, Clone, PartialEq, Eq)]

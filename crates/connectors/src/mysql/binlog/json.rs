@@ -8,8 +8,8 @@ use ottla_java::{json as java_json, number as java_number};
 use super::json_path::{self, Step};
 use super::table_map::packed_size;
 use super::{DecodeError, number};
+use crate::databases::reader::Reader;
 use crate::debezium::modes::{Choice, choices};
-use crate::debezium::reader::Reader;
 
 /// MySQL's own limit.
 const DEPTH_MAX: usize = 100;

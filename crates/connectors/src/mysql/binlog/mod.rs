@@ -15,12 +15,12 @@ mod table_map;
 use bytes::Bytes;
 use bytestring::ByteString;
 
-use crate::debezium::reader::Reader;
+use crate::databases::reader::Reader;
 
 pub use self::gtid::LogGtid;
 pub use self::row::{RowImages, Rows, RowsKind};
 pub use self::table_map::{LogColumn, TableMap};
-pub use crate::debezium::DecodeError;
+pub use crate::databases::DecodeError;
 
 /// What precedes each event.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::DecodeError;
-use crate::debezium::reader::Reader;
+use crate::databases::reader::Reader;
 
 /// The bytes that so many digits take, for 0 to 9.
 const BYTES: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::json::{Document, JsonFormat};
 use super::table_map::{packed, packed_size};
 use super::{DecodeError, LogColumn, TableMap, compression, kind, number};
-use crate::debezium::reader::Reader;
+use crate::databases::reader::Reader;
 use crate::mysql::column_type as of;
 use crate::mysql::datum::{Datum, Day};
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use bytestring::ByteString;
 
 use super::DecodeError;
-use crate::debezium::reader::Reader;
+use crate::databases::reader::Reader;
 use crate::mysql::Product;
 use crate::mysql::column_type as of;
 

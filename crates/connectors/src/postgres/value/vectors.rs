@@ -7,12 +7,12 @@ use ottla_connect_data::Value;
 use ottla_connect_data::json::{JsonConverter, JsonOptions};
 
 use super::super::catalog;
-use super::super::connection::Row;
 use super::super::settings::test_settings;
 use super::super::types::{Oid, Types};
 use super::default_value::default_value;
 use super::kind::Kind;
 use super::modes::Modes;
+use crate::databases::postgres::Row;
 
 const VECTORS: &str = include_str!("debezium.tsv");
 

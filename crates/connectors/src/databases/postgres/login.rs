@@ -6,7 +6,7 @@ use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, Scr
 use postgres_protocol::message::frontend;
 
 use super::{Address, Connection, ConnectionError, ServerError};
-use crate::debezium::reader::Reader;
+use crate::databases::reader::Reader;
 
 /// The requests of the server.
 const OK: u32 = 0;

@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use super::packet::Packets;
 use super::{Address, Connection, ConnectionError, ERROR, OK, ServerError, tls};
-use crate::debezium::reader::Reader;
-use crate::mysql::password::{self, Method};
+use crate::databases::mysql::password;
+use crate::databases::mysql::password::Method;
+use crate::databases::reader::Reader;
 
 /// What we ask of the protocol: long passwords and flags, the protocol of 4.1, transactions, methods of login by name.
 const CAPABILITIES: u32 = 0x0000_0001 | 0x0000_0004 | 0x0000_0200 | 0x0000_2000 | 0x0000_8000 | 0x0008_0000;

@@ -43,7 +43,7 @@ const REFUSALS: [u16; 14] =
 
 impl ConnectionError {
     /// The server has ended the connection.
-    pub(in super::super) fn closed() -> Self {
+    pub(crate) fn closed() -> Self {
         io::Error::new(io::ErrorKind::UnexpectedEof, "the server closed it").into()
     }
 

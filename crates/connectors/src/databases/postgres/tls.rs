@@ -13,8 +13,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::{Address, ConnectionError, Stream};
+use crate::databases::socket::notice_silence;
 use crate::debezium::modes::{Choice, choices};
-use crate::debezium::socket::notice_silence;
 
 choices! {
     /// `database.sslmode`: whether the connection is encrypted, and what is checked.

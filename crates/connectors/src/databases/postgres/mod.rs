@@ -13,7 +13,7 @@ use bytestring::ByteString;
 use postgres_protocol::message::frontend::{self, CopyData};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::debezium::reader::Reader;
+use crate::databases::reader::Reader;
 
 pub use self::batch::Statement;
 pub use self::error::{ConnectionError, ServerError};
@@ -91,13 +91,13 @@ impl Connection {
     }
 
     /// The same with the name under which the server lists the connection.
-    pub(super) async fn open_as(address: &Address, application: &str) -> Result<Self, ConnectionError> {
+    pub(crate) async fn open_as(address: &Address, application: &str) -> Result<Self, ConnectionError> {
         Self::open_for_source(address, &[("application_name", application), ("replication", "database")])
             .await
     }
 
     /// The same without replication, which any role may open.
-    pub(super) async fn open_plain(address: &Address) -> Result<Self, ConnectionError> {
+    pub(crate) async fn open_plain(address: &Address) -> Result<Self, ConnectionError> {
         Self::open_for_source(address, &[("application_name", APPLICATION)]).await
     }
 
@@ -293,6 +293,17 @@ fn row(body: Bytes) -> Result<Row, ConnectionError> {
     Ok(values)
 }
 
+/// A name in quotes, for use in a statement.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Text in quotes, for use in a statement.
+pub(crate) fn literal(text: &str) -> String {
+    let escape = if text.contains('\\') { " E" } else { "" };
+    format!("{escape}'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -312,5 +323,12 @@ mod tests {
         let bytes = Bytes::from_static(b"\0\x02\xff\xff\xff\xff\0\0\0\x02hi");
         assert_eq!(row(bytes).unwrap(), [None, Some("hi".into())]);
         row(Bytes::from_static(b"\0\x01\x7f\xff\xff\xffhi")).unwrap_err();
+    }
+
+    #[test]
+    fn names_and_texts_are_quoted() {
+        assert_eq!(quoted("a\"b"), "\"a\"\"b\"");
+        assert_eq!(literal("it's"), "'it''s'");
+        assert_eq!(literal("a\\b"), " E'a\\\\b'");
     }
 }

@@ -3,6 +3,7 @@
 mod error;
 mod login;
 mod packet;
+mod password;
 mod tls;
 
 use std::io;
@@ -20,6 +21,33 @@ pub use self::tls::{MariaDbSslMode, SslMode, TlsFiles};
 
 /// A row of values, as the server prints them.
 pub type Row = Vec<Option<Bytes>>;
+
+/// The kind of database. Both have the same log, with differences.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Product {
+    /// MySQL, from 8.0.1 on.
+    MySql,
+    /// MariaDB, from 10.5 on.
+    MariaDb,
+}
+
+impl Product {
+    /// The name in events.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::MySql => "mysql",
+            Self::MariaDb => "mariadb",
+        }
+    }
+
+    /// The name in sentences.
+    pub(crate) const fn title(self) -> &'static str {
+        match self {
+            Self::MySql => "MySQL",
+            Self::MariaDb => "MariaDB",
+        }
+    }
+}
 
 /// A server, and who logs in.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -220,4 +248,14 @@ impl Connection {
 /// Rows may begin with the same byte, but are longer.
 pub(crate) fn is_end(packet: &Bytes) -> bool {
     packet.first() == Some(&END) && packet.len() < 9
+}
+
+/// A name in quotes, for use in a statement.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+/// Text in quotes, for use in a statement.
+pub(crate) fn literal(text: &str) -> String {
+    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }

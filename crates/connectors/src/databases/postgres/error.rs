@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 
-use crate::debezium::reader::{DecodeError, Reader};
+use crate::databases::reader::{DecodeError, Reader};
 
 /// Why a connection cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +45,7 @@ pub struct ServerError {
 
 impl ConnectionError {
     /// The server has ended the connection.
-    pub(in super::super) fn closed() -> Self {
+    pub(crate) fn closed() -> Self {
         io::Error::new(io::ErrorKind::UnexpectedEof, "the server closed it").into()
     }
 
