@@ -1,5 +1,7 @@
 //! Definitions of settings.
 
+use ottla_connect_data::topics::Settings;
+
 /// A setting of connectors, declared once: validation, help and documentation come from it.
 #[derive(Debug, Clone, Copy)]
 pub struct ConfigKey {
@@ -153,12 +155,38 @@ impl ConfigKey {
         Self { display_name, width, ..self }
     }
 
+    /// The default, if there is one.
+    pub const fn default_text(&self) -> Option<&'static str> {
+        match self.default {
+            DefaultValue::Value(value) => Some(value),
+            DefaultValue::Required | DefaultValue::None => None,
+        }
+    }
+
+    /// False for a key that is accepted and ignored, whose documentation begins with `No effect here`.
+    pub fn has_effect(&self) -> bool {
+        !self.documentation.starts_with("No effect here")
+    }
+
     /// Why a text is no value of this setting.
     pub fn error(&self, value: &str) -> Option<String> {
+        self.value_error(self.name, value)
+    }
+
+    /// Why this setting is missing or wrong among these, where it has this name.
+    pub(crate) fn error_in(&self, settings: &Settings, name: &str) -> Option<String> {
+        match settings.get(name) {
+            Some(value) => self.value_error(name, value),
+            None => (self.default == DefaultValue::Required)
+                .then(|| format!("Missing required configuration \"{name}\" which has no default value.")),
+        }
+    }
+
+    fn value_error(&self, name: &str, value: &str) -> Option<String> {
         let trimmed = value.trim();
         let cause = self.type_error(trimmed).or_else(|| self.validator.error(trimmed))?;
         let shown = if self.kind == ConfigType::Password { "[hidden]" } else { value };
-        Some(format!("Invalid value {shown} for configuration {}: {cause}", self.name))
+        Some(format!("Invalid value {shown} for configuration {name}: {cause}"))
     }
 
     fn type_error(&self, value: &str) -> Option<String> {

@@ -10,6 +10,7 @@
 
 mod assignment;
 mod avro_name;
+mod choice;
 mod common_keys;
 mod config_key;
 mod connector;
@@ -17,6 +18,7 @@ mod connectors;
 mod dead_letters;
 mod deliveries;
 mod due_statuses;
+mod key_values;
 mod memory;
 mod nulls;
 mod plugins;
@@ -39,6 +41,7 @@ pub mod workers;
 
 pub use assignment::{TaskId, assign};
 pub use avro_name::avro_name;
+pub use choice::Choice;
 pub use common_keys::{COMMON_KEYS, RUNTIME, SINK_KEYS, SOURCE_KEYS};
 pub use config_key::{ConfigKey, ConfigType, DefaultValue, Importance, Validator, Width};
 pub use connector::{
@@ -49,6 +52,7 @@ pub use connectors::{Change, ConnectorEntry, Connectors};
 pub use dead_letters::{DeadLetter, Stage};
 pub use deliveries::{Deliveries, DeliveryNews, RefusedDelivery};
 pub use due_statuses::{Teller, due_statuses};
+pub use key_values::{KeyValues, SettingError};
 pub use memory::{MemoryBudget, TaskMemory};
 pub use nulls::{nullable_field_with_default, settings_that_keep_nulls};
 pub use plugins::{ConnectorClass, ConnectorKind, ConverterClass, JavaKey, Plugins, Runtime};
@@ -60,7 +64,7 @@ pub use task_metrics::TaskMetrics;
 pub use tasks::{DueTasks, WantedTask, all_tasks, due_tasks, wanted_tasks};
 pub use topic_creation::{TopicCreation, TopicPattern, TopicSettings};
 pub use transaction_boundary::TransactionBoundary;
-pub use unused_settings::settings_without_effect;
+pub use unused_settings::{changed_without_effect, settings_without_effect};
 pub use validation::{CheckedSetting, Validation, invalid_settings};
 pub use variables::Variables;
 pub use warnings::Warnings;

@@ -2,8 +2,19 @@
 
 use ottla_connect_data::topics::Settings;
 
-use crate::BuiltIn;
 use crate::plugins::names;
+use crate::{BuiltIn, ConfigKey};
+
+/// The declared keys without effect that the settings give another value than their default.
+pub fn changed_without_effect(keys: &[ConfigKey], settings: &Settings) -> Vec<String> {
+    let is_changed = |key: &&ConfigKey| {
+        let is_default = |value: &str| {
+            key.default_text().is_some_and(|default| value.trim().eq_ignore_ascii_case(default))
+        };
+        settings.get(key.name).is_some_and(|value| !is_default(value))
+    };
+    keys.iter().filter(|key| !key.has_effect()).filter(is_changed).map(|key| key.name.to_owned()).collect()
+}
 
 /// A sentence for each setting without effect.
 pub fn settings_without_effect(built_in: &BuiltIn, connector: &Settings, worker: &Settings) -> Vec<String> {

@@ -87,19 +87,9 @@ fn check_transforms(checked: &mut [CheckedSetting], settings: &Settings) {
 }
 
 fn check(key: &'static ConfigKey, settings: &Settings) -> CheckedSetting {
-    let value = settings.get(key.name).map(|value| value.trim().to_owned());
-    let error = match (&value, key.default) {
-        (Some(_), _) => settings.get(key.name).and_then(|value| key.error(value)),
-        (None, DefaultValue::Required) => {
-            Some(format!("Missing required configuration \"{}\" which has no default value.", key.name))
-        }
-        (None, _) => None,
-    };
-    let default = match key.default {
-        DefaultValue::Value(value) => Some(value.to_owned()),
-        DefaultValue::Required | DefaultValue::None => None,
-    };
-    CheckedSetting { key, value: value.or(default), errors: error.into_iter().collect() }
+    let value =
+        settings.get(key.name).map(|value| value.trim()).or_else(|| key.default_text()).map(str::to_owned);
+    CheckedSetting { key, value, errors: key.error_in(settings, key.name).into_iter().collect() }
 }
 
 /// The message with which Apache's worker refuses a connector after these errors.
@@ -172,15 +162,11 @@ impl CheckedSetting {
 
 /// The definition of a setting in answers.
 pub(crate) fn definition(key: &ConfigKey) -> Value {
-    let default = match key.default {
-        DefaultValue::Value(value) => shown(key, Some(value)),
-        DefaultValue::Required | DefaultValue::None => None,
-    };
     json!({
         "name": key.name,
         "type": key.kind.name(),
         "required": key.default == DefaultValue::Required,
-        "default_value": default,
+        "default_value": shown(key, key.default_text()),
         "importance": key.importance.name(),
         "documentation": key.documentation,
         "group": key.group.map(|(group, _)| group),

@@ -13,8 +13,6 @@ pub mod file;
 pub mod http;
 #[cfg(feature = "jdbc")]
 pub mod jdbc;
-#[cfg(any(feature = "http", feature = "jdbc", feature = "objects", feature = "redis"))]
-mod key_values;
 #[cfg(feature = "mysql")]
 pub mod mysql;
 #[cfg(any(feature = "http", feature = "postgres", feature = "redis"))]

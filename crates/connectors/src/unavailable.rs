@@ -2,10 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_connect_core::{ConfigKey, ConfigType, Importance};
+use ottla_connect_core::{ConfigKey, ConfigType, Importance, KeyValues};
 use ottla_connect_data::{Record, Value};
 
-use crate::key_values::KeyValues;
 use crate::name_uuid::name_uuid;
 
 /// The setting of sinks. Debezium's sources have it, too.

@@ -9,8 +9,8 @@ use super::data::{
     JavaMap, SchemaCache, checked, fields_of, map_for, struct_for, struct_of, values_of, with_basics,
 };
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL, items};
-use crate::config_key::{ConfigKey, ConfigType, Validator};
+use super::options::{Problem, REPLACE_NULL, items};
+use crate::{ConfigKey, ConfigType, KeyValues, Validator};
 
 const PURPOSE: &str = "cast types";
 const SPEC: &str = "spec";
@@ -50,9 +50,9 @@ enum Target {
     Fields(Vec<(String, Kind)>),
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
-    let to = read_spec(options.given(SPEC)).map_err(|error| (SPEC, error))?;
-    let replaces_null = options.flag(REPLACE_NULL.name);
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+    let to = read_spec(options.text(SPEC)).map_err(|error| (SPEC, error))?;
+    let replaces_null = options.is_true(REPLACE_NULL.name);
     Ok(Box::new(OnPart(part, Cast { to, replaces_null, schemas: SchemaCache::default() })))
 }
 

@@ -4,12 +4,12 @@ use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Record, SchemaAndValue};
 use ottla_java::regex::JavaRegex;
 
-use super::failure::{Failure, Outcome, SettingError, TransformError};
-use super::options::{Options, items};
+use super::failure::{Failure, Outcome, TransformError};
+use super::options::Problem;
 use super::unused::unused_settings;
 use super::{PREDICATES, PredicateClass, TRANSFORMS, TransformClass};
-use crate::Warnings;
-use crate::plugins::is_name_of;
+use crate::plugins::{is_name_of, names};
+use crate::{KeyValues, SettingError, Warnings};
 
 /// The transforms through which all records of a connector pass.
 #[derive(Debug, Default)]
@@ -162,8 +162,8 @@ impl Link {
         let prefix = format!("transforms.{name}.");
         let TransformClass { class, keys, part, build, .. } =
             find(settings, &prefix, TRANSFORMS, |transform| transform.class)?;
-        let options = Options::check(settings, &prefix, keys)?;
-        let transform = build(&options, *part).map_err(|problem| options.refuse(problem))?;
+        let options = KeyValues::below(&prefix, keys, settings)?;
+        let transform = build(&options, *part).map_err(|problem| refused(&prefix, problem))?;
         Ok(Self { class, transform, condition: Condition::read(settings, &prefix)? })
     }
 }
@@ -192,8 +192,8 @@ impl Condition {
         let prefix = format!("predicates.{name}.");
         let PredicateClass { keys, build, .. } =
             find(settings, &prefix, PREDICATES, |predicate| predicate.class)?;
-        let options = Options::check(settings, &prefix, keys)?;
-        let predicate = build(&options).map_err(|problem| options.refuse(problem))?;
+        let options = KeyValues::below(&prefix, keys, settings)?;
+        let predicate = build(&options).map_err(|problem| refused(&prefix, problem))?;
         Ok(Some(Self { predicate, is_negated }))
     }
 
@@ -212,8 +212,8 @@ impl Predicate {
     }
 }
 
-pub(super) fn names<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> {
-    items(settings.get(key).map_or("", String::as_str)).filter(|name| !name.is_empty())
+fn refused(prefix: &str, (key, problem): Problem) -> Vec<SettingError> {
+    vec![error(&format!("{prefix}{key}"), problem)]
 }
 
 fn error(key: &str, problem: String) -> SettingError {

@@ -5,9 +5,9 @@ use ottla_connect_data::{SchemaAndValue, Value};
 use super::chain::{Change, OnPart, Part, Transform};
 use super::data::{map_for, struct_for};
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL};
+use super::options::{Problem, REPLACE_NULL};
 use super::path::{Path, SYNTAX};
-use crate::config_key::{ConfigKey, ConfigType, Importance};
+use crate::{ConfigKey, ConfigType, Importance, KeyValues};
 
 const PURPOSE: &str = "field extraction";
 const FIELD: &str = "field";
@@ -25,10 +25,10 @@ struct ExtractField {
     replaces_null: bool,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
     let path = Path::read(options, FIELD)?;
-    let replaces_null = options.flag(REPLACE_NULL.name);
-    Ok(Box::new(OnPart(part, ExtractField { name: options.given(FIELD).to_owned(), path, replaces_null })))
+    let replaces_null = options.is_true(REPLACE_NULL.name);
+    Ok(Box::new(OnPart(part, ExtractField { name: options.text(FIELD).to_owned(), path, replaces_null })))
 }
 
 impl Change for ExtractField {

@@ -21,23 +21,6 @@ impl std::fmt::Display for TransformError {
 
 impl std::error::Error for TransformError {}
 
-/// A setting of a transform or predicate that is missing or wrong.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SettingError {
-    /// The setting, such as `transforms.route.regex`.
-    pub key: String,
-    /// What is wrong with it.
-    pub problem: String,
-}
-
-impl std::fmt::Display for SettingError {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(out, "{}: {}", self.key, self.problem)
-    }
-}
-
-impl std::error::Error for SettingError {}
-
 /// Why a record cannot be changed, without the class that says so.
 #[derive(Debug)]
 pub(super) struct Failure {

@@ -7,8 +7,8 @@ use super::data::{
     SchemaCache, checked, distinct, fields_of, map_for, struct_for, value_or_default, with_basics,
 };
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL};
-use crate::config_key::{ConfigKey, ConfigType};
+use super::options::{Problem, REPLACE_NULL};
+use crate::{ConfigKey, ConfigType, KeyValues};
 
 const PURPOSE: &str = "flattening";
 const DELIMITER: &str = "delimiter";
@@ -35,9 +35,9 @@ struct Parent<'a> {
     default: Option<&'a Struct>,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
-    let delimiter = options.given(DELIMITER).to_owned();
-    let replaces_null = options.flag(REPLACE_NULL.name);
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+    let delimiter = options.text(DELIMITER).to_owned();
+    let replaces_null = options.is_true(REPLACE_NULL.name);
     Ok(Box::new(OnPart(part, Flatten { delimiter, replaces_null, schemas: SchemaCache::default() })))
 }
 

@@ -8,8 +8,8 @@ use super::data::{
     with_basics,
 };
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL, items};
-use crate::config_key::{ConfigKey, ConfigType, Validator};
+use super::options::{Problem, REPLACE_NULL, items};
+use crate::{ConfigKey, ConfigType, KeyValues, Validator};
 
 const FIELDS: &str = "fields";
 const HEADERS: &str = "headers";
@@ -39,8 +39,9 @@ struct HeaderFrom {
     schemas: SchemaCache,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
-    let (fields, headers) = (options.list(FIELDS), options.list(HEADERS));
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+    let [fields, headers]: [Vec<_>; 2] =
+        [FIELDS, HEADERS].map(|key| items(options.text(key)).map(str::to_owned).collect());
     if fields.len() != headers.len() {
         let problem = "'fields' config must have the same number of elements as 'headers' config.".to_owned();
         return Err((HEADERS, problem));
@@ -48,8 +49,8 @@ pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transfo
     Ok(Box::new(HeaderFrom {
         part,
         fields: fields.into_iter().zip(headers).collect(),
-        is_move: options.given(OPERATION) == "move",
-        replaces_null: options.flag(REPLACE_NULL.name),
+        is_move: options.text(OPERATION) == "move",
+        replaces_null: options.is_true(REPLACE_NULL.name),
         schemas: SchemaCache::default(),
     }))
 }

@@ -6,8 +6,8 @@ pub(super) mod drop {
 
     use super::super::chain::{At, Part, Transform};
     use super::super::failure::Outcome;
-    use super::super::options::{Options, Problem, empty_list_error};
-    use crate::config_key::{ConfigKey, ConfigType, Validator};
+    use super::super::options::{Problem, distinct, empty_list_error};
+    use crate::{ConfigKey, ConfigType, KeyValues, Validator};
 
     const HEADERS: &str = "headers";
 
@@ -19,8 +19,8 @@ pub(super) mod drop {
     #[derive(Debug)]
     struct DropHeaders(Vec<String>);
 
-    pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
-        Ok(Box::new(DropHeaders(options.distinct(HEADERS))))
+    pub(in super::super) fn build(options: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+        Ok(Box::new(DropHeaders(distinct(options.text(HEADERS)))))
     }
 
     impl Transform for DropHeaders {
@@ -37,8 +37,8 @@ pub(super) mod insert {
 
     use super::super::chain::{At, Part, Transform};
     use super::super::failure::Outcome;
-    use super::super::options::{Options, Problem};
-    use crate::config_key::{ConfigKey, ConfigType};
+    use super::super::options::Problem;
+    use crate::{ConfigKey, ConfigType, KeyValues};
 
     const HEADER: &str = "header";
     const VALUE: &str = "value.literal";
@@ -59,8 +59,8 @@ pub(super) mod insert {
         value: SchemaAndValue,
     }
 
-    pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
-        let (key, value) = (options.given(HEADER).to_owned(), parse_header(options.given(VALUE)));
+    pub(in super::super) fn build(options: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+        let (key, value) = (options.text(HEADER).to_owned(), parse_header(options.text(VALUE)));
         Ok(Box::new(InsertHeader { key, value }))
     }
 

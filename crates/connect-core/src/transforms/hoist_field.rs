@@ -5,8 +5,8 @@ use ottla_connect_data::{Field, Schema, SchemaAndValue, Value};
 use super::chain::{Change, OnPart, Part, Transform};
 use super::data::{SchemaCache, checked, struct_of};
 use super::failure::Outcome;
-use super::options::{Options, Problem};
-use crate::config_key::{ConfigKey, ConfigType, Importance};
+use super::options::Problem;
+use crate::{ConfigKey, ConfigType, Importance, KeyValues};
 
 const FIELD: &str = "field";
 
@@ -20,8 +20,8 @@ struct HoistField {
     schemas: SchemaCache,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
-    let name = options.given(FIELD).to_owned();
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+    let name = options.text(FIELD).to_owned();
     Ok(Box::new(OnPart(part, HoistField { name, schemas: SchemaCache::default() })))
 }
 

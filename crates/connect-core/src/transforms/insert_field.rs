@@ -7,8 +7,8 @@ use ottla_connect_data::{Field, Kind, Record, Schema, SchemaAndValue, Struct, Va
 use super::chain::{At, Part, Transform};
 use super::data::{JavaMap, SchemaCache, checked, map_for, struct_for, struct_of, values_of, with_basics};
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL};
-use crate::config_key::{ConfigKey, ConfigType};
+use super::options::{Problem, REPLACE_NULL};
+use crate::{ConfigKey, ConfigType, KeyValues};
 
 const PURPOSE: &str = "field insertion";
 const STATIC_VALUE: &str = "static.value";
@@ -62,7 +62,7 @@ pub(super) struct InsertField {
     schemas: SchemaCache,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
     let mut fields = Vec::new();
     let contents = [
         ("topic.field", Content::Topic),
@@ -71,17 +71,17 @@ pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transfo
         ("timestamp.field", Content::Timestamp),
     ];
     for (key, content) in contents {
-        fields.extend(options.text(key).map(|name| NewField::new(name, content)));
+        fields.extend(options.value(key).map(|name| NewField::new(name, content)));
     }
-    if let Some(name) = options.text("static.field") {
+    if let Some(name) = options.value("static.field") {
         let missing = || (STATIC_VALUE, format!("No value specified for static field: {name}"));
-        let text = options.text(STATIC_VALUE).ok_or_else(missing)?;
+        let text = options.value(STATIC_VALUE).ok_or_else(missing)?;
         fields.push(NewField::new(name, Content::Text(text.to_owned())));
     }
     if fields.is_empty() {
         return Err(("topic.field", "No field insertion configured".to_owned()));
     }
-    let replaces_null = options.flag(REPLACE_NULL.name);
+    let replaces_null = options.is_true(REPLACE_NULL.name);
     Ok(Box::new(InsertField { part, fields, replaces_null, schemas: SchemaCache::default() }))
 }
 

@@ -9,8 +9,8 @@ use super::chain::{Change, OnPart, Part, Transform};
 use super::data::{JavaMap, class_of, map_for, struct_for, struct_of, values_of};
 use super::debezium::check_not_columns;
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL, empty_error, empty_list_error};
-use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
+use super::options::{Problem, REPLACE_NULL, distinct, empty_error, empty_list_error};
+use crate::{ConfigKey, ConfigType, Importance, KeyValues, Validator};
 
 const PURPOSE: &str = "mask fields";
 const FIELDS: &str = "fields";
@@ -37,13 +37,13 @@ struct MaskField {
     replaces_null: bool,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
-    let mut fields = options.distinct(FIELDS);
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+    let mut fields = distinct(options.text(FIELDS));
     // Missing fields are added to maps in the order of Java's set.
     let capacity = CAPACITY.max(fields.len() * 4 / 3 + 1);
     sort_as_map(&mut fields, capacity, |field| hash_code(field));
-    let replacement = options.text(REPLACEMENT).map(str::to_owned);
-    let replaces_null = options.flag(REPLACE_NULL.name);
+    let replacement = options.value(REPLACEMENT).map(str::to_owned);
+    let replaces_null = options.is_true(REPLACE_NULL.name);
     Ok(Box::new(OnPart(part, MaskField { fields, replacement, replaces_null })))
 }
 

@@ -31,9 +31,9 @@ mod value_to_key;
 
 pub use self::chain::Chain;
 use self::chain::{Part, Predicate, Transform};
-pub use self::failure::{SettingError, TransformError};
-use self::options::{Options, Problem};
-use crate::config_key::ConfigKey;
+pub use self::failure::TransformError;
+use self::options::Problem;
+use crate::{ConfigKey, KeyValues};
 
 const KAFKA: &str = "4.3.1";
 const DEBEZIUM: &str = "3.7.1.Final";
@@ -51,7 +51,7 @@ pub struct TransformClass {
     build: Build,
 }
 
-type Build = fn(&Options<'_>, Part) -> Result<Box<dyn Transform>, Problem>;
+type Build = fn(&KeyValues<'_>, Part) -> Result<Box<dyn Transform>, Problem>;
 
 /// A predicate that is built in.
 #[derive(Debug, Clone, Copy)]
@@ -62,7 +62,7 @@ pub struct PredicateClass {
     pub version: &'static str,
     /// Its settings, which stand behind `predicates.NAME.`.
     pub keys: &'static [ConfigKey],
-    build: fn(&Options<'_>) -> Result<Predicate, Problem>,
+    build: fn(&KeyValues<'_>) -> Result<Predicate, Problem>,
 }
 
 macro_rules! kafka {

@@ -1,83 +1,18 @@
-//! The settings of one transform or predicate.
+//! What the settings of transforms and predicates share: checks of their values, lists and regular expressions.
 
 use std::collections::BTreeSet;
 
-use ottla_connect_data::topics::Settings;
 use ottla_java::regex::{JavaRegex, Replacement, UnknownGroup};
 
-use super::failure::SettingError;
-use crate::config_key::{ConfigKey, ConfigType, DefaultValue};
-
-/// Settings that have been checked against their definitions.
-pub(super) struct Options<'a> {
-    settings: &'a Settings,
-    /// What stands before the names, such as `transforms.route.`.
-    prefix: &'a str,
-    keys: &'static [ConfigKey],
-}
+use crate::{ConfigKey, ConfigType};
 
 /// What is wrong beyond the single settings: the key and the cause.
 pub(super) type Problem = (&'static str, String);
 
-impl<'a> Options<'a> {
-    pub(super) fn check(
-        settings: &'a Settings,
-        prefix: &'a str,
-        keys: &'static [ConfigKey],
-    ) -> Result<Self, Vec<SettingError>> {
-        let options = Self { settings, prefix, keys };
-        let errors: Vec<_> = keys.iter().filter_map(|key| options.error(key)).collect();
-        if errors.is_empty() { Ok(options) } else { Err(errors) }
-    }
-
-    fn error(&self, key: &ConfigKey) -> Option<SettingError> {
-        let name = format!("{}{}", self.prefix, key.name);
-        let problem = match self.settings.get(&name) {
-            // The message names the setting, too.
-            Some(value) => key.error(value)?.replacen(
-                &format!("for configuration {}:", key.name),
-                &format!("for configuration {name}:"),
-                1,
-            ),
-            None if key.default == DefaultValue::Required => {
-                format!("Missing required configuration \"{name}\" which has no default value.")
-            }
-            None => return None,
-        };
-        Some(SettingError { key: name, problem })
-    }
-
-    pub(super) fn refuse(&self, (key, problem): Problem) -> Vec<SettingError> {
-        vec![SettingError { key: format!("{}{key}", self.prefix), problem }]
-    }
-
-    /// The text of a setting or of its default.
-    pub(super) fn text(&self, key: &str) -> Option<&'a str> {
-        let default = || match self.keys.iter().find(|known| known.name == key)?.default {
-            DefaultValue::Value(value) => Some(value),
-            DefaultValue::Required | DefaultValue::None => None,
-        };
-        self.settings.get(&format!("{}{key}", self.prefix)).map(|text| text.trim()).or_else(default)
-    }
-
-    /// The text of a setting that is required or has a default.
-    pub(super) fn given(&self, key: &str) -> &'a str {
-        self.text(key).unwrap_or_default()
-    }
-
-    pub(super) fn flag(&self, key: &str) -> bool {
-        self.given(key).eq_ignore_ascii_case("true")
-    }
-
-    pub(super) fn list(&self, key: &str) -> Vec<String> {
-        items(self.given(key)).map(str::to_owned).collect()
-    }
-
-    /// The entries of a list, each once.
-    pub(super) fn distinct(&self, key: &str) -> Vec<String> {
-        let mut known = BTreeSet::new();
-        self.list(key).into_iter().filter(|item| known.insert(item.clone())).collect()
-    }
+/// The entries of a list, each once.
+pub(super) fn distinct(list: &str) -> Vec<String> {
+    let mut known = BTreeSet::new();
+    items(list).filter(|item| known.insert(*item)).map(str::to_owned).collect()
 }
 
 /// The parts of a list as Kafka splits it.

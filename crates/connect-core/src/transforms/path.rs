@@ -4,8 +4,8 @@ use ottla_connect_data::{Kind, Schema, Struct, Value};
 
 use super::data::{entry, map_for, not_struct, value_or_default};
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem};
-use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
+use super::options::Problem;
+use crate::{ConfigKey, ConfigType, Importance, KeyValues, Validator};
 
 const PURPOSE: &str = "nested field access";
 
@@ -28,9 +28,9 @@ pub(super) struct Path {
 
 impl Path {
     /// Reads the path in a setting.
-    pub(super) fn read(options: &Options<'_>, key: &'static str) -> Result<Self, Problem> {
-        let text = options.given(key);
-        let steps = match options.given(SYNTAX.name).eq_ignore_ascii_case("V2") {
+    pub(super) fn read(options: &KeyValues<'_>, key: &'static str) -> Result<Self, Problem> {
+        let text = options.text(key);
+        let steps = match options.text(SYNTAX.name).eq_ignore_ascii_case("V2") {
             true => steps(text).ok_or_else(|| {
                 (key, format!("Incomplete backtick pair in path: [{text}], consider adding a backslash before the backtick to escape it"))
             })?,

@@ -21,7 +21,7 @@ pub(super) const ALL: &[PredicateClass] = &[
         &[ConfigKey::new("name", ConfigType::String, "The key of a header that the record must have.")
             .required()
             .valid_if(Validator::Checked(empty_error))],
-        |options| Ok(Predicate::HasHeaderKey(options.given("name").to_owned()))
+        |options| Ok(Predicate::HasHeaderKey(options.text("name").to_owned()))
     ),
     predicate!("RecordIsTombstone", &[], |_| Ok(Predicate::RecordIsTombstone)),
     predicate!(
@@ -34,7 +34,7 @@ pub(super) const ALL: &[PredicateClass] = &[
         .required()
         .valid_if(Validator::Checked(|value| empty_error(value).or_else(|| regex_error(value))))],
         |options| {
-            let pattern = whole(options.given("pattern")).map_err(|error| ("pattern", error))?;
+            let pattern = whole(options.text("pattern")).map_err(|error| ("pattern", error))?;
             Ok(Predicate::TopicNameMatches(pattern))
         }
     ),
@@ -44,17 +44,17 @@ pub(super) const ALL: &[PredicateClass] = &[
 pub(super) mod filter {
     use ottla_connect_data::Record;
 
+    use super::super::Problem;
     use super::super::chain::{At, Part, Transform};
     use super::super::failure::Outcome;
-    use super::super::{Options, Problem};
-    use crate::config_key::ConfigKey;
+    use crate::{ConfigKey, KeyValues};
 
     #[derive(Debug)]
     struct Filter;
 
     pub(in super::super) const KEYS: &[ConfigKey] = &[];
 
-    pub(in super::super) fn build(_: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+    pub(in super::super) fn build(_: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
         Ok(Box::new(Filter))
     }
 

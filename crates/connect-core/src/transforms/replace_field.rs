@@ -8,8 +8,8 @@ use super::chain::{Change, OnPart, Part, Transform};
 use super::data::{SchemaCache, checked, distinct, map_for, struct_for, struct_of, values_of, with_basics};
 use super::debezium::check_not_columns;
 use super::failure::Outcome;
-use super::options::{Options, Problem, REPLACE_NULL, empty_entry_error, items};
-use crate::config_key::{ConfigKey, ConfigType, Validator};
+use super::options::{Problem, REPLACE_NULL, empty_entry_error, items};
+use crate::{ConfigKey, ConfigType, KeyValues, Validator};
 
 const PURPOSE: &str = "field replacement";
 
@@ -35,12 +35,12 @@ pub(super) struct ReplaceField {
     schemas: SchemaCache,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
     let transform = ReplaceField {
-        exclude: options.list("exclude").into_iter().collect(),
-        include: options.list("include").into_iter().collect(),
-        renames: renames(options.given("renames")).map_err(|error| ("renames", error))?,
-        replaces_null: options.flag(REPLACE_NULL.name),
+        exclude: options.list("exclude").map(str::to_owned).collect(),
+        include: options.list("include").map(str::to_owned).collect(),
+        renames: renames(options.text("renames")).map_err(|error| ("renames", error))?,
+        replaces_null: options.is_true(REPLACE_NULL.name),
         schemas: SchemaCache::default(),
     };
     Ok(Box::new(OnPart(part, transform)))

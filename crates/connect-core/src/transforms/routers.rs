@@ -6,8 +6,8 @@ pub(super) mod regex {
 
     use super::super::chain::{At, Part, Transform};
     use super::super::failure::Outcome;
-    use super::super::options::{Options, Problem, Renaming, regex_error};
-    use crate::config_key::{ConfigKey, ConfigType, Validator};
+    use super::super::options::{Problem, Renaming, regex_error};
+    use crate::{ConfigKey, ConfigType, KeyValues, Validator};
 
     const REGEX: &str = "regex";
     const REPLACEMENT: &str = "replacement";
@@ -31,8 +31,8 @@ pub(super) mod regex {
     #[derive(Debug)]
     struct RegexRouter(Renaming);
 
-    pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
-        let renaming = Renaming::new(options.given(REGEX), options.given(REPLACEMENT));
+    pub(in super::super) fn build(options: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+        let renaming = Renaming::new(options.text(REGEX), options.text(REPLACEMENT));
         Ok(Box::new(RegexRouter(renaming.map_err(|error| (REPLACEMENT, error))?)))
     }
 
@@ -53,8 +53,8 @@ pub(super) mod timestamp {
 
     use super::super::chain::{At, Part, Transform};
     use super::super::failure::{Failure, Outcome};
-    use super::super::options::{Options, Problem};
-    use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
+    use super::super::options::Problem;
+    use crate::{ConfigKey, ConfigType, Importance, KeyValues, Validator};
 
     const TOPIC: &str = "topic.format";
     const TIME: &str = "timestamp.format";
@@ -85,9 +85,9 @@ pub(super) mod timestamp {
         time: SimpleDateFormat,
     }
 
-    pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
-        let time = SimpleDateFormat::new(options.given(TIME)).map_err(|error| (TIME, error.to_string()))?;
-        Ok(Box::new(TimestampRouter { topic: options.given(TOPIC).to_owned(), time }))
+    pub(in super::super) fn build(options: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+        let time = SimpleDateFormat::new(options.text(TIME)).map_err(|error| (TIME, error.to_string()))?;
+        Ok(Box::new(TimestampRouter { topic: options.text(TOPIC).to_owned(), time }))
     }
 
     impl Transform for TimestampRouter {

@@ -5,8 +5,8 @@ use ottla_connect_data::{SchemaAndValue, Value};
 use super::chain::{Change, OnPart, Part, Transform};
 use super::data::{SchemaCache, fields_of, struct_of, values_of};
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL};
-use crate::config_key::{ConfigKey, ConfigType, Importance};
+use super::options::{Problem, REPLACE_NULL};
+use crate::{ConfigKey, ConfigType, Importance, KeyValues};
 
 const NAME: &str = "schema.name";
 const VERSION: &str = "schema.version";
@@ -25,13 +25,13 @@ struct SetSchemaMetadata {
     schemas: SchemaCache,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
-    let name = options.text(NAME).map(str::to_owned);
-    let version = options.text(VERSION).and_then(|version| version.parse().ok());
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+    let name = options.value(NAME).map(str::to_owned);
+    let version = options.value(VERSION).and_then(|version| version.parse().ok());
     if name.is_none() && version.is_none() {
         return Err((NAME, "Neither schema name nor version configured".to_owned()));
     }
-    let replaces_null = options.flag(REPLACE_NULL.name);
+    let replaces_null = options.is_true(REPLACE_NULL.name);
     let schemas = SchemaCache::default();
     Ok(Box::new(OnPart(part, SetSchemaMetadata { name, version, replaces_null, schemas })))
 }

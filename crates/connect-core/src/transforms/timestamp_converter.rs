@@ -12,8 +12,8 @@ use super::data::{
     with_basics,
 };
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL};
-use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
+use super::options::{Problem, REPLACE_NULL};
+use crate::{ConfigKey, ConfigType, Importance, KeyValues, Validator};
 
 const PURPOSE: &str = "converting timestamp formats";
 const DAY_MS: i64 = 86_400_000;
@@ -74,15 +74,15 @@ struct TimestampConverter {
     schemas: SchemaCache,
 }
 
-pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
-    let to = match options.given(TYPE) {
+pub(super) fn build(options: &KeyValues<'_>, part: Part) -> Result<Box<dyn Transform>, Problem> {
+    let to = match options.text(TYPE) {
         "string" => Form::Text,
         "unix" => Form::Unix,
         "Date" => Form::Date,
         "Time" => Form::Time,
         _ => Form::Timestamp,
     };
-    let pattern = options.given(FORMAT);
+    let pattern = options.text(FORMAT);
     let padded = format(&padded(pattern));
     let format = format(pattern).map_err(|error| (FORMAT, error))?;
     if to == Form::Text && format.is_none() {
@@ -91,19 +91,19 @@ pub(super) fn build(options: &Options<'_>, part: Part) -> Result<Box<dyn Transfo
         return Err((FORMAT, problem.to_owned()));
     }
     let transform = TimestampConverter {
-        field: options.given(FIELD).to_owned(),
+        field: options.text(FIELD).to_owned(),
         to,
         pattern: pattern.to_owned(),
         format,
         padded: padded.map_err(|error| (FORMAT, error))?,
         fraction: fraction_of(pattern).map(|letters| pattern[..letters.start].matches('.').count() - 1),
-        unit: match options.given(PRECISION) {
+        unit: match options.text(PRECISION) {
             "seconds" => TimeUnit::Seconds,
             "microseconds" => TimeUnit::Microseconds,
             "nanoseconds" => TimeUnit::Nanoseconds,
             _ => TimeUnit::Milliseconds,
         },
-        replaces_null: options.flag(REPLACE_NULL.name),
+        replaces_null: options.is_true(REPLACE_NULL.name),
         schemas: SchemaCache::default(),
     };
     Ok(Box::new(OnPart(part, transform)))

@@ -3,8 +3,7 @@
 use ottla_connect_data::topics::Settings;
 
 use super::TRANSFORMS;
-use super::chain::names;
-use crate::plugins::is_name_of;
+use crate::plugins::{is_name_of, names};
 
 /// What the runtime reads of each transform.
 const COMMON: [&str; 4] = ["type", "predicate", "negate", "plugin.version"];

@@ -5,8 +5,8 @@ use ottla_connect_data::{Field, Record, Schema, SchemaAndValue, Value};
 use super::chain::{At, Part, Transform};
 use super::data::{JavaMap, SchemaCache, checked, entry, not_struct, struct_of, value_or_default};
 use super::failure::{Failure, Outcome};
-use super::options::{Options, Problem, REPLACE_NULL, empty_list_error};
-use crate::config_key::{ConfigKey, ConfigType, Validator};
+use super::options::{Problem, REPLACE_NULL, distinct, empty_list_error};
+use crate::{ConfigKey, ConfigType, KeyValues, Validator};
 
 const PURPOSE: &str = "copying fields from value to key";
 const FIELDS: &str = "fields";
@@ -25,8 +25,8 @@ struct ValueToKey {
     schemas: SchemaCache,
 }
 
-pub(super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
-    let (fields, replaces_null) = (options.distinct(FIELDS), options.flag(REPLACE_NULL.name));
+pub(super) fn build(options: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+    let (fields, replaces_null) = (distinct(options.text(FIELDS)), options.is_true(REPLACE_NULL.name));
     Ok(Box::new(ValueToKey { fields, replaces_null, schemas: SchemaCache::default() }))
 }
 

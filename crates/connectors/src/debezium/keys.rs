@@ -1,10 +1,12 @@
 //! The settings that all of Debezium's connectors have, and which of them only Debezium can follow.
 
-use ottla_connect_core::{ConfigKey, ConfigType, Importance, Validator};
+use ottla_connect_core::{Choice, ConfigKey, ConfigType, Importance, Validator};
 use ottla_connect_data::topics::Settings;
 
-use super::modes::Choice;
 use super::{Adjustment, BinaryMode, DecimalMode, FailureMode};
+
+/// The default of `signal.enabled.channels`. Debezium's is `source` alone.
+pub(super) const CHANNELS: &str = "source,kafka";
 
 /// The number of [`KEYS`].
 pub(crate) const COUNT: usize = 23;
@@ -94,7 +96,7 @@ const KEYS: [ConfigKey; COUNT] = [
         ConfigType::List,
         "Where signals may come from: source is a table, kafka a topic.",
     )
-    .with_default("source,kafka")
+    .with_default(CHANNELS)
     .importance(Importance::Low),
     ConfigKey::new(
         "signal.data.collection",

@@ -27,7 +27,7 @@ pub(crate) mod window;
 pub use modes::{BinaryMode, DecimalMode, FailureMode, TimeMode};
 pub use names::Adjustment;
 pub use requests::{Requests, signal_problems};
-pub use settings::{EventSettings, SettingError, SignalSettings, signal_topic};
+pub use settings::{EventSettings, SignalSettings, signal_topic};
 pub use shared_topics::shared_topics;
 pub use timestamp::Timestamp;
 pub use transaction::Counted;
@@ -43,5 +43,7 @@ pub(crate) const VERSION: &str = "3.7.1.Final";
 pub(crate) fn test_events(more: &[(&str, &str)]) -> EventSettings {
     let all = [("topic.prefix", "shop")].iter().chain(more);
     let values = all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    settings::SettingsReader::run(&values, settings::SettingsReader::events).unwrap()
+    let connector =
+        crate::CONNECTORS.iter().find(|connector| connector.class.class.starts_with("io.debezium"));
+    ottla_connect_core::KeyValues::read(connector.unwrap().class.keys, &values, EventSettings::read).unwrap()
 }

@@ -1,32 +1,6 @@
 //! How users want values to be written.
 
-/// The values that users may write for a key.
-pub(crate) trait Choice: Copy + Default + 'static {
-    /// The texts alone.
-    const NAMES: &'static [&'static str];
-    /// Texts and their meaning, the default first.
-    const CHOICES: &'static [(&'static str, Self)];
-}
-
-macro_rules! choices {
-    ($(#[$doc:meta])* $name:ident { $(#[$variant_doc:meta] $text:literal => $variant:ident,)+ }) => {
-        $(#[$doc])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum $name { $(#[$variant_doc] $variant,)+ }
-
-        impl Choice for $name {
-            const NAMES: &'static [&'static str] = &[$($text),+];
-            const CHOICES: &'static [(&'static str, Self)] = &[$(($text, Self::$variant)),+];
-        }
-
-        impl Default for $name {
-            fn default() -> Self {
-                Self::CHOICES[0].1
-            }
-        }
-    };
-}
-pub(crate) use choices;
+use ottla_connect_core::choices;
 
 choices! {
     /// `decimal.handling.mode`: how decimal numbers are written.

@@ -1,9 +1,8 @@
 //! Names of topics, schemas and fields.
 
 use bytestring::ByteString;
-use ottla_connect_core::avro_name;
+use ottla_connect_core::{avro_name, choices};
 
-use super::modes::{Choice, choices};
 use super::settings::EventSettings;
 
 choices! {

@@ -21,22 +21,24 @@ mod operation;
 mod settings;
 mod sink;
 
-use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{
+    BuiltIn, Checks, Sink, StartTask, TaskContext, TaskError, Work, changed_without_effect,
+};
 
 use settings::SearchSettings;
 use sink::SearchSink;
 
-use crate::key_values::without_effect;
-
-const OPENSEARCH_CHECKS: Checks =
-    Checks { without_effect: |settings| without_effect(keys::OPENSEARCH_KEYS, settings), ..Checks::NONE };
+const OPENSEARCH_CHECKS: Checks = Checks {
+    without_effect: |settings| changed_without_effect(keys::OPENSEARCH_KEYS, settings),
+    ..Checks::NONE
+};
 
 /// Confluent's connector for Elasticsearch as the runtime starts it.
 pub const ELASTICSEARCH: BuiltIn = BuiltIn {
     class: keys::ELASTICSEARCH,
     start: StartTask::Sink(start_elasticsearch),
     checks: Checks {
-        without_effect: |settings| without_effect(keys::ELASTICSEARCH_KEYS, settings),
+        without_effect: |settings| changed_without_effect(keys::ELASTICSEARCH_KEYS, settings),
         ..Checks::NONE
     },
 };

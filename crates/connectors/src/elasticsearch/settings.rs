@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_core::TaskError;
+use ottla_connect_core::{KeyValues, TaskError};
 use ottla_connect_data::topics::Settings;
 use ottla_http::{Authorization, HttpClient, HttpOptions, Proxy};
 use ottla_tls::rustls::ClientConfig;
@@ -18,7 +18,6 @@ use super::operation::{Identity, Method, OnNull, Routing, Rules, Topics};
 use crate::http::masking::client;
 use crate::http::settings::proxy;
 use crate::http::verdict::Attempts;
-use crate::key_values::KeyValues;
 use crate::unavailable::Placeholder;
 
 /// What happens to a document that the server refuses.

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytestring::ByteString;
-use ottla_connect_core::{Source, TaskContext, TaskError, Work};
+use ottla_connect_core::{KeyValues, Source, TaskContext, TaskError, Work};
 use ottla_connect_data::{Kind, Record, Schema, SchemaAndValue, SourceOffset, SourceRecord, Value};
 use tokio::time::{Instant, sleep};
 
 use super::lines::{LINE_BYTES_MAX, Lines};
-use super::{blocking, failed, setting};
+use super::{SOURCE_KEYS, blocking, failed, setting};
 
 /// How often a file is checked for new lines.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -33,13 +33,14 @@ pub(super) fn start(context: TaskContext) -> Work<'static, Box<dyn Source>> {
         let name = Value::from(file.as_str());
         let stored = context.offsets.iter().find(|(partition, _)| partition.get(FILENAME) == Some(&name));
         let position = stored.and_then(|(_, offset)| offset.get(POSITION)?.as_i64()).unwrap_or_default();
-        let batch = context.settings.get("batch.size").and_then(|size| size.trim().parse().ok());
+        let topic = setting(&context, "topic")?.into();
+        let batch = KeyValues::new(SOURCE_KEYS, &context.settings)?.number("batch.size");
         Ok(Box::new(FileSource {
-            topic: setting(&context, "topic")?.into(),
+            topic,
             partition: Arc::new(SourceOffset::from([(FILENAME, name)])),
             schema: Schema::new(Kind::String).shared(),
             connector: context.connector,
-            batch: batch.unwrap_or(2000),
+            batch,
             lines: Lines::at(position),
             opened: None,
             is_missing: false,

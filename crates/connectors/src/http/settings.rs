@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_connect_core::TaskError;
+use ottla_connect_core::{KeyValues, TaskError};
 use ottla_connect_data::json::{DecimalFormat, JsonConverter, JsonOptions};
 use ottla_connect_data::topics::Settings;
 use ottla_http::{HttpClient, HttpOptions, Proxy, ProxyServer};
@@ -13,7 +13,6 @@ use super::masking::client;
 use super::oauth2::{ClientForm, Tokens};
 use super::request::Framing;
 use super::verdict::Attempts;
-use crate::key_values::KeyValues;
 
 /// What a task needs to send records.
 pub(super) struct HttpSettings {

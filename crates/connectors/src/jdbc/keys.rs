@@ -1,14 +1,13 @@
 //! The settings of both classes, and which of them only Java can follow.
 
 use ottla_connect_core::{
-    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, DefaultValue, Importance, Validator,
+    Choice, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, DefaultValue, Importance, Validator,
+    changed_without_effect,
 };
 use ottla_connect_data::topics::Settings;
 
 use super::settings::{InsertMode, KeyMode, TIME_UNITS};
 use super::url;
-use crate::debezium::modes::Choice;
-use crate::key_values;
 use crate::unavailable::PLACEHOLDER;
 
 pub(super) const DEBEZIUM: ConnectorClass = ConnectorClass {
@@ -123,7 +122,7 @@ pub(super) const fn ignored(
 pub(super) fn without_effect(keys: &[ConfigKey], settings: &Settings) -> Vec<String> {
     let parameters = url::without_effect(settings.get(URL.name).map_or("", |url| url.trim()));
     let parameters = parameters.into_iter().map(|name| format!("{name} in {}", URL.name));
-    key_values::without_effect(keys, settings).into_iter().chain(parameters).collect()
+    changed_without_effect(keys, settings).into_iter().chain(parameters).collect()
 }
 
 /// Keys that need Java, unless they have this value, or one of these with `|` between them. A dot at the end stands for all keys that begin so.

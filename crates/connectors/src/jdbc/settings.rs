@@ -1,14 +1,12 @@
 //! What the keys of both classes ask for.
 
-use ottla_connect_core::TaskError;
+use ottla_connect_core::{KeyValues, TaskError, choices};
 use ottla_connect_data::topics::Settings as Configuration;
 
 use super::dialect::Dialect;
 use super::keys::{CONFLUENT_KEYS, DEBEZIUM_KEYS};
 use super::time::Unit;
 use super::url::Target;
-use crate::debezium::modes::{Choice, choices};
-use crate::key_values::KeyValues;
 use crate::unavailable::Placeholder;
 
 /// The key for the units of numbers without a schema.
@@ -122,23 +120,23 @@ impl Settings {
         let excludes = !excluded.is_empty();
         let fields = if excludes { excluded } else { included };
         let evolves = keys.text("schema.evolution").eq_ignore_ascii_case("basic");
-        let former_format = keys.optional("table.name.format");
-        let format = values.get("collection.name.format").map(|format| format.trim()).or(former_format);
+        let former_format =
+            keys.optional("table.name.format").filter(|_| !values.contains_key("collection.name.format"));
         let target = target(&keys, "connection.username")?;
         let dialect = target.dialect();
         let settings = Self {
             target,
             dialect,
             product: Product::Debezium,
-            insert_mode: choice(&keys, "insert.mode"),
-            key_mode: choice(&keys, "primary.key.mode"),
+            insert_mode: keys.choice("insert.mode"),
+            key_mode: keys.choice("primary.key.mode"),
             key_fields: keys.list("primary.key.fields").map(str::to_owned).collect(),
             deletes: keys.is_true("delete.enabled"),
             reports_deletes: reports_deletes(&keys, values),
             truncates: keys.is_true("truncate.enabled"),
             creates_tables: evolves,
             adds_columns: evolves,
-            table_format: format.unwrap_or("${topic}").to_owned(),
+            table_format: former_format.unwrap_or_else(|| keys.text("collection.name.format")).to_owned(),
             keeps_case: keys.is_true("quote.identifiers") || !dialect.folds_names(),
             filter: FieldFilter::new(fields.into_iter(), excludes),
             replaces_nulls: false,
@@ -161,8 +159,8 @@ impl Settings {
             target,
             dialect,
             product: Product::Confluent,
-            insert_mode: choice(&keys, "insert.mode"),
-            key_mode: choice(&keys, "pk.mode"),
+            insert_mode: keys.choice("insert.mode"),
+            key_mode: keys.choice("pk.mode"),
             key_fields: keys.list("pk.fields").map(str::to_owned).collect(),
             deletes: keys.is_true("delete.enabled"),
             reports_deletes: reports_deletes(&keys, values),
@@ -218,7 +216,7 @@ impl Settings {
 }
 
 fn reports_deletes(keys: &KeyValues<'_>, values: &Configuration) -> bool {
-    choice::<InsertMode>(keys, "insert.mode") != InsertMode::Insert && !values.contains_key("delete.enabled")
+    keys.choice::<InsertMode>("insert.mode") != InsertMode::Insert && !values.contains_key("delete.enabled")
 }
 
 fn time_units(keys: &KeyValues<'_>) -> Result<Vec<(Option<String>, Unit)>, TaskError> {
@@ -238,12 +236,6 @@ fn time_units(keys: &KeyValues<'_>) -> Result<Vec<(Option<String>, Unit)>, TaskE
 fn target(keys: &KeyValues<'_>, user: &str) -> Result<Target, TaskError> {
     let password = Some(keys.raw("connection.password")).filter(|password| !password.is_empty());
     Target::read(keys.text("connection.url"), keys.optional(user), password).map_err(TaskError::Stop)
-}
-
-/// The choice that a checked value names.
-fn choice<T: Choice>(keys: &KeyValues<'_>, name: &str) -> T {
-    let found = T::CHOICES.iter().find(|(text, _)| text.eq_ignore_ascii_case(keys.text(name)));
-    found.map_or_else(T::default, |(_, choice)| *choice)
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! The settings of these connectors, and which of them only Debezium can follow.
 
-use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
+use ottla_connect_core::{
+    Choice, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator,
+};
 use ottla_connect_data::topics::Settings;
 
 use super::binlog::json::JsonFormat;
 use super::settings::{BigintMode, LockingMode, SnapshotMode};
 use crate::databases::mysql::{MariaDbSslMode, SslMode};
-use crate::debezium::modes::Choice;
 use crate::debezium::{TimeMode, VERSION, keys};
 
 /// The connector for MySQL as the runtime knows it.
@@ -27,7 +28,7 @@ pub(crate) const MARIADB_CLASS: ConnectorClass = ConnectorClass {
     needs_java,
 };
 
-const OWN: usize = 30;
+const OWN: usize = 32;
 
 const fn ssl_mode(default: &'static str, names: &'static [&'static str]) -> ConfigKey {
     let documentation =
@@ -66,6 +67,8 @@ const fn own_keys(ssl_mode: ConfigKey) -> [ConfigKey; OWN + keys::COUNT] {
         ConfigKey::new("snapshot.select.statement.overrides", ConfigType::List, "Tables whose snapshot comes from a query, which stands in this key followed by a dot and DATABASE.TABLE."),
         ConfigKey::new("include.schema.changes", ConfigType::Boolean, "Whether changes of the structure have events, in the topic that has the prefix as its name.").with_default("true"),
         ConfigKey::new("include.query", ConfigType::Boolean, "Whether events name the statement that changed the row, if the server logs it.").with_default("false").importance(Importance::Low),
+        ConfigKey::new("schema.history.internal.kafka.topic", ConfigType::String, "The topic for the history of structures. It is written so that Debezium in Java can take over, and is never read.").importance(Importance::Low),
+        ConfigKey::new("schema.history.internal.kafka.bootstrap.servers", ConfigType::String, "The cluster with the history of structures. Further settings of its producer stand behind schema.history.internal.producer.").importance(Importance::Low),
         ConfigKey::new("time.precision.mode", ConfigType::String, "How dates and times are written.").with_default("adaptive_time_microseconds").valid_if(Validator::OneOfAnyCase(TimeMode::NAMES)),
         ConfigKey::new("bigint.unsigned.handling.mode", ConfigType::String, "How unsigned bigint is written: as 64 bits with a sign, or exactly.").with_default("long").valid_if(Validator::OneOfAnyCase(BigintMode::NAMES)),
         ConfigKey::new("enable.time.adjuster", ConfigType::Boolean, "Whether years of two digits belong to 1970 to 2069.").with_default("true").importance(Importance::Low),
@@ -115,17 +118,11 @@ pub fn needs_java(values: &Settings) -> Option<String> {
 pub fn without_effect(values: &Settings) -> Vec<&str> {
     let mut keys = keys::without_effect(values, WITHOUT_EFFECT);
     // The history of structures is written for Debezium, and never read.
-    let is_written = |key: &&str| {
-        key.starts_with("schema.history.internal.producer.")
-            || matches!(
-                *key,
-                "schema.history.internal.kafka.topic" | "schema.history.internal.kafka.bootstrap.servers"
-            )
-    };
+    let is_declared = |key: &str| MYSQL_CLASS.keys.iter().any(|declared| declared.name == key);
+    let is_written = |key: &&str| key.starts_with("schema.history.internal.producer.") || is_declared(key);
     let history = values.keys().map(|key| &**key).filter(|key| key.starts_with("schema.history.internal"));
     keys.extend(history.filter(|key| !is_written(key)));
     // Debezium passes all other keys with these beginnings to its JDBC driver.
-    let is_declared = |key: &str| MYSQL_CLASS.keys.iter().any(|declared| declared.name == key);
     let is_of_driver =
         |key: &&str| (key.starts_with("database.") || key.starts_with("driver.")) && !is_declared(key);
     keys.extend(values.keys().map(|key| &**key).filter(is_of_driver));

@@ -57,7 +57,7 @@ mod value;
 #[cfg(test)]
 mod vectors;
 
-use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{BuiltIn, Checks, ConnectorClass, Source, StartTask, TaskContext, TaskError, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 
 pub use crate::databases::mysql::Product;
@@ -77,10 +77,10 @@ pub use value::{Modes, ValueError};
 
 impl Product {
     /// The class of its connector.
-    pub(crate) const fn class(self) -> &'static str {
+    const fn class(self) -> &'static ConnectorClass {
         match self {
-            Self::MySql => keys::MYSQL_CLASS.class,
-            Self::MariaDb => keys::MARIADB_CLASS.class,
+            Self::MySql => &keys::MYSQL_CLASS,
+            Self::MariaDb => &keys::MARIADB_CLASS,
         }
     }
 }
@@ -105,10 +105,7 @@ const CHECKS: Checks = Checks {
 };
 
 fn read_settings(product: Product, context: &TaskContext) -> Result<Settings, TaskError> {
-    let settings = Settings::read(&context.settings, product).map_err(|errors| {
-        let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
-        TaskError::Stop(errors.join("; "))
-    })?;
+    let settings = Settings::read(&context.settings, product)?;
     Ok(Settings { warnings: context.warnings.clone(), ..settings })
 }
 

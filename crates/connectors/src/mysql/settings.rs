@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_connect_core::Warnings;
+use ottla_connect_core::{KeyValues, SettingError, Warnings, choices};
 use ottla_connect_data::topics::Settings as Configuration;
 
 use super::Product;
@@ -12,9 +12,8 @@ use super::history::HistorySettings;
 use super::value::Modes;
 use crate::databases::mysql::{Address, MariaDbSslMode, SslMode, TlsFiles};
 use crate::debezium::filter::Patterns;
-use crate::debezium::modes::{Choice, choices};
-use crate::debezium::settings::SettingsReader;
-use crate::debezium::{EventSettings, SettingError, SignalSettings, TimeMode};
+use crate::debezium::settings::{include_or_exclude, patterns, snapshot_queries, snapshots};
+use crate::debezium::{EventSettings, SignalSettings, TimeMode};
 
 /// What the connector is to do.
 #[derive(Debug, Clone)]
@@ -130,7 +129,7 @@ impl Settings {
     ///
     /// All keys that are missing or have a wrong value.
     pub fn read(values: &Configuration, product: Product) -> Result<Self, Vec<SettingError>> {
-        SettingsReader::run(values, |keys| settings(keys, product))
+        KeyValues::read(product.class().keys, values, |keys| settings(keys, product))
     }
 
     /// Whether the lists include a table.
@@ -150,58 +149,62 @@ pub(super) fn is_internal(database: &str) -> bool {
         .any(|name| name.eq_ignore_ascii_case(database))
 }
 
-fn settings(keys: &mut SettingsReader<'_>, product: Product) -> Settings {
+fn settings(keys: &KeyValues<'_>, product: Product) -> Settings {
     Settings {
         product,
-        name: keys.text("name", "NAME"),
+        name: name(keys).unwrap_or("NAME").to_owned(),
         warnings: Warnings::default(),
         address: address(keys, product),
         server_id: server_id(keys),
         snapshot: keys.choice("snapshot.mode"),
         locking: keys.choice("snapshot.locking.mode"),
-        lock_timeout: keys.millis("snapshot.lock.timeout.ms", 10_000),
-        snapshot_queries: keys.snapshot_queries(),
-        has_structure_changes: keys.parsed("include.schema.changes", true),
-        has_queries: keys.parsed("include.query", false),
+        lock_timeout: Duration::from_millis(keys.number("snapshot.lock.timeout.ms")),
+        snapshot_queries: snapshot_queries(keys),
+        has_structure_changes: keys.is_true("include.schema.changes"),
+        has_queries: keys.is_true("include.query"),
         modes: modes(keys),
         json: keys.choice("ottla.json.format"),
-        skips_truncates_by_default: keys.optional("skipped.operations").is_none(),
-        events: keys.events(),
-        signals: keys.signals(),
+        skips_truncates_by_default: keys.all().get("skipped.operations").is_none_or(String::is_empty),
+        events: EventSettings::read(keys),
+        signals: SignalSettings::read(keys),
         history: history(keys),
-        gtid_sources: gtid_sources(keys),
-        filters_changes: keys.parsed("gtid.source.filter.dml.events", true),
+        gtid_sources: include_or_exclude(keys, "gtid.source.includes", "gtid.source.excludes"),
+        filters_changes: keys.is_true("gtid.source.filter.dml.events"),
         wanted: Wanted {
-            databases: keys.patterns("database"),
-            tables: keys.patterns("table"),
-            snapshots: keys.snapshots(),
+            databases: patterns(keys, "database"),
+            tables: patterns(keys, "table"),
+            snapshots: snapshots(keys),
         },
     }
 }
 
-fn address(keys: &mut SettingsReader<'_>, product: Product) -> Address {
+fn name<'a>(keys: &KeyValues<'a>) -> Option<&'a str> {
+    keys.all().get("name").map(String::as_str).filter(|name| !name.is_empty())
+}
+
+fn address(keys: &KeyValues<'_>, product: Product) -> Address {
     const SSL_MODE: &str = "database.ssl.mode";
     Address {
         host: keys.required("database.hostname"),
-        port: keys.parsed("database.port", 3306),
+        port: keys.number("database.port"),
         user: keys.required("database.user"),
-        password: keys.text("database.password", ""),
+        password: keys.string("database.password"),
         ssl_mode: match product {
             Product::MySql => keys.choice::<SslMode>(SSL_MODE),
             Product::MariaDb => keys.choice::<MariaDbSslMode>(SSL_MODE).into(),
         },
         tls_files: TlsFiles {
-            keystore: keys.optional("database.ssl.keystore"),
-            keystore_password: keys.optional("database.ssl.keystore.password"),
-            truststore: keys.optional("database.ssl.truststore"),
-            truststore_password: keys.optional("database.ssl.truststore.password"),
+            keystore: keys.optional_string("database.ssl.keystore"),
+            keystore_password: keys.optional_string("database.ssl.keystore.password"),
+            truststore: keys.optional_string("database.ssl.truststore"),
+            truststore_password: keys.optional_string("database.ssl.truststore.password"),
         },
     }
 }
 
-fn modes(keys: &mut SettingsReader<'_>) -> Modes {
+fn modes(keys: &KeyValues<'_>) -> Modes {
     const TIME: &str = "time.precision.mode";
-    let time = keys.choice_or(TIME, TimeMode::AdaptiveTimeMicroseconds);
+    let time = keys.choice(TIME);
     if time == TimeMode::Adaptive {
         keys.wrong(TIME, "'adaptive' has no place for times; use adaptive_time_microseconds".to_owned());
     }
@@ -211,36 +214,30 @@ fn modes(keys: &mut SettingsReader<'_>) -> Modes {
         binary: keys.choice("binary.handling.mode"),
         has_precise_bigints: keys.choice::<BigintMode>("bigint.unsigned.handling.mode")
             == BigintMode::Precise,
-        adjusts_years: keys.parsed("enable.time.adjuster", true),
+        adjusts_years: keys.is_true("enable.time.adjuster"),
     }
-}
-
-fn gtid_sources(keys: &mut SettingsReader<'_>) -> Patterns {
-    const KEYS: [&str; 2] = ["gtid.source.includes", "gtid.source.excludes"];
-    let includes = keys.optional(KEYS[0]).is_some();
-    if includes && keys.optional(KEYS[1]).is_some() {
-        keys.wrong(KEYS[1], format!("only one of it and {} may be set", KEYS[0]));
-    }
-    keys.list(if includes { KEYS[0] } else { KEYS[1] }, |list| Patterns::read(list, includes))
 }
 
 /// Debezium does not start without these settings; this connector does.
-fn history(keys: &SettingsReader<'_>) -> Option<HistorySettings> {
-    let servers = keys.optional("schema.history.internal.kafka.bootstrap.servers")?;
-    let topic = keys.optional("schema.history.internal.kafka.topic")?;
-    let own = keys.below("schema.history.internal.producer.");
-    let mut client: BTreeMap<_, _> = own.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+fn history(keys: &KeyValues<'_>) -> Option<HistorySettings> {
+    let servers = keys.optional_string("schema.history.internal.kafka.bootstrap.servers")?;
+    let topic = keys.optional_string("schema.history.internal.kafka.topic")?;
+    let own = keys
+        .all()
+        .iter()
+        .filter_map(|(key, value)| Some((key.strip_prefix("schema.history.internal.producer.")?, value)));
+    let mut client: BTreeMap<_, _> = own.map(|(key, value)| (key.to_owned(), value.clone())).collect();
     client.insert("bootstrap.servers".to_owned(), servers);
     Some(HistorySettings { topic, client })
 }
 
 /// Without a number of its own, each connector gets one that follows from its name, in Debezium's range.
-fn server_id(keys: &mut SettingsReader<'_>) -> u32 {
+fn server_id(keys: &KeyValues<'_>) -> u32 {
     const KEY: &str = "database.server.id";
-    let name = format!("{}/{}", keys.text("name", ""), keys.text("topic.prefix", ""));
+    let name = format!("{}/{}", name(keys).unwrap_or_default(), keys.string("topic.prefix"));
     let hash =
         name.bytes().fold(0x811C_9DC5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
-    let id = keys.parsed(KEY, 100_000_000 + hash % 1_900_000_000);
+    let id = if keys.raw(KEY).is_empty() { 100_000_000 + hash % 1_900_000_000 } else { keys.number(KEY) };
     if id == 0 {
         keys.wrong(KEY, "it must be at least 1".to_owned());
     }

@@ -134,7 +134,11 @@ impl ServerFacts {
         let is_mariadb = self.version.contains("MariaDB");
         if is_mariadb != (product == Product::MariaDb) {
             let other = if is_mariadb { Product::MariaDb } else { Product::MySql };
-            return Err(format!("the server is {}: set connector.class={}", other.title(), other.class()));
+            return Err(format!(
+                "the server is {}: set connector.class={}",
+                other.title(),
+                other.class().class
+            ));
         }
         if !self.has_log {
             return Err(

@@ -26,9 +26,10 @@ mod sink;
 mod store;
 mod upload;
 
-use ottla_connect_core::{BuiltIn, Checks, ConfigKey, Sink, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{
+    BuiltIn, Checks, ConfigKey, KeyValues, Sink, StartTask, TaskContext, TaskError, Work,
+};
 
-use crate::key_values::KeyValues;
 use keys::Names;
 use settings::{FileSettings, Retries};
 use sink::ObjectSink;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use ottla_connect_core::TaskError;
+use ottla_connect_core::{KeyValues, TaskError};
 use ottla_connect_data::json::{DecimalFormat, JsonOptions};
 use ottla_connect_data::topics::Settings;
 
@@ -14,7 +14,6 @@ use super::keys::{Names, simple_name};
 use super::partitioner::{Clock, Partitioner};
 use super::path_format::PathFormat;
 use super::rotation::{Rules, Schedule};
-use crate::key_values::KeyValues;
 
 const HOUR_MS: i64 = 3_600_000;
 

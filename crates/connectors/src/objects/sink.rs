@@ -242,12 +242,12 @@ impl Sink for ObjectSink {
 mod tests {
     use object_store::memory::InMemory;
     use object_store::{ObjectStore as _, ObjectStoreExt as _};
+    use ottla_connect_core::KeyValues;
     use ottla_connect_data::topics::Settings;
     use ottla_connect_data::{Field, Kind, Record, Schema, SchemaAndValue, Struct, TimestampType, Value};
 
     use super::super::{keys, settings::FileSettings};
     use super::*;
-    use crate::key_values::KeyValues;
 
     type Files = BTreeMap<String, Vec<u8>>;
 

@@ -11,11 +11,10 @@ use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::path::Path;
 use object_store::{BackoffConfig, ClientOptions, Error, ObjectStore, ObjectStoreExt as _, RetryConfig};
-use ottla_connect_core::TaskError;
+use ottla_connect_core::{KeyValues, TaskError};
 
 use super::leftovers::{Leftovers, element};
 use super::settings::Retries;
-use crate::key_values::KeyValues;
 
 /// For so long a request may take, with all its repetitions.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);

@@ -1,12 +1,14 @@
 //! The settings of this connector, and which of them only Debezium can follow.
 
-use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
+use ottla_connect_core::{
+    Choice, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator,
+};
 use ottla_connect_data::topics::Settings;
 
+use super::publication::SHARED;
 use super::settings::{EventForm, PublicationMode, SnapshotMode};
 use super::value::modes::{HstoreMode, IntervalMode};
 use crate::databases::postgres::SslMode;
-use crate::debezium::modes::Choice;
 use crate::debezium::{TimeMode, keys};
 
 /// The connector as the runtime knows it.
@@ -44,7 +46,7 @@ const KEYS: &[ConfigKey] = &keys::with_common::<38, { 38 + keys::COUNT }>([
     ConfigKey::new("slot.failover", ConfigType::Boolean, "Whether standbys keep the slot, too, so that the connector goes on after a failover. Needs PostgreSQL 17.").with_default("false"),
     ConfigKey::new("slot.max.retries", ConfigType::Int, "How often to try again while another process reads the slot.").with_default("6").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
     ConfigKey::new("slot.retry.delay.ms", ConfigType::Long, "The time between these attempts.").with_default("10000").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
-    ConfigKey::new("publication.name", ConfigType::String, "The publication, which says which tables the server sends.").with_default("dbz_publication"),
+    ConfigKey::new("publication.name", ConfigType::String, "The publication, which says which tables the server sends.").with_default(SHARED),
     ConfigKey::new("publication.autocreate.mode", ConfigType::String, "For which tables the connector creates the publication, if it is missing.").with_default("all_tables").valid_if(Validator::OneOfAnyCase(PublicationMode::NAMES)),
     ConfigKey::new("publish.via.partition.root", ConfigType::Boolean, "Whether changes of partitions count as changes of their root table.").with_default("false").importance(Importance::Low),
     ConfigKey::new("replica.identity.autoset.values", ConfigType::List, "Replica identities to set at the start, as SCHEMA.TABLE:FULL.").importance(Importance::Low),

@@ -1,6 +1,6 @@
 //! How much log the server keeps for a connector's slot.
 
-use ottla_connect_core::{RetainedLog, TaskError, Work};
+use ottla_connect_core::{RetainedLog, Work};
 use ottla_connect_data::topics::Settings as Configuration;
 
 use super::Settings;
@@ -12,10 +12,7 @@ pub const RETAINED_LOG: RetainedLog = RetainedLog { class: super::keys::CLASS.cl
 
 fn read(settings: Configuration) -> Work<'static, Option<u64>> {
     Box::pin(async move {
-        let settings = Settings::read(&settings).map_err(|errors| {
-            let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
-            TaskError::Stop(errors.join("; "))
-        })?;
+        let settings = Settings::read(&settings)?;
         // Without `replication` the connection leaves the few places for those that read the log.
         let session = [("client_encoding", "UTF8"), ("application_name", "Ottla")];
         let mut queries = Connection::open_session(&settings.address, &session).await?;

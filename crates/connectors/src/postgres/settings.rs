@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_connect_core::{TaskContext, TaskError, Warnings};
+use ottla_connect_core::{KeyValues, SettingError, TaskContext, TaskError, Warnings, choices};
 use ottla_connect_data::topics::Settings as Configuration;
 
 use super::identity::Identities;
-use super::publication::SHARED;
+use super::keys::CLASS;
 use super::value::modes::Modes;
 use crate::databases::postgres::{Address, TlsFiles};
 use crate::debezium::filter::Patterns;
-use crate::debezium::modes::{Choice, choices};
-use crate::debezium::settings::SettingsReader;
-use crate::debezium::{EventSettings, SettingError, SignalSettings};
+use crate::debezium::settings::{patterns, snapshot_queries, snapshots};
+use crate::debezium::{EventSettings, SignalSettings};
 
 /// What the connector is to do.
 #[derive(Debug, Clone)]
@@ -121,15 +120,12 @@ impl Settings {
     ///
     /// All keys that are missing or have a wrong value.
     pub fn read(values: &Configuration) -> Result<Self, Vec<SettingError>> {
-        SettingsReader::run(values, settings)
+        KeyValues::read(CLASS.keys, values, settings)
     }
 
     /// The settings of a task.
     pub(super) fn of_task(context: &TaskContext) -> Result<Self, TaskError> {
-        let settings = Self::read(&context.settings).map_err(|errors| {
-            let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
-            TaskError::Stop(errors.join("; "))
-        })?;
+        let settings = Self::read(&context.settings)?;
         Ok(Self { connector: context.connector.clone(), warnings: context.warnings.clone(), ..settings })
     }
 
@@ -153,73 +149,74 @@ impl Settings {
     }
 }
 
-fn settings(keys: &mut SettingsReader<'_>) -> Settings {
-    let is_flattened = keys
-        .below("transforms.")
-        .any(|(key, value)| key.ends_with(".type") && value.contains("ExtractNewRecordState"));
+fn settings(keys: &KeyValues<'_>) -> Settings {
+    let is_type = |key: &str| key.strip_prefix("transforms.").is_some_and(|key| key.ends_with(".type"));
+    let is_flattened =
+        keys.all().iter().any(|(key, value)| is_type(key) && value.contains("ExtractNewRecordState"));
     Settings {
         address: address(keys),
         slot: slot(keys),
-        slot_failover: keys.parsed("slot.failover", false),
-        drops_slot: keys.parsed("slot.drop.on.stop", false),
-        slot_retries: keys.parsed("slot.max.retries", 6),
-        slot_retry_delay: keys.millis("slot.retry.delay.ms", 10_000),
-        publication: keys.text("publication.name", SHARED),
+        slot_failover: keys.is_true("slot.failover"),
+        drops_slot: keys.is_true("slot.drop.on.stop"),
+        slot_retries: keys.number("slot.max.retries"),
+        slot_retry_delay: Duration::from_millis(keys.number("slot.retry.delay.ms")),
+        publication: keys.string("publication.name"),
         publication_mode: keys.choice("publication.autocreate.mode"),
-        publishes_root: keys.parsed("publish.via.partition.root", false),
+        publishes_root: keys.is_true("publish.via.partition.root"),
         snapshot: keys.choice("snapshot.mode"),
-        snapshot_queries: keys.snapshot_queries(),
+        snapshot_queries: snapshot_queries(keys),
         modes: modes(keys),
-        events: keys.events(),
-        signals: keys.signals(),
+        events: EventSettings::read(keys),
+        signals: SignalSettings::read(keys),
         wanted: Wanted {
-            schemas: keys.patterns("schema"),
-            tables: keys.patterns("table"),
-            prefixes: keys.patterns("message.prefix"),
-            snapshots: keys.snapshots(),
+            schemas: patterns(keys, "schema"),
+            tables: patterns(keys, "table"),
+            prefixes: patterns(keys, "message.prefix"),
+            snapshots: snapshots(keys),
         },
-        identities: keys.list("replica.identity.autoset.values", Identities::read),
+        identities: keys.parse("replica.identity.autoset.values", Identities::read),
         form: keys.choice("ottla.events"),
-        is_read_only: keys.parsed("read.only", false),
+        is_read_only: keys.is_true("read.only"),
         is_flattened,
         connector: String::new(),
         warnings: Warnings::default(),
     }
 }
 
-fn address(keys: &mut SettingsReader<'_>) -> Address {
+fn address(keys: &KeyValues<'_>) -> Address {
     Address {
         host: keys.required("database.hostname"),
-        port: keys.parsed("database.port", 5432),
+        port: keys.number("database.port"),
         user: keys.required("database.user"),
-        password: keys.text("database.password", ""),
+        password: keys.string("database.password"),
         database: keys.required("database.dbname"),
         ssl_mode: keys.choice("database.sslmode"),
         tls_files: TlsFiles {
-            root_certificate: keys.optional("database.sslrootcert"),
-            certificate: keys.optional("database.sslcert"),
-            key: keys.optional("database.sslkey"),
-            password: keys.optional("database.sslpassword"),
+            root_certificate: keys.optional_string("database.sslrootcert"),
+            certificate: keys.optional_string("database.sslcert"),
+            key: keys.optional_string("database.sslkey"),
+            password: keys.optional_string("database.sslpassword"),
         },
     }
 }
 
-fn modes(keys: &mut SettingsReader<'_>) -> Modes {
+fn modes(keys: &KeyValues<'_>) -> Modes {
     Modes {
         decimal: keys.choice("decimal.handling.mode"),
         time: keys.choice("time.precision.mode"),
         binary: keys.choice("binary.handling.mode"),
         interval: keys.choice("interval.handling.mode"),
         hstore: keys.choice("hstore.handling.mode"),
-        money_digits: keys.parsed("money.fraction.digits", 2),
-        currency_digits: Modes::default().currency_digits,
-        includes_unknown: keys.parsed("include.unknown.datatypes", false),
-        placeholder: keys.text("unavailable.value.placeholder", "__debezium_unavailable_value").into(),
+        money_digits: keys.number("money.fraction.digits"),
+        // As most locales have, until the server has told its own.
+        currency_digits: 2,
+        includes_unknown: keys.is_true("include.unknown.datatypes"),
+        placeholder: keys.string("unavailable.value.placeholder").into(),
     }
 }
 
-fn slot(keys: &mut SettingsReader<'_>) -> String {
-    let slot = keys.text("slot.name", "debezium");
+fn slot(keys: &KeyValues<'_>) -> String {
+    let slot = keys.string("slot.name");
     let is_name = slot.bytes().all(|c| matches!(c, b'a'..=b'z' | b'0'..=b'9' | b'_'));
     if !is_name || slot.is_empty() || slot.len() > 63 {
         let problem = "a slot's name has 1 to 63 small letters, digits and underscores";

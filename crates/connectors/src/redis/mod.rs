@@ -22,15 +22,16 @@ mod resp;
 mod settings;
 mod sink;
 
-use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work};
-
-use crate::key_values::without_effect;
+use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work, changed_without_effect};
 
 /// The connector as the runtime starts it.
 pub const BUILT_IN: BuiltIn = BuiltIn {
     class: keys::CLASS,
     start: StartTask::Sink(start_task),
-    checks: Checks { without_effect: |settings| without_effect(keys::KEYS, settings), ..Checks::NONE },
+    checks: Checks {
+        without_effect: |settings| changed_without_effect(keys::KEYS, settings),
+        ..Checks::NONE
+    },
 };
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Sink>> {

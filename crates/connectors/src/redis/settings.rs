@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_core::TaskError;
+use ottla_connect_core::{KeyValues, TaskError};
 use ottla_connect_data::topics::Settings;
 use ottla_tls::TlsSettings;
 use ottla_tls::rustls::ClientConfig;
@@ -12,7 +12,6 @@ use ottla_tls::rustls::ClientConfig;
 use super::address::{Address, Verification};
 use super::command::{Rules, Structure};
 use super::keys::KEYS;
-use crate::key_values::KeyValues;
 use crate::unavailable::Placeholder;
 
 /// What a task needs to write to Redis.

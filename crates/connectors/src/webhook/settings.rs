@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use md5::{Digest as _, Md5};
-use ottla_connect_core::{TaskContext, TaskError};
+use ottla_connect_core::{KeyValues, TaskContext, TaskError};
 use ottla_connect_data::topics::Settings;
 use ottla_http::{HttpClient, HttpOptions, Proxy};
 
@@ -12,7 +12,6 @@ use super::address::is_public;
 use super::keys::{GIVE_UP, KEYS, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, TIMEOUT, URL};
 use super::signature::Signer;
 use crate::http::masking::client;
-use crate::key_values::KeyValues;
 
 /// The longest answer. Only its beginning is ever shown.
 const ANSWER_BYTES_MAX: u64 = 1 << 20;

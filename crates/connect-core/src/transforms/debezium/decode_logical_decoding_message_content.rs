@@ -6,10 +6,10 @@ use ottla_connect_data::{Field, Record, Schema, SchemaAndValue, Struct, Value};
 use super::super::chain::{At, Part, Transform};
 use super::super::data::{checked, struct_for};
 use super::super::failure::{Failure, Outcome};
-use super::super::options::{Options, Problem};
+use super::super::options::Problem;
 use super::json_payload::{Unclear, read};
 use super::{ENVELOPE, field};
-use crate::config_key::{ConfigKey, ConfigType};
+use crate::{ConfigKey, ConfigType, KeyValues};
 
 const MESSAGE_VALUE: &str = "io.debezium.connector.postgresql.MessageValue";
 const NULLS: &str = "fields.null.include";
@@ -21,8 +21,8 @@ pub(in super::super) const KEYS: &[ConfigKey] =
 #[derive(Debug)]
 struct DecodeMessage(Unclear);
 
-pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
-    Ok(Box::new(DecodeMessage(Unclear { keeps_null: options.flag(NULLS), keeps_empty_list: false })))
+pub(in super::super) fn build(options: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+    Ok(Box::new(DecodeMessage(Unclear { keeps_null: options.is_true(NULLS), keeps_empty_list: false })))
 }
 
 impl Transform for DecodeMessage {

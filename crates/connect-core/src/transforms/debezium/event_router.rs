@@ -7,11 +7,10 @@ use ottla_connect_data::{Field, Kind, Record, Schema, SchemaAndValue, Struct, Va
 use super::super::chain::{At, Part, Transform};
 use super::super::data::{checked, struct_for};
 use super::super::failure::{Failure, Outcome};
-use super::super::options::{Options, Problem, Renaming, items, regex_error};
+use super::super::options::{Problem, Renaming, items, regex_error};
 use super::json_payload::{Unclear, read};
 use super::{envelope, field, text};
-use crate::Warnings;
-use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
+use crate::{ConfigKey, ConfigType, Importance, KeyValues, Validator, Warnings};
 
 const ID: &str = "table.field.event.id";
 const KEY: &str = "table.field.event.key";
@@ -100,10 +99,10 @@ struct EventRouter {
     warnings: Warnings,
 }
 
-pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
-    let given = |key| options.given(key).to_owned();
-    let is = |key, value| options.given(key).eq_ignore_ascii_case(value);
-    let topics = Renaming::new(options.given(REGEX), options.given(REPLACEMENT));
+pub(in super::super) fn build(options: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+    let given = |key| options.text(key).to_owned();
+    let is = |key, value| options.text(key).eq_ignore_ascii_case(value);
+    let topics = Renaming::new(options.text(REGEX), options.text(REPLACEMENT));
     let unclear = Unclear {
         keeps_null: is(NULLS, "optional_bytes"),
         keeps_empty_list: is(EMPTY_LISTS, "optional_string"),
@@ -112,15 +111,15 @@ pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn 
         id: given(ID),
         key: given(KEY),
         payload: given(PAYLOAD),
-        time: options.text(TIME).map(str::to_owned),
-        version: options.text(VERSION).map(str::to_owned),
+        time: options.value(TIME).map(str::to_owned),
+        version: options.value(VERSION).map(str::to_owned),
         route: given(ROUTE),
         topics: topics.map_err(|error| (REPLACEMENT, error))?,
-        additional: additional(options.given(ADDITIONAL)).map_err(|error| (ADDITIONAL, error))?,
+        additional: additional(options.text(ADDITIONAL)).map_err(|error| (ADDITIONAL, error))?,
         ignores_missing: is(MISSING, "ignore"),
-        makes_tombstones: options.flag(TOMBSTONES),
+        makes_tombstones: options.is_true(TOMBSTONES),
         refuses_updates: is(UPDATES, "fatal"),
-        expansion: options.flag(EXPAND).then_some(unclear),
+        expansion: options.is_true(EXPAND).then_some(unclear),
         warnings: Warnings::default(),
     }))
 }

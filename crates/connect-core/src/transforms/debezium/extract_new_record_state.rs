@@ -9,11 +9,10 @@ use super::super::data::{
     SchemaCache, checked, struct_for, struct_of, values_of, with_basics, without_default,
 };
 use super::super::failure::{Failure, Outcome};
-use super::super::options::{Options, Problem, REPLACE_NULL, items};
+use super::super::options::{Problem, REPLACE_NULL, items};
 use super::super::replace_field::ReplaceField;
 use super::{envelope, has_parts_of_change, text};
-use crate::Warnings;
-use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
+use crate::{ConfigKey, ConfigType, Importance, KeyValues, Validator, Warnings};
 
 const MODE: &str = "delete.tombstone.handling.mode";
 const ROUTE: &str = "route.by.field";
@@ -113,8 +112,8 @@ struct Dropped {
     only_optional: bool,
 }
 
-pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
-    let mode = match &*options.given(MODE).to_ascii_lowercase() {
+pub(in super::super) fn build(options: &KeyValues<'_>, _: Part) -> Result<Box<dyn Transform>, Problem> {
+    let mode = match &*options.text(MODE).to_ascii_lowercase() {
         "drop" => Mode::Drop,
         "rewrite" => Mode::Rewrite,
         "rewrite-with-tombstone" => Mode::RewriteWithTombstone,
@@ -122,19 +121,19 @@ pub(in super::super) fn build(options: &Options<'_>, _: Part) -> Result<Box<dyn 
         _ => Mode::Tombstone,
     };
     let read =
-        |key, prefix| references(options.given(key), options.given(prefix)).map_err(|error| (key, error));
-    let header = options.text(DROP_HEADER).filter(|header| !header.trim().is_empty());
+        |key, prefix| references(options.text(key), options.text(prefix)).map_err(|error| (key, error));
+    let header = options.value(DROP_HEADER).filter(|header| !header.trim().is_empty());
     Ok(Box::new(ExtractNewRecordState {
         mode,
-        route: options.text(ROUTE).filter(|field| !field.is_empty()).map(str::to_owned),
+        route: options.value(ROUTE).filter(|field| !field.is_empty()).map(str::to_owned),
         fields: read(FIELDS, FIELDS_PREFIX)?,
         headers: read(HEADERS, HEADERS_PREFIX)?,
         dropped: header.map(|header| Dropped {
             header: header.to_owned(),
-            from_key: options.flag(DROP_KEY),
-            only_optional: options.flag(DROP_COMPATIBLE),
+            from_key: options.is_true(DROP_KEY),
+            only_optional: options.is_true(DROP_COMPATIBLE),
         }),
-        replaces_null: options.flag(REPLACE_NULL.name),
+        replaces_null: options.is_true(REPLACE_NULL.name),
         rewritten: SchemaCache::default(),
         extended: <[SchemaCache; 2]>::default(),
         warnings: Warnings::default(),

@@ -8,10 +8,9 @@ use ottla_connect_data::{Field, Kind, Record, Schema, SchemaAndValue, Struct, Va
 use super::super::chain::{At, Transform};
 use super::super::data::{SchemaCache, checked, struct_for, with_basics};
 use super::super::failure::Outcome;
-use super::super::options::{Options, Problem, Renaming, empty_error, regex_error};
+use super::super::options::{Problem, Renaming, empty_error, regex_error};
 use super::{ENVELOPE, envelope};
-use crate::avro_name;
-use crate::config_key::{ConfigKey, ConfigType, Importance, Validator};
+use crate::{ConfigKey, ConfigType, Importance, KeyValues, Validator, avro_name};
 
 const PURPOSE: &str = "Updating schema";
 const TOPIC_REGEX: &str = "topic.regex";
@@ -91,12 +90,12 @@ struct LogicalRouter {
 }
 
 pub(in super::super) fn build(
-    options: &Options<'_>,
+    options: &KeyValues<'_>,
     _: super::super::Part,
 ) -> Result<Box<dyn Transform>, Problem> {
-    let topics = Renaming::new(options.given(TOPIC_REGEX), options.given(TOPIC_REPLACEMENT));
-    let regex = options.given(KEY_REGEX);
-    let replacement = options.given(KEY_REPLACEMENT);
+    let topics = Renaming::new(options.text(TOPIC_REGEX), options.text(TOPIC_REPLACEMENT));
+    let regex = options.text(KEY_REGEX);
+    let replacement = options.text(KEY_REPLACEMENT);
     if !regex.is_empty() && replacement.trim().is_empty() {
         return Err((KEY_REPLACEMENT, format!("{KEY_REPLACEMENT} must be non-empty if {KEY_REGEX} is set.")));
     }
@@ -104,9 +103,9 @@ pub(in super::super) fn build(
     let identifiers = identifiers.map(|regex| Renaming::new(regex, replacement)).transpose();
     Ok(Box::new(LogicalRouter {
         topics: topics.map_err(|error| (TOPIC_REPLACEMENT, error))?,
-        key_field: options.flag(UNIQUE).then(|| options.given(KEY_NAME).to_owned()),
+        key_field: options.is_true(UNIQUE).then(|| options.text(KEY_NAME).to_owned()),
         identifiers: identifiers.map_err(|error| (KEY_REPLACEMENT, error))?,
-        adjustment: options.given(ADJUSTMENT).to_ascii_lowercase(),
+        adjustment: options.text(ADJUSTMENT).to_ascii_lowercase(),
         keys: SchemaCache::default(),
         envelopes: SchemaCache::default(),
     }))

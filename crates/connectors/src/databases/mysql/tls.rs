@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ottla_connect_core::choices;
 use ottla_tls::TlsSettings;
 use ottla_tls::rustls::ClientConfig;
 use ottla_tls::rustls::pki_types::ServerName;
@@ -10,7 +11,6 @@ use tokio_rustls::TlsConnector;
 
 use super::{Address, ConnectionError, Stream};
 use crate::databases::socket::notice_silence;
-use crate::debezium::modes::{Choice, choices};
 
 choices! {
     /// `database.ssl.mode` of MySQL: whether the connection is encrypted, and what is checked.

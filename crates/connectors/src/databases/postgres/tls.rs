@@ -4,6 +4,7 @@ use std::fs;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use ottla_connect_core::choices;
 use ottla_tls::TlsSettings;
 use ottla_tls::rustls::ClientConfig;
 use ottla_tls::rustls::pki_types::ServerName;
@@ -14,7 +15,6 @@ use tokio_rustls::TlsConnector;
 
 use super::{Address, ConnectionError, Stream};
 use crate::databases::socket::notice_silence;
-use crate::debezium::modes::{Choice, choices};
 
 choices! {
     /// `database.sslmode`: whether the connection is encrypted, and what is checked.

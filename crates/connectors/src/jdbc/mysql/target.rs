@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use ottla_connect_core::Choice;
+
 use crate::databases::mysql::{Address, MariaDbSslMode, Product, SslMode, TlsFiles};
-use crate::debezium::modes::Choice;
 use crate::jdbc::url::{Parts, Place, Target};
 
 const PORT: u16 = 3306;
@@ -97,7 +98,5 @@ fn mariadb_mode(parts: &Parts) -> Result<SslMode, String> {
 }
 
 fn chosen<T: Choice>(mode: &str) -> Result<T, String> {
-    let found = T::CHOICES.iter().find(|(text, _)| text.eq_ignore_ascii_case(mode));
-    let names = T::NAMES.join(", ");
-    found.map(|(_, mode)| *mode).ok_or_else(|| format!("connection.url: sslMode '{mode}' is none of {names}"))
+    T::named(mode).map_err(|problem| format!("connection.url: sslMode {problem}"))
 }

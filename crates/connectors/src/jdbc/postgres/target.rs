@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use ottla_connect_core::Choice;
+
 use crate::databases::postgres::{Address, SslMode, TlsFiles};
-use crate::debezium::modes::Choice;
 use crate::jdbc::url::{Parts, Place, Target};
 
 const PORT: u16 = 5432;

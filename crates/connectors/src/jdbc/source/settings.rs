@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use ottla_connect_core::TaskError;
+use ottla_connect_core::{KeyValues, TaskError};
 use ottla_connect_data::topics::Settings as Configuration;
 
 use super::super::url::Target;
@@ -11,7 +11,6 @@ use super::column::NumericMapping;
 use super::keys::{KEYS, MAPPINGS};
 use super::reader::View;
 use crate::debezium::filter::Patterns;
-use crate::key_values::KeyValues;
 
 /// What a task is to do.
 #[derive(Debug, Clone)]

@@ -3,13 +3,13 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
+use ottla_connect_core::choices;
 use ottla_java::{json as java_json, number as java_number};
 
 use super::json_path::{self, Step};
 use super::table_map::packed_size;
 use super::{DecodeError, number};
 use crate::databases::reader::Reader;
-use crate::debezium::modes::{Choice, choices};
 
 /// MySQL's own limit.
 const DEPTH_MAX: usize = 100;

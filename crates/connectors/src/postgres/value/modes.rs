@@ -1,8 +1,9 @@
 //! How users want values to be written.
 
 use bytestring::ByteString;
+use ottla_connect_core::choices;
 
-use crate::debezium::modes::{BinaryMode, Choice, DecimalMode, TimeMode, choices};
+use crate::debezium::{BinaryMode, DecimalMode, TimeMode};
 
 /// The `*.handling.mode` keys and their like.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,18 +55,9 @@ impl Modes {
     }
 }
 
+#[cfg(test)]
 impl Default for Modes {
     fn default() -> Self {
-        Self {
-            decimal: DecimalMode::default(),
-            time: TimeMode::default(),
-            binary: BinaryMode::default(),
-            interval: IntervalMode::default(),
-            hstore: HstoreMode::default(),
-            money_digits: 2,
-            currency_digits: 2,
-            includes_unknown: false,
-            placeholder: ByteString::from_static("__debezium_unavailable_value"),
-        }
+        crate::postgres::settings::test_settings(&[]).modes
     }
 }
