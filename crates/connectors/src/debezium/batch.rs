@@ -14,6 +14,19 @@ const FULL: Duration = Duration::from_millis(20);
 /// What a source has read: its size in bytes, and the records that it became.
 pub(crate) type Step = (usize, Vec<SourceRecord>);
 
+/// Why a table cannot be read again.
+pub(crate) enum SnapshotError {
+    /// The user can mend it.
+    Table(String),
+    Task(TaskError),
+}
+
+impl From<TaskError> for SnapshotError {
+    fn from(error: TaskError) -> Self {
+        Self::Task(error)
+    }
+}
+
 /// Reads piece by piece.
 pub(crate) trait Steps: Send {
     /// Reads the next message or row. Returns none if there is none in time.

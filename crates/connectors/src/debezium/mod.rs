@@ -4,10 +4,10 @@
 pub(crate) mod batch;
 pub(crate) mod chunk_size;
 pub(crate) mod clock;
-mod disguise;
 mod event;
 pub(crate) mod filter;
 pub(crate) mod keys;
+mod mask;
 pub(crate) mod modes;
 pub(crate) mod names;
 pub(crate) mod requests;

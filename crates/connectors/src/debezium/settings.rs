@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytestring::ByteString;
 use ottla_connect_core::KeyValues;
 
-use super::disguise::Disguise;
 use super::filter::{Patterns, TableKeys};
 use super::keys::CHANNELS;
+use super::mask::Mask;
 use super::modes::FailureMode;
 use super::names::Adjustment;
 
@@ -50,7 +50,7 @@ pub struct EventSettings {
     /// `message.key.columns`
     pub(crate) keys: TableKeys,
     /// `column.mask.with.N.chars` and `column.truncate.to.N.chars`
-    pub(crate) disguises: Vec<(Patterns, Disguise)>,
+    pub(crate) masks: Vec<(Patterns, Mask)>,
 }
 
 impl EventSettings {
@@ -74,7 +74,7 @@ impl EventSettings {
             field_names: keys.choice("field.name.adjustment.mode"),
             columns: patterns(keys, "column"),
             keys: keys.parse("message.key.columns", TableKeys::read),
-            disguises: disguises(keys),
+            masks: masks(keys),
         }
     }
 
@@ -168,11 +168,11 @@ pub(crate) fn snapshot_queries(keys: &KeyValues<'_>) -> BTreeMap<String, String>
     keys.list(KEY).map(query).collect()
 }
 
-fn disguises(keys: &KeyValues<'_>) -> Vec<(Patterns, Disguise)> {
+fn masks(keys: &KeyValues<'_>) -> Vec<(Patterns, Mask)> {
     let read = |(key, list): (&String, &String)| {
-        let disguise = Disguise::of_key(key)?;
+        let mask = Mask::of_key(key)?;
         let columns = Patterns::read(list, true).map_err(|problem| keys.wrong(key, problem));
-        Some((columns.ok()?, disguise))
+        Some((columns.ok()?, mask))
     };
     keys.all().iter().filter_map(read).collect()
 }

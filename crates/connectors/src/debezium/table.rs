@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytestring::ByteString;
 use ottla_connect_data::{Field, Schema, Struct, Value};
 
-use super::disguise::Disguise;
+use super::mask::Mask;
 use super::schemas;
 use super::settings::EventSettings;
 
-/// The names of schemas whose values are labels, which disguises change like other text.
+/// The names of schemas whose values are labels, which masks change like other text.
 const LABELS: [&str; 2] = ["io.debezium.data.Enum", "io.debezium.data.EnumSet"];
 
 /// What events need to know of a table.
@@ -31,8 +31,8 @@ pub(crate) struct ColumnSchema {
     schema: Arc<Schema>,
     /// Whether the value is part of the row, not only of the key.
     is_in_row: bool,
-    disguise: Option<Disguise>,
-    /// Whether a disguise changes the value, and not only the schema.
+    mask: Option<Mask>,
+    /// Whether a mask changes the value, and not only the schema.
     is_text: bool,
 }
 
@@ -54,9 +54,9 @@ impl ColumnSchema {
     ) -> Self {
         let full_name = format!("{table}.{name}");
         let is_in_row = settings.columns.wants(&full_name);
-        let disguise = settings.disguises.iter().find(|(names, _)| names.wants(&full_name));
+        let mask = settings.masks.iter().find(|(names, _)| names.wants(&full_name));
         let is_text = is_text || schema.name().is_some_and(|name| LABELS.contains(&name));
-        Self { name, schema, is_in_row, disguise: disguise.map(|(_, disguise)| *disguise), is_text }
+        Self { name, schema, is_in_row, mask: mask.map(|(_, mask)| *mask), is_text }
     }
 
     fn field(&self, settings: &EventSettings) -> Field {
@@ -65,15 +65,15 @@ impl ColumnSchema {
 
     fn row_field(&self, settings: &EventSettings) -> Field {
         let field = self.field(settings);
-        match self.disguise {
+        match self.mask {
             None => field,
-            Some(disguise) => Field::new(field.name, disguise.schema(&self.schema)),
+            Some(mask) => Field::new(field.name, mask.schema(&self.schema)),
         }
     }
 
     fn row_value(&self, value: &Value) -> Value {
-        match self.disguise {
-            Some(disguise) if self.is_text => disguise.value(value),
+        match self.mask {
+            Some(mask) if self.is_text => mask.value(value),
             _ => value.clone(),
         }
     }
@@ -114,9 +114,9 @@ impl TableSchema {
     }
 
     /// The columns that a mask or a length names, and that stay readable: they are no text, or part of the key.
-    pub(crate) fn undisguised(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn unmasked(&self) -> impl Iterator<Item = &str> {
         self.columns.iter().enumerate().filter_map(|(place, column)| {
-            let column = column.as_ref().filter(|column| column.disguise.is_some())?;
+            let column = column.as_ref().filter(|column| column.mask.is_some())?;
             let is_readable = column.is_in_row && !column.is_text || self.key_places().contains(&place);
             is_readable.then_some(&*column.name)
         })
@@ -177,6 +177,6 @@ mod tests {
             TableSchema::new(["public", "t"], &Schema::of_fields([]).shared(), columns, &[], &settings);
         let row = table.row(&["sad".into(), 7.into()]);
         assert_eq!(row.as_struct().unwrap().get("mood"), Some(&"***".into()));
-        assert_eq!(table.undisguised().collect::<Vec<_>>(), ["age"]);
+        assert_eq!(table.unmasked().collect::<Vec<_>>(), ["age"]);
     }
 }

@@ -10,9 +10,9 @@ use super::settings::Settings;
 use super::table::Table;
 use crate::debezium::{self, Change, Place, Timestamp, VERSION};
 
-/// Where an event comes from, besides its position.
+/// What the `source` block of an event has besides its position.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Whence<'a> {
+pub(super) struct SourceInfo<'a> {
     pub(super) database: &'a str,
     /// None for events that belong to no table.
     pub(super) table: Option<&'a str>,
@@ -48,11 +48,11 @@ impl EventWriter {
         table: &Table,
         change: Change,
         progress: &Progress,
-        whence: Whence<'_>,
+        info: SourceInfo<'_>,
         now: Timestamp,
     ) -> SourceRecord {
         let place = Place {
-            source: self.source(progress, whence),
+            source: self.source(progress, info),
             transaction: progress.position.counted.block(|id| id.into(), &table.full_name()),
             offset: Arc::new(progress.position.write()),
         };
@@ -69,12 +69,12 @@ impl EventWriter {
         &self,
         change: StructureChange,
         progress: &Progress,
-        whence: Whence<'_>,
+        info: SourceInfo<'_>,
         now: Timestamp,
     ) -> SourceRecord {
         let key = Struct::new(Arc::clone(&self.schemas.change_key), vec![change.database.clone().into()]);
         let values = vec![
-            self.source(progress, whence),
+            self.source(progress, info),
             now.millis().into(),
             change.database.into(),
             Value::Null,
@@ -97,19 +97,19 @@ impl EventWriter {
         self.records.heartbeat(now, Arc::new(offset))
     }
 
-    fn source(&self, progress: &Progress, whence: Whence<'_>) -> Value {
+    fn source(&self, progress: &Progress, info: SourceInfo<'_>) -> Value {
         let position = &progress.position;
         let values = vec![
             VERSION.into(),
             self.settings.product.name().into(),
             self.settings.events.prefix.clone().into(),
-            whence.time.millis().into(),
-            whence.snapshot.into(),
-            whence.database.into(),
+            info.time.millis().into(),
+            info.snapshot.into(),
+            info.database.into(),
             Value::Null,
-            whence.time.0.into(),
-            whence.time.nanos().into(),
-            whence.table.into(),
+            info.time.0.into(),
+            info.time.nanos().into(),
+            info.table.into(),
             i64::from(position.server).into(),
             progress.gtid.clone().into(),
             position.file.clone().into(),

@@ -7,7 +7,7 @@ use ottla_connect_data::{SourceRecord, Value};
 use super::binlog::{Event, Header, Rows, RowsKind};
 use super::chunk::{ChunkTable, LogPlace};
 use super::datum::Datum;
-use super::event::Whence;
+use super::event::SourceInfo;
 use super::statement::TableName;
 use super::stream::Stream;
 use crate::debezium::requests::RequestedTable;
@@ -57,8 +57,8 @@ impl Stream {
             position.seconds = Some(now.seconds());
             let change = read_row(&table.events, &row.row);
             let (database, name) = (&table.database, Some(&*table.name));
-            let whence = Whence { database, table: name, snapshot: "incremental", time: now };
-            records.push(self.writer.event(&table, change, &self.progress, whence, now));
+            let info = SourceInfo { database, table: name, snapshot: "incremental", time: now };
+            records.push(self.writer.event(&table, change, &self.progress, info, now));
         }
         self.progress.position.requests.end_chunk(end);
         self.has_moved = true;

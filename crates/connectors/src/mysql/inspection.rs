@@ -138,11 +138,11 @@ pub(super) fn table(
             ))
         }),
         ("mask", &|definition| {
-            if settings.events.disguises.is_empty() {
+            if settings.events.masks.is_empty() {
                 return None;
             }
             let table = Table::of_definition([&name.0, &name.1], definition, settings);
-            let names = listed(table.events.undisguised())?;
+            let names = listed(table.events.unmasked())?;
             Some(format!(
                 "has columns that are not masked or truncated, since they are no text or part of the key ({names}): leave them \
                  out with column.exclude.list, or choose another key with message.key.columns"

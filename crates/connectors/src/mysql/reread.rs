@@ -17,21 +17,14 @@ use super::statement::TableName;
 use super::stream::Stream;
 use super::table::Table;
 use crate::databases::mysql::{Connection, ConnectionError, ServerError, literal};
-use crate::debezium::batch::Step;
+use crate::debezium::batch::{SnapshotError, Step};
 use crate::debezium::chunk_size::ChunkSize;
 use crate::debezium::clock::now;
 use crate::debezium::requests::RequestedTable;
 use crate::debezium::window::{OpenChunk, Window};
 
-/// Why a table cannot be read again.
-enum Refusal {
-    /// The user can mend it.
-    Table(String),
-    Task(TaskError),
-}
-
 /// The table that is read again.
-pub(super) struct Rereading {
+pub(super) struct IncrementalSnapshot {
     name: TableName,
     size: ChunkSize,
 }
@@ -58,11 +51,11 @@ impl BinlogSource {
         };
         match read {
             Ok(step) => Ok(Some(step)),
-            Err(Refusal::Task(error)) => Err(error),
-            Err(Refusal::Table(problem)) => {
+            Err(SnapshotError::Task(error)) => Err(error),
+            Err(SnapshotError::Table(problem)) => {
                 let text = format!("{} is not read again: {problem}", request.name);
                 self.settings.warnings.incident(format!("signal:{}", request.name), text);
-                self.rereading = None;
+                self.incremental = None;
                 self.queries.query("ROLLBACK").await?;
                 if let Phase::Streaming(streaming) = &mut self.phase {
                     streaming.stream.progress.position.requests.end_table();
@@ -93,23 +86,24 @@ impl BinlogSource {
         Ok(())
     }
 
-    async fn read_chunk(&mut self, request: &RequestedTable, seen: Seen) -> Result<Step, Refusal> {
-        let is_same = |known: &Rereading| format!("{}.{}", known.name.0, known.name.1) == *request.name;
-        let mut rereading = match self.rereading.take().filter(is_same) {
+    async fn read_chunk(&mut self, request: &RequestedTable, seen: Seen) -> Result<Step, SnapshotError> {
+        let is_same =
+            |known: &IncrementalSnapshot| format!("{}.{}", known.name.0, known.name.1) == *request.name;
+        let mut incremental = match self.incremental.take().filter(is_same) {
             Some(known) => known,
             None => {
                 let size = ChunkSize::first(self.settings.signals.chunk_rows);
-                Rereading { name: self.name(request).await?, size }
+                IncrementalSnapshot { name: self.name(request).await?, size }
             }
         };
         // Its columns may have changed since the last chunk.
-        let (described, table) = self.described(rereading.name.clone()).await?;
+        let (described, table) = self.described(incremental.name.clone()).await?;
         let table = ChunkTable::new(described, table).ok_or_else(|| {
             let problem = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
-            Refusal::Table(problem.to_owned())
+            SnapshotError::Table(problem.to_owned())
         })?;
-        let step = self.read_rows(request, &Arc::new(table), &mut rereading.size, seen).await?;
-        self.rereading = Some(rereading);
+        let step = self.read_rows(request, &Arc::new(table), &mut incremental.size, seen).await?;
+        self.incremental = Some(incremental);
         Ok(step)
     }
 
@@ -119,7 +113,7 @@ impl BinlogSource {
         table: &Arc<ChunkTable>,
         size: &mut ChunkSize,
         seen: Seen,
-    ) -> Result<Step, Refusal> {
+    ) -> Result<Step, SnapshotError> {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
         let requests = &mut streaming.stream.progress.position.requests;
         if requests.progress().is_none() {
@@ -153,14 +147,14 @@ impl BinlogSource {
         Ok((bytes, streaming.stream.close_chunk(now())))
     }
 
-    async fn name(&mut self, request: &RequestedTable) -> Result<TableName, Refusal> {
+    async fn name(&mut self, request: &RequestedTable) -> Result<TableName, SnapshotError> {
         let names = catalog::tables(&mut self.queries, &self.settings).await?;
         let name = names.into_iter().find(|(database, table)| format!("{database}.{table}") == *request.name);
         name.ok_or_else(gone)
     }
 
     /// What the catalogue says of a table.
-    async fn described(&mut self, name: TableName) -> Result<(SnapshotTable, Arc<Table>), Refusal> {
+    async fn described(&mut self, name: TableName) -> Result<(SnapshotTable, Arc<Table>), SnapshotError> {
         let found = catalog::definition(&mut self.queries, &name).await?;
         let (statement, definition) = found.ok_or_else(gone)?;
         let table = Table::of_definition([&name.0, &name.1], &definition, &self.settings);
@@ -168,7 +162,7 @@ impl BinlogSource {
     }
 
     /// Begins a blocking snapshot of a table.
-    async fn begin_copy(&mut self, request: &RequestedTable) -> Result<Step, Refusal> {
+    async fn begin_copy(&mut self, request: &RequestedTable) -> Result<Step, SnapshotError> {
         let name = self.name(request).await?;
         let (described, table) = self.described(name).await?;
         let source = request.source(&described.quoted_name());
@@ -199,8 +193,8 @@ impl BinlogSource {
     }
 }
 
-fn gone() -> Refusal {
-    Refusal::Table("it does not exist any more".to_owned())
+fn gone() -> SnapshotError {
+    SnapshotError::Table("it does not exist any more".to_owned())
 }
 
 /// What the next statements see.
@@ -249,14 +243,8 @@ pub(super) async fn captured(
     Ok(tables.iter().map(|(database, table)| format!("{database}.{table}")).collect())
 }
 
-impl From<TaskError> for Refusal {
-    fn from(error: TaskError) -> Self {
-        Self::Task(error)
-    }
-}
-
 /// A statement that the server refuses depends on the signal or the table, and the connector goes on.
-impl From<ConnectionError> for Refusal {
+impl From<ConnectionError> for SnapshotError {
     fn from(error: ConnectionError) -> Self {
         if error.server().is_some_and(ServerError::is_refusal) {
             return Self::Table(error.to_string());

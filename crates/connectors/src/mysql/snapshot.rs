@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_connect_data::SourceRecord;
 
 use super::definition::Definition;
-use super::event::{EventWriter, StructureChange, Whence};
+use super::event::{EventWriter, SourceInfo, StructureChange};
 use super::history::{self, HistoryStatement};
 use super::position::Position;
 use super::progress::Progress;
@@ -118,10 +118,10 @@ impl Snapshot {
         let last = if has_rows { usize::MAX } else { statements.len() - 1 };
         let mut records = Vec::with_capacity(statements.len());
         for (at, (database, table, text, tables)) in statements.into_iter().enumerate() {
-            let whence =
-                Whence { database, table, snapshot: if at == last { "last" } else { "true" }, time: now };
+            let info =
+                SourceInfo { database, table, snapshot: if at == last { "last" } else { "true" }, time: now };
             let change = StructureChange { database: database.to_owned(), text, tables };
-            records.push(self.writer.structure(change, &self.progress, whence, now));
+            records.push(self.writer.structure(change, &self.progress, info, now));
         }
         records
     }
@@ -167,8 +167,8 @@ impl Snapshot {
         self.progress.position.has_copied = true;
         self.progress.position.seconds = Some(now.seconds());
         let change = read_row(&table.events, &values);
-        let whence = Whence { database: &table.database, table: Some(&table.name), snapshot, time: now };
-        Ok(self.writer.event(table, change, &self.progress, whence, now))
+        let info = SourceInfo { database: &table.database, table: Some(&table.name), snapshot, time: now };
+        Ok(self.writer.event(table, change, &self.progress, info, now))
     }
 }
 

@@ -18,7 +18,7 @@ use super::lists::Lists;
 use super::log::{Log, OpenError, prove};
 use super::position::Position;
 use super::proof::Proof;
-use super::reread::{Rereading, captured};
+use super::reread::{IncrementalSnapshot, captured};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::Snapshot;
 use super::start::{Plan, ServerFacts};
@@ -44,7 +44,7 @@ pub struct BinlogSource {
     pub(super) history: HistoryTopic,
     pub(super) signals: SignalTopic,
     /// The table that is read again in chunks.
-    pub(super) rereading: Option<Rereading>,
+    pub(super) incremental: Option<IncrementalSnapshot>,
 }
 
 pub(super) enum Phase {
@@ -127,7 +127,7 @@ impl BinlogSource {
             lists,
             ready: Vec::new(),
             signals,
-            rereading: None,
+            incremental: None,
         };
         let stored = Position { requests: requests.clone(), ..stored.unwrap_or_default() };
         match plan {

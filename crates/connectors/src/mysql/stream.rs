@@ -12,7 +12,7 @@ use super::charset::Collations;
 use super::chunk::{LogPlace, handle_change};
 use super::definition::Definition;
 use super::effect::Effect;
-use super::event::{EventWriter, StructureChange, Whence};
+use super::event::{EventWriter, SourceInfo, StructureChange};
 use super::gtids::{GtidSet, server_of};
 use super::history::{self, HistoryStatement};
 use super::incremental::WaitingChunk;
@@ -124,6 +124,16 @@ pub enum StreamError {
         "the server reports that its log lacks events: set snapshot.mode=when_needed and reset the connector's offsets to read the tables again"
     )]
     Incident,
+}
+
+/// What an event tells of a statement.
+enum StatementEvent {
+    /// With the table's name in the `source` block.
+    Structure {
+        change: StructureChange,
+        table: Option<String>,
+    },
+    Truncate(TableName),
 }
 
 impl Stream {
@@ -405,39 +415,37 @@ impl Stream {
         self.structure_records(changes, now, true)
     }
 
-    /// What events tell of a statement: the change, and the table's name in the `source` block.
-    fn structure_changes(
-        &self,
-        database: &ByteString,
-        statement: Statement,
-    ) -> Vec<(StructureChange, Option<String>, Option<TableName>)> {
+    /// What events tell of a statement.
+    fn structure_changes(&self, database: &ByteString, statement: Statement) -> Vec<StatementEvent> {
         let change =
-            |database: &str, text, tables| StructureChange { database: database.into(), text, tables };
+            |database: &str, text| StructureChange { database: database.into(), text, tables: Vec::new() };
         match statement {
             Statement::Tables(tables) => self.table_changes(tables),
             Statement::Index(table, text) => {
                 let is_wanted = self.settings.wants_table(&table.0, &table.1);
-                let change = change(database, text, Vec::new());
-                if is_wanted { vec![(change, Some(String::new()), None)] } else { Vec::new() }
+                let change = change(database, text);
+                if is_wanted {
+                    vec![StatementEvent::Structure { change, table: Some(String::new()) }]
+                } else {
+                    Vec::new()
+                }
             }
             Statement::Truncate(table) => {
-                let change = change(database, String::new(), Vec::new());
                 let is_wanted = self.settings.wants_table(&table.0, &table.1)
                     && !self.settings.events.skipped.contains('t');
-                if is_wanted { vec![(change, None, Some(table))] } else { Vec::new() }
+                if is_wanted { vec![StatementEvent::Truncate(table)] } else { Vec::new() }
             }
-            Statement::Database(name, text) => vec![(change(&name, text, Vec::new()), None, None)],
+            Statement::Database(name, text) => {
+                vec![StatementEvent::Structure { change: change(&name, text), table: None }]
+            }
             Statement::AlterDatabase(text) => {
-                vec![(change(database, text, Vec::new()), Some(String::new()), None)]
+                vec![StatementEvent::Structure { change: change(database, text), table: Some(String::new()) }]
             }
             Statement::Begin | Statement::Commit | Statement::Rollback | Statement::Other => Vec::new(),
         }
     }
 
-    fn table_changes(
-        &self,
-        tables: Vec<TableStatement>,
-    ) -> Vec<(StructureChange, Option<String>, Option<TableName>)> {
+    fn table_changes(&self, tables: Vec<TableStatement>) -> Vec<StatementEvent> {
         let names = tables.iter().map(|table| &*table.table.1).collect::<Vec<_>>().join(",");
         let mut changes = Vec::new();
         for TableStatement { action, table: (database, name), text } in tables {
@@ -448,7 +456,7 @@ impl Stream {
                 let change =
                     table_change(action, [&key.0, &key.1], definition.as_deref(), self.settings.product);
                 let change = StructureChange { database: key.0.to_string(), text, tables: vec![change] };
-                changes.push((change, Some(names.clone()), None));
+                changes.push(StatementEvent::Structure { change, table: Some(names.clone()) });
             }
         }
         changes
@@ -457,7 +465,7 @@ impl Stream {
     /// The last record says that the statement is done.
     fn structure_records(
         &mut self,
-        changes: Vec<(StructureChange, Option<String>, Option<TableName>)>,
+        changes: Vec<StatementEvent>,
         now: Timestamp,
         is_alone: bool,
     ) -> Vec<SourceRecord> {
@@ -465,18 +473,24 @@ impl Stream {
         let time = Timestamp(self.time().millis() * 1000);
         let mut records = Vec::with_capacity(changes.len());
         let mut statements = Vec::new();
-        for (change, table, truncated) in changes {
-            if truncated.is_none() && self.settings.history.is_some() {
+        for event in changes {
+            let (change, table) = match event {
+                StatementEvent::Structure { change, table } => (change, table),
+                StatementEvent::Truncate((database, table)) => {
+                    records.extend(self.truncated(&database, &table, time, now));
+                    continue;
+                }
+            };
+            if self.settings.history.is_some() {
                 statements
                     .push(HistoryStatement { database: change.database.clone(), text: change.text.clone() });
             }
-            if let Some((database, table)) = truncated {
-                records.extend(self.truncated(&database, &table, time, now));
-            } else if self.settings.has_structure_changes {
+            if self.settings.has_structure_changes {
                 let database = change.database.clone();
-                let whence = Whence { database: &database, table: table.as_deref(), snapshot: "false", time };
+                let info =
+                    SourceInfo { database: &database, table: table.as_deref(), snapshot: "false", time };
                 self.progress.position.seconds = Some(time.seconds());
-                records.push(self.writer.structure(change, &self.progress, whence, now));
+                records.push(self.writer.structure(change, &self.progress, info, now));
             }
         }
         if is_alone {
@@ -632,8 +646,9 @@ impl Stream {
     }
 
     fn event(&self, table: &Table, change: Change, time: Timestamp, now: Timestamp) -> SourceRecord {
-        let whence = Whence { database: &table.database, table: Some(&table.name), snapshot: "false", time };
-        self.writer.event(table, change, &self.progress, whence, now)
+        let info =
+            SourceInfo { database: &table.database, table: Some(&table.name), snapshot: "false", time };
+        self.writer.event(table, change, &self.progress, info, now)
     }
 
     fn emit(

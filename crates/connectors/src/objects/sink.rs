@@ -52,12 +52,12 @@ struct Finished {
 }
 
 /// Why a record is in no file.
-enum Refusal {
+enum WriteError {
     Record(String),
     Task(TaskError),
 }
 
-impl From<String> for Refusal {
+impl From<String> for WriteError {
     fn from(cause: String) -> Self {
         Self::Record(cause)
     }
@@ -78,7 +78,7 @@ impl ObjectSink {
     }
 
     /// Adds a record to its file.
-    fn take(&mut self, record: &SinkRecord, now: i64) -> Result<(), Refusal> {
+    fn take(&mut self, record: &SinkRecord, now: i64) -> Result<(), WriteError> {
         let FileSettings { partitioner, rules, format, names, part_bytes, .. } = &self.settings;
         let partition = &record.original;
         if record.record.value.value.is_null() {
@@ -143,10 +143,10 @@ impl ObjectSink {
     }
 
     /// Leaves out a record without a value.
-    fn take_null(&mut self, record: &SinkRecord) -> Result<(), Refusal> {
+    fn take_null(&mut self, record: &SinkRecord) -> Result<(), WriteError> {
         if !self.settings.ignores_nulls {
             let cause = "the record has no value; behavior.on.null.values=ignore leaves such records out";
-            return Err(Refusal::Record(cause.to_owned()));
+            return Err(WriteError::Record(cause.to_owned()));
         }
         let next = record.offset + 1;
         match self.open.get_mut(&record.original) {
@@ -186,10 +186,10 @@ fn end(
     open: &mut BTreeMap<Partition, Open>,
     finished: &mut Vec<Finished>,
     partition: &Partition,
-) -> Result<(), Refusal> {
+) -> Result<(), WriteError> {
     let Some(Open { mut files, next, .. }) = open.remove(partition) else { return Ok(()) };
     for file in &mut files {
-        file.encoder.finish().map_err(|cause| Refusal::Task(TaskError::Stop(cause)))?;
+        file.encoder.finish().map_err(|cause| WriteError::Task(TaskError::Stop(cause)))?;
     }
     finished.push(Finished { partition: partition.clone(), next, files });
     Ok(())
@@ -203,8 +203,8 @@ impl Sink for ObjectSink {
             for (index, record) in records.iter().enumerate() {
                 match self.take(record, now) {
                     Ok(()) => {}
-                    Err(Refusal::Record(cause)) => refused.push(Refused { index, cause }),
-                    Err(Refusal::Task(error)) => return Err(error),
+                    Err(WriteError::Record(cause)) => refused.push(Refused { index, cause }),
+                    Err(WriteError::Task(error)) => return Err(error),
                 }
                 if !refused.is_empty() && !self.leaves_out {
                     return Ok(refused);
@@ -221,7 +221,7 @@ impl Sink for ObjectSink {
             let now = Timestamp::now().as_millisecond();
             let due = self.open.iter().filter(|(_, open)| open.state.end_at(now));
             for partition in due.map(|(partition, _)| partition.clone()).collect::<Vec<_>>() {
-                if let Err(Refusal::Task(error)) = end(&mut self.open, &mut self.finished, &partition) {
+                if let Err(WriteError::Task(error)) = end(&mut self.open, &mut self.finished, &partition) {
                     return Err(error);
                 }
             }

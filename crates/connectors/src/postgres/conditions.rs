@@ -197,7 +197,7 @@ fn shape(
     }
     add(
         "mask",
-        table.events.undisguised().collect(),
+        table.events.unmasked().collect(),
         "masks and lengths change only text outside of keys, so these columns stay readable: name them in column.exclude.list, \
          and choose a key without them with message.key.columns",
     );

@@ -19,9 +19,9 @@ pub(super) struct Origin {
     pub(super) lsn: Option<Lsn>,
 }
 
-/// Where an event comes from, besides its position.
+/// What the `source` block of an event has besides its position.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Whence<'a> {
+pub(super) struct SourceInfo<'a> {
     pub(super) schema: &'a str,
     pub(super) table: &'a str,
     pub(super) snapshot: &'static str,
@@ -47,11 +47,11 @@ impl EventWriter {
         table: &Table,
         change: Change,
         position: &Position,
-        whence: Whence<'_>,
+        info: SourceInfo<'_>,
         now: Timestamp,
     ) -> SourceRecord {
         let place = Place {
-            source: self.source(position, whence),
+            source: self.source(position, info),
             transaction: block(position, &table_id(table)),
             offset: Arc::new(position.write()),
         };
@@ -69,7 +69,7 @@ impl EventWriter {
         prefix: &ByteString,
         content: Value,
         position: &Position,
-        whence: Whence<'_>,
+        info: SourceInfo<'_>,
         now: Timestamp,
     ) -> SourceRecord {
         let key = Struct::new(Arc::clone(&schemas::MESSAGE_KEY), vec![prefix.clone().into()]);
@@ -78,7 +78,7 @@ impl EventWriter {
         let values = vec![
             "m".into(),
             now.millis().into(),
-            self.source(position, whence),
+            self.source(position, info),
             block(position, MESSAGES),
             message.into(),
         ];
@@ -97,7 +97,7 @@ impl EventWriter {
         self.records.heartbeat(now, Arc::new(position.write()))
     }
 
-    fn source(&self, position: &Position, whence: Whence<'_>) -> Value {
+    fn source(&self, position: &Position, info: SourceInfo<'_>) -> Value {
         let time = position.time.unwrap_or_default();
         let quoted =
             |lsn: Option<Lsn>| lsn.map_or_else(|| "null".to_owned(), |lsn| format!("\"{}\"", lsn.as_i64()));
@@ -107,18 +107,18 @@ impl EventWriter {
             "postgresql".into(),
             self.settings.events.prefix.clone().into(),
             time.millis().into(),
-            whence.snapshot.into(),
+            info.snapshot.into(),
             self.settings.address.database.clone().into(),
             sequence.into(),
             time.0.into(),
             time.nanos().into(),
-            whence.schema.into(),
-            whence.table.into(),
+            info.schema.into(),
+            info.table.into(),
             position.transaction.into(),
             position.lsn.map(Lsn::as_i64).into(),
             Value::Null,
-            whence.origin.name.clone().into(),
-            whence.origin.lsn.map(Lsn::as_i64).into(),
+            info.origin.name.clone().into(),
+            info.origin.lsn.map(Lsn::as_i64).into(),
         ];
         Struct::new(Arc::clone(&schemas::SOURCE), values).into()
     }

@@ -6,7 +6,15 @@ use crate::debezium::filter::Patterns;
 
 /// Tables with the replica identities that users want for them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Identities(Vec<(Patterns, Identity, String)>);
+pub(super) struct Identities(Vec<Entry>);
+
+#[derive(Debug, Clone)]
+struct Entry {
+    tables: Patterns,
+    identity: Identity,
+    /// What follows `REPLICA IDENTITY`.
+    clause: String,
+}
 
 impl Identities {
     /// Reads `SCHEMA.TABLE:FULL,SCHEMA.TABLE:INDEX name`; tables are regular expressions.
@@ -17,33 +25,33 @@ impl Identities {
 
     /// The identity that a table is to have.
     pub(super) fn wanted(&self, table: &str) -> Option<Identity> {
-        self.0.iter().find(|(tables, ..)| tables.wants(table)).map(|(_, identity, _)| *identity)
+        self.0.iter().find(|entry| entry.tables.wants(table)).map(|entry| entry.identity)
     }
 
     /// The statement that gives the table its identity, if it has another one.
     pub(super) fn statement(&self, relation: &Relation) -> Option<String> {
         let table = relation.full_name();
-        let (_, identity, wanted) = self.0.iter().find(|(tables, ..)| tables.wants(&table))?;
+        let Entry { identity, clause, .. } = self.0.iter().find(|entry| entry.tables.wants(&table))?;
         // Which index it is, only the server knows.
         let is_set = relation.identity == *identity && *identity != Identity::Index;
         let name = format!("{}.{}", quoted(&relation.schema), quoted(&relation.name));
-        (!is_set).then(|| format!("ALTER TABLE {name} REPLICA IDENTITY {wanted}"))
+        (!is_set).then(|| format!("ALTER TABLE {name} REPLICA IDENTITY {clause}"))
     }
 }
 
-fn read_one(part: &str) -> Result<(Patterns, Identity, String), String> {
+fn read_one(part: &str) -> Result<Entry, String> {
     let wrong =
         || format!("'{part}' is not SCHEMA.TABLE: with DEFAULT, FULL, NOTHING or INDEX name behind it");
     let (table, wanted) = part.rsplit_once(':').ok_or_else(wrong)?;
     let words: Vec<_> = wanted.split_whitespace().collect();
-    let (identity, wanted) = match (words.first().map(|word| word.to_uppercase()).as_deref(), words.get(1)) {
+    let (identity, clause) = match (words.first().map(|word| word.to_uppercase()).as_deref(), words.get(1)) {
         (Some("DEFAULT"), None) => (Identity::Default, "DEFAULT".to_owned()),
         (Some("FULL"), None) => (Identity::Full, "FULL".to_owned()),
         (Some("NOTHING"), None) => (Identity::Nothing, "NOTHING".to_owned()),
         (Some("INDEX"), Some(index)) => (Identity::Index, format!("USING INDEX {}", quoted(index))),
         _ => return Err(wrong()),
     };
-    Ok((Patterns::read(table, true)?, identity, wanted))
+    Ok(Entry { tables: Patterns::read(table, true)?, identity, clause })
 }
 
 #[cfg(test)]

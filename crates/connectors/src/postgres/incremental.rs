@@ -6,7 +6,7 @@ use ottla_connect_data::SourceRecord;
 
 use super::Lsn;
 use super::chunk::WaitingChunk;
-use super::event::Whence;
+use super::event::SourceInfo;
 use super::pgoutput::{Datum, Relation, Tuple};
 use super::position::MessageType;
 use super::stream::{Stream, StreamError};
@@ -54,13 +54,13 @@ impl Stream {
             self.position.requests.advance(row.place);
             let change = read_row(&table.events, &values);
             let origin = Default::default();
-            let whence = Whence {
+            let info = SourceInfo {
                 schema: &table.schema,
                 table: &table.name,
                 snapshot: "incremental",
                 origin: &origin,
             };
-            records.push(self.writer.event(&table, change, &self.position, whence, now));
+            records.push(self.writer.event(&table, change, &self.position, info, now));
         }
         self.position.requests.end_chunk(end);
         // The last rows of the chunk may have been left out.

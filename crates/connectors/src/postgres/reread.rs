@@ -16,21 +16,14 @@ use super::survey::{Listed, Survey};
 use super::table::{ColumnFacts, Table};
 use super::visibility::{RecentTransactions, VisibleTransactions};
 use crate::databases::postgres::{Connection, ConnectionError, ServerError, literal, quoted};
-use crate::debezium::batch::Step;
+use crate::debezium::batch::{SnapshotError, Step};
 use crate::debezium::chunk_size::ChunkSize;
 use crate::debezium::clock::now;
 use crate::debezium::requests::RequestedTable;
 use crate::debezium::window::{OpenChunk, Window};
 
-/// Why a table cannot be read again.
-enum Refusal {
-    /// The user can mend it.
-    Table(String),
-    Task(TaskError),
-}
-
 /// The table that is read again.
-pub(super) struct Rereading {
+pub(super) struct IncrementalSnapshot {
     table: Arc<ChunkTable>,
     /// What the catalogue said of its columns.
     columns: Vec<ColumnFacts>,
@@ -56,13 +49,13 @@ impl PostgresSource {
         };
         match read {
             Ok(bytes) => Ok(Some((bytes, Vec::new()))),
-            Err(Refusal::Task(error)) => Err(error),
-            Err(Refusal::Table(problem)) => {
+            Err(SnapshotError::Task(error)) => Err(error),
+            Err(SnapshotError::Table(problem)) => {
                 let name = &request.name;
                 self.settings
                     .warnings
                     .incident(format!("unread:{name}"), format!("{name} is not read again: {problem}"));
-                self.rereading = None;
+                self.incremental = None;
                 if let Phase::Streaming(streaming) = &mut self.phase {
                     streaming.stream.give_up_table();
                 }
@@ -87,19 +80,19 @@ impl PostgresSource {
         Ok(())
     }
 
-    async fn read_chunk(&mut self, request: &RequestedTable) -> Result<usize, Refusal> {
-        let known = self.rereading.take().filter(|known| known.table.relation.full_name() == *request.name);
-        let mut rereading = match known {
+    async fn read_chunk(&mut self, request: &RequestedTable) -> Result<usize, SnapshotError> {
+        let known = self.incremental.take().filter(|known| known.table.relation.full_name() == *request.name);
+        let mut incremental = match known {
             Some(known) if self.columns(&known.table).await? == known.columns => known,
             known => {
                 let table = Arc::new(self.chunk_table(request).await?);
                 let columns = self.columns(&table).await?;
                 let first = ChunkSize::first(self.settings.signals.chunk_rows);
-                Rereading { table, columns, size: known.map_or(first, |known| known.size) }
+                IncrementalSnapshot { table, columns, size: known.map_or(first, |known| known.size) }
             }
         };
-        let bytes = self.read_rows(request, &mut rereading).await?;
-        self.rereading = Some(rereading);
+        let bytes = self.read_rows(request, &mut incremental).await?;
+        self.incremental = Some(incremental);
         Ok(bytes)
     }
 
@@ -110,8 +103,8 @@ impl PostgresSource {
     async fn read_rows(
         &mut self,
         request: &RequestedTable,
-        Rereading { table, size, .. }: &mut Rereading,
-    ) -> Result<usize, Refusal> {
+        IncrementalSnapshot { table, size, .. }: &mut IncrementalSnapshot,
+    ) -> Result<usize, SnapshotError> {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok(0) };
         let requests = &mut streaming.stream.position.requests;
         if requests.progress().is_none() {
@@ -147,8 +140,8 @@ impl PostgresSource {
     async fn described(
         &mut self,
         request: &RequestedTable,
-    ) -> Result<(Listed, Relation, Arc<Table>), Refusal> {
-        let gone = || Refusal::Table("it does not exist any more".to_owned());
+    ) -> Result<(Listed, Relation, Arc<Table>), SnapshotError> {
+        let gone = || SnapshotError::Table("it does not exist any more".to_owned());
         let survey = Survey::read(&mut self.queries, &self.settings, self.server.version).await?;
         let listed = survey.captured().find(|table| table.full_name() == *request.name).ok_or_else(gone)?;
         let relation = survey.relation(listed, &self.settings);
@@ -157,16 +150,16 @@ impl PostgresSource {
         Ok((listed.clone(), relation, table.ok_or_else(gone)?))
     }
 
-    async fn chunk_table(&mut self, request: &RequestedTable) -> Result<ChunkTable, Refusal> {
+    async fn chunk_table(&mut self, request: &RequestedTable) -> Result<ChunkTable, SnapshotError> {
         let (listed, relation, table) = self.described(request).await?;
         ChunkTable::new(relation, table, listed.source(), &listed.facts.row_key).ok_or_else(|| {
             let problem = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
-            Refusal::Table(problem.to_owned())
+            SnapshotError::Table(problem.to_owned())
         })
     }
 
     /// Begins a blocking snapshot of a table.
-    async fn begin_copy(&mut self, request: &RequestedTable) -> Result<usize, Refusal> {
+    async fn begin_copy(&mut self, request: &RequestedTable) -> Result<usize, SnapshotError> {
         let (listed, relation, table) = self.described(request).await?;
         let source = request.source(&listed.source());
         self.queries.copy_out(&copy_statement(&relation, &source)).await?;
@@ -218,7 +211,7 @@ pub(super) async fn captured(
 
 /// The statement that marks the place in the log up to which it must be read. It writes no table if it need not. The number of a
 /// transaction makes the server write its log at once.
-fn mark_statement(mark: &str, version: u32, signals: Option<&str>) -> Result<String, Refusal> {
+fn mark_statement(mark: &str, version: u32, signals: Option<&str>) -> Result<String, SnapshotError> {
     let mark = literal(mark);
     if version >= 140_000 {
         return Ok(format!(
@@ -227,7 +220,7 @@ fn mark_statement(mark: &str, version: u32, signals: Option<&str>) -> Result<Str
         ));
     }
     let table = signals.and_then(|table| table.split_once('.')).ok_or_else(|| {
-        Refusal::Table(
+        SnapshotError::Table(
             "before PostgreSQL 14, this needs a signal table: set signal.data.collection".to_owned(),
         )
     })?;
@@ -235,14 +228,8 @@ fn mark_statement(mark: &str, version: u32, signals: Option<&str>) -> Result<Str
     Ok(format!("INSERT INTO {schema}.{table} VALUES ({mark}, {}, NULL)", literal(MARK_SIGNAL)))
 }
 
-impl From<TaskError> for Refusal {
-    fn from(error: TaskError) -> Self {
-        Self::Task(error)
-    }
-}
-
 /// A statement that the server refuses depends on the signal or the table, and the connector goes on.
-impl From<ConnectionError> for Refusal {
+impl From<ConnectionError> for SnapshotError {
     fn from(error: ConnectionError) -> Self {
         let is_final = |server: &ServerError| {
             // Wrong values, and a standby, which writes no log.

@@ -8,12 +8,22 @@ use super::position::{MessageType, Position};
 pub(super) struct Resume {
     /// Transactions that end before it are done.
     commit: Lsn,
-    /// In this transaction, rows up to a position are done, and so many at the position itself.
-    cut: Option<(i64, Lsn, i64)>,
-    /// Whether some records of the last of these rows may be missing.
+    /// The transaction in which the task stopped, until the server sends it or a later one.
+    interrupted: Option<Interrupted>,
+    /// Whether some records of its last row may be missing.
     is_partial: bool,
     /// What is left out of the transaction at hand.
     skips: Skips,
+}
+
+/// A transaction of which Kafka has only the first rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Interrupted {
+    xid: i64,
+    /// Rows before this position are done.
+    lsn: Lsn,
+    /// So many rows at that position are done, too. Those of a `COPY` share one.
+    rows: i64,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -22,8 +32,8 @@ enum Skips {
     Nothing,
     /// All of the transaction.
     All,
-    /// Rows up to this position, and so many at it.
-    Until(Lsn, i64),
+    /// Its first rows.
+    Until(Interrupted),
 }
 
 /// What Kafka has of a row.
@@ -39,11 +49,10 @@ pub(super) enum Progress {
 impl Resume {
     pub(super) fn behind(position: &Position) -> Self {
         let is_row = !matches!(position.message, None | Some(MessageType::Begin | MessageType::Commit));
-        let cut = position.transaction.zip(position.lsn).filter(|_| is_row);
-        let cut = cut.map(|(transaction, lsn)| (transaction, lsn, position.rows.max(1)));
+        let last = position.transaction.zip(position.lsn).filter(|_| is_row);
         Self {
             commit: position.commit.unwrap_or_default(),
-            cut,
+            interrupted: last.map(|(xid, lsn)| Interrupted { xid, lsn, rows: position.rows.max(1) }),
             is_partial: position.is_partial,
             skips: Skips::Nothing,
         }
@@ -54,11 +63,11 @@ impl Resume {
         self.skips = if final_lsn < self.commit {
             Skips::All
         } else {
-            // Only the first transaction that is not done can be the one that was cut.
-            match self.cut.take() {
-                Some((cut, lsn, rows)) if cut == xid => Skips::Until(lsn, rows),
-                _ => Skips::Nothing,
-            }
+            // Only the first transaction that is not done can be the interrupted one.
+            self.interrupted
+                .take()
+                .filter(|interrupted| interrupted.xid == xid)
+                .map_or(Skips::Nothing, Skips::Until)
         };
         self.skips == Skips::All
     }
@@ -88,10 +97,10 @@ impl Resume {
         match &mut self.skips {
             Skips::Nothing => Progress::New,
             Skips::All => Progress::Done,
-            Skips::Until(last, _) if lsn < *last => Progress::Done,
-            Skips::Until(last, rows) if lsn == *last && *rows > 0 => {
-                *rows -= 1;
-                if *rows == 0 && self.is_partial { Progress::Begun } else { Progress::Done }
+            Skips::Until(last) if lsn < last.lsn => Progress::Done,
+            Skips::Until(last) if lsn == last.lsn && last.rows > 0 => {
+                last.rows -= 1;
+                if last.rows == 0 && self.is_partial { Progress::Begun } else { Progress::Done }
             }
             Skips::Until(..) => {
                 self.skips = Skips::Nothing;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use bytestring::ByteString;
 use ottla_connect_data::SourceRecord;
 
-use super::event::{EventWriter, Origin, Whence};
+use super::event::{EventWriter, Origin, SourceInfo};
 use super::pgoutput::{Datum, Relation, Tuple};
 use super::position::{Position, SnapshotProgress};
 use super::settings::Settings;
@@ -87,8 +87,8 @@ impl Snapshot {
         let values = table.values(row, None, &self.settings)?;
         let change = read_row(&table.events, &values);
         let origin = Origin::default();
-        let whence = Whence { schema: &table.schema, table: &table.name, snapshot, origin: &origin };
-        Ok(self.writer.event(table, change, &self.position, whence, now))
+        let info = SourceInfo { schema: &table.schema, table: &table.name, snapshot, origin: &origin };
+        Ok(self.writer.event(table, change, &self.position, info, now))
     }
 }
 

@@ -16,7 +16,7 @@ use super::pgoutput::{Message, Relation};
 use super::position::Position;
 use super::prepare::{again, open, passing_if_altered};
 use super::proof::Proof;
-use super::reread::{Rereading, are_visible, captured};
+use super::reread::{IncrementalSnapshot, are_visible, captured};
 use super::reselect::Selected;
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::Snapshot;
@@ -42,7 +42,7 @@ pub struct PostgresSource {
     pub(super) run_id: String,
     pub(super) signals: SignalTopic,
     /// The table that is read again in chunks.
-    pub(super) rereading: Option<Rereading>,
+    pub(super) incremental: Option<IncrementalSnapshot>,
     /// How many chunks were read in this run.
     pub(super) chunks: u64,
     pub(super) watch: Watch,
@@ -135,7 +135,7 @@ impl PostgresSource {
             server: ServerFacts::default(),
             run_id: context.run_id.clone(),
             signals,
-            rereading: None,
+            incremental: None,
             chunks: 0,
             watch: Watch::new(),
             has_inserts: false,

@@ -8,7 +8,7 @@ use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 
 use super::Lsn;
 use super::chunk::WaitingChunk;
-use super::event::{EventWriter, MESSAGES, Origin, Whence, table_id};
+use super::event::{EventWriter, MESSAGES, Origin, SourceInfo, table_id};
 use super::incremental::MARK_PREFIX;
 use super::pgoutput::{Datum, Message, Old, Relation, Tuple};
 use super::position::{Anchor, MessageType, Position};
@@ -348,8 +348,8 @@ impl Stream {
             return Vec::new();
         }
         self.position.counted.add(MESSAGES);
-        let whence = Whence { schema: "", table: "", snapshot: "false", origin: &self.origin };
-        vec![self.writer.message(prefix, content, &self.position, whence, now)]
+        let info = SourceInfo { schema: "", table: "", snapshot: "false", origin: &self.origin };
+        vec![self.writer.message(prefix, content, &self.position, info, now)]
     }
 
     fn row(
@@ -516,9 +516,9 @@ impl Stream {
     }
 
     fn event(&self, table: &Table, change: Change, now: Timestamp) -> SourceRecord {
-        let whence =
-            Whence { schema: &table.schema, table: &table.name, snapshot: "false", origin: &self.origin };
-        self.writer.event(table, change, &self.position, whence, now)
+        let info =
+            SourceInfo { schema: &table.schema, table: &table.name, snapshot: "false", origin: &self.origin };
+        self.writer.event(table, change, &self.position, info, now)
     }
 
     fn truncate(

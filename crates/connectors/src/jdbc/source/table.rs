@@ -23,12 +23,20 @@ pub(super) struct SourceTable {
     pub(super) due: Instant,
 }
 
+/// A column that records have.
+#[derive(Debug)]
+struct RecordColumn {
+    /// Its place in a row.
+    place: usize,
+    form: ColumnForm,
+    name: String,
+}
+
 /// The rows of one query on their way to records.
 #[derive(Debug)]
 pub(super) struct RowReader {
     schema: Arc<Schema>,
-    /// The places of the columns that records have.
-    columns: Vec<(usize, ColumnForm, String)>,
+    columns: Vec<RecordColumn>,
     number: Option<usize>,
     times: Vec<usize>,
     is_local: bool,
@@ -156,7 +164,9 @@ impl RowReader {
         Self {
             schema: schema.shared(),
             columns: forms
-                .filter_map(|(place, column)| Some((place, column.form?, column.name.clone())))
+                .filter_map(|(place, column)| {
+                    Some(RecordColumn { place, form: column.form?, name: column.name.clone() })
+                })
                 .collect(),
             number: criteria.number.as_ref().and_then(place),
             times: criteria.times.iter().filter_map(place).collect(),
@@ -208,7 +218,7 @@ impl RowReader {
     }
 
     fn value(&self, row: &Row, zone: &TimeZone) -> Result<Value, String> {
-        let value = |(place, form, name): &(usize, ColumnForm, String)| {
+        let value = |RecordColumn { place, form, name }: &RecordColumn| {
             match row.get(*place) {
             Some(Some(bytes)) => form.value(bytes, zone).ok_or_else(|| {
                 format!(
