@@ -113,6 +113,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-connectors",
         &[
+            "ottla-io",
             "ottla-link",
             "ottla-wire",
             "ottla-client",

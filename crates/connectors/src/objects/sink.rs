@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use bytestring::ByteString;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use jiff::Timestamp;
 use object_store::path::Path;
 use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskError, Warnings, Work};
 use ottla_connect_data::SinkRecord;
+use ottla_io::now_ms;
 
 use super::compatibility::projected;
 use super::rotation::{FileOf, OpenFiles};
@@ -198,7 +198,7 @@ fn end(
 impl Sink for ObjectSink {
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
         Box::pin(async move {
-            let now = Timestamp::now().as_millisecond();
+            let now = now_ms();
             let mut refused = Vec::new();
             for (index, record) in records.iter().enumerate() {
                 match self.take(record, now) {
@@ -218,7 +218,7 @@ impl Sink for ObjectSink {
 
     fn flush(&mut self) -> Work<'_, SinkOffsets> {
         Box::pin(async move {
-            let now = Timestamp::now().as_millisecond();
+            let now = now_ms();
             let due = self.open.iter().filter(|(_, open)| open.state.end_at(now));
             for partition in due.map(|(partition, _)| partition.clone()).collect::<Vec<_>>() {
                 if let Err(WriteError::Task(error)) = end(&mut self.open, &mut self.finished, &partition) {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytestring::ByteString;
 use md5::{Digest as _, Md5};
 use ottla_connect_core::{DeliveryNews, RefusedDelivery, SinkOffsets, TaskError};
+use ottla_io::Backoff;
 
 /// Lanes of a partition.
 pub(super) const LANES: usize = 16;
@@ -18,7 +19,7 @@ pub(super) const LANES: usize = 16;
 const ATTEMPTS_MAX: usize = 64;
 
 const FIRST_DELAY: Duration = Duration::from_secs(1);
-const LONGEST_DELAY: Duration = Duration::from_secs(300);
+const BACKOFF: Backoff = Backoff::new(FIRST_DELAY, Duration::from_secs(300));
 
 /// For so long records may fail before users see it.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -157,8 +158,7 @@ fn lane_of(key: Option<&[u8]>, offset: i64) -> usize {
 
 /// The pause after so many failures in a row: 1 s, doubling to 5 minutes, and up to a quarter more or less by `random`, which is from 0 to 1.
 fn pause(failures: u32, random: f64) -> Duration {
-    let pause = FIRST_DELAY.saturating_mul(1 << failures.saturating_sub(1).min(9)).min(LONGEST_DELAY);
-    pause.mul_f64(0.75 + random / 2.0)
+    BACKOFF.after(failures).mul_f64(0.75 + random / 2.0)
 }
 
 impl<T> Lanes<T> {

@@ -4,13 +4,14 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use ottla_connect_core::{
     Deliveries, DeliveryNews, Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work,
 };
 use ottla_connect_data::SinkRecord;
 use ottla_connect_data::json::{DecimalFormat, JsonConverter, JsonOptions};
+use ottla_io::now_ms;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::{JoinHandle, JoinSet};
@@ -65,7 +66,7 @@ impl WebhookSink {
             warnings: context.warnings.clone(),
             is_due: Notify::new(),
             is_quiet: Notify::new(),
-            start: (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()),
+            start: (Instant::now(), Duration::from_millis(now_ms().unsigned_abs())),
         });
         let sender = tokio::spawn(send_all(Arc::clone(&shared)));
         Ok(Self { shared, converter, sender, was_deletion: false })
@@ -138,7 +139,7 @@ impl Shared {
     async fn send(self: Arc<Self>, attempt: Attempt<Message>) -> (Attempt<Message>, Outcome) {
         let Message { id, content_type, body, key } = &*attempt.content;
         let WebhookSettings { client, signer, limit, .. } = &self.settings;
-        let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let seconds = now_ms().unsigned_abs() / 1000;
         let (time, signature) = (seconds.to_string(), signer.sign(id, seconds, body));
         let mut headers = vec![
             ("Content-Type", &**content_type),
