@@ -68,7 +68,7 @@ pub const SINK_KEYS: &[ConfigKey] = &[
     ConfigKey::new(
         "errors.deadletterqueue.topic.replication.factor",
         ConfigType::Short,
-        "The replication factor with which that topic is created.",
+        "The replication factor with which the topic for dead letters is created.",
     )
     .with_default("3")
     .grouped(ERRORS, 7)
@@ -76,7 +76,7 @@ pub const SINK_KEYS: &[ConfigKey] = &[
     ConfigKey::new(
         "errors.deadletterqueue.context.headers.enable",
         ConfigType::Boolean,
-        "Whether headers of these records tell the cause and the place.",
+        "Whether headers of dead letters tell the cause and the place.",
     )
     .with_default("false")
     .grouped(ERRORS, 8)

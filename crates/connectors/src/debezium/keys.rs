@@ -53,7 +53,7 @@ const KEYS: [ConfigKey; COUNT] = [
     ConfigKey::new(
         "skipped.operations",
         ConfigType::List,
-        "The changes without events: c, u, d and t, or none.",
+        "The changes without events: c for inserts, u for updates, d for deletes and t for truncates, or none.",
     )
     .with_default("t")
     .importance(Importance::Low),
@@ -116,10 +116,10 @@ const KEYS: [ConfigKey; COUNT] = [
     .with_default("1024")
     .valid_if(Validator::AtLeast(1))
     .importance(Importance::Low),
-    ConfigKey::new("decimal.handling.mode", ConfigType::String, "How decimal numbers are written.")
+    ConfigKey::new("decimal.handling.mode", ConfigType::String, "Whether decimal numbers become Connect's exact Decimal, floating-point numbers or text.")
         .with_default("precise")
         .valid_if(Validator::OneOfAnyCase(DecimalMode::NAMES)),
-    ConfigKey::new("binary.handling.mode", ConfigType::String, "How bytes are written.")
+    ConfigKey::new("binary.handling.mode", ConfigType::String, "Whether bytes stay bytes, or become text in this encoding.")
         .with_default("bytes")
         .valid_if(Validator::OneOfAnyCase(BinaryMode::NAMES))
         .importance(Importance::Low),
@@ -140,14 +140,14 @@ const KEYS: [ConfigKey; COUNT] = [
     ConfigKey::new(
         "event.converting.failure.handling.mode",
         ConfigType::String,
-        "What happens to a value that no event can hold.",
+        "What happens to a value that no event can hold: it becomes null, with warn or skip, or the task fails.",
     )
     .with_default("warn")
     .valid_if(Validator::OneOfAnyCase(FailureMode::NAMES)),
     ConfigKey::new(
         "event.processing.failure.handling.mode",
         ConfigType::String,
-        "The same for columns that cannot be null.",
+        "What happens to a value that no event can hold, if its column cannot be null: the task fails, or goes on with warn or skip.",
     )
     .with_default("fail")
     .valid_if(Validator::OneOfAnyCase(FailureMode::NAMES)),

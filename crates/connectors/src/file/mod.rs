@@ -17,7 +17,7 @@ const VERSION: &str = "4.3.1";
 
 const SOURCE_KEYS: &[ConfigKey] = &[
     ConfigKey::new("file", ConfigType::String, "The file to read.").required().valid_if(Validator::NonEmpty),
-    ConfigKey::new("topic", ConfigType::String, "The topic for its lines.")
+    ConfigKey::new("topic", ConfigType::String, "The topic for the lines.")
         .required()
         .valid_if(Validator::NonEmpty),
     ConfigKey::new("batch.size", ConfigType::Int, "How many lines are read at a time.")

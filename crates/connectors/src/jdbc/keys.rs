@@ -28,7 +28,8 @@ pub(super) const CONFLUENT: ConnectorClass = ConnectorClass {
 
 pub(super) const URL: ConfigKey = ConfigKey::new("connection.url", ConfigType::String, "The database, such as jdbc:postgresql://localhost:5432/shop, jdbc:mysql://localhost/shop or jdbc:mariadb://localhost/shop. Several hosts may stand there with commas between them; the first that accepts changes is used.").required();
 pub(super) const PASSWORD: ConfigKey =
-    ConfigKey::new("connection.password", ConfigType::Password, "Its password.").importance(Importance::High);
+    ConfigKey::new("connection.password", ConfigType::Password, "The role's password.")
+        .importance(Importance::High);
 const MODES: Validator = Validator::OneOfAnyCase(InsertMode::NAMES);
 const INSERT_MODE: &str = "How records are written: with insert, each is a new row; with upsert, it replaces the row with its key; with update, it changes that row if there is one.";
 const DELETE: &str =

@@ -86,9 +86,9 @@ macro_rules! keys {
             ConfigKey::new("locale", ConfigType::String, "The language of months and days in path.format.").with_default("en"),
             ConfigKey::new("timezone", ConfigType::String, "The time zone of directories and scheduled times, such as Europe/Berlin.").with_default("UTC").valid_if(Validator::Checked(zone_error)),
             ConfigKey::new("timestamp.extractor", ConfigType::String, "The time that chooses the directory: Record for the record's timestamp, RecordField for a field, Wallclock for the time of writing. With Wallclock, records may be in two files after a crash.").with_default("Record").valid_if(Validator::OneOf(&["Record", "RecordField", "Wallclock"])),
-            ConfigKey::new("timestamp.field", ConfigType::String, "The field for RecordField.").with_default("timestamp"),
+            ConfigKey::new("timestamp.field", ConfigType::String, "The field with the time, if timestamp.extractor is RecordField.").with_default("timestamp"),
             ConfigKey::new("schema.compatibility", ConfigType::String, "Whether records with another version of the schema share a file, in its form. NONE begins a file for each schema.").with_default("NONE").valid_if(Validator::OneOf(&["NONE", "BACKWARD", "FORWARD", "FULL"])).importance(Importance::High),
-            ConfigKey::new("behavior.on.null.values", ConfigType::String, "What happens to records without a value: ignore or fail.").with_default("fail").valid_if(Validator::OneOfAnyCase(&["ignore", "fail", "write"])).importance(Importance::Low),
+            ConfigKey::new("behavior.on.null.values", ConfigType::String, "What happens to records without a value: ignore or fail. The value write needs Java.").with_default("fail").valid_if(Validator::OneOfAnyCase(&["ignore", "fail", "write"])).importance(Importance::Low),
             ConfigKey::new("avro.codec", ConfigType::String, "The compression of Avro files: null, deflate or snappy.").with_default("null").importance(Importance::Low),
             ConfigKey::new("parquet.codec", ConfigType::String, "The compression of Parquet files: none, gzip, snappy or zstd.").with_default("snappy").importance(Importance::Low),
             ConfigKey::new($names.compression, ConfigType::String, "The compression of JsonFormat and ByteArrayFormat: none or gzip.").with_default("none").valid_if(Validator::OneOf(&["none", "gzip"])).importance(Importance::Low),
@@ -132,7 +132,7 @@ pub(super) const GCS_KEYS: &[ConfigKey] = keys![
     GCS_NAMES,
     ConfigKey::new("gcs.bucket.name", ConfigType::String, "The bucket.").required().valid_if(Validator::NonEmpty),
     ConfigKey::new("gcs.credentials.path", ConfigType::String, "The file with the key of a service account. Without it, the variable GOOGLE_APPLICATION_CREDENTIALS counts.").importance(Importance::High),
-    ConfigKey::new("gcs.credentials.json", ConfigType::Password, "The contents of that file, instead of its path."),
+    ConfigKey::new("gcs.credentials.json", ConfigType::Password, "The key of a service account itself, instead of gcs.credentials.path."),
 ];
 
 #[rustfmt::skip]

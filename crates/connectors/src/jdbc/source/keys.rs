@@ -32,7 +32,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("incrementing.column.mapping", ConfigType::List, "Columns for incrementing.column.name by tables, as REGEX:COLUMN.").with_default(""),
     ConfigKey::new("timestamp.columns.mapping", ConfigType::List, "Columns for timestamp.column.name by tables, as REGEX:[COLUMN|COLUMN].").with_default(""),
     ConfigKey::new("schema.pattern", ConfigType::String, "A pattern as LIKE has it, for the schemas in PostgreSQL whose tables are read.").importance(Importance::High),
-    ConfigKey::new("catalog.pattern", ConfigType::String, "The same for the databases in MySQL. Without it, only the URL's database is read."),
+    ConfigKey::new("catalog.pattern", ConfigType::String, "A pattern as LIKE has it, for the databases in MySQL whose tables are read. Without it, only the URL's database is read."),
     ConfigKey::new("table.types", ConfigType::List, "The kinds to read: TABLE, VIEW, and in PostgreSQL also PARTITIONED TABLE, MATERIALIZED VIEW and FOREIGN TABLE. A partition is a TABLE.").with_default("TABLE").importance(Importance::Low),
     ConfigKey::new("query", ConfigType::String, "A query to read instead of tables. Unless the mode is bulk, a WHERE clause is added to it.").with_default(""),
     ConfigKey::new("query.suffix", ConfigType::String, "What is added to the end of each query.").with_default("").importance(Importance::Low),
