@@ -1,6 +1,6 @@
 //! Explains errors of Maven, workers and connectors, and says what helps.
 
-use crate::catalog::by_class;
+use crate::java::catalog::by_class;
 
 /// A part of an error message, and its explanation. The first part that is found counts.
 type KnownError = (&'static str, &'static str);

@@ -5,8 +5,8 @@ use ottla_connect_data::topics::Settings;
 use ottla_java::Properties;
 use serde_json::{Map, Value};
 
-use crate::catalog;
 use crate::file_converters::converters;
+use crate::java::catalog;
 use crate::settings::DECIMAL_FORMAT;
 use crate::short_names::mysql::EXACT_UNSIGNED;
 use crate::short_names::postgres;

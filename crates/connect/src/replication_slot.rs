@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::catalog::by_class;
+use crate::java::catalog::by_class;
 
 /// Debezium's default for `slot.name`.
 const DEFAULT_SLOT: &str = "debezium";

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use ottla_connect::launcher::{LAUNCH, launch};
+use ottla_connect::java::launcher::{LAUNCH, launch};
 use tokio::runtime::Builder;
 
 use super::arguments::Arguments;

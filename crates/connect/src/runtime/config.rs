@@ -8,7 +8,7 @@ use ottla_connect_data::topics::Settings;
 
 use super::metrics::ConnectMetrics;
 use super::protected_files::ProtectedFiles;
-use crate::java_command::JavaSetup;
+use crate::java::setup::JavaSetup;
 
 /// Keys with these beginnings count for all clients of Kafka.
 const CLIENT_KEYS: &[&str] = &[

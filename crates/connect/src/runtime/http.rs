@@ -20,7 +20,7 @@ use super::membership::Assignment;
 use super::state::{configs, statuses};
 use super::worker::Worker;
 use super::{checks, herder, protected_files, retained_logs};
-use crate::catalog::WORKER_VERSION;
+use crate::java::catalog::WORKER_VERSION;
 
 const BODY_LIMITS: BodyLimits =
     BodyLimits { bytes_max: 8 << 20, refused_bytes_max: 64 << 20, timeout: Duration::from_secs(30) };

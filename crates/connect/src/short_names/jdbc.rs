@@ -1,6 +1,6 @@
 //! What `jdbc` stands for.
 
-/// See [`Connector::defaults`](crate::catalog::Connector::defaults).
+/// See [`Connector::defaults`](crate::java::catalog::Connector::defaults).
 pub(crate) const DEFAULTS: &[(&str, &str)] = &[
     // The sink creates its tables from the schemas of records.
     ("key.converter", "org.apache.kafka.connect.json.JsonConverter"),

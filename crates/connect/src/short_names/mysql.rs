@@ -4,7 +4,7 @@
 /// numbers.
 pub(crate) const EXACT_UNSIGNED: (&str, &str) = ("bigint.unsigned.handling.mode", "precise");
 
-/// See [`Connector::defaults`](crate::catalog::Connector::defaults).
+/// See [`Connector::defaults`](crate::java::catalog::Connector::defaults).
 pub(crate) const DEFAULTS: &[(&str, &str)] = &[
     ("topic.prefix", "{name}"),
     ("database.server.id", "{id}"),

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-/// See [`Connector::defaults`](crate::catalog::Connector::defaults).
+/// See [`Connector::defaults`](crate::java::catalog::Connector::defaults).
 pub(crate) const DEFAULTS: &[(&str, &str)] = &[
     ("topic.prefix", "{name}"),
     // PostgreSQL has this decoder built in, and gives a replication slot to one connector alone.

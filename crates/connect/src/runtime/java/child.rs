@@ -16,8 +16,8 @@ use super::keeper::Keeper;
 use super::plugins::{Classes, Installed, catalogued, installed_at};
 use super::refusal::{check_refusal, lacks, refusal, with_remedy};
 use super::settings::{advertised, java_settings};
-use crate::install::{has_worker, installed};
-use crate::java_command::JavaSetup;
+use crate::java::install::{has_worker, installed};
+use crate::java::setup::JavaSetup;
 use crate::rest::{Rest, escape, is_passing};
 use crate::runtime::WorkerConfig;
 

@@ -11,13 +11,13 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use super::child::{Demand, Phase, ReadyWorker};
 use super::plugins::{classes, installed_at};
 use super::process::{Process, end_of};
-use crate::command::Program;
-use crate::install::has_worker;
-use crate::java_command::{JavaSetup, write_secret};
+use crate::java::command::Program;
+use crate::java::install::has_worker;
+use crate::java::setup::{JavaSetup, write_secret};
+use crate::java::supervisor::{EndedProcess, Supervisor};
+use crate::java::worker_restarts::{AfterEnd, WorkerRestarts};
 use crate::rest::Rest;
 use crate::settings::Settings;
-use crate::supervisor::{EndedProcess, Supervisor};
-use crate::worker_restarts::{AfterEnd, WorkerRestarts};
 
 /// The log of a node has little space for that of another program.
 const ONLY_WARNINGS: &str = "-Dottla.log.level=WARN";

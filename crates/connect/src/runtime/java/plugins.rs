@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 use ottla_connect_core::ConnectorKind;
 use serde_json::Value;
 
-use crate::catalog::by_name;
-use crate::home::Home;
-use crate::install::installed;
+use crate::java::catalog::by_name;
+use crate::java::home::Home;
+use crate::java::install::installed;
 use crate::rest::Rest;
 
 /// Connector classes with their versions.

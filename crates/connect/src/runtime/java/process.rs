@@ -8,8 +8,8 @@ use tokio::sync::oneshot::{self, error::RecvError};
 use tokio::time::Instant;
 
 use super::plugins::Installed;
+use crate::java::supervisor::{EndedProcess, Supervisor, WorkerError};
 use crate::rest::Rest;
-use crate::supervisor::{EndedProcess, Supervisor, WorkerError};
 
 /// A process on a thread of its own. The kernel ends the process with the thread that has started it, not only with ours.
 pub(super) struct Process {

@@ -4,7 +4,7 @@ use ottla_connect_core::invalid_settings;
 use ottla_connect_core::rest::Answer;
 use serde_json::Value;
 
-use crate::catalog::{by_class, by_name, needs_feature};
+use crate::java::catalog::{by_class, by_name, needs_feature};
 
 /// What installs a plugin that the catalogue does not have.
 const BY_COORDINATES: &str = "ottla connect install GROUP:ARTIFACT:VERSION";

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::{Admin, ClientConfig};
-use ottla_connect::home::Home;
+use ottla_connect::java::home::Home;
 use ottla_connect::rest::Rest;
 use ottla_connect::runtime::{ALLOW_PRIVATE, HAND_OVER, Listener, WorkerConfig};
 use ottla_connect::settings::Settings;

@@ -8,11 +8,11 @@ mod worker;
 use std::path::{Path, absolute};
 
 use anyhow::{Context, anyhow};
-use ottla_connect::command::Program;
-use ottla_connect::home::Home;
-use ottla_connect::install::Source;
-use ottla_connect::java::{self, JavaError};
-use ottla_connect::java_command::JavaSetup;
+use ottla_connect::java::command::Program;
+use ottla_connect::java::home::Home;
+use ottla_connect::java::install::Source;
+use ottla_connect::java::jvm::{self, JavaError};
+use ottla_connect::java::setup::JavaSetup;
 use ottla_connect_core::Plugins;
 use ottla_connect_core::transforms::{PREDICATE_NAMES, TRANSFORM_NAMES};
 use ottla_connect_formats::REGISTRY_CONVERTERS;
@@ -105,7 +105,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
 /// Which worker runs without a properties file. If Java is missing, only one of them can.
 fn is_built_in(arguments: &Arguments, console: &Console<'_>) -> bool {
     let lacks_java = || {
-        let found = java::find(console.variable("JAVA_HOME").as_deref());
+        let found = jvm::find(console.variable("JAVA_HOME").as_deref());
         matches!(found, Err(JavaError::Missing))
     };
     arguments.has(&BUILT_IN) || (!arguments.has(&JAVA) && lacks_java())

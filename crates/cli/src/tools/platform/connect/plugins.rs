@@ -4,12 +4,12 @@ use std::path::{Path, absolute};
 use std::process::Command;
 
 use anyhow::{Context, anyhow};
-use ottla_connect::catalog::{self, CONNECTORS, Connector, Coordinates, Packaging};
-use ottla_connect::command::Program;
-use ottla_connect::home::Home;
-use ottla_connect::install::{self, Source, Staged};
-use ottla_connect::java_command::JavaCommand;
-use ottla_connect::plugin_list::{Plugin, plugins};
+use ottla_connect::java::catalog::{self, CONNECTORS, Connector, Coordinates, Packaging};
+use ottla_connect::java::command::Program;
+use ottla_connect::java::home::Home;
+use ottla_connect::java::install::{self, Source, Staged};
+use ottla_connect::java::plugin_list::{Plugin, plugins};
+use ottla_connect::java::setup::JavaCommand;
 
 use super::worker::prepare_java;
 use super::{PLUGINS, source};

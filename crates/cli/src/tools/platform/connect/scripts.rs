@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::Context;
-use ottla_connect::command::Program;
+use ottla_connect::java::command::Program;
 
 use super::worker::{prepare_java, run_file, run_mirror_maker};
 use super::{DIRECTORY, FROM, HEAP, home};

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use ottla_client::ClientConfig;
-use ottla_connect::command::{JavaOptions, Program};
-use ottla_connect::home::Home;
-use ottla_connect::install::{has_worker, install_worker};
-use ottla_connect::java_command::{JavaCommand, JavaSetup, write_secret};
+use ottla_connect::java::command::{JavaOptions, Program};
+use ottla_connect::java::home::Home;
+use ottla_connect::java::install::{has_worker, install_worker};
+use ottla_connect::java::setup::{JavaCommand, JavaSetup, write_secret};
+use ottla_connect::java::supervisor::Supervisor;
 use ottla_connect::rest::Rest;
 use ottla_connect::settings::Settings;
-use ottla_connect::supervisor::Supervisor;
 use serde_json::json;
 
 use super::{HEAP, PORT, built_in, source};

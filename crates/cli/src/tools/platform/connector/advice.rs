@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use ottla_connect::catalog::by_class;
 use ottla_connect::cause::{connector_remedy, root_cause};
 use ottla_connect::connector_config::ConnectorConfig;
+use ottla_connect::java::catalog::by_class;
 use ottla_connect::rest::escape;
 use serde_json::{Map, Value};
 use tokio::time::{Instant, sleep};

@@ -22,7 +22,7 @@ use anyhow::bail;
 use futures_util::future::join_all;
 use ottla_broker::Node;
 use ottla_config::{PlatformConfig, ServerConfig, Written};
-use ottla_connect::java_command::JavaSetup;
+use ottla_connect::java::setup::JavaSetup;
 use ottla_connect::runtime::ProtectedFiles;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::{Cluster, Peer, ServiceContext};

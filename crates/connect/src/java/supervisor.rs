@@ -15,13 +15,13 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use crate::cause::{root_cause, worker_cause};
-use crate::connector_restarts::{AfterFailure, ConnectorRestarts};
-use crate::health::{Health, HealthCheck};
-use crate::kept_connectors::{KeptConnectors, Step};
-use crate::log_line::{Level, LogLine, parse};
+use crate::java::connector_restarts::{AfterFailure, ConnectorRestarts};
+use crate::java::health::{Health, HealthCheck};
+use crate::java::kept_connectors::{KeptConnectors, Step};
+use crate::java::log_line::{Level, LogLine, parse};
+use crate::java::worker_restarts::{AfterEnd, WorkerRestarts};
 use crate::rest::{Rest, escape};
 use crate::settings::DECIMAL_FORMAT;
-use crate::worker_restarts::{AfterEnd, WorkerRestarts};
 use crate::worker_variables::{self, SERVERS};
 
 /// How often a starting worker is checked.

@@ -1,6 +1,6 @@
 //! The `pom.xml` by which Maven fetches artifacts.
 
-use crate::catalog::{Artifact, Coordinates, Packaging};
+use crate::java::catalog::{Artifact, Coordinates, Packaging};
 
 const ARCHIVE: &str = "<type>tar.gz</type><classifier>plugin</classifier>";
 

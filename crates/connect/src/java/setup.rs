@@ -5,11 +5,12 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::command::{self, JavaOptions, Program};
-use crate::home::Home;
-use crate::java::{self, JavaError};
-use crate::launcher::LAUNCH;
-use crate::log_line::LOGGING;
+use crate::java::command;
+use crate::java::command::{JavaOptions, Program};
+use crate::java::home::Home;
+use crate::java::jvm::{self, JavaError};
+use crate::java::launcher::LAUNCH;
+use crate::java::log_line::LOGGING;
 
 /// Files that may contain passwords are for their owner alone.
 const SECRET_MODE: u32 = 0o600;
@@ -64,7 +65,7 @@ impl JavaSetup {
     ///
     /// Java is missing, or the folder cannot be written to.
     pub fn prepare(self) -> Result<JavaCommand, SetupError> {
-        let binary = java::find(self.java_home.as_deref())?;
+        let binary = jvm::find(self.java_home.as_deref())?;
         // Apache's programs need the folder, even if it is empty.
         let plugins = self.home.plugins();
         at(&plugins, fs::create_dir_all(&plugins))?;

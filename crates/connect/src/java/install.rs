@@ -10,10 +10,10 @@ use std::process::{Command, Output};
 
 use sha2::{Digest, Sha256};
 
-use crate::catalog::{Artifact, Connector, Coordinates, Packaging, WORKER, WORKER_SHA256};
 use crate::cause::maven_cause;
-use crate::home::Home;
-use crate::pom::pom;
+use crate::java::catalog::{Artifact, Connector, Coordinates, Packaging, WORKER, WORKER_SHA256};
+use crate::java::home::Home;
+use crate::java::pom::pom;
 
 /// The file in each connector's folder that names the installed artifacts.
 const LABEL: &str = "ottla-installed.txt";

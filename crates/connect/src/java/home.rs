@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::catalog::WORKER_VERSION;
+use crate::java::catalog::WORKER_VERSION;
 
 /// The folder, which need not exist yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
