@@ -96,6 +96,8 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-connect",
         &[
+            "ottla-io",
+            "ottla-service",
             "ottla-link",
             "ottla-wire",
             "ottla-record",

@@ -2,25 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use ottla_connect_core::{ConnectorClass, TaskId, TaskMetrics};
 use ottla_connect_data::Value;
 use ottla_connect_data::topics::{Settings, State};
 use ottla_connect_data::{Record, SourceRecord};
+use ottla_io::now_ms;
+use ottla_service::Sample;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-
-/// A value of a metric.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Sample {
-    /// The name, as Prometheus shows it.
-    pub name: &'static str,
-    /// Names and values of the labels.
-    pub labels: Vec<(&'static str, String)>,
-    /// The value.
-    pub value: f64,
-}
 
 /// The metrics of a worker. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -64,10 +55,8 @@ impl ConnectMetrics {
     pub fn samples(&self) -> Vec<Sample> {
         let known = self.0.lock();
         let of_tasks = known.tasks.iter().flat_map(|(id, meter)| meter.samples(id));
-        let logs = known.retained_logs.iter().map(|(connector, bytes)| Sample {
-            name: "ottla_connector_retained_log_bytes",
-            labels: vec![("connector", connector.clone())],
-            value: *bytes as f64,
+        let logs = known.retained_logs.iter().map(|(connector, bytes)| {
+            ("ottla_connector_retained_log_bytes", vec![("connector", connector.clone())], *bytes as f64)
         });
         of_tasks.chain(logs).collect()
     }
@@ -84,7 +73,7 @@ impl Meter {
         if self.database.is_some()
             && let Some(committed) = batch.iter().rev().find_map(|record| committed(&record.record))
         {
-            self.note(|metrics, _| metrics.set_behind_source((unix_millis() - committed).max(0)));
+            self.note(|metrics, _| metrics.set_behind_source((now_ms() - committed).max(0)));
         }
     }
 
@@ -92,22 +81,16 @@ impl Meter {
         let metrics = self.metrics.lock();
         let of_task = || vec![("connector", id.connector.clone()), ("task", id.task.to_string())];
         let values = metrics.values(self.start.elapsed()).into_iter();
-        let mut samples: Vec<_> =
-            values.map(|(name, value)| Sample { name, labels: of_task(), value }).collect();
+        let mut samples: Vec<_> = values.map(|(name, value)| (name, of_task(), value)).collect();
         let mut labels = of_task();
         labels.push(("status", state_name(metrics.state()).to_owned()));
-        samples.push(Sample { name: "kafka_connect_connector_status", labels, value: 1.0 });
+        samples.push(("kafka_connect_connector_status", labels, 1.0));
         if let Some([plugin, name]) = &self.database {
-            samples.push(Sample {
-                name: "debezium_metrics_MilliSecondsBehindSource",
-                labels: vec![
-                    ("plugin", plugin.clone()),
-                    ("name", name.clone()),
-                    ("context", "streaming".to_owned()),
-                ],
-                // Debezium's value before the first change.
-                value: metrics.behind_source().unwrap_or(-1) as f64,
-            });
+            let labels =
+                vec![("plugin", plugin.clone()), ("name", name.clone()), ("context", "streaming".to_owned())];
+            // Debezium's value before the first change is -1.
+            let behind = metrics.behind_source().unwrap_or(-1) as f64;
+            samples.push(("debezium_metrics_MilliSecondsBehindSource", labels, behind));
         }
         samples
     }
@@ -138,12 +121,6 @@ fn committed(record: &Record) -> Option<i64> {
     event.get("source").and_then(Value::as_struct)?.get("ts_ms")?.as_i64()
 }
 
-/// Now, in milliseconds since 1970.
-pub(super) fn unix_millis() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use ottla_connect_core::ConnectorKind;
@@ -167,7 +144,7 @@ mod tests {
         meter.note(|metrics, now| metrics.handle_state(State::Failed, now));
         metrics.set_retained_logs([("shop".to_owned(), 7)].into());
         let samples = metrics.samples();
-        let labels = |name| samples.iter().find(|sample| sample.name == name).unwrap().labels.clone();
+        let labels = |name| samples.iter().find(|sample| sample.0 == name).unwrap().1.clone();
         let status = labels("kafka_connect_connector_status");
         assert_eq!(status.last(), Some(&("status", "failed".to_owned())));
         let behind = labels("debezium_metrics_MilliSecondsBehindSource");

@@ -51,7 +51,7 @@ use http::Api;
 pub use http::HAND_OVER;
 use java::{Child, JavaList};
 use membership::Membership;
-pub use metrics::{ConnectMetrics, Sample};
+pub use metrics::ConnectMetrics;
 pub use ottla_http::server::{Listener, Server, Standby};
 pub use protected_files::ProtectedFiles;
 use state::State;

@@ -1,7 +1,5 @@
 //! The way of a record between a connector and its topic: transforms, then converters, or the other way round.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::Part as RecordPart;
 use ottla_connect_core::transforms::Chain;
@@ -110,9 +108,7 @@ impl Pipeline {
         if self.transforms.is_empty() {
             return Ok(Some(record));
         }
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
-        self.transforms.apply(record, offset, now_ms).map_err(|error| Failure {
+        self.transforms.apply(record, offset, ottla_io::now_ms()).map_err(|error| Failure {
             stage: Stage::Transformation,
             class: error.class,
             exception: error.exception,

@@ -20,7 +20,6 @@ use tokio::time::{Instant, timeout};
 use super::dead_letters::DeadLetters;
 use super::deliveries::KeptRecords;
 use super::memory::Memory;
-use super::metrics::unix_millis;
 use super::pipeline::{Failure, Pipeline, Refusal};
 use super::task::{Order, Task};
 use super::tolerance::Tolerance;
@@ -300,7 +299,7 @@ impl Writing {
         let failure = &Failure { cause: task.variables.hide(&failure.cause), ..*failure };
         let left_out = self.tolerance.leave_out(&task.id, &place, failure);
         let is_letter = left_out.is_ok() && self.letters.is_some();
-        task.meter.note(|metrics, _| metrics.handle_error(left_out.is_ok(), is_letter, unix_millis()));
+        task.meter.note(|metrics, _| metrics.handle_error(left_out.is_ok(), is_letter, ottla_io::now_ms()));
         left_out?;
         task.note_left_out(raw.topic(), failure, self.letters.as_ref().map(DeadLetters::topic));
         match &mut self.letters {

@@ -6,7 +6,6 @@ use ottla_connect_core::{Source, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
 use tokio::time::{Instant, sleep_until};
 
-use super::metrics::unix_millis;
 use super::offsets::read_offsets;
 use super::pipeline::{Pipeline, Refusal, Written};
 use super::source_progress::SourceProgress;
@@ -171,7 +170,8 @@ impl Reading {
             (Err(Refusal::Record(failure)), None) => {
                 let place = format!("a record for the topic {topic}");
                 let left_out = self.tolerance.leave_out(&task.id, &place, &failure);
-                task.meter.note(|metrics, _| metrics.handle_error(left_out.is_ok(), false, unix_millis()));
+                task.meter
+                    .note(|metrics, _| metrics.handle_error(left_out.is_ok(), false, ottla_io::now_ms()));
                 left_out?;
                 task.note_left_out(&topic, &failure, None);
                 Box::pin(task.store_incidents()).await;

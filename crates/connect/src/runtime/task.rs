@@ -10,7 +10,7 @@ use ottla_connect_core::{
 use ottla_connect_data::topics::{Settings, State, Status};
 use tokio::sync::watch;
 
-use super::metrics::{Meter, unix_millis};
+use super::metrics::Meter;
 use super::null_check::NullCheck;
 use super::pipeline::{Failure, Pipeline};
 use super::worker::Worker;
@@ -121,7 +121,7 @@ impl Task {
                 cause,
                 "the task starts again"
             );
-            self.meter.note(|metrics, _| metrics.handle_retry(unix_millis()));
+            self.meter.note(|metrics, _| metrics.handle_retry(ottla_io::now_ms()));
             let now = self.worker.now();
             let next = self.retries.handle_failure(cause.clone(), after, now);
             if self.retries.restarting(now).is_some() {

@@ -1,6 +1,6 @@
 //! What all parts of a worker share.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use ottla_client::Admin;
 use ottla_client::producer::Producer;
@@ -74,9 +74,7 @@ impl Worker {
     /// Notes that a task uses a topic.
     pub(super) async fn report_topic(&self, id: &TaskId, topic: &str) {
         if !self.uses_topic(&id.connector, topic) {
-            let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            let discover_timestamp = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
-            let status = Some(TopicStatus { task: id.task, discover_timestamp });
+            let status = Some(TopicStatus { task: id.task, discover_timestamp: ottla_io::now_ms() });
             let (topic, connector) = (topic.to_owned(), id.connector.clone());
             let record = StatusRecord::Topic { topic, connector, status };
             self.statuses.send_only(&statuses(&[record])).await;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use ottla_config::{Origin, ServerConfig, Written};
-use ottla_connect::runtime::{ALLOW_PRIVATE, Sample, WorkerConfig};
+use ottla_connect::runtime::{ALLOW_PRIVATE, WorkerConfig};
 use ottla_connect::settings::Settings;
 use ottla_connectors::RETAINED_LOGS;
 use ottla_http::server::{Listener, Standby};
@@ -35,9 +35,7 @@ pub(super) fn open(
     worker.java.clone_from(&site.java);
     worker.retained_logs = RETAINED_LOGS;
     let metrics = worker.metrics.clone();
-    context.metrics.add(move || {
-        metrics.samples().into_iter().map(|Sample { name, labels, value }| (name, labels, value)).collect()
-    });
+    context.metrics.add(move || metrics.samples());
     Ok((listener.stand_by(worker), need))
 }
 
