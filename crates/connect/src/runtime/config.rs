@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use ottla_client::{ClientConfig, ConfigError, ConfigProviders};
+use ottla_client::{ConfigError, ConfigProviders};
 use ottla_connect_core::{Plugins, RetainedLog, Variables};
 use ottla_connect_data::topics::Settings;
+use ottla_service::KafkaLogin;
 
 use super::metrics::ConnectMetrics;
 use super::protected_files::ProtectedFiles;
@@ -47,6 +48,8 @@ pub struct WorkerConfig {
     pub retained_logs: &'static [RetainedLog],
     /// What the tasks do.
     pub metrics: ConnectMetrics,
+    /// The login for its own topics.
+    pub(super) login: KafkaLogin,
     settings: Settings,
     providers: ConfigProviders,
 }
@@ -76,20 +79,21 @@ impl WorkerConfig {
         instance: String,
     ) -> Result<Self, ConfigError> {
         let settings: Settings = settings.into_iter().collect();
-        let providers =
-            ConfigProviders::new(settings.iter().map(|(key, value)| (key.as_str(), value.as_str())))?;
-        let config = Self {
+        let entries: Vec<_> = settings.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        let providers = ConfigProviders::new(entries.iter().copied())?;
+        let servers = settings.get("bootstrap.servers").map_or("", String::as_str);
+        let login = KafkaLogin::from_properties(servers, &entries)?;
+        Ok(Self {
             plugins,
             instance,
             protected: ProtectedFiles::default(),
             java: None,
             retained_logs: &[],
             metrics: ConnectMetrics::default(),
+            login,
             settings,
             providers,
-        };
-        ClientConfig::admin(config.client())?;
-        Ok(config)
+        })
     }
 
     /// All settings.

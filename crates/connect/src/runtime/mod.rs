@@ -128,9 +128,8 @@ fn start(
     properties
         .extend([("acks", "all"), ("linger.ms", "0")].map(|(key, value)| (key.to_owned(), value.to_owned())));
     let producer = Producer::new(ProducerConfig::from_properties(properties)?);
-    let follow = |topic, replay| {
-        TopicLog::start(topic, config.client(), admin.clone(), producer.clone(), ended.clone(), replay)
-    };
+    let follow =
+        |topic, replay| TopicLog::start(topic, &config.login, producer.clone(), ended.clone(), replay);
     let configs = follow(config.configs(), state.replay_configs(changes));
     let statuses = follow(config.statuses(), state.replay_statuses());
     let java_list = JavaList::new(ended.clone());

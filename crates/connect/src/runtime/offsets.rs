@@ -1,16 +1,17 @@
 //! The positions of sources in the topic of offsets.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_client::admin::IsolationLevel;
-use ottla_client::consumer::ConsumerError;
-use ottla_client::{Admin, ClientError};
+use ottla_client::admin::{CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
+use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError};
+use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_connect_data::topics::{OffsetKey, read_offset_value};
 use ottla_connect_data::{Bytes, SourceOffset};
+use ottla_wire::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
 use super::config::{InternalTopic, WorkerConfig};
-use super::topic_log::{end_offsets, ensure_topic, partitions_of, reader_of};
 
 /// A position with its key.
 pub(super) type StoredOffset = (OffsetKey, SourceOffset);
@@ -72,4 +73,50 @@ pub(super) async fn read_offsets(
     let _ = consumer.close(Duration::from_secs(1)).await;
     read?;
     Ok(stored.into_iter().filter_map(|(key, offset)| Some((key, offset?))).collect())
+}
+
+/// Creates a compacted topic unless it exists. An existing one may have another number of partitions.
+async fn ensure_topic(admin: &Admin, topic: &InternalTopic) -> Result<InternalTopic, ClientError> {
+    let mut new = NewTopic::new(topic.name.as_str(), Some(topic.partitions), topic.replication_factor);
+    new.configs.insert("cleanup.policy".into(), "compact".into());
+    let created = admin.create_topics(&[new], CreateTopicsOptions::default()).await?;
+    match created.into_values().find_map(Result::err) {
+        None => Ok(topic.clone()),
+        Some(error) if error.code() == ErrorCode::TopicAlreadyExists => {
+            let client = admin.client();
+            let found = client.metadata().topic(&topic.name.as_str().into(), client.deadline()).await?;
+            Ok(InternalTopic { partitions: found.partitions.len() as i32, ..topic.clone() })
+        }
+        Some(error) => Err(error),
+    }
+}
+
+/// The offsets after the last records.
+async fn end_offsets(
+    admin: &Admin,
+    topic: &InternalTopic,
+    isolation: IsolationLevel,
+) -> Result<Vec<i64>, ClientError> {
+    let wanted: BTreeMap<_, _> =
+        partitions_of(topic).into_iter().map(|partition| (partition, OffsetSpec::Latest)).collect();
+    let ends = admin.list_offsets(wanted, isolation).await;
+    ends.into_values().map(|end| end.map(|end| end.offset.0)).collect()
+}
+
+fn partitions_of(topic: &InternalTopic) -> Vec<TopicPartition> {
+    (0..topic.partitions).map(|partition| TopicPartition::new(topic.name.as_str(), partition)).collect()
+}
+
+/// A consumer that reads committed records from the beginning.
+fn reader_of(client: &[(String, String)], more: &[(&str, &str)]) -> Result<Consumer, ClientError> {
+    let mut settings: Vec<(&str, &str)> =
+        client.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+    settings.extend([
+        ("client.id", "connect-reader"),
+        ("auto.offset.reset", "earliest"),
+        ("isolation.level", "read_committed"),
+        ("max.poll.records", "5000"),
+    ]);
+    settings.extend(more);
+    Ok(Consumer::new(ConsumerConfig::new(settings).map_err(|error| ClientError::Invalid(error.to_string()))?))
 }

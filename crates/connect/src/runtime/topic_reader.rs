@@ -1,26 +1,18 @@
 //! Topics that a source reads besides the system that it is for, such as the one with signals of users.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
-use ottla_client::TopicPartition;
-use ottla_client::admin::{DescribeTopicsOptions, IsolationLevel, OffsetSpec, TopicSelector};
-use ottla_client::consumer::ConsumerError;
-use ottla_connect_core::{TopicReader, TopicRecord, Topics, Work};
+use ottla_connect_core::{TaskError, TopicReader, TopicRecord, Topics, Work};
 use ottla_connect_data::Bytes;
-use ottla_record::Offset;
+use ottla_service::{FollowedTopic, FollowedTopicConfig, StartAt, TopicEvent};
+use ottla_wire::ErrorCode;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::topic_log::reader_of;
 use super::worker::{Worker, kafka_error};
 
-/// How often to look whether a topic exists by now, and the pause after a failure.
-const PAUSE: Duration = Duration::from_secs(1);
-const POLL: Duration = Duration::from_secs(5);
 /// So many records wait in memory.
 const WAITING: usize = 16;
 
@@ -35,28 +27,18 @@ impl fmt::Debug for ClusterTopics {
 
 impl Topics for ClusterTopics {
     fn follow(&self, topic: &str, next: Option<i64>) -> Work<'static, Box<dyn TopicReader>> {
-        let partition = TopicPartition::new(topic, 0);
-        let worker = Arc::clone(&self.0);
+        let config =
+            FollowedTopicConfig { creates: false, ..FollowedTopicConfig::new(topic, "connect-reader") };
+        let login = self.0.config.login.clone();
         Box::pin(async move {
             let next = match next {
                 Some(next) => next,
-                None if exists(&worker, &partition).await => {
-                    let wanted = BTreeMap::from([(partition.clone(), OffsetSpec::Latest)]);
-                    let ends = worker.admin.list_offsets(wanted, IsolationLevel::ReadCommitted).await;
-                    let end = ends.into_values().next().transpose();
-                    end.map_err(|error| kafka_error(error.code(), &error))?.map_or(0, |end| end.offset.0)
-                }
-                // Once it exists, all its records are new.
-                None => 0,
+                None => end_of(&FollowedTopic::new(login.clone(), config.clone())).await?,
             };
+            let topic =
+                FollowedTopic::new(login, FollowedTopicConfig { start: StartAt::Offset(next), ..config });
             let (sender, records) = mpsc::channel(WAITING);
-            let task = tokio::spawn(async move {
-                if let Err(error) = follow(&worker, &partition, next, &sender).await {
-                    tracing::error!(%error, topic = %partition.topic, "the topic is no longer read");
-                }
-                // The source waits on: its own work goes on without the topic.
-                sender.closed().await;
-            });
+            let task = tokio::spawn(async move { follow(&topic, &sender).await });
             Ok(Box::new(Reader { next, records, task }) as Box<dyn TopicReader>)
         })
     }
@@ -88,34 +70,19 @@ impl Drop for Reader {
     }
 }
 
-/// Asking does not create the topic. One that may not be read counts as missing.
-async fn exists(worker: &Worker, partition: &TopicPartition) -> bool {
-    let topic = TopicSelector::Name(partition.topic.clone());
-    let described = worker.admin.describe_topics(&[topic], DescribeTopicsOptions::default()).await;
-    described.is_ok_and(|topics| topics.into_values().all(|topic| topic.is_ok()))
+/// The end offset. All records of a topic are new that is missing now, or may not be described.
+async fn end_of(topic: &FollowedTopic) -> Result<i64, TaskError> {
+    match topic.end_offsets().await {
+        Ok(ends) => Ok(ends.first().copied().unwrap_or_default()),
+        Err(error) if error.code() == ErrorCode::TopicAuthorizationFailed => Ok(0),
+        Err(error) => Err(kafka_error(error.code(), &error)),
+    }
 }
 
-async fn follow(
-    worker: &Worker,
-    partition: &TopicPartition,
-    next: i64,
-    records: &mpsc::Sender<TopicRecord>,
-) -> Result<(), ConsumerError> {
-    while !exists(worker, partition).await {
-        tokio::time::sleep(PAUSE).await;
-    }
-    let mut consumer = reader_of(&worker.config.client(), &[("allow.auto.create.topics", "false")])?;
-    consumer.assign([partition.clone()]).await?;
-    consumer.seek(partition, Offset(next))?;
+async fn follow(topic: &FollowedTopic, records: &mpsc::Sender<TopicRecord>) {
+    let mut follower = topic.follower();
     loop {
-        let batch = match consumer.poll(POLL).await {
-            Ok(batch) => batch,
-            Err(error) if error.is_retriable() => {
-                tokio::time::sleep(PAUSE).await;
-                continue;
-            }
-            Err(error) => return Err(error),
-        };
+        let TopicEvent::Records(batch) = follower.next().await else { continue };
         for record in batch.iter() {
             let (key, value) = (record.key(), record.value());
             let record = TopicRecord {
@@ -124,7 +91,7 @@ async fn follow(
                 value: value.map(Bytes::copy_from_slice),
             };
             if records.send(record).await.is_err() {
-                return Ok(());
+                return;
             }
         }
     }

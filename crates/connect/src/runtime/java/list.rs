@@ -58,8 +58,7 @@ impl JavaList {
         // Changes are seen when the leader compares the lists.
         let (changes, _) = mpsc::unbounded_channel();
         let follow = |topic, replay| {
-            let (admin, producer) = (worker.admin.clone(), worker.producer.clone());
-            TopicLog::start(topic, worker.config.client(), admin, producer, self.ended.clone(), replay)
+            TopicLog::start(topic, &worker.config.login, worker.producer.clone(), self.ended.clone(), replay)
         };
         Topics {
             configs: follow(worker.config.java_configs(), self.state.replay_configs(changes)),
