@@ -84,6 +84,16 @@ pub trait Topics: Debug + Send + Sync {
     /// Follows the first partition of a topic, which need not exist yet, from this offset on. Without one, only records
     /// that come later count.
     fn follow(&self, topic: &str, next: Option<i64>) -> Work<'static, Box<dyn TopicReader>>;
+
+    /// Opens a topic of one partition that keeps its records for ever, and creates it if it is missing. `client` has settings of the
+    /// producer. If they name the worker's own cluster and no login, it has the login of the task.
+    fn open_log(&self, topic: &str, client: &Settings) -> Work<'static, Box<dyn TopicWriter>>;
+}
+
+/// Writes to the first partition of a topic.
+pub trait TopicWriter: Send {
+    /// Writes records without keys, and returns once Kafka has them.
+    fn append<'a>(&'a mut self, values: &'a [String]) -> Work<'a, ()>;
 }
 
 /// Reads the first partition of a topic.

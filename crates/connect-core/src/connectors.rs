@@ -14,6 +14,8 @@ pub struct Connectors {
 #[derive(Debug, Clone, Default)]
 struct Entry {
     connector: Option<ConnectorEntry>,
+    /// The owner of the last deleted connector with this name that had one.
+    last_owner: Option<String>,
     target: Option<TargetState>,
     /// Tasks whose commit is still to come.
     uncommitted: BTreeMap<u32, Settings>,
@@ -28,6 +30,8 @@ struct Entry {
 pub struct ConnectorEntry {
     /// Its settings.
     pub settings: Settings,
+    /// The user as whom it runs; none if it was created without a login on a cluster without ACLs, or by another kind of worker.
+    pub owner: Option<String>,
     /// The settings of its tasks, by number.
     pub tasks: Vec<Settings>,
     /// Whether tasks are missing, since compaction has removed a part of an older set: they must be made
@@ -71,8 +75,12 @@ impl Connectors {
     /// topic to its end before.
     pub fn replay(&mut self, record: ConfigRecord) -> Option<Change> {
         match record {
-            ConfigRecord::Connector { connector, settings } => {
-                Some(self.replay_connector(connector, settings))
+            ConfigRecord::Connector { connector, settings, owner } => {
+                Some(self.replay_connector(connector, settings, owner))
+            }
+            ConfigRecord::LastOwner { connector, owner } => {
+                self.entries.entry(connector).or_default().last_owner = Some(owner);
+                None
             }
             ConfigRecord::TargetState { connector, state } => {
                 let entry = self.entries.entry(connector.clone()).or_default();
@@ -100,11 +108,17 @@ impl Connectors {
         }
     }
 
-    fn replay_connector(&mut self, name: String, settings: Option<Settings>) -> Change {
+    fn replay_connector(
+        &mut self,
+        name: String,
+        settings: Option<Settings>,
+        owner: Option<String>,
+    ) -> Change {
         let entry = self.entries.entry(name.clone()).or_default();
         match settings {
             Some(settings) => {
-                entry.connector.get_or_insert_default().settings = settings;
+                let connector = entry.connector.get_or_insert_default();
+                (connector.settings, connector.owner) = (settings, owner);
                 Change::Settings(name)
             }
             None => {
@@ -142,6 +156,12 @@ impl Connectors {
         self.entries.get(name)?.connector.as_ref()
     }
 
+    /// The owner of a connector, or that of the last one with this name if it is deleted.
+    pub fn owner(&self, name: &str) -> Option<&str> {
+        let entry = self.entries.get(name)?;
+        entry.connector.as_ref().map_or(&entry.last_owner, |connector| &connector.owner).as_deref()
+    }
+
     /// What the user wants of a connector.
     pub fn target(&self, name: &str) -> TargetState {
         self.entries.get(name).and_then(|entry| entry.target).unwrap_or(TargetState::Started)
@@ -165,21 +185,31 @@ impl Connectors {
         self.entries.get(name).and_then(|entry| entry.fenced_tasks).unwrap_or_default()
     }
 
-    /// The records that create or change a connector.
+    /// The records that create or change a connector without an owner.
     pub fn put(name: &str, settings: Settings, state: Option<TargetState>) -> Vec<ConfigRecord> {
+        Self::put_owned(name, settings, None, state)
+    }
+
+    /// The same for any connector.
+    pub fn put_owned(
+        name: &str,
+        settings: Settings,
+        owner: Option<String>,
+        state: Option<TargetState>,
+    ) -> Vec<ConfigRecord> {
         let connector = name.to_owned();
         let state =
             state.map(|state| ConfigRecord::TargetState { connector: connector.clone(), state: Some(state) });
         state
             .into_iter()
-            .chain([ConfigRecord::Connector { connector: name.to_owned(), settings: Some(settings) }])
+            .chain([ConfigRecord::Connector { connector: name.to_owned(), settings: Some(settings), owner }])
             .collect()
     }
 
     /// The records that delete a connector.
     pub fn delete(name: &str) -> Vec<ConfigRecord> {
         vec![
-            ConfigRecord::Connector { connector: name.to_owned(), settings: None },
+            ConfigRecord::Connector { connector: name.to_owned(), settings: None, owner: None },
             ConfigRecord::TargetState { connector: name.to_owned(), state: None },
         ]
     }

@@ -46,7 +46,7 @@ pub use common_keys::{COMMON_KEYS, RUNTIME, SINK_KEYS, SOURCE_KEYS};
 pub use config_key::{ConfigKey, ConfigType, DefaultValue, Importance, Validator, Width};
 pub use connector::{
     BuiltIn, Checks, DropResources, NOTES, Refused, Sink, SinkOffsets, Source, StartTask, TaskContext,
-    TopicReader, TopicRecord, Topics, Work,
+    TopicReader, TopicRecord, TopicWriter, Topics, Work,
 };
 pub use connectors::{Change, ConnectorEntry, Connectors};
 pub use dead_letters::{DeadLetter, Stage};
@@ -61,7 +61,7 @@ pub use retries::{Retries, TaskError};
 pub use sink_positions::{SinkPositions, SinkProgress};
 pub use statuses::{ConnectorStatuses, Statuses};
 pub use task_metrics::TaskMetrics;
-pub use tasks::{DueTasks, WantedTask, all_tasks, due_tasks, wanted_tasks};
+pub use tasks::{DueTasks, WantedTask, all_tasks, due_tasks, task_settings, wanted_tasks};
 pub use topic_creation::{TopicCreation, TopicPattern, TopicSettings};
 pub use transaction_boundary::TransactionBoundary;
 pub use unused_settings::{changed_without_effect, settings_without_effect};

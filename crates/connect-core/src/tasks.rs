@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_connect_data::topics::{ConfigRecord, Settings, TargetState};
 
 use crate::task_class::{TASK_CLASS, task_class};
-use crate::{ConnectorKind, Connectors, Plugins, Runtime, TaskId};
+use crate::{ConnectorEntry, ConnectorKind, Connectors, Plugins, Runtime, TaskId};
 
 /// So many tasks a connector has at most, whatever `tasks.max` says.
 const TASKS_MAX: usize = 1000;
@@ -72,6 +72,13 @@ fn due_tasks_of(name: &str, connectors: &Connectors, plugins: &Plugins) -> Optio
         }
         DueTasks { connector: name.to_owned(), fence: connectors.fenced_tasks(name), records }
     })
+}
+
+/// The settings with which a task starts. Those of a connector with an owner come from the record that names the owner: the tasks in the
+/// topic may be those of another user, who has created a connector of this name at the same moment.
+pub fn task_settings(entry: &ConnectorEntry, task: u32) -> Option<Settings> {
+    let written = entry.tasks.get(task as usize)?;
+    Some(if entry.owner.is_some() { &entry.settings } else { written }.clone())
 }
 
 fn tasks_max(settings: &Settings) -> usize {
@@ -145,6 +152,15 @@ mod tests {
         let task = &connectors.get("a").unwrap().tasks[0];
         assert_eq!(task["task.class"], "org.apache.kafka.connect.file.FileStreamSinkTask");
         assert_eq!(task["connector.class"], "FileStreamSink");
+    }
+
+    #[test]
+    fn tasks_never_get_another_owner() {
+        let mut connectors = connectors("FileStreamSink", [("file", "x")]);
+        settle(&mut connectors);
+        let other = settings([("connector.class", "FileStreamSink"), ("file", "y")]);
+        replay(&mut connectors, Connectors::put_owned("a", other.clone(), Some("admin".to_owned()), None));
+        assert_eq!(task_settings(connectors.get("a").unwrap(), 0), Some(other));
     }
 
     #[test]

@@ -11,7 +11,7 @@ mod warnings;
 
 use std::time::Duration;
 
-use ottla_client::schema_registry::{Part, RegistryError};
+use ottla_client::schema_registry::{Part, RegistryError, SchemaRegistry};
 use ottla_connect_core::{ConverterClass, TaskError};
 use ottla_connect_data::{
     ByteString, Bytes, Converter, DataError, Kind, PlainConverter, SchemaAndValue, Value, converter,
@@ -81,8 +81,12 @@ impl From<RegistryError> for ConverterError {
     fn from(error: RegistryError) -> Self {
         let cause = error.to_string();
         match error {
+            // A right may come back.
+            RegistryError::Refused { code: 403 | 40_300..40_400, .. } => {
+                Self::Task(TaskError::Again { cause, after: Duration::ZERO })
+            }
             // A wrong login would make each record a dead letter.
-            RegistryError::Refused { code: 401 | 403 | 40_100..40_200 | 40_300..40_400, .. }
+            RegistryError::Refused { code: 401 | 40_100..40_200, .. }
             | RegistryError::Address(_)
             | RegistryError::Tls(_) => Self::Task(TaskError::Stop(cause)),
             RegistryError::Refused { code: 409 | 40_900..41_000, .. } => Self::Data(DataError::new(format!(
@@ -151,6 +155,16 @@ impl AnyConverter {
         })
     }
 
+    /// Asks this registry, in place of the one that the settings name.
+    pub fn use_registry(&mut self, registry: SchemaRegistry) {
+        match &mut self.0 {
+            Converters::Plain(_) | Converters::Text(_) => {}
+            Converters::Avro(converter) => converter.use_registry(registry),
+            Converters::Protobuf(converter) => converter.use_registry(registry),
+            Converters::JsonSchema(converter) => converter.use_registry(registry),
+        }
+    }
+
     /// Takes the task's warnings.
     pub fn warn_in(&mut self, warnings: ConverterWarnings) {
         match &mut self.0 {
@@ -212,10 +226,10 @@ mod tests {
         for code in [409, 40_401, 40_403, 42_201, 42_209] {
             assert!(matches!(refused(code), ConverterError::Data(_)), "{code}");
         }
-        for code in [302, 400, 404, 405, 408, 429, 503, 42_205, 50_002] {
+        for code in [302, 400, 404, 405, 408, 429, 503, 40_301, 42_205, 50_002] {
             assert!(matches!(refused(code), ConverterError::Task(TaskError::Again { .. })), "{code}");
         }
-        assert!(matches!(refused(40_301), ConverterError::Task(TaskError::Stop(_))));
+        assert!(matches!(refused(40_101), ConverterError::Task(TaskError::Stop(_))));
         let page = ConverterError::from(RegistryError::Incomplete("schema"));
         assert!(matches!(page, ConverterError::Task(TaskError::Again { .. })));
     }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use ottla_client::schema_registry::{
-    Part, RegistryError, SchemaId, SchemaText, SubjectStrategy, frame, unframe_record,
+    Part, RegistryError, SchemaId, SchemaRegistry, SchemaText, SubjectStrategy, frame, unframe_record,
 };
 use ottla_connect_data::{ByteString, Bytes, DataError, Recent, Schema, SchemaAndValue, Value};
 use ottla_registry::{FetchError, Schemas, registry_of};
@@ -121,6 +121,10 @@ impl<F: Format> RegistryConverter<F> {
             without_effect: keys_without_effect(&setting),
             warnings: ConverterWarnings::default(),
         })
+    }
+
+    pub(super) fn use_registry(&mut self, registry: SchemaRegistry) {
+        self.schemas = Schemas::new(registry);
     }
 
     /// Takes the task's warnings, and names the settings without effect.

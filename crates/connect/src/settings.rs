@@ -105,6 +105,20 @@ impl Settings {
         Some(format!("{host}:{port}"))
     }
 
+    /// Whether other machines can call the REST API of Apache's worker without a login. By default it listens on all addresses.
+    pub fn is_open_to_others(&self) -> bool {
+        let has_login = self.value("rest.extension.classes").is_some_and(|classes| !classes.is_empty());
+        let needs_certificate =
+            ["listeners.https.ssl.client.auth", "ssl.client.auth"].iter().find_map(|key| self.value(key))
+                == Some("required");
+        let is_open = |listener: &str| {
+            let (scheme, address) = listener.trim().split_once("://").unwrap_or_default();
+            let is_local = ["127.", "localhost:", "[::1]"].iter().any(|host| address.starts_with(host));
+            !(is_local || needs_certificate && scheme.eq_ignore_ascii_case("https"))
+        };
+        !has_login && self.value(LISTENERS).unwrap_or_default().split(',').any(is_open)
+    }
+
     /// The keys with their values.
     pub fn into_entries(self) -> Vec<(String, String)> {
         self.0
@@ -126,6 +140,20 @@ mod tests {
 
     fn with(key: &str, value: &str) -> Settings {
         Settings::of_entries([(key.to_owned(), value.to_owned())])
+    }
+
+    #[test]
+    fn port_without_a_login() {
+        let is_open = |pairs: &[(&str, &str)]| {
+            Settings::of_entries(pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())))
+                .is_open_to_others()
+        };
+        assert!(is_open(&[]) && is_open(&[(LISTENERS, "http://localhost:1,https://:2")]));
+        assert!(
+            !is_open(&[(LISTENERS, "http://127.0.0.1:1")])
+                && !is_open(&[("rest.extension.classes", "x.Basic")])
+        );
+        assert!(!is_open(&[(LISTENERS, "https://:2"), ("ssl.client.auth", "required")]));
     }
 
     #[test]

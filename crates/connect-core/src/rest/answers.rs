@@ -79,14 +79,20 @@ impl<'a> View<'a> {
         ))
     }
 
+    /// The connectors that the requester may see.
+    pub(super) fn names(&self) -> impl Iterator<Item = &'a str> {
+        let Self { connectors, requester, .. } = *self;
+        connectors.names().filter(move |name| requester.refusal(connectors.owner(name)).is_none())
+    }
+
     pub(super) fn list(&self, query: &str) -> Value {
         let expansions: Vec<&str> =
             parameters(query).filter(|(key, _)| *key == "expand").map(|(_, value)| value).collect();
         if expansions.is_empty() {
-            return json!(self.connectors.names().collect::<Vec<_>>());
+            return json!(self.names().collect::<Vec<_>>());
         }
         let mut list = Map::new();
-        for name in self.connectors.names() {
+        for name in self.names() {
             let mut expanded = Map::new();
             for expansion in &expansions {
                 let part = match *expansion {
@@ -155,6 +161,10 @@ impl<'a> View<'a> {
                 answer["runtime_reason"] = reason.into();
             }
             None => {}
+        }
+        if let Some(owner) = self.connectors.owner(name) {
+            // The address behind the user is where it created the connector.
+            answer["owner"] = owner.rsplit_once('@').map_or(owner, |(user, _)| user).into();
         }
         Ok(answer)
     }

@@ -20,7 +20,7 @@ pub use self::answers::{Answer, offsets_answer};
 pub use self::java::{JavaOutage, JavaView};
 use self::offsets::read_offsets;
 use self::route::Route;
-use crate::{Connectors, Plugins, Runtime, Statuses};
+use crate::{ConnectorEntry, Connectors, Plugins, Runtime, Statuses};
 
 /// A request.
 #[derive(Debug, Clone, Copy, Default)]
@@ -37,9 +37,20 @@ pub struct Request<'a> {
     pub body: &'a [u8],
 }
 
+/// The user who sends a request.
+pub trait Requester: std::fmt::Debug {
+    /// The owner of the connectors that it creates.
+    fn as_owner(&self) -> Option<String>;
+
+    /// Why it may neither see nor change a connector with this owner; none if it may.
+    fn refusal(&self, owner: Option<&str>) -> Option<String>;
+}
+
 /// What answers depend on. The shell reads the topics to their ends before each request.
 #[derive(Debug, Clone, Copy)]
 pub struct View<'a> {
+    /// Who asks.
+    pub requester: &'a dyn Requester,
     /// The connectors.
     pub connectors: &'a Connectors,
     /// Their states.
@@ -86,8 +97,8 @@ pub enum Outcome {
     WriteOffsets(String, Vec<(OffsetKey, Option<SourceOffset>)>, Answer),
     /// It deletes all offsets and incidents of a connector, and then answers.
     ResetOffsets(String, Answer),
-    /// It answers with the bytes of log that databases keep for connectors, or for this one.
-    ReadRetainedLogs(Option<String>),
+    /// It answers with the bytes of log that databases keep for these connectors.
+    ReadRetainedLogs(Vec<String>),
     /// It restarts one task, and then answers.
     RestartTask(String, u32, Answer),
     /// It checks the settings of a built-in connector, which may look at the other system.
@@ -99,8 +110,8 @@ pub enum Outcome {
     },
     /// It deletes the incidents of a connector, and then answers.
     ClearWarnings(String, Answer),
-    /// It removes what the stopped connector with these settings has created in the other system.
-    DropResources(Settings),
+    /// It removes what this stopped connector has created in the other system.
+    DropResources(ConnectorEntry),
 }
 
 impl Outcome {
@@ -138,6 +149,18 @@ fn check_body(request: &Request<'_>) -> std::result::Result<(), Answer> {
 }
 
 fn respond(route: Route, request: &Request<'_>, view: View<'_>) -> Result {
+    if let Some(name) = route.connector()
+        && let Some(refusal) = view.requester.refusal(view.connectors.owner(name))
+    {
+        // The states of a deleted connector remain for a moment.
+        if view.connectors.get(name).is_some() || !matches!(route, Route::PutSettings(_)) {
+            view.existing(name)?;
+            return Err(Answer::error(
+                403,
+                &format!("the connector {name} belongs to another user: {refusal}"),
+            ));
+        }
+    }
     // Apache's worker runs the tasks of its connectors, and asks their classes about new offsets.
     if let Some(name) = route.of_tasks()
         && let Some(Runtime::Java { reason }) = view.runtime(name)
@@ -168,8 +191,10 @@ fn respond(route: Route, request: &Request<'_>, view: View<'_>) -> Result {
             put_settings(name, settings, view)
         }
         Route::Delete(name) => {
-            view.existing(&name)?;
-            Ok(Outcome::Write(Connectors::delete(&name), Answer::empty(204)))
+            let owner = view.existing(&name)?.owner.clone();
+            let last_owner = owner.map(|owner| ConfigRecord::LastOwner { connector: name.clone(), owner });
+            let records = last_owner.into_iter().chain(Connectors::delete(&name)).collect();
+            Ok(Outcome::Write(records, Answer::empty(204)))
         }
         Route::Status(name) => answer(view.status(&name)?),
         Route::Topics(name) => {
@@ -218,11 +243,13 @@ fn respond(route: Route, request: &Request<'_>, view: View<'_>) -> Result {
         }
         Route::DropResources(name) => {
             view.stopped(&name)?;
-            Ok(Outcome::DropResources(view.existing(&name)?.settings.clone()))
+            Ok(Outcome::DropResources(view.existing(&name)?.clone()))
         }
         Route::RetainedLogs => {
             let only = route::parameters(request.query).find(|(key, _)| *key == "connector");
-            Ok(Outcome::ReadRetainedLogs(only.map(|(_, name)| route::unescaped(name))))
+            let only = only.map(|(_, name)| route::unescaped(name));
+            let names = view.names().filter(|name| only.as_deref().is_none_or(|only| only == *name));
+            Ok(Outcome::ReadRetainedLogs(names.map(str::to_owned).collect()))
         }
         Route::Plugins => answer(view.plugin_list(request.query)),
         Route::PluginKeys(class) => match view.plugin_keys(&class) {
@@ -290,7 +317,8 @@ fn put(name: String, mut settings: Settings, state: Option<TargetState>, view: V
         Some(_) => Answer::ok(body),
         None => Answer::created(body, &name),
     };
-    let records = Connectors::put(&name, settings.clone(), state);
+    let owner = known.map_or_else(|| view.requester.as_owner(), |known| known.owner.clone());
+    let records = Connectors::put_owned(&name, settings.clone(), owner, state);
     if let Runtime::Java { reason } = view.plugins.runtime(&settings) {
         return Ok(Outcome::CheckInJava { reason, settings, records, answer });
     }

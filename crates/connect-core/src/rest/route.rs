@@ -33,6 +33,37 @@ pub(super) enum Route {
 }
 
 impl Route {
+    /// The connector that a request reads or changes.
+    pub(super) fn connector(&self) -> Option<&str> {
+        match self {
+            Self::Root
+            | Self::Health
+            | Self::List
+            | Self::Create
+            | Self::Plugins
+            | Self::PluginKeys(_)
+            | Self::Validate(_)
+            | Self::RetainedLogs => None,
+            Self::Connector(name)
+            | Self::Delete(name)
+            | Self::Settings(name)
+            | Self::PutSettings(name)
+            | Self::PatchSettings(name)
+            | Self::Status(name)
+            | Self::Topics(name)
+            | Self::Tasks(name)
+            | Self::TaskStatus(name, _)
+            | Self::RestartTask(name, _)
+            | Self::Restart(name)
+            | Self::Target(name, _)
+            | Self::Offsets(name)
+            | Self::AlterOffsets(name)
+            | Self::ResetOffsets(name)
+            | Self::ClearWarnings(name)
+            | Self::DropResources(name) => Some(name),
+        }
+    }
+
     /// The connector whose tasks or offsets a request reads or changes.
     pub(super) fn of_tasks(&self) -> Option<&str> {
         match self {

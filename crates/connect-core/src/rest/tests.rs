@@ -8,8 +8,23 @@ use crate::plugins::tests::{PLUGINS, settings};
 
 const SETTINGS: &str = r#"{"connector.class":"FileStreamSink","topics":"a"}"#;
 
+/// A user by its name. `admin` sees all connectors.
+#[derive(Debug, Default)]
+struct User(Option<&'static str>);
+
+impl Requester for User {
+    fn as_owner(&self) -> Option<String> {
+        self.0.map(|name| format!("User:{name}@::1"))
+    }
+
+    fn refusal(&self, owner: Option<&str>) -> Option<String> {
+        (self.0 != Some("admin") && owner != self.as_owner().as_deref()).then(|| "no right".to_owned())
+    }
+}
+
 #[derive(Default)]
 struct Worker {
+    user: User,
     connectors: Connectors,
     statuses: Statuses,
     /// Those of Apache's worker.
@@ -64,6 +79,7 @@ impl Worker {
 
     const fn view(&self) -> View<'_> {
         View {
+            requester: &self.user,
             connectors: &self.connectors,
             statuses: &self.statuses,
             plugins: &PLUGINS,
@@ -278,4 +294,46 @@ fn incidents_stand_at_their_task_or_else_at_the_connector() {
 #[test]
 fn resources_of_a_running_connector_are_not_dropped() {
     assert_eq!(Worker::with_connector().answer("DELETE /connectors/a%20b/resources", "").0, 400);
+}
+
+#[test]
+fn connector_of_another_user_is_hidden() {
+    let mut worker = Worker::with_connector();
+    worker.user = User(Some("ann"));
+    assert_eq!(worker.answer("PUT /connectors/own/config", SETTINGS).0, 201);
+    assert_eq!(worker.answer("GET /connectors", "").1, r#"["own"]"#);
+    assert_eq!(worker.answer("GET /connectors?expand=status", "").1, r#"{"own":{}}"#);
+    assert_eq!(
+        worker.send("GET /ottla/retained-logs", ""),
+        Outcome::ReadRetainedLogs(vec!["own".to_owned()])
+    );
+    for (method, paths) in [
+        ("GET", &["", "config", "status", "topics", "tasks", "tasks/0/status", "offsets"][..]),
+        ("PUT", &["config", "pause", "resume", "stop"]),
+        ("PATCH", &["config", "offsets"]),
+        ("POST", &["restart", "tasks/0/restart"]),
+        ("DELETE", &["", "offsets", "warnings", "resources"]),
+    ] {
+        for path in paths {
+            assert_eq!(
+                worker.answer(&format!("{method} /connectors/a%20b/{path}"), SETTINGS).0,
+                403,
+                "{method} {path}"
+            );
+        }
+    }
+}
+
+#[test]
+fn owner_outlasts_changes_and_deletion() {
+    let mut worker = Worker::with_connector();
+    worker.answer("DELETE /connectors/a%20b", "");
+    worker.user = User(Some("ann"));
+    assert_eq!(worker.answer("GET /connectors/a%20b/status", "").0, 404, "its states are still there");
+    worker.answer("PUT /connectors/a%20b/config", SETTINGS);
+    worker.user = User(Some("admin"));
+    assert_eq!(worker.answer("PATCH /connectors/a%20b/config", r#"{"owner":"User:admin@::1"}"#).0, 200);
+    assert!(worker.answer("GET /connectors/a%20b/status", "").1.ends_with(r#""owner":"User:ann"}"#));
+    worker.answer("DELETE /connectors/a%20b", "");
+    assert_eq!(worker.connectors.owner("a b"), Some("User:ann@::1"));
 }

@@ -16,6 +16,15 @@ pub enum ConfigRecord {
         connector: String,
         /// Its settings.
         settings: Option<Settings>,
+        /// The user as whom it runs. It stands beside the settings, so no request can write it, and Apache's worker ignores it.
+        owner: Option<String>,
+    },
+    /// `last-owner-N`: the owner of a deleted connector, whose offsets remain. Apache's worker ignores the record.
+    LastOwner {
+        /// The connector.
+        connector: String,
+        /// Its owner.
+        owner: String,
     },
     /// `target-state-N`: what the user wants of a connector; none if the connector was deleted.
     TargetState {
@@ -99,6 +108,7 @@ impl ConfigRecord {
     pub fn key(&self) -> String {
         match self {
             Self::Connector { connector, .. } => format!("connector-{connector}"),
+            Self::LastOwner { connector, .. } => format!("last-owner-{connector}"),
             Self::TargetState { connector, .. } => format!("target-state-{connector}"),
             Self::Task { connector, task, .. } => format!("task-{connector}-{task}"),
             Self::Commit { connector, .. } => format!("commit-{connector}"),
@@ -115,11 +125,13 @@ impl ConfigRecord {
             Self::Connector { settings: None, .. }
             | Self::TargetState { state: None, .. }
             | Self::SessionKey => return None,
-            Self::Connector { settings: Some(settings), .. } | Self::Task { settings, .. } => {
-                let entries =
-                    settings.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into()));
-                object([("properties", Value::Map(entries.collect()))])
+            Self::Connector { settings: Some(settings), owner: Some(owner), .. } => {
+                object([("properties", properties(settings)), ("owner", owner.as_str().into())])
             }
+            Self::Connector { settings: Some(settings), .. } | Self::Task { settings, .. } => {
+                object([("properties", properties(settings))])
+            }
+            Self::LastOwner { owner, .. } => object([("owner", owner.as_str().into())]),
             Self::TargetState { state: Some(state), .. } => {
                 // Workers before 3.5 do not know that a connector can be stopped.
                 let old = if *state == TargetState::Stopped { TargetState::Paused } else { *state };
@@ -157,7 +169,11 @@ impl ConfigRecord {
                 Value::Null => None,
                 _ => Some(settings(&value).ok_or_else(|| lacks("properties"))?),
             };
-            return Ok(Self::Connector { connector, settings });
+            return Ok(Self::Connector { connector, settings, owner: text_member(&value, "owner") });
+        }
+        if let Some(connector) = named("last-owner-") {
+            let owner = text_member(&value, "owner").ok_or_else(|| lacks("owner"))?;
+            return Ok(Self::LastOwner { connector, owner });
         }
         if let Some(id) = key.strip_prefix("task-") {
             let (connector, task) = task_id(id).ok_or_else(|| RecordError::Key(key.to_owned()))?;
@@ -188,6 +204,10 @@ impl ConfigRecord {
     }
 }
 
+fn properties(settings: &Settings) -> Value {
+    Value::Map(settings.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect())
+}
+
 fn target_state(value: &Value) -> Option<TargetState> {
     let name = text_member(value, "state.v2").or_else(|| text_member(value, "state"))?;
     TargetState::by_name(&name)
@@ -211,10 +231,29 @@ mod tests {
             .into_iter()
             .collect();
         let connector = || "my-shop".to_owned();
+        let owner = || "User:ann@::1".to_owned();
         let state = |state| ConfigRecord::TargetState { connector: connector(), state: Some(state) };
         for (record, key, value) in [
             (
-                ConfigRecord::Connector { connector: connector(), settings: Some(settings.clone()) },
+                ConfigRecord::Connector {
+                    connector: connector(),
+                    settings: Some(Settings::new()),
+                    owner: Some(owner()),
+                },
+                "connector-my-shop",
+                r#"{"properties":{},"owner":"User:ann@::1"}"#,
+            ),
+            (
+                ConfigRecord::LastOwner { connector: connector(), owner: owner() },
+                "last-owner-my-shop",
+                r#"{"owner":"User:ann@::1"}"#,
+            ),
+            (
+                ConfigRecord::Connector {
+                    connector: connector(),
+                    settings: Some(settings.clone()),
+                    owner: None,
+                },
                 "connector-my-shop",
                 r#"{"properties":{"connector.class":"X","a":"\"ä\""}}"#,
             ),
@@ -263,7 +302,7 @@ mod tests {
         let paused =
             ConfigRecord::TargetState { connector: "a".to_owned(), state: Some(TargetState::Paused) };
         assert_eq!(read("target-state-a", r#"{"state":"PAUSED","new":1}"#), Ok(paused));
-        let deleted = ConfigRecord::Connector { connector: "a".to_owned(), settings: None };
+        let deleted = ConfigRecord::Connector { connector: "a".to_owned(), settings: None, owner: None };
         assert_eq!((ConfigRecord::read("connector-a", None), deleted.value()), (Ok(deleted), None));
         for (key, value, error) in [
             (

@@ -9,6 +9,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::protected_files;
+use super::rights::Owner;
 use super::worker::Worker;
 
 /// How long the other system may take.
@@ -29,12 +30,15 @@ fn context(worker: &Worker, settings: &Settings) -> Result<TaskContext, String> 
 }
 
 /// Checks the settings of a built-in connector, and has it look at the other system if they are valid.
-pub(super) async fn validate(worker: &Worker, class: &str, settings: &Settings) -> Answer {
+pub(super) async fn validate(worker: &Worker, owner: &Owner, class: &str, settings: &Settings) -> Answer {
     let Some(built_in) = worker.config.plugins.built_in(class) else {
         return Answer::error(404, &format!("Unknown plugin {class}."));
     };
     let mut validation = Plugins::validate(&built_in.class, settings);
     validation.warnings = settings_without_effect(built_in, settings, worker.config.settings());
+    if let Err(denial) = owner.check(&worker.config, settings) {
+        validation.refuse(denial);
+    }
     let inspect = built_in.checks.inspect.filter(|_| validation.errors().next().is_none());
     let Some(inspect) = inspect else { return Answer::ok(validation.to_json()) };
     let variables = worker.config.variables(settings);

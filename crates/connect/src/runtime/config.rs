@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_client::{ConfigError, ConfigProviders};
 use ottla_connect_core::{Plugins, RetainedLog, Variables};
 use ottla_connect_data::topics::Settings;
-use ottla_service::KafkaLogin;
+use ottla_service::{Caller, KafkaLogin, ServiceContext};
 
 use super::metrics::ConnectMetrics;
 use super::protected_files::ProtectedFiles;
@@ -48,8 +48,8 @@ pub struct WorkerConfig {
     pub retained_logs: &'static [RetainedLog],
     /// What the tasks do.
     pub metrics: ConnectMetrics,
-    /// The login for its own topics.
-    pub(super) login: KafkaLogin,
+    /// Its cluster and its port. At first those of a worker in a process of its own, with the login that the settings have.
+    pub context: ServiceContext,
     settings: Settings,
     providers: ConfigProviders,
 }
@@ -61,6 +61,11 @@ pub(super) struct InternalTopic {
     pub(super) partitions: i32,
     /// None for the cluster's default.
     pub(super) replication_factor: Option<i16>,
+}
+
+/// Settings as clients take them.
+pub(super) fn pairs(settings: &[(String, String)]) -> Vec<(&str, &str)> {
+    settings.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
 }
 
 fn of_java(topic: InternalTopic) -> InternalTopic {
@@ -90,7 +95,7 @@ impl WorkerConfig {
             java: None,
             retained_logs: &[],
             metrics: ConnectMetrics::default(),
-            login,
+            context: ServiceContext::standalone("connect", login),
             settings,
             providers,
         })
@@ -103,6 +108,27 @@ impl WorkerConfig {
 
     fn text<'a>(&'a self, key: &str, default: &'a str) -> &'a str {
         self.settings.get(key).map(|value| value.trim()).filter(|value| !value.is_empty()).unwrap_or(default)
+    }
+
+    /// The login for its own topics and its group.
+    pub(super) fn own(&self) -> &KafkaLogin {
+        self.context.cluster.own()
+    }
+
+    /// `bootstrap.servers`
+    pub(super) fn servers(&self) -> &str {
+        self.text("bootstrap.servers", "")
+    }
+
+    /// Whether Apache's worker can run beside this one. In a node it would need the node's login, and would lend it to each program on
+    /// the machine, since its own port has none. Its peers on other nodes also call this worker's port without TLS and login.
+    pub(super) fn admits_java(&self) -> bool {
+        let ServiceContext { cluster, logins, tls, .. } = &self.context;
+        let is_plain = |login: KafkaLogin| login == KafkaLogin::plain(login.servers());
+        cluster.node().is_none()
+            || is_plain(cluster.acting_for(&Caller::local_anonymous()))
+                && tls.is_none()
+                && !logins.rules().is_required
     }
 
     /// The group of the workers.
@@ -181,15 +207,15 @@ impl WorkerConfig {
         listener.trim().rsplit("://").next().unwrap_or_default()
     }
 
-    /// The settings of an admin client, which all other clients have, too.
+    /// The settings that all clients have besides their login.
     pub(super) fn client(&self) -> Vec<(String, String)> {
-        let is_shared = |key: &str| CLIENT_KEYS.iter().any(|beginning| key.starts_with(beginning));
-        let shared = self.settings.iter().filter(|(key, _)| is_shared(key));
-        shared.map(|(key, value)| (key.clone(), value.clone())).collect()
+        self.client_of("", &[], &Settings::new(), Vec::new())
     }
 
-    /// The settings of a connector's `producer` or `consumer`: `defaults`, those of the worker, then those of the
+    /// The settings of a connector's `producer`, `consumer` or `admin`: `defaults`, those of the worker, then those of the
     /// connector. `fixed` ones cannot be changed.
+    ///
+    /// They have keys of the connection only if those differ from the worker's, since these replace the login as a whole.
     pub(super) fn client_of(
         &self,
         kind: &str,
@@ -199,7 +225,9 @@ impl WorkerConfig {
     ) -> Vec<(String, String)> {
         let mut merged = Settings::new();
         merged.extend(defaults.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
-        merged.extend(self.client());
+        let is_shared = |key: &str| CLIENT_KEYS.iter().any(|beginning| key.starts_with(beginning));
+        let shared = self.settings.iter().filter(|(key, _)| is_shared(key));
+        merged.extend(shared.map(|(key, value)| (key.clone(), value.clone())));
         for (settings, prefix) in
             [(&self.settings, format!("{kind}.")), (connector, format!("{kind}.override."))]
         {
@@ -210,7 +238,21 @@ impl WorkerConfig {
             }
         }
         merged.extend(fixed.into_iter().map(|(key, value)| (key.to_owned(), value)));
+        let is_other = |(key, value): (&String, &String)| {
+            KafkaLogin::is_connection_key(key) && self.settings.get(key) != Some(value)
+        };
+        if !merged.iter().any(is_other) {
+            merged.retain(|key, _| !KafkaLogin::is_connection_key(key));
+        }
+        merged.sort_keys();
         merged.into_iter().collect()
+    }
+
+    /// Whether a connector gives its `producer` or `consumer` another login or address than the worker has.
+    pub(super) fn has_own_login(&self, kind: &str, connector: &Settings) -> bool {
+        self.client_of(kind, &[], connector, Vec::new())
+            .iter()
+            .any(|(key, _)| KafkaLogin::is_connection_key(key))
     }
 
     /// The variables in the settings of a connector, whose values are never shown.
@@ -227,7 +269,7 @@ impl WorkerConfig {
         use crate::settings::DECIMAL_FORMAT as NUMERIC;
         use crate::worker_variables::{DECIMAL_FORMAT, SERVERS};
         let known = [
-            (format!("${{env:{SERVERS}}}"), self.text("bootstrap.servers", "")),
+            (format!("${{env:{SERVERS}}}"), self.servers()),
             (format!("${{env:{DECIMAL_FORMAT}}}"), NUMERIC),
         ];
         let resolve = |(key, value): (&String, &String)| {
@@ -270,7 +312,27 @@ mod tests {
         let value =
             |key: &str| merged.iter().find(|(found, _)| found == key).map(|(_, value)| value.as_str());
         assert_eq!((value("fetch.min.bytes"), value("max.poll.records")), (Some("1"), Some("9")));
-        assert_eq!((value("group.id"), value("bootstrap.servers")), (Some("connect-a"), Some("a:1")));
+        assert_eq!((value("group.id"), value("bootstrap.servers")), (Some("connect-a"), None));
+    }
+
+    #[test]
+    fn login_of_a_kind_of_client_adds_to_the_workers() {
+        let config = config(&[("sasl.mechanism", "PLAIN"), ("admin.sasl.jaas.config", "x")]);
+        let keys = |kind| {
+            let merged = config.client_of(kind, &[], &Settings::new(), Vec::new());
+            merged.into_iter().map(|(key, _)| key).collect::<Vec<_>>()
+        };
+        assert_eq!(keys("admin"), ["bootstrap.servers", "sasl.jaas.config", "sasl.mechanism"]);
+        assert_eq!(keys("producer"), [""; 0]);
+    }
+
+    #[test]
+    fn java_never_gets_the_login_of_a_node() {
+        let mut config = config(&[]);
+        assert!(config.admits_java());
+        let cluster = ottla_service::testing::FakeNode::with_acls(&[]).cluster();
+        config.context = ServiceContext::new("connect", cluster, ottla_service::LoginRules::default());
+        assert!(!config.admits_java());
     }
 
     #[test]

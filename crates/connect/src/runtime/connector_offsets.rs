@@ -1,16 +1,18 @@
 //! Reads, sets and deletes the offsets of a connector for users.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use ottla_client::{ClientError, OffsetAndMetadata, TopicPartition};
-use ottla_connect_core::ConnectorKind;
+use ottla_client::{Admin, ClientError, OffsetAndMetadata, TopicPartition};
+use ottla_connect_core::{ConnectorKind, TaskError};
 use ottla_connect_data::topics::{OffsetKey, Settings, offset_value};
 use ottla_connect_data::{SourceOffset, Value};
 use ottla_record::Offset;
 use ottla_wire::{ErrorCode, KafkaString};
 
+use super::clients::Clients;
 use super::offsets::read_offsets;
-use super::sink::group_of;
+use super::rights::{Owner, Remains, group_of};
 use super::source_writer::offsets_topic;
 use super::worker::Worker;
 use ottla_client::producer::ProducerRecord;
@@ -18,20 +20,29 @@ use ottla_client::producer::ProducerRecord;
 /// A partition with its offset, as users see them.
 type Shown = (SourceOffset, SourceOffset);
 
-/// The offsets of one connector.
+/// The offsets of one connector. Only those in the worker's own topic are reached with other rights than its owner's.
 pub(super) struct ConnectorOffsets<'a> {
     worker: &'a Worker,
     name: &'a str,
     kind: ConnectorKind,
     settings: Settings,
+    clients: Clients,
 }
 
 impl<'a> ConnectorOffsets<'a> {
     /// None if there is no such connector.
-    pub(super) fn new(worker: &'a Worker, name: &'a str) -> Option<Self> {
-        let settings = worker.state.read().connectors.get(name)?.settings.clone();
-        let kind = worker.config.plugins.connector(settings.get("connector.class")?)?.kind;
-        Some(Self { worker, name, kind, settings })
+    pub(super) fn new(worker: &'a Arc<Worker>, name: &'a str) -> Option<Self> {
+        let entry = worker.state.read().connectors.get(name)?.clone();
+        let kind = worker.config.plugins.connector(entry.settings.get("connector.class")?)?.kind;
+        let owner = Owner::read(entry.owner.as_deref());
+        let caller = if kind == ConnectorKind::Sink { owner.with_group(name) } else { owner.caller };
+        // Another worker may have a variable that this one lacks.
+        let settings = worker.config.resolved(&entry.settings).unwrap_or(entry.settings);
+        Some(Self { worker, name, kind, clients: Clients::new(worker, &caller, &settings), settings })
+    }
+
+    fn admin(&self) -> Result<Admin, String> {
+        self.clients.admin().map_err(cause)
     }
 
     pub(super) async fn read(&self) -> Result<Vec<Shown>, String> {
@@ -45,7 +56,7 @@ impl<'a> ConnectorOffsets<'a> {
             }
             ConnectorKind::Sink => {
                 let group = group_of(self.name).into();
-                match self.worker.admin.list_group_offsets(&group, None, true).await {
+                match self.admin()?.list_group_offsets(&group, None, true).await {
                     Ok(offsets) => Ok(offsets
                         .into_iter()
                         .filter_map(|(partition, offset)| Some(shown(&partition, offset.ok()??.offset)))
@@ -74,12 +85,12 @@ impl<'a> ConnectorOffsets<'a> {
                 }
                 let group = group_of(self.name).into();
                 if !set.is_empty() {
-                    let altered = self.worker.admin.alter_group_offsets(&group, &set).await;
+                    let altered = self.admin()?.alter_group_offsets(&group, &set).await;
                     first_error(altered.map_err(|error| self.in_use(&error))?.into_values())
                         .map_err(|error| self.in_use(&error))?;
                 }
                 if !deleted.is_empty() {
-                    let altered = self.worker.admin.delete_group_offsets(&group, &deleted).await;
+                    let altered = self.admin()?.delete_group_offsets(&group, &deleted).await;
                     first_error(altered.map_err(|error| self.in_use(&error))?.into_values())
                         .map_err(|error| self.in_use(&error))?;
                 }
@@ -97,7 +108,7 @@ impl<'a> ConnectorOffsets<'a> {
             }
             ConnectorKind::Sink => {
                 let group: KafkaString = group_of(self.name).into();
-                let deleted = self.worker.admin.delete_groups(std::slice::from_ref(&group)).await;
+                let deleted = self.admin()?.delete_groups(std::slice::from_ref(&group)).await;
                 match first_error(deleted.into_values()) {
                     Err(error) if error.code() != ErrorCode::GroupIdNotFound => Err(self.in_use(&error)),
                     _ => Ok(()),
@@ -117,8 +128,7 @@ impl<'a> ConnectorOffsets<'a> {
 
     async fn stored(&self) -> Result<Vec<(OffsetKey, SourceOffset)>, String> {
         let topic = offsets_topic(self.worker, &self.settings);
-        let read = read_offsets(&self.worker.config, &self.worker.admin, &topic, self.name).await;
-        read.map_err(|error| error.to_string())
+        read_offsets(self.worker, &self.clients, &topic, self.name).await.map_err(cause)
     }
 
     async fn store(&self, offsets: Vec<(OffsetKey, Option<SourceOffset>)>) -> Result<(), String> {
@@ -131,6 +141,13 @@ impl<'a> ConnectorOffsets<'a> {
             fenced.map_err(|error| format!("the last task cannot be fenced: {error}"))?;
         }
         let topic = offsets_topic(self.worker, &self.settings);
+        let producer = match topic == self.worker.config.offsets().name {
+            true => self.worker.producer.clone(),
+            false => {
+                let id = format!("connector-producer-{}-offsets", self.name);
+                self.clients.producer(&[("acks", "all")], vec![("client.id", id)]).map_err(cause)?
+            }
+        };
         for (key, offset) in offsets {
             let value = offset_value(offset.as_ref());
             let record = ProducerRecord {
@@ -139,11 +156,37 @@ impl<'a> ConnectorOffsets<'a> {
                 value: value.as_deref(),
                 ..ProducerRecord::default()
             };
-            let sent = self.worker.producer.send(&record).await.map_err(|error| error.to_string())?;
+            let sent = producer.send(&record).await.map_err(|error| error.to_string())?;
             sent.done().await.map_err(|error| error.to_string())?;
         }
         Ok(())
     }
+}
+
+/// What Kafka has under a name that no connector has.
+pub(super) async fn remains(worker: &Arc<Worker>, name: &str) -> Result<Remains, String> {
+    let group: KafkaString = group_of(name).into();
+    let described = worker.admin.describe_groups(std::slice::from_ref(&group), false).await;
+    let has_group = match described.into_values().next().transpose() {
+        Err(error) if error.code() == ErrorCode::GroupIdNotFound => false,
+        Err(error) => return Err(error.to_string()),
+        Ok(Some(found)) if !found.members.is_empty() => true,
+        Ok(_) => !worker
+            .admin
+            .list_group_offsets(&group, None, false)
+            .await
+            .map_err(|error| error.to_string())?
+            .is_empty(),
+    };
+    let clients = Clients::new(worker, &Owner::read(None).caller, &Settings::new());
+    let offsets = read_offsets(worker, &clients, &worker.config.offsets().name, name).await.map_err(cause)?;
+    let has_states = worker.state.read().statuses.get(name).is_some();
+    Ok(Remains { has_group, has_records: has_states || !offsets.is_empty() })
+}
+
+fn cause(error: TaskError) -> String {
+    let (TaskError::Again { cause, .. } | TaskError::Stop(cause)) = error;
+    cause
 }
 
 fn first_error<T>(mut results: impl Iterator<Item = Result<T, ClientError>>) -> Result<(), ClientError> {

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use ottla_client::admin::{CreateTopicsOptions, NewTopic};
+use ottla_client::ClientError;
+use ottla_client::admin::NewTopic;
 use ottla_client::consumer::ConsumerRecord;
-use ottla_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
+use ottla_client::producer::{Delivery, Producer, ProducerRecord};
 use ottla_connect_core::{DeadLetter, TaskError};
 use ottla_connect_data::topics::Settings;
 use ottla_record::Header;
-use ottla_wire::ErrorCode;
 
+use super::clients::{Clients, create_topic, is_denial, not_created};
 use super::pipeline::Failure;
 use super::task::Task;
 use super::worker::kafka_error;
@@ -37,24 +38,19 @@ impl DeadLetters {
         let written = setting("errors.deadletterqueue.topic.replication.factor").parse().ok();
         let factor = written.filter(|factor| *factor > 0);
         let new = NewTopic::new(topic.as_str(), Some(1), factor);
-        let created = task.worker.admin.create_topics(&[new], CreateTopicsOptions::default()).await;
-        let refusal =
-            created.map_err(|error| kafka_error(error.code(), &error))?.into_values().find_map(Result::err);
-        if let Some(error) = refusal.filter(|error| error.code() != ErrorCode::TopicAlreadyExists) {
-            return Err(TaskError::Stop(format!(
-                "the topic {topic} for dead letters cannot be created: {error}"
-            )));
-        }
+        let clients = Clients::new(&task.worker, &task.owner.caller, settings);
+        create_topic(&clients.admin()?, new).await.map_err(|error| match error.code() {
+            code if is_denial(code) => not_created(&topic),
+            code if code.is_retriable() || !matches!(error, ClientError::Api(_)) => kafka_error(code, &error),
+            _ => TaskError::Stop(format!("the topic {topic} for dead letters cannot be created: {error}")),
+        })?;
         let id = format!("connector-dlq-producer-{}-{}", task.id.connector, task.id.task);
-        let properties =
-            task.worker.config.client_of("producer", &[("acks", "all")], settings, vec![("client.id", id)]);
-        let config = ProducerConfig::from_properties(properties)
-            .map_err(|error| TaskError::Stop(format!("producer.override: {error}")))?;
+        let producer = clients.producer(&[("acks", "all")], vec![("client.id", id)])?;
         Ok(Some(Self {
             topic,
             has_context: setting("errors.deadletterqueue.context.headers.enable")
                 .eq_ignore_ascii_case("true"),
-            producer: Producer::new(config),
+            producer,
             sent: Vec::new(),
         }))
     }

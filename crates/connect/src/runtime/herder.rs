@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_core::{Change, TaskId, WantedTask, all_tasks, wanted_tasks};
+use ottla_connect_core::{Change, TaskId, WantedTask, all_tasks, task_settings, wanted_tasks};
 use ottla_connect_data::topics::State;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 use super::java::needs_java;
 use super::leader::Leader;
 use super::membership::{Assignment, Membership};
+use super::rights::Owner;
 use super::task::{Order, Task};
 use super::worker::Worker;
 
@@ -184,11 +185,13 @@ impl Herder {
         before: Option<JoinHandle<()>>,
     ) -> Option<Running> {
         let known = self.worker.state.read();
-        let settings = known.connectors.get(&id.connector)?.tasks.get(id.task as usize)?.clone();
+        let entry = known.connectors.get(&id.connector)?;
+        let (settings, owner) = (task_settings(entry, id.task)?, Owner::read(entry.owner.as_deref()));
         drop(known);
         let built_in = self.worker.config.plugins.built_in(settings.get("connector.class")?)?;
         let (orders, received) = watch::channel(order);
-        let task = Task::new(Arc::clone(&self.worker), id.clone(), built_in, settings, received, generation);
+        let task =
+            Task::new(Arc::clone(&self.worker), id.clone(), built_in, settings, owner, received, generation);
         let mut failed = task.status(State::Failed, None);
         let (worker, id) = (Arc::clone(&self.worker), id.clone());
         let task = tokio::spawn(async move {

@@ -4,19 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Extension, State};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_connect_core::TaskId;
-use ottla_connect_core::rest::{Answer, JavaView, Outcome, Request, View, handle, offsets_answer};
-use ottla_connect_data::topics::ConfigRecord;
+use ottla_connect_core::rest::{
+    Answer, JavaView, Outcome, Request, Requester as _, View, handle, offsets_answer,
+};
+use ottla_connect_data::topics::{ConfigRecord, TargetState};
 use ottla_http::server::{BodyError, BodyLimits, read_body};
+use ottla_service::Caller;
 use tokio::sync::{Mutex, OnceCell, mpsc, oneshot, watch};
 
-use super::connector_offsets::ConnectorOffsets;
+use super::connector_offsets::{ConnectorOffsets, remains};
 use super::java::Outage;
 use super::membership::Assignment;
+use super::rights::{Owner, User};
 use super::state::{configs, statuses};
 use super::worker::Worker;
 use super::{checks, herder, protected_files, retained_logs};
@@ -51,13 +55,17 @@ pub(super) fn routes(api: Arc<Api>) -> Router {
     Router::new().fallback(respond).with_state(api)
 }
 
-async fn respond(State(api): State<Arc<Api>>, request: axum::extract::Request) -> Response {
-    if request.uri().path() == HAND_OVER && request.method() == Method::POST {
-        tracing::info!("another worker on this machine takes over the connectors");
-        api.stop.send_replace(true);
-        return StatusCode::ACCEPTED.into_response();
-    }
-    let Answer { status, body, location } = api.answer(request).await.unwrap_or_else(|refusal| refusal);
+async fn respond(
+    State(api): State<Arc<Api>>,
+    Extension(caller): Extension<Caller>,
+    request: axum::extract::Request,
+) -> Response {
+    let user = User { config: &api.worker.config, caller: &caller };
+    let answer = match request.uri().path() == HAND_OVER && request.method() == Method::POST {
+        true => api.hand_over(user),
+        false => api.answer(user, request).await,
+    };
+    let Answer { status, body, location } = answer.unwrap_or_else(|refusal| refusal);
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut headers = HeaderMap::new();
     if let Some(location) = location.and_then(|location| location.parse().ok()) {
@@ -88,12 +96,27 @@ fn target(request: &Request<'_>) -> String {
     }
 }
 
+/// Whether this is one of the two requests whose signature Apache's worker checks. It would answer all others unchecked.
+fn is_signed_route(request: &Request<'_>) -> bool {
+    let parts: Vec<&str> = request.path.split('/').collect();
+    let is_name =
+        |name: &str| !matches!(name.to_ascii_lowercase().replace("%2e", ".").as_str(), "" | "." | "..");
+    matches!((request.method, &parts[..]), ("POST", ["", "connectors", name, "tasks"]) | ("PUT", ["", "connectors", name, "fence"]) if is_name(name))
+}
+
 fn failed(problem: String) -> Answer {
     Answer::error(500, &problem)
 }
 
 impl Api {
-    async fn answer(&self, request: axum::extract::Request) -> Result<Answer, Answer> {
+    fn hand_over(&self, user: User<'_>) -> Result<Answer, Answer> {
+        user.check_administrator().map_err(|denial| Answer::error(403, &denial))?;
+        tracing::info!("another worker on this machine takes over the connectors");
+        self.stop.send_replace(true);
+        Ok(Answer { status: 202, body: None, location: None })
+    }
+
+    async fn answer(&self, user: User<'_>, request: axum::extract::Request) -> Result<Answer, Answer> {
         let (head, body) = request.into_parts();
         let body = read_body(body, &BODY_LIMITS).await.map_err(|error| body_error(&error))?;
         let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
@@ -105,6 +128,7 @@ impl Api {
             body: &body,
         };
         if let [Some(signature), Some(algorithm)] = SIGNATURE.map(|name| text(HeaderName::from_static(name)))
+            && is_signed_route(&request)
         {
             let signature = [(SIGNATURE[0], signature), (SIGNATURE[1], algorithm)];
             return self
@@ -115,7 +139,7 @@ impl Api {
                 .await;
         }
         // Others need not wait while Java starts.
-        if let Some((reason, class)) = self.decide(&request).await?.java() {
+        if let Some((reason, class)) = self.decide(user, &request).await?.java() {
             self.worker.java.ready(reason, class).await?;
         }
         let is_change = request.method != "GET" && !request.path.ends_with("/validate");
@@ -126,16 +150,17 @@ impl Api {
         if is_change && let Some(problem) = self.assignment.borrow().problem.clone() {
             return Err(Answer::error(503, &problem));
         }
-        let outcome = self.decide(&request).await?;
-        self.carry_out(outcome, &request).await
+        let outcome = self.decide(user, &request).await?;
+        self.carry_out(user, outcome, &request).await
     }
 
-    async fn decide(&self, request: &Request<'_>) -> Result<Outcome, Answer> {
+    async fn decide(&self, user: User<'_>, request: &Request<'_>) -> Result<Outcome, Answer> {
         let cluster_id = self.cluster_id().await?;
         let (classes, outage) = (self.worker.java.classes(), self.worker.java.outage());
         let known = self.worker.state.read();
         let in_java = self.worker.java_list.state.read();
         let view = View {
+            requester: &user,
             connectors: &known.connectors,
             statuses: &known.statuses,
             plugins: &self.worker.config.plugins,
@@ -148,7 +173,7 @@ impl Api {
             cluster_id,
             version: WORKER_VERSION,
         };
-        Ok(handle(request, view))
+        Ok(user.permitted(handle(request, view)))
     }
 
     async fn cluster_id(&self) -> Result<&str, Answer> {
@@ -160,15 +185,20 @@ impl Api {
         self.cluster_id.get_or_try_init(ask).await.map(String::as_str)
     }
 
-    async fn carry_out(&self, outcome: Outcome, request: &Request<'_>) -> Result<Answer, Answer> {
-        let worker = &*self.worker;
+    async fn carry_out(
+        &self,
+        user: User<'_>,
+        outcome: Outcome,
+        request: &Request<'_>,
+    ) -> Result<Answer, Answer> {
+        let worker = &self.worker;
         let offsets = |name| {
             ConnectorOffsets::new(worker, name)
                 .ok_or_else(|| Answer::error(404, &format!("Connector {name} not found")))
         };
         match outcome {
             Outcome::Answer(answer) => Ok(answer),
-            Outcome::Write(records, answer) => self.write(&records, answer).await,
+            Outcome::Write(records, answer) => self.write(user, &records, answer).await,
             Outcome::Java { reason, class } => {
                 let java = worker.java.ready(&reason, &class).await?;
                 java.answer(request, &target(request), &class).await
@@ -176,14 +206,14 @@ impl Api {
             Outcome::CheckInJava { reason, settings, records, answer } => {
                 let class = settings.get("connector.class").map_or("", |class| class.trim());
                 worker.java.ready(&reason, class).await?.check(class, &settings).await?;
-                self.write(&records, answer).await
+                self.write(user, &records, answer).await
             }
             Outcome::ReadOffsets(name) => {
                 let found = offsets(&name)?.read().await.map_err(failed)?;
                 Ok(offsets_answer(found.iter().map(|(partition, offset)| (partition, offset))))
             }
-            Outcome::ReadRetainedLogs(only) => {
-                let logs = retained_logs::measure(worker, only.as_deref()).await;
+            Outcome::ReadRetainedLogs(names) => {
+                let logs = retained_logs::measure(worker, &names).await;
                 Ok(Answer::ok(serde_json::json!(logs)))
             }
             Outcome::WriteOffsets(name, changes, answer) => {
@@ -196,8 +226,11 @@ impl Api {
                 self.clear_incidents(&name).await.map(|()| answer)
             }
             Outcome::ClearWarnings(name, answer) => self.clear_incidents(&name).await.map(|()| answer),
-            Outcome::Validate { class, settings } => Ok(checks::validate(worker, class, &settings).await),
-            Outcome::DropResources(settings) => checks::drop_resources(worker, &settings).await,
+            Outcome::Validate { class, settings } => {
+                let owner = Owner::read(user.as_owner().as_deref());
+                Ok(checks::validate(worker, &owner, class, &settings).await)
+            }
+            Outcome::DropResources(entry) => checks::drop_resources(worker, &entry.settings).await,
             Outcome::RestartTask(connector, task, answer) => {
                 self.restart(TaskId { connector, task }).await?;
                 Ok(answer)
@@ -205,11 +238,36 @@ impl Api {
         }
     }
 
-    async fn write(&self, records: &[ConfigRecord], answer: Answer) -> Result<Answer, Answer> {
+    async fn write(
+        &self,
+        user: User<'_>,
+        records: &[ConfigRecord],
+        answer: Answer,
+    ) -> Result<Answer, Answer> {
         self.check_files(records)?;
+        self.check_remains(user, records).await?;
         self.worker.configs.write(&configs(records)).await.map_err(failed)?;
         self.settle().await;
         Ok(answer)
+    }
+
+    /// Refuses a new connector that would go on at the offsets of another user.
+    async fn check_remains(&self, user: User<'_>, records: &[ConfigRecord]) -> Result<(), Answer> {
+        let Some(ConfigRecord::Connector { connector, settings: Some(_), .. }) = records.last() else {
+            return Ok(());
+        };
+        let (is_new, last_owner) = {
+            let connectors = &self.worker.state.read().connectors;
+            (connectors.get(connector).is_none(), connectors.owner(connector).map(str::to_owned))
+        };
+        if !is_new || !self.worker.config.context.cluster.has_acls() {
+            return Ok(());
+        }
+        let is_stopped =
+            matches!(records[0], ConfigRecord::TargetState { state: Some(TargetState::Stopped), .. });
+        let remains = remains(&self.worker, connector).await.map_err(failed)?;
+        let checked = user.check_remains(connector, last_owner.as_deref(), remains, is_stopped);
+        checked.map_err(|problem| Answer::error(409, &problem))
     }
 
     async fn clear_incidents(&self, connector: &str) -> Result<(), Answer> {
@@ -247,5 +305,18 @@ impl Api {
         let request =
             ConfigRecord::Restart { connector: id.connector, include_tasks: true, only_failed: false };
         self.worker.configs.write(&configs(&[request])).await.map_err(failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signature_opens_only_the_routes_that_check_it() {
+        let is_signed = |method, path| is_signed_route(&Request { method, path, ..Request::default() });
+        assert!(is_signed("POST", "/connectors/a/tasks") && is_signed("PUT", "/connectors/a/fence"));
+        assert!(!is_signed("GET", "/connectors/a/tasks") && !is_signed("PUT", "/connectors/a/config"));
+        assert!(!is_signed("POST", "/connectors/%2E/tasks"));
     }
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::producer::{Producer, ProducerConfig};
+use ottla_client::producer::Producer;
 use ottla_connect_core::{Connectors, Teller, due_statuses, due_tasks};
 use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
-use super::java::{additions, refusal, removals};
+use super::config::pairs;
+use super::java::{additions, removals};
 use super::state::{configs, statuses};
 use super::worker::Worker;
 
@@ -105,7 +106,7 @@ impl Leader {
                 plugins: &self.worker.config.plugins,
                 worker_id: self.worker.config.worker_id(),
                 generation: self.generation,
-                java_refusal: (!self.worker.java.is_installed()).then_some(refusal),
+                java_refusal: self.worker.java.refusal(),
             };
             due_statuses(&known.connectors, &known.statuses, teller)
         };
@@ -133,13 +134,10 @@ impl Leader {
             return Ok(producer.clone());
         }
         let id = format!("connect-cluster-{}", self.worker.config.group_id());
-        let mut properties = self.worker.config.client();
-        properties.extend(
-            [("transactional.id", &*id), ("linger.ms", "0")]
-                .map(|(key, value)| (key.to_owned(), value.to_owned())),
-        );
-        let config = ProducerConfig::from_properties(properties).map_err(|error| error.to_string())?;
-        let producer = Producer::new(config);
+        let client = self.worker.config.client();
+        let mut settings = pairs(&client);
+        settings.extend([("transactional.id", &*id), ("linger.ms", "0")]);
+        let producer = self.worker.config.own().producer(&settings).map_err(|error| error.to_string())?;
         producer
             .init_transactions()
             .await

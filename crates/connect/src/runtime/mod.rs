@@ -4,10 +4,13 @@
 //! `leader` of the workers' group (`membership`) makes tasks of them, and the `herder` of each worker runs its share: a
 //! `source` writes records and positions in one transaction, a `sink` is a member of its own group.
 //!
+//! A connector runs as its owner: `rights` says who may do what, and `clients` act for that user.
+//!
 //! `ottla-connect-core` decides; here are clients, threads and clocks. Connectors that need Java run in Apache's worker, a child
 //! process that `java` looks after.
 
 mod checks;
+mod clients;
 mod config;
 mod connector_offsets;
 mod dead_letters;
@@ -19,29 +22,30 @@ mod leader;
 mod membership;
 mod memory;
 mod metrics;
+mod node_resources;
 mod null_check;
 mod offsets;
 mod pipeline;
 mod protected_files;
 mod retained_logs;
+mod rights;
 mod sink;
 mod source;
 mod source_progress;
+mod source_topics;
 mod source_writer;
 mod state;
 mod task;
 mod tolerance;
 mod topic_log;
-mod topic_reader;
 mod truncates;
 mod worker;
 
 use std::sync::Arc;
 
-use ottla_client::producer::{Producer, ProducerConfig};
-use ottla_client::{Admin, ClientConfig, ConfigError};
+use ottla_client::ConfigError;
 use ottla_connect_core::MemoryBudget;
-use ottla_http::server::{Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
 use tokio::sync::{Mutex, OnceCell, mpsc, watch};
 use tokio::time::Instant;
 
@@ -60,6 +64,14 @@ use worker::Worker;
 
 impl Service for WorkerConfig {
     const THREADS: Threads = Threads { name: "connect", workers: 2, stack_bytes: 8 << 20 };
+
+    fn connections(&self) -> ConnectionOptions {
+        ConnectionOptions { tls: self.context.tls.clone(), ..ConnectionOptions::default() }
+    }
+
+    fn guard(&self) -> Option<Guard> {
+        Some(self.context.guard())
+    }
 
     async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
         if let Err(error) = serve(self, listener, stopped).await {
@@ -103,7 +115,7 @@ async fn serve(
     let measuring = tokio::spawn(retained_logs::follow(Arc::clone(&worker), membership.assignment.clone()));
     let herder = Herder::new(Arc::clone(&worker), membership, changed, requested);
     let herding = tokio::spawn(herder.run(stopped.clone()));
-    if let Err(error) = listener.answer(http::routes(api), stopped).await {
+    if let Err(error) = listener.answer(worker.config.context.with_logins(http::routes(api)), stopped).await {
         tracing::error!(%error, "the REST API of Kafka Connect has stopped");
     }
     let _ = herding.await;
@@ -123,13 +135,13 @@ fn start(
     changes: mpsc::UnboundedSender<ottla_connect_core::Change>,
     ended: &watch::Receiver<bool>,
 ) -> Result<Worker, ConfigError> {
-    let admin = Admin::new(ClientConfig::admin(config.client())?);
-    let mut properties = config.client();
-    properties
-        .extend([("acks", "all"), ("linger.ms", "0")].map(|(key, value)| (key.to_owned(), value.to_owned())));
-    let producer = Producer::new(ProducerConfig::from_properties(properties)?);
+    let client = config.client();
+    let mut settings = config::pairs(&client);
+    let admin = config.own().admin(&settings)?;
+    settings.extend([("acks", "all"), ("linger.ms", "0")]);
+    let producer = config.own().producer(&settings)?;
     let follow =
-        |topic, replay| TopicLog::start(topic, &config.login, producer.clone(), ended.clone(), replay);
+        |topic, replay| TopicLog::start(topic, config.own(), producer.clone(), ended.clone(), replay);
     let configs = follow(config.configs(), state.replay_configs(changes));
     let statuses = follow(config.statuses(), state.replay_statuses());
     let java_list = JavaList::new(ended.clone());

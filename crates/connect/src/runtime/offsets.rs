@@ -3,15 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_client::admin::{CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
-use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError};
+use ottla_client::admin::{IsolationLevel, NewTopic, OffsetSpec};
+use ottla_client::consumer::ConsumerError;
 use ottla_client::{Admin, ClientError, TopicPartition};
+use ottla_connect_core::TaskError;
 use ottla_connect_data::topics::{OffsetKey, read_offset_value};
 use ottla_connect_data::{Bytes, SourceOffset};
+use ottla_service::KafkaLogin;
 use ottla_wire::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
-use super::config::{InternalTopic, WorkerConfig};
+use super::clients::{Clients, create_topic};
+use super::config::{InternalTopic, WorkerConfig, pairs};
+use super::worker::{Worker, kafka_error};
 
 /// A position with its key.
 pub(super) type StoredOffset = (OffsetKey, SourceOffset);
@@ -28,7 +32,25 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 ///
 /// Kafka does not answer, or a transaction stays open.
 pub(super) async fn read_offsets(
+    worker: &Worker,
+    owner: &Clients,
+    topic: &str,
+    connector: &str,
+) -> Result<Vec<StoredOffset>, TaskError> {
+    // The worker's topic has the offsets of all users. A topic that the connector names is the owner's matter.
+    let (login, admin) = match topic == worker.config.offsets().name {
+        true => (worker.config.own(), worker.admin.clone()),
+        false => (&owner.login, owner.admin()?),
+    };
+    read(&worker.config, login, &admin, topic, connector).await.map_err(|error| match &error {
+        ConsumerError::Client(client) => kafka_error(client.code(), &error),
+        _ => kafka_error(ErrorCode::UnknownServerError, &error),
+    })
+}
+
+async fn read(
     config: &WorkerConfig,
+    login: &KafkaLogin,
     admin: &Admin,
     topic: &str,
     connector: &str,
@@ -41,7 +63,15 @@ pub(super) async fn read_offsets(
     if filled.is_empty() {
         return Ok(Vec::new());
     }
-    let mut consumer = reader_of(&config.client(), &[])?;
+    let client = config.client();
+    let mut settings = pairs(&client);
+    settings.extend([
+        ("client.id", "connect-reader"),
+        ("auto.offset.reset", "earliest"),
+        ("isolation.level", "read_committed"),
+        ("max.poll.records", "5000"),
+    ]);
+    let mut consumer = login.consumer(&settings).map_err(|error| ClientError::Invalid(error.to_string()))?;
     consumer.assign(filled.iter().map(|(partition, _)| partition.clone())).await?;
     let mut stored: Vec<(OffsetKey, Option<SourceOffset>)> = Vec::new();
     let deadline = Instant::now() + TIMEOUT;
@@ -79,16 +109,12 @@ pub(super) async fn read_offsets(
 async fn ensure_topic(admin: &Admin, topic: &InternalTopic) -> Result<InternalTopic, ClientError> {
     let mut new = NewTopic::new(topic.name.as_str(), Some(topic.partitions), topic.replication_factor);
     new.configs.insert("cleanup.policy".into(), "compact".into());
-    let created = admin.create_topics(&[new], CreateTopicsOptions::default()).await?;
-    match created.into_values().find_map(Result::err) {
-        None => Ok(topic.clone()),
-        Some(error) if error.code() == ErrorCode::TopicAlreadyExists => {
-            let client = admin.client();
-            let found = client.metadata().topic(&topic.name.as_str().into(), client.deadline()).await?;
-            Ok(InternalTopic { partitions: found.partitions.len() as i32, ..topic.clone() })
-        }
-        Some(error) => Err(error),
+    if create_topic(admin, new).await? {
+        return Ok(topic.clone());
     }
+    let client = admin.client();
+    let found = client.metadata().topic(&topic.name.as_str().into(), client.deadline()).await?;
+    Ok(InternalTopic { partitions: found.partitions.len() as i32, ..topic.clone() })
 }
 
 /// The offsets after the last records.
@@ -105,18 +131,4 @@ async fn end_offsets(
 
 fn partitions_of(topic: &InternalTopic) -> Vec<TopicPartition> {
     (0..topic.partitions).map(|partition| TopicPartition::new(topic.name.as_str(), partition)).collect()
-}
-
-/// A consumer that reads committed records from the beginning.
-fn reader_of(client: &[(String, String)], more: &[(&str, &str)]) -> Result<Consumer, ClientError> {
-    let mut settings: Vec<(&str, &str)> =
-        client.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-    settings.extend([
-        ("client.id", "connect-reader"),
-        ("auto.offset.reset", "earliest"),
-        ("isolation.level", "read_committed"),
-        ("max.poll.records", "5000"),
-    ]);
-    settings.extend(more);
-    Ok(Consumer::new(ConsumerConfig::new(settings).map_err(|error| ClientError::Invalid(error.to_string()))?))
 }

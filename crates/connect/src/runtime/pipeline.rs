@@ -1,7 +1,7 @@
 //! The way of a record between a connector and its topic: transforms, then converters, or the other way round.
 
 use ottla_client::consumer::ConsumerRecord;
-use ottla_client::schema_registry::Part as RecordPart;
+use ottla_client::schema_registry::{Part as RecordPart, SchemaRegistry};
 use ottla_connect_core::transforms::Chain;
 use ottla_connect_core::{Stage, TaskError, Warnings};
 use ottla_connect_data::topics::Settings;
@@ -33,6 +33,8 @@ struct Part {
     stage: Stage,
     class: &'static str,
     converter: AnyConverter,
+    /// Whether its registry is that of the node.
+    uses_own_registry: bool,
 }
 
 /// A record as a producer sends it.
@@ -74,24 +76,42 @@ impl From<Failure> for Refusal {
 
 impl Pipeline {
     /// The pipeline of a connector. A converter that it does not name is the worker's, with the worker's settings.
+    /// `own_registry` is the URL of the node's registry, whose client [follows](Self::use_registry).
     ///
     /// # Errors
     ///
     /// A setting is wrong.
-    pub(super) fn new(connector: &Settings, worker: &Settings) -> Result<Self, String> {
+    pub(super) fn new(
+        connector: &Settings,
+        worker: &Settings,
+        own_registry: Option<&str>,
+    ) -> Result<Self, String> {
         let [key, value, header] = PARTS.map(|(prefix, default, part, stage)| {
             let settings = if connector.contains_key(prefix) { connector } else { worker };
             let class = settings.get(prefix).map_or(default, |class| class.trim());
-            let setting = |key: &str| converter_setting(settings, worker, prefix, key);
+            let url = converter_setting(settings, worker, prefix, REGISTRY);
+            let uses_own_registry = url.zip(own_registry).is_some_and(|(url, own)| is_same_url(url, own));
+            // The node's registry needs no trust store, which an address with https would ask for.
+            let setting = |key: &str| {
+                converter_setting(settings, worker, prefix, key)
+                    .filter(|_| !uses_own_registry || key != REGISTRY)
+            };
             let (class, converter) =
                 AnyConverter::new(class, part, setting).map_err(|error| format!("{prefix}: {error}"))?;
-            Ok::<_, String>(Part { stage, class, converter })
+            Ok::<_, String>(Part { stage, class, converter, uses_own_registry })
         });
         let transforms = Chain::read(connector).map_err(|errors| {
             let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
             errors.join("; ")
         })?;
         Ok(Self { transforms, key: key?, value: value?, header: header?, null_check: NullCheck::default() })
+    }
+
+    /// Gives this client to the converters that use the node's registry, and to no others: it has a ticket of the node.
+    pub(super) fn use_registry(&mut self, client: &SchemaRegistry) {
+        for part in [&mut self.key, &mut self.value].into_iter().filter(|part| part.uses_own_registry) {
+            part.converter.use_registry(client.clone());
+        }
     }
 
     /// Gives the task's warnings to the transforms and converters.
@@ -186,6 +206,11 @@ fn converter_setting<'a>(
     value(settings).filter(|url| !url.trim().is_empty()).or_else(|| value(worker))
 }
 
+fn is_same_url(one: &str, other: &str) -> bool {
+    let plain = |url: &str| url.trim().trim_end_matches('/').replacen("://localhost:", "://127.0.0.1:", 1);
+    plain(one) == plain(other)
+}
+
 impl Part {
     fn refusal(&self, error: ConverterError) -> Refusal {
         match error {
@@ -219,7 +244,7 @@ mod tests {
             ("value.converter", "org.apache.kafka.connect.json.JsonConverter"),
             ("value.converter.schemas.enable", "false"),
         ]);
-        let mut pipeline = Pipeline::new(&settings(connector), &worker)?;
+        let mut pipeline = Pipeline::new(&settings(connector), &worker, None)?;
         let record = Record { value: SchemaAndValue::schemaless(value), ..Record::default() };
         match pipeline.write(record).await {
             Ok(written) => Ok(written.unwrap().value),
@@ -257,6 +282,22 @@ mod tests {
         assert_eq!(setting(&[], "schemas.enable"), None, "all else belongs to the converter that it names");
     }
 
+    #[test]
+    fn ticket_is_only_for_the_registry_of_the_node() {
+        let is_own = |url| {
+            let connector = settings(&[
+                ("value.converter", "StringConverter"),
+                ("value.converter.schema.registry.url", url),
+            ]);
+            Pipeline::new(&connector, &Settings::new(), Some("https://127.0.0.1:8081"))
+                .unwrap()
+                .value
+                .uses_own_registry
+        };
+        assert!(is_own("https://localhost:8081/"));
+        assert!(!is_own("https://127.0.0.1:8081,https://a:1") && !is_own("https://127.0.0.1:8081@a"));
+    }
+
     #[tokio::test]
     async fn transforms_change_and_drop_records() {
         let drop = "org.apache.kafka.connect.transforms.Filter";
@@ -272,7 +313,7 @@ mod tests {
             ("predicates", "empty"),
             ("predicates.empty.type", tombstone),
         ]);
-        let mut pipeline = Pipeline::new(&connector, &Settings::default()).unwrap();
+        let mut pipeline = Pipeline::new(&connector, &Settings::default(), None).unwrap();
         let record =
             Record { topic: "a1".into(), value: SchemaAndValue::schemaless(7_i64), ..Record::default() };
         assert_eq!(pipeline.write(record).await.unwrap().unwrap().topic, "b1");

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::membership::Assignment;
+use super::rights::Owner;
 use super::worker::Worker;
 
 /// How often the leader of the workers measures them.
@@ -21,18 +22,23 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) async fn follow(worker: Arc<Worker>, assignment: watch::Receiver<Assignment>) {
     loop {
         let leads = assignment.borrow().leads.is_some();
-        let logs = if leads { measure(&worker, None).await } else { BTreeMap::new() };
+        let names: Vec<String> =
+            worker.state.read().connectors.names().filter(|_| leads).map(str::to_owned).collect();
+        let logs = measure(&worker, &names).await;
         worker.config.metrics.set_retained_logs(logs);
         tokio::time::sleep(if leads { INTERVAL } else { TIMEOUT }).await;
     }
 }
 
-/// Bytes of log by connector, of one or of all. Connectors whose database does not answer are left out.
-pub(super) async fn measure(worker: &Worker, only: Option<&str>) -> BTreeMap<String, u64> {
+/// Bytes of log by connector. Connectors whose database does not answer are left out.
+pub(super) async fn measure(worker: &Worker, names: &[String]) -> BTreeMap<String, u64> {
     let mut asking = JoinSet::new();
     let connectors = worker.state.read().connectors.clone();
-    for name in connectors.names().filter(|name| only.is_none_or(|only| only == *name)) {
+    for name in names {
         let Some(entry) = connectors.get(name) else { continue };
+        if Owner::read(entry.owner.as_deref()).check_node(&worker.config, &entry.settings).is_err() {
+            continue;
+        }
         let class = entry.settings.get("connector.class").and_then(|class| {
             // Java's worker runs some connectors of these classes, too.
             worker.config.plugins.connector(class)
@@ -45,7 +51,7 @@ pub(super) async fn measure(worker: &Worker, only: Option<&str>) -> BTreeMap<Str
         let (Some(reader), Ok(settings)) = (reader, worker.config.resolved(&entry.settings)) else {
             continue;
         };
-        let (name, read) = (name.to_owned(), reader.read);
+        let (name, read) = (name.clone(), reader.read);
         asking.spawn(async move { (name, timeout(TIMEOUT, read(settings)).await) });
     }
     let mut logs = BTreeMap::new();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::consumer::{
-    Consumer, ConsumerConfig, ConsumerError, ConsumerRecord, Listening, Offsets, RebalanceListener,
+    Consumer, ConsumerError, ConsumerRecord, Listening, Offsets, RebalanceListener,
 };
 use ottla_client::{Admin, OffsetAndMetadata, TopicPartition, leave_group};
 use ottla_connect_core::{
@@ -17,10 +17,12 @@ use ottla_wire::KafkaString;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use super::clients::Clients;
 use super::dead_letters::DeadLetters;
 use super::deliveries::KeptRecords;
 use super::memory::Memory;
 use super::pipeline::{Failure, Pipeline, Refusal};
+use super::rights::group_of;
 use super::task::{Order, Task};
 use super::tolerance::Tolerance;
 use super::worker::kafka_error;
@@ -54,11 +56,6 @@ const DELIVERIES_INTERVAL: Duration = Duration::from_secs(1);
 /// Java's error for a record that a target refuses.
 pub(super) const CONNECT_EXCEPTION: &str = "org.apache.kafka.connect.errors.ConnectException";
 
-/// The group of a sink's tasks.
-pub(super) fn group_of(connector: &str) -> String {
-    format!("connect-{connector}")
-}
-
 /// Runs the task until it is told to stop.
 pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start) -> Result<(), TaskError> {
     let settings = context.settings.clone();
@@ -80,18 +77,19 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     };
     task.show().await;
     let instance = format!("{}-{}", task.id.connector, task.id.task);
-    let mut consumer = consumer(task, &settings, &instance)?;
+    let clients = Clients::new(&task.worker, &task.owner.with_group(&task.id.connector), &settings);
+    let admin = clients.admin()?;
+    let mut consumer = consumer(task, &clients, &settings, &instance)?;
     subscribe(&mut consumer, &settings).await?;
     let writing = Arc::new(Mutex::new(writing));
-    let admin = task.worker.admin.clone();
     let group = group_of(&task.id.connector).into();
-    consumer.set_listener(Flusher { writing: Arc::clone(&writing), admin, group });
+    consumer.set_listener(Flusher { writing: Arc::clone(&writing), admin: admin.clone(), group });
     let ended = copy(task, &mut consumer, &writing).await;
     if let Err(error) = &ended {
         // What the connector holds in memory is read again, so nothing is flushed on the way out.
         writing.lock().await.failure = Some(error.clone());
     }
-    close(task, consumer, &instance).await;
+    close(task, &admin, consumer, &instance).await;
     let mut writing = writing.lock().await;
     if let Some(letters) = writing.letters.take() {
         letters.close().await;
@@ -99,7 +97,12 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     ended
 }
 
-fn consumer(task: &Task, settings: &Settings, instance: &str) -> Result<Consumer, TaskError> {
+fn consumer(
+    task: &Task,
+    clients: &Clients,
+    settings: &Settings,
+    instance: &str,
+) -> Result<Consumer, TaskError> {
     let fixed = vec![
         ("group.id", group_of(&task.id.connector)),
         // After a crash the next worker has the task's partitions at once.
@@ -111,9 +114,7 @@ fn consumer(task: &Task, settings: &Settings, instance: &str) -> Result<Consumer
     if settings.get("topics.regex").is_some_and(|pattern| !pattern.trim().is_empty()) {
         defaults.push(NEW_TOPICS);
     }
-    let properties = task.worker.config.client_of("consumer", &defaults, settings, fixed);
-    let config = ConsumerConfig::new(properties);
-    Ok(Consumer::new(config.map_err(|error| TaskError::Stop(format!("consumer.override: {error}")))?))
+    clients.consumer(&defaults, fixed)
 }
 
 async fn subscribe(consumer: &mut Consumer, settings: &Settings) -> Result<(), TaskError> {
@@ -128,14 +129,14 @@ async fn subscribe(consumer: &mut Consumer, settings: &Settings) -> Result<(), T
 }
 
 /// Closes the consumer and leaves the group. A static member would otherwise keep its partitions until its session ends.
-async fn close(task: &Task, consumer: Consumer, instance: &str) {
+async fn close(task: &Task, admin: &Admin, consumer: Consumer, instance: &str) {
     let member = consumer.group_metadata().map(|group| group.member_id);
     if let Err(error) = consumer.close(CLOSE_TIMEOUT).await {
         tracing::warn!(%error, connector = task.id.connector, "the consumer of a sink did not close in order");
     }
     if let Ok(member) = member {
         let group = group_of(&task.id.connector).into();
-        leave_group(task.worker.admin.client(), &group, &member, Some(instance.into())).await;
+        leave_group(admin.client(), &group, &member, Some(instance.into())).await;
     }
 }
 
@@ -162,6 +163,7 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
             return Ok(());
         }
         last = order;
+        task.check_rights()?;
         let has_room = writing.lock().await.attend(task, consumer).await?;
         pause(consumer, order == Order::Pause || !has_room)?;
         task.show().await;

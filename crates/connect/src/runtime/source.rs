@@ -6,15 +6,15 @@ use ottla_connect_core::{Source, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
 use tokio::time::{Instant, sleep_until};
 
+use super::clients::Clients;
 use super::offsets::read_offsets;
 use super::pipeline::{Pipeline, Refusal, Written};
 use super::source_progress::SourceProgress;
+use super::source_topics::ClusterTopics;
 use super::source_writer::SourceWriter;
 use super::task::{Order, Task};
 use super::tolerance::Tolerance;
-use super::topic_reader::ClusterTopics;
 use super::truncates::{self, Obstacle, truncated_table};
-use super::worker::kafka_error;
 
 /// So many bytes of its log a source returns at a time, unless a single record has more. Records of small rows need some
 /// thirty times as much memory.
@@ -27,12 +27,12 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     let pipeline = task.pipeline(&context.settings)?;
     let tolerance = Tolerance::new(&context.settings);
     // The positions are read after the last transaction of this task was decided, which opening the writer does.
-    let writer = SourceWriter::open(task, &context.settings).await?;
+    let clients = Clients::new(&task.worker, &task.owner.caller, &context.settings);
+    let writer = SourceWriter::open(task, clients.admin()?, &context.settings).await?;
     let topic = super::source_writer::offsets_topic(&task.worker, &context.settings);
-    let stored = read_offsets(&task.worker.config, &task.worker.admin, &topic, &task.id.connector).await;
-    let stored = stored.map_err(|error| kafka_error(error_code(&error), &error))?;
+    let stored = read_offsets(&task.worker, &clients, &topic, &task.id.connector).await?;
     context.offsets = stored.into_iter().map(|(key, offset)| (key.partition, offset)).collect();
-    context.topics = Some(Arc::new(ClusterTopics(Arc::clone(&task.worker))));
+    context.topics = Some(Arc::new(ClusterTopics::new(task, clients, context.warnings.clone())));
     let progress = SourceProgress::new(context.offsets.iter().map(|(_, offset)| offset));
     let warnings = context.warnings.clone();
     let source = tokio::select! {
@@ -43,13 +43,6 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     let partition = source.idle_partition().map(Arc::new);
     let reading = Reading { writer, pipeline, tolerance, partition, progress, warnings };
     reading.run(task, source).await
-}
-
-fn error_code(error: &ottla_client::consumer::ConsumerError) -> ottla_wire::ErrorCode {
-    match error {
-        ottla_client::consumer::ConsumerError::Client(error) => error.code(),
-        _ => ottla_wire::ErrorCode::UnknownServerError,
-    }
 }
 
 struct Reading {
@@ -86,6 +79,7 @@ impl Reading {
     async fn copy(&mut self, task: &mut Task, source: &mut dyn Source) -> Result<(), TaskError> {
         let begin = Instant::now();
         loop {
+            task.check_rights()?;
             let start = Instant::now();
             let Some(batch) = self.next(task, source).await? else { return Ok(()) };
             let took = start.elapsed();
@@ -184,7 +178,7 @@ impl Reading {
 
     async fn write_truncate(&mut self, task: &Task, event: &Written, table: &str) -> Result<(), TaskError> {
         self.writer.prepare_topic(&event.topic, task).await?;
-        let obstacle = truncates::obstacle(&task.worker, &event.topic).await?;
+        let obstacle = truncates::obstacle(&self.writer.admin, &event.topic).await?;
         if let Some(obstacle) = obstacle {
             obstacle.report(table, &self.warnings);
         }

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fancy_regex::Regex;
-use ottla_client::admin::{CreateTopicsOptions, NewTopic};
-use ottla_client::producer::{
-    Delivery, ProduceError, Producer, ProducerConfig, ProducerRecord, TransactionError,
-};
+use ottla_client::Admin;
+use ottla_client::admin::NewTopic;
+use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord, TransactionError};
 use ottla_connect_core::{TaskError, TopicCreation, TransactionBoundary};
 use ottla_connect_data::topics::{OffsetKey, Settings, offset_value};
 use ottla_connect_data::{Bytes, SourceOffset};
@@ -16,6 +15,7 @@ use ottla_record::{Header, Timestamp};
 use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
+use super::clients::{Clients, create_topic, is_denial, not_created};
 use super::memory::Memory;
 use super::metrics::Meter;
 use super::pipeline::Written;
@@ -34,7 +34,10 @@ pub(super) struct SourceWriter {
     worker: Arc<Worker>,
     connector: String,
     producer: Producer,
+    /// Has the rights of the owner, and no grants.
+    pub(super) admin: Admin,
     is_transactional: bool,
+    has_own_login: bool,
     offsets_topic: String,
     creation: TopicCreation,
     boundary: TransactionBoundary,
@@ -63,24 +66,25 @@ struct Open {
 
 impl SourceWriter {
     /// Fences all earlier producers of this task, and ends their transactions.
-    pub(super) async fn open(task: &Task, settings: &Settings) -> Result<Self, TaskError> {
+    pub(super) async fn open(task: &Task, admin: Admin, settings: &Settings) -> Result<Self, TaskError> {
         let worker = Arc::clone(&task.worker);
         let is_transactional = worker.config.is_exactly_once();
         let mut fixed =
             vec![("client.id", format!("connector-producer-{}-{}", task.id.connector, task.id.task))];
+        let transactional_id = worker.transactional_id(&task.id);
+        let granted = task.owner.with_offsets(&worker.config, &transactional_id);
         if is_transactional {
-            fixed.push(("transactional.id", worker.transactional_id(&task.id)));
+            fixed.push(("transactional.id", transactional_id));
         }
         let boundary = TransactionBoundary::read(settings).map_err(TaskError::Stop)?;
         let timeout = TRANSACTION_TIMEOUT.max(boundary.after * 2).as_millis().to_string();
         let defaults = [("acks", "all"), ("batch.size", "65536"), ("transaction.timeout.ms", &*timeout)];
-        let properties = worker.config.client_of("producer", &defaults, settings, fixed);
-        let config = ProducerConfig::from_properties(properties)
-            .map_err(|error| TaskError::Stop(format!("producer.override: {error}")))?;
         let writer = Self {
             connector: task.id.connector.clone(),
-            producer: Producer::new(config),
+            producer: Clients::new(&worker, &granted, settings).producer(&defaults, fixed)?,
+            admin,
             is_transactional,
+            has_own_login: worker.config.has_own_login("producer", settings),
             offsets_topic: offsets_topic(&worker, settings),
             creation: TopicCreation::read(settings).map_err(TaskError::Stop)?,
             boundary,
@@ -242,6 +246,7 @@ impl SourceWriter {
 
     /// Creates a topic unless the connector has used it before.
     pub(super) async fn prepare_topic(&mut self, topic: &str, task: &Task) -> Result<(), TaskError> {
+        task.check_target(topic)?;
         if !self.worker.uses_topic(&self.connector, topic) {
             self.create_topic(topic).await?;
             self.worker.report_topic(&task.id, topic).await;
@@ -260,17 +265,12 @@ impl SourceWriter {
         let mut new = NewTopic::new(topic, settings.partitions, settings.replication_factor);
         new.configs
             .extend(settings.configs.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())));
-        let created = self.worker.admin.create_topics(&[new], CreateTopicsOptions::default()).await;
-        let error = match created {
-            Ok(results) => results.into_values().find_map(Result::err),
-            Err(error) => Some(error),
-        };
-        match error {
-            None => Ok(()),
-            Some(error) => match error.code() {
-                ErrorCode::TopicAlreadyExists => Ok(()),
-                // Others may have created the topic for a connector that may not.
-                ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed => Ok(()),
+        match create_topic(&self.admin, new).await {
+            Ok(_) => Ok(()),
+            Err(error) => match error.code() {
+                // A producer with a login of its own may have the topic created.
+                code if is_denial(code) && self.has_own_login => Ok(()),
+                code if is_denial(code) => Err(not_created(topic)),
                 ErrorCode::InvalidReplicationFactor
                 | ErrorCode::InvalidPartitions
                 | ErrorCode::InvalidConfig => Err(TaskError::Stop(format!(

@@ -1,5 +1,6 @@
 //! A running task: it starts, and starts again after errors, until it is told to stop or only the user can help.
 
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +9,15 @@ use ottla_connect_core::{
     BuiltIn, Retries, StartTask, TaskContext, TaskError, TaskId, Variables, Warnings, settings_without_effect,
 };
 use ottla_connect_data::topics::{Settings, State, Status};
+use ottla_service::AclOperation;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::clients::again;
 use super::metrics::Meter;
 use super::null_check::NullCheck;
 use super::pipeline::{Failure, Pipeline};
+use super::rights::Owner;
 use super::worker::Worker;
 use super::{protected_files, sink, source};
 
@@ -21,6 +26,9 @@ const STALL: Duration = Duration::from_secs(60);
 
 /// The pause after Kafka has not taken an incident.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// How often a task checks the rights of its owner.
+const RIGHTS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What a task is to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +46,10 @@ pub(super) struct Task {
     pub(super) built_in: &'static BuiltIn,
     /// As the user wrote them.
     pub(super) settings: Settings,
+    pub(super) owner: Owner,
+    /// The topics that a source has had records for. Its owner needs the right to write them.
+    targets: Mutex<BTreeSet<String>>,
+    rights_checked: Duration,
     pub(super) orders: watch::Receiver<Order>,
     /// The generation of the worker in its group.
     pub(super) generation: i32,
@@ -60,6 +72,7 @@ impl Task {
         id: TaskId,
         built_in: &'static BuiltIn,
         settings: Settings,
+        owner: Owner,
         orders: watch::Receiver<Order>,
         generation: i32,
     ) -> Self {
@@ -70,6 +83,9 @@ impl Task {
             id,
             built_in,
             settings,
+            owner,
+            targets: Mutex::default(),
+            rights_checked: Duration::ZERO,
             orders,
             generation,
             meter,
@@ -136,6 +152,12 @@ impl Task {
     }
 
     async fn attempt(&mut self) -> Result<(), TaskError> {
+        while let Err(denial) = self.missing_right() {
+            self.tell(State::Restarting, Some(denial)).await;
+            if tokio::time::timeout(RIGHTS_INTERVAL, self.stopped()).await.is_ok() {
+                return Ok(());
+            }
+        }
         let settings = self.worker.config.resolved(&self.settings).map_err(TaskError::Stop)?;
         protected_files::check(&settings, &self.worker.config.protected).map_err(TaskError::Stop)?;
         self.variables = self.worker.config.variables(&self.settings);
@@ -156,6 +178,36 @@ impl Task {
             StartTask::Source(start) => Box::pin(source::run(self, context, start)).await,
             StartTask::Sink(start) => Box::pin(sink::run(self, context, start)).await,
         }
+    }
+
+    fn missing_right(&self) -> Result<(), String> {
+        let config = &self.worker.config;
+        self.owner.check(config, &self.settings)?;
+        self.targets
+            .lock()
+            .iter()
+            .try_for_each(|topic| self.owner.check_topic(config, AclOperation::Write, topic))
+    }
+
+    /// Ends this run of the task if its owner has lost a right. The brokers would not notice that of an administrator.
+    pub(super) fn check_rights(&mut self) -> Result<(), TaskError> {
+        let now = self.worker.now();
+        if now < self.rights_checked + RIGHTS_INTERVAL {
+            return Ok(());
+        }
+        self.rights_checked = now;
+        self.missing_right().map_err(again)
+    }
+
+    /// Checks that the owner itself may write to a topic of a source's records, whatever the producer is granted.
+    pub(super) fn check_target(&self, topic: &str) -> Result<(), TaskError> {
+        let config = &self.worker.config;
+        // A producer with a login of its own has the rights of that login, and no grants.
+        if !config.context.cluster.has_acls() || config.has_own_login("producer", &self.settings) {
+            return Ok(());
+        }
+        self.targets.lock().insert(topic.to_owned());
+        self.owner.check_topic(config, AclOperation::Write, topic).map_err(again)
     }
 
     /// Differs at each start.
@@ -183,7 +235,13 @@ impl Task {
     /// The transforms and converters of a connector with these settings.
     pub(super) fn pipeline(&self, settings: &Settings) -> Result<Pipeline, TaskError> {
         let of_worker = self.worker.config.settings();
-        let mut pipeline = Pipeline::new(settings, of_worker).map_err(TaskError::Stop)?;
+        let own_registry = self.worker.config.context.registry.as_ref().map(|registry| registry.url.as_str());
+        let mut pipeline = Pipeline::new(settings, of_worker, own_registry).map_err(TaskError::Stop)?;
+        if let Some(registry) = &self.worker.config.context.registry {
+            let client =
+                registry.registry(&self.owner.caller).map_err(|error| TaskError::Stop(error.to_string()))?;
+            pipeline.use_registry(&client);
+        }
         pipeline.null_check = NullCheck::new(settings, of_worker, self.warnings.clone());
         pipeline.warn_in(&self.warnings);
         Ok(pipeline)

@@ -2,6 +2,7 @@
 
 use std::slice::from_ref;
 
+use ottla_client::Admin;
 use ottla_client::admin::{
     ConfigResource, ConfigResourceType, DescribeConfigsOptions, DescribeTopicsOptions, TopicSelector,
 };
@@ -9,7 +10,7 @@ use ottla_connect_core::{TaskError, Warnings};
 use ottla_connect_data::{Record, Value};
 use ottla_wire::ErrorCode;
 
-use super::worker::{Worker, kafka_error};
+use super::worker::kafka_error;
 
 /// Why consumers cannot follow a truncate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,10 +35,10 @@ pub(super) fn truncated_table(record: &Record) -> Option<String> {
 }
 
 /// What keeps the consumers of this topic from following a truncate. A connector may lack the right to ask for a topic's settings.
-pub(super) async fn obstacle(worker: &Worker, topic: &str) -> Result<Option<Obstacle>, TaskError> {
+pub(super) async fn obstacle(admin: &Admin, topic: &str) -> Result<Option<Obstacle>, TaskError> {
     let resource = ConfigResource::new(ConfigResourceType::Topic, topic);
     let options = DescribeConfigsOptions::default();
-    let entries = match worker.admin.describe_configs(from_ref(&resource), &options).await.remove(&resource) {
+    let entries = match admin.describe_configs(from_ref(&resource), &options).await.remove(&resource) {
         Some(Ok(entries)) => entries,
         Some(Err(error)) if error.code() != ErrorCode::TopicAuthorizationFailed => {
             return Err(kafka_error(error.code(), &error));
@@ -49,7 +50,7 @@ pub(super) async fn obstacle(worker: &Worker, topic: &str) -> Result<Option<Obst
         return Ok(Some(Obstacle::Compaction));
     }
     let selector = TopicSelector::Name(topic.into());
-    let described = worker.admin.describe_topics(&[selector], DescribeTopicsOptions::default()).await;
+    let described = admin.describe_topics(&[selector], DescribeTopicsOptions::default()).await;
     let described = described.map_err(|error| kafka_error(error.code(), &error))?;
     let has_several = described.into_values().flatten().any(|topic| topic.partitions.len() > 1);
     Ok(has_several.then_some(Obstacle::Partitions))

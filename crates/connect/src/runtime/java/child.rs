@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::changes::for_java;
 use super::keeper::Keeper;
 use super::plugins::{Classes, Installed, catalogued, installed_at};
-use super::refusal::{check_refusal, lacks, refusal, with_remedy};
+use super::refusal::{check_refusal, lacks, refusal, secured_refusal, with_remedy};
 use super::settings::{advertised, java_settings};
 use crate::java::install::{has_worker, installed};
 use crate::java::setup::JavaSetup;
@@ -35,6 +35,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Apache's worker on this machine.
 pub(in crate::runtime) struct Child {
     setup: Option<JavaSetup>,
+    /// False beside a node with logins or TLS. There is no `setup` then.
+    is_admitted: bool,
     /// Its address in states, which is that of the node.
     worker_id: String,
     demand: watch::Sender<Demand>,
@@ -83,12 +85,14 @@ impl Child {
         let (demand, demanded) = watch::channel(Demand::default());
         let (progress, phase) = watch::channel(Phase::Away);
         let worker_id = advertised(config.worker_id());
-        let keeper = config.java.clone().map(|setup| {
+        let is_admitted = config.admits_java();
+        let setup = config.java.clone().filter(|_| is_admitted);
+        let keeper = setup.clone().map(|setup| {
             let template = java_settings(config, 0, &setup.home.plugins());
             Keeper { setup, template, demanded, progress, worker_id: worker_id.clone() }
         });
         let task = keeper.map(|keeper| tokio::spawn(keeper.run(stopped)));
-        (Self { setup: config.java.clone(), worker_id, demand, phase }, task)
+        (Self { setup, is_admitted, worker_id, demand, phase }, task)
     }
 
     /// Whether there are connectors for it.
@@ -98,8 +102,15 @@ impl Child {
         });
     }
 
-    /// Whether Apache's worker is installed.
-    pub(in crate::runtime) fn is_installed(&self) -> bool {
+    /// If it cannot run, the sentence for a connector, by the setting that needs Java and the class.
+    pub(in crate::runtime) fn refusal(&self) -> Option<fn(&str, &str) -> String> {
+        if !self.is_admitted {
+            return Some(secured_refusal);
+        }
+        (!self.is_installed()).then_some(refusal)
+    }
+
+    fn is_installed(&self) -> bool {
         self.setup.as_ref().is_some_and(|setup| has_worker(&setup.home))
     }
 
@@ -117,6 +128,7 @@ impl Child {
         let cause = match &*self.phase.borrow() {
             Phase::Ready(_) => return None,
             Phase::Failed { cause, .. } => Some(cause.clone()),
+            Phase::Away if !self.is_admitted => Some(secured_refusal("the connector", "")),
             Phase::Away if self.is_installed() => None,
             Phase::Away => Some("Apache's worker is missing: ottla connect install worker".to_owned()),
         };
@@ -142,6 +154,9 @@ impl Child {
         class: &str,
     ) -> Result<Arc<ReadyWorker>, Answer> {
         let refused = |problem: &str| Answer::error(400, problem);
+        if !self.is_admitted {
+            return Err(refused(&secured_refusal(reason, class)));
+        }
         let setup = self.setup.as_ref().filter(|setup| has_worker(&setup.home));
         let setup = setup.ok_or_else(|| refused(&refusal(reason, class)))?;
         if lacks(class, &installed(&setup.home).unwrap_or_default()) {

@@ -18,4 +18,3 @@ mod settings;
 pub(super) use changes::{additions, removals};
 pub(super) use child::{Child, Outage};
 pub(super) use list::{JavaList, needs_java};
-pub(super) use refusal::refusal;

@@ -10,7 +10,7 @@ use crate::java::catalog::{by_class, by_name, needs_feature};
 const BY_COORDINATES: &str = "ottla connect install GROUP:ARTIFACT:VERSION";
 
 /// Why a connector does not run without Java or its jars, and the command that helps. `reason` is the setting that needs Java.
-pub(in crate::runtime) fn refusal(reason: &str, class: &str) -> String {
+pub(super) fn refusal(reason: &str, class: &str) -> String {
     let connector = match by_class(class) {
         Some(connector) => format!("ottla connect install {}", connector.name),
         None if is_of_worker(class) => "ottla connect install worker".to_owned(),
@@ -28,6 +28,14 @@ pub(in crate::runtime) fn refusal(reason: &str, class: &str) -> String {
         ),
         _ => format!("{reason} needs Java: install the connector with {connector}, or leave the setting out"),
     }
+}
+
+/// Why a connector does not run in Java beside a node with logins or TLS.
+pub(super) fn secured_refusal(reason: &str, _class: &str) -> String {
+    format!(
+        "{reason} needs Java, and a node with TLS or logins does not start Apache's worker, since that would run without them: run it \
+         with a login of its own, by ottla connect --distributed FILE"
+    )
 }
 
 /// Why the Java class refuses settings, from the answer to a check; none if they are valid. Apache's worker refuses a new

@@ -7,7 +7,7 @@ use ottla_connect::runtime::{ALLOW_PRIVATE, WorkerConfig};
 use ottla_connect::settings::Settings;
 use ottla_connectors::RETAINED_LOGS;
 use ottla_http::server::{Listener, Standby};
-use ottla_service::ServiceContext;
+use ottla_service::{Caller, ServiceContext};
 
 use super::{Need, Site};
 use crate::tools::platform::connect::PLUGINS;
@@ -18,8 +18,15 @@ pub(super) fn open(
     context: ServiceContext,
 ) -> Result<(Standby, Need), String> {
     let keys = &site.config.keys.platform;
-    let mut settings = Settings::of_local_worker(context.cluster.own().servers(), 0);
-    settings.set("listeners", &format!("http://{}", listener.address()));
+    // Apache's worker beside this one has no login, so it needs the listener that admits it.
+    let anonymous = context.cluster.acting_for(&Caller::local_anonymous());
+    let mut settings = Settings::of_local_worker(anonymous.servers(), 0);
+    let address = listener.address();
+    let worker_id = match &context.advertised_host {
+        Some(host) if address.ip().is_unspecified() => format!("{host}:{}", address.port()),
+        _ => address.to_string(),
+    };
+    settings.set("listeners", &format!("{}://{worker_id}", context.scheme()));
     settings.set("ottla.connect.memory", &keys.connect_memory.to_string());
     if let Some(registry) = &context.registry {
         settings.set_registry(&registry.url);
@@ -36,6 +43,7 @@ pub(super) fn open(
     worker.retained_logs = RETAINED_LOGS;
     let metrics = worker.metrics.clone();
     context.metrics.add(move || metrics.samples());
+    worker.context = context;
     Ok((listener.stand_by(worker), need))
 }
 
