@@ -2,14 +2,10 @@
 //! read here.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::Arc;
 
-use ottla_client::Admin;
-use ottla_client::admin::{CreateTopicsOptions, NewTopic};
-use ottla_client::producer::{Producer, ProducerRecord};
-use ottla_connect_core::{TaskError, Warnings};
+use ottla_connect_core::{TaskError, TopicWriter, Topics, Warnings};
 use ottla_connect_data::topics::offset_value;
-use ottla_wire::ErrorCode;
 use serde_json::json;
 
 use super::position::Position;
@@ -57,18 +53,17 @@ pub(super) fn record(
 /// Writes the history.
 pub(super) enum HistoryTopic {
     /// There was no statement yet.
-    Unopened(HistorySettings),
-    Open(Producer, String),
+    Unopened(HistorySettings, Arc<dyn Topics>),
+    Open(Box<dyn TopicWriter>),
     /// The settings name no topic, or nothing answers there.
     Missing,
 }
 
-/// How long Kafka may take to answer. A connector that stays here works without the history.
-const TIMEOUT: Duration = Duration::from_secs(10);
-
 impl HistoryTopic {
-    pub(super) fn new(settings: Option<&HistorySettings>) -> Self {
-        settings.cloned().map_or(Self::Missing, Self::Unopened)
+    pub(super) fn new(settings: Option<&HistorySettings>, topics: Option<Arc<dyn Topics>>) -> Self {
+        settings
+            .zip(topics)
+            .map_or(Self::Missing, |(settings, topics)| Self::Unopened(settings.clone(), topics))
     }
 
     /// Returns once Kafka has the records. They must be there before the position behind their statements is stored.
@@ -76,10 +71,12 @@ impl HistoryTopic {
         if records.is_empty() {
             return Ok(());
         }
-        if let Self::Unopened(settings) = self {
-            *self = match open(settings).await {
-                Ok(producer) => Self::Open(producer, std::mem::take(&mut settings.topic)),
-                Err(error) => {
+        if let Self::Unopened(settings, topics) = self {
+            let client = settings.client.clone().into_iter().collect();
+            *self = match topics.open_log(&settings.topic, &client).await {
+                Ok(writer) => Self::Open(writer),
+                // A connector that stays here works without the history.
+                Err(TaskError::Again { cause: error, .. } | TaskError::Stop(error)) => {
                     let text = format!(
                         "the history of structures is not written to {} ({error}), so ottla.runtime=java will need snapshot.mode=recovery: check schema.history.internal.kafka.bootstrap.servers and schema.history.internal.producer.*",
                         settings.topic
@@ -89,41 +86,8 @@ impl HistoryTopic {
                 }
             };
         }
-        let Self::Open(producer, topic) = self else { return Ok(()) };
-        let failed = |error: &dyn std::fmt::Display| TaskError::Again {
-            cause: format!("the history of structures in {topic} cannot be written: {error}"),
-            after: Duration::ZERO,
-        };
-        let mut deliveries = Vec::with_capacity(records.len());
-        for record in records {
-            // Debezium reads the first partition.
-            let record =
-                ProducerRecord { partition: Some(0), ..ProducerRecord::value(topic, record.as_bytes()) };
-            deliveries.push(producer.send(&record).await.map_err(|error| failed(&error))?);
-        }
-        for delivery in deliveries {
-            delivery.done().await.map_err(|error| failed(&error))?;
-        }
-        Ok(())
-    }
-}
-
-/// Creates the topic if it is missing. It keeps its records for ever.
-async fn open(settings: &HistorySettings) -> Result<Producer, String> {
-    let producer = Producer::from_properties(&settings.client).map_err(|error| error.to_string())?;
-    let mut topic = NewTopic::new(settings.topic.as_str(), Some(1), None);
-    for (key, value) in [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")] {
-        topic.configs.insert(key.into(), value.into());
-    }
-    let admin = Admin::of(producer.client().clone());
-    let topics = [topic];
-    let created = admin.create_topics(&topics, CreateTopicsOptions::default());
-    let created =
-        tokio::time::timeout(TIMEOUT, created).await.map_err(|_| "Kafka does not answer".to_owned())?;
-    let created = created.and_then(|topics| topics.into_values().try_for_each(|topic| topic.map(drop)));
-    match created {
-        Err(error) if error.code() != ErrorCode::TopicAlreadyExists => Err(error.to_string()),
-        _ => Ok(producer),
+        let Self::Open(writer) = self else { return Ok(()) };
+        writer.append(records).await
     }
 }
 

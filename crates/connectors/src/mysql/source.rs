@@ -116,9 +116,9 @@ impl BinlogSource {
         let plan = facts.plan(&settings, stored.as_ref()).map_err(TaskError::Stop)?;
         let mut requests = stored.as_ref().map(|stored| stored.requests.clone()).unwrap_or_default();
         let (prefix, signals) = (&settings.events.prefix, &settings.signals);
-        let signals = SignalTopic::open(topics, signals, prefix, &mut requests).await?;
+        let signals = SignalTopic::open(topics.clone(), signals, prefix, &mut requests).await?;
         let mut source = Self {
-            history: HistoryTopic::new(settings.history.as_ref()),
+            history: HistoryTopic::new(settings.history.as_ref(), topics),
             settings,
             queries,
             phase: Phase::Done(None),
