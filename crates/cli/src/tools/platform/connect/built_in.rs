@@ -8,14 +8,14 @@ use anyhow::{Context, anyhow};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::{Admin, ClientConfig};
 use ottla_connect::java::home::Home;
-use ottla_connect::rest::Rest;
+use ottla_connect::rest::{Rest, RestError};
 use ottla_connect::runtime::{ALLOW_PRIVATE, HAND_OVER, Listener, WorkerConfig};
 use ottla_connect::settings::Settings;
 use ottla_connectors::RETAINED_LOGS;
 use ottla_http::server::ALLOW_HOSTS;
 
 use super::PLUGINS;
-use super::worker::{java_setup, port, say_ready};
+use super::worker::{client_properties, java_setup, port, say_ready, warn_of_open_port};
 use crate::frame::{Arguments, Console, Stop, StopSignals, parse_pairs};
 use crate::schemas::url_beside;
 use crate::tools::node::server::{LogOptions, OVERRIDE};
@@ -28,7 +28,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>, home: 
     let start = Instant::now();
     let port = port(arguments)?;
     LogOptions::new(arguments, console)?.with_default_level("warn").install(console)?;
-    let client = arguments.client_properties()?;
+    let client = client_properties(arguments)?;
     let config = ClientConfig::admin(&client).map_err(anyhow::Error::from)?;
     let node = arguments.find_node(&config).await?;
     let servers = client.get("bootstrap.servers").cloned().unwrap_or_default();
@@ -49,6 +49,9 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>, home: 
         }
         listener => listener.with_context(|| format!("cannot listen on {host}"))?,
     };
+    if !listener.address().ip().is_loopback() {
+        warn_of_open_port();
+    }
     listener.allow_hosts(settings.value(ALLOW_HOSTS).unwrap_or_default());
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let instance = format!("{machine}-{}", listener.address().port());
@@ -72,7 +75,7 @@ pub(super) async fn take_over(
 ) -> Result<(), Stop> {
     let Some(served) = cluster_of(host).await else { return Ok(()) };
     let rest = Rest::new(host);
-    let config = ClientConfig::admin(&arguments.client_properties()?).map_err(anyhow::Error::from)?;
+    let config = ClientConfig::admin(&client_properties(arguments)?).map_err(anyhow::Error::from)?;
     if cluster_id(config).await != Some(served) {
         // Apache's worker would not go on with connectors of another cluster.
         let connectors = rest.exchange("GET", "/connectors", None, PATIENCE).await;
@@ -80,10 +83,17 @@ pub(super) async fn take_over(
             return Err(of_another_cluster(host));
         }
     }
+    // The answer may be lost, since the worker ends at once.
+    if let Err(RestError::Refused { status: 401 | 403, message }) =
+        rest.exchange("POST", HAND_OVER, None, PATIENCE).await
+    {
+        return Err(anyhow!(
+            "the node keeps its connectors, since {message}: choose another port with --port"
+        )
+        .into());
+    }
     writeln!(console.out(), "The node leaves its connectors to Apache's worker until it starts again.")?;
     console.flush()?;
-    // The answer may be lost, since the worker ends at once.
-    let _ = rest.exchange("POST", HAND_OVER, None, PATIENCE).await;
     let limit = Instant::now() + PATIENCE;
     while TcpListener::bind(host).is_err() {
         if Instant::now() > limit {

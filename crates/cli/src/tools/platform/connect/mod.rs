@@ -20,7 +20,9 @@ use ottla_connectors::CONNECTORS;
 
 pub(crate) use self::plugins::similar_connector;
 pub(crate) use self::scripts::{DISTRIBUTED, MIRROR_MAKER, PLUGIN_PATH, STANDALONE};
-use crate::frame::{Arguments, BOOTSTRAP_SERVER, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool};
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool,
+};
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, OVERRIDE};
 
 /// What runs without Java.
@@ -39,6 +41,7 @@ pub(crate) const TOOL: Tool = Tool {
                   install NAME|GROUP:ARTIFACT:VERSION|DIR… | list | remove NAME… | download DIR [NAME…]",
     syntax: Syntax::Options(&[
         BOOTSTRAP_SERVER,
+        COMMAND_CONFIG,
         PORT,
         JAVA,
         BUILT_IN,

@@ -1,5 +1,6 @@
 //! Starts a Connect worker and waits for its end.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use ottla_connect::java::setup::{JavaCommand, JavaSetup, write_secret};
 use ottla_connect::java::supervisor::Supervisor;
 use ottla_connect::rest::Rest;
 use ottla_connect::settings::Settings;
+use ottla_service::KafkaLogin;
 use serde_json::json;
 
 use super::{HEAP, PORT, built_in, source};
@@ -28,13 +30,40 @@ pub(super) async fn run_local(
 ) -> Result<(), Stop> {
     let port = port(arguments)?;
     LogOptions::new(arguments, console)?.with_default_level("warn").install(console)?;
-    let client = arguments.client_properties()?;
+    let client = client_properties(arguments)?;
     let servers = client.get("bootstrap.servers").cloned().unwrap_or_default();
     let config = ClientConfig::admin(&client).map_err(anyhow::Error::from)?;
     arguments.find_node(&config).await?;
-    let settings = Settings::of_local_worker(&servers, port);
+    let mut settings = Settings::of_local_worker(&servers, port);
+    // The clients of Apache's connectors do not inherit the login of their worker.
+    for (key, value) in &client {
+        for prefix in ["", "producer.", "consumer.", "admin."] {
+            if prefix.is_empty() || KafkaLogin::is_connection_key(key) && !key.starts_with("bootstrap.") {
+                settings.set(&format!("{prefix}{key}"), value);
+            }
+        }
+    }
     let plan = Plan { program: Program::Distributed, settings, connectors: &[], is_ours: true };
     plan.run(arguments, console, home).await
+}
+
+/// The settings of the worker's own client: those of `--command-config`, and the address and login that `--override` gives.
+pub(super) fn client_properties(arguments: &Arguments) -> Result<BTreeMap<String, String>, Stop> {
+    let mut client = arguments.client_properties()?;
+    client.extend(
+        parse_pairs(arguments.values(&OVERRIDE))
+            .into_iter()
+            .filter(|(key, _)| KafkaLogin::is_connection_key(key)),
+    );
+    Ok(client)
+}
+
+/// Warns of a REST API that gives the worker's rights to other machines.
+pub(super) fn warn_of_open_port() {
+    tracing::warn!(
+        "other machines can call this worker without a login, and use its files and its rights in Kafka; \
+         listeners=http://127.0.0.1:8083 ends that"
+    );
 }
 
 /// Runs a worker by its properties file. `connectors` are files with connectors, for a standalone worker only.
@@ -92,6 +121,9 @@ impl Plan<'_> {
     ) -> Result<(), Stop> {
         for (key, value) in parse_pairs(arguments.values(&OVERRIDE)) {
             self.settings.set(&key, &value);
+        }
+        if self.settings.is_open_to_others() {
+            warn_of_open_port();
         }
         self.settings.add_plugins(&home.plugins());
         let java = prepare_java(arguments, console, home)?;
