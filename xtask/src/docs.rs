@@ -3,14 +3,20 @@
 
 use crate::shell;
 
-/// Packages whose test `reference` compares a page with the code.
-const PACKAGES: &[&str] = &["ottla-broker", "ottla-config", "ottla-cli", "ottla-sql"];
+/// Packages whose test `reference` compares a page with the code, each with the features that the page needs.
+const PACKAGES: &[(&str, &str)] = &[
+    ("ottla-broker", ""),
+    ("ottla-config", ""),
+    ("ottla-cli", ""),
+    ("ottla-connectors", "objects"),
+    ("ottla-sql", ""),
+];
 
 pub(crate) fn run() -> anyhow::Result<()> {
-    for package in PACKAGES {
+    for (package, features) in PACKAGES {
         let mut cargo = shell::cargo();
         cargo.args(["test", "--locked", "--quiet", "--package", package, "--test", "reference"]);
-        shell::run(cargo.env("UPDATE_EXPECT", "1"))?;
+        shell::run(cargo.args(["--features", features]).env("UPDATE_EXPECT", "1"))?;
     }
     Ok(())
 }

@@ -25,12 +25,17 @@ pub mod postgres;
 mod progress;
 #[cfg(feature = "redis")]
 pub mod redis;
+#[cfg(all(feature = "http", feature = "jdbc", feature = "objects", feature = "redis"))]
+mod reference;
 #[cfg(any(feature = "http", feature = "jdbc", feature = "redis"))]
 mod unavailable;
 #[cfg(feature = "http")]
 pub mod webhook;
 
 use ottla_connect_core::{BuiltIn, RetainedLog};
+
+#[cfg(all(feature = "http", feature = "jdbc", feature = "objects", feature = "redis"))]
+pub use reference::reference_page;
 
 /// Databases that keep their log until a connector has read it.
 pub const RETAINED_LOGS: &[RetainedLog] = &[

@@ -12,7 +12,7 @@ pub(super) const CHANNELS: &str = "source,kafka";
 pub(crate) const COUNT: usize = 23;
 
 /// The settings, besides `column.mask.with.N.chars` and `column.truncate.to.N.chars`.
-const KEYS: [ConfigKey; COUNT] = [
+pub(crate) const KEYS: [ConfigKey; COUNT] = [
     ConfigKey::new(
         "topic.prefix",
         ConfigType::String,
@@ -168,7 +168,7 @@ pub(crate) const fn with_common<const OWN: usize, const ALL: usize>(
 }
 
 /// Keys that have no effect here: Java's queues, threads and pauses, and what Debezium itself needs for them.
-const WITHOUT_EFFECT: &[&str] = &[
+pub(crate) const WITHOUT_EFFECT: &[&str] = &[
     "connection.validation.timeout.ms",
     "custom.metric.tags",
     "database.query.timeout.ms",
@@ -198,10 +198,10 @@ const WITHOUT_EFFECT: &[&str] = &[
 ];
 
 /// The same for all keys that begin so.
-const PREFIXES_WITHOUT_EFFECT: &[&str] = &["guardrail.", "notification.", "signal.consumer."];
+pub(crate) const PREFIXES_WITHOUT_EFFECT: &[&str] = &["guardrail.", "notification.", "signal.consumer."];
 
 /// Keys that need Java, unless they have this value.
-const JAVA: &[(&str, &str)] = &[
+pub(crate) const JAVA: &[(&str, &str)] = &[
     ("converters", ""),
     ("database.initial.statements", ""),
     ("datatype.propagate.source.type", ""),

@@ -91,9 +91,9 @@ pub(super) const ELASTICSEARCH_KEYS: &[ConfigKey] = keys![
     ConfigKey::new("topic.to.external.resource.mapping", ConfigType::List, "Where the documents of each topic go, as TOPIC:NAME. The index, data stream or alias must exist.").with_default("").importance(Importance::High),
     ConfigKey::new("max.external.resource.mappings", ConfigType::Int, "No effect here: there may be any number.").with_default("15").valid_if(Validator::AtLeast(1)),
     ConfigKey::new("proxy.host", ConfigType::String, "The host of a proxy.").with_default("").importance(Importance::Low),
-    ConfigKey::new("proxy.port", ConfigType::Int, "Its port.").with_default("8080").importance(Importance::Low),
-    ConfigKey::new("proxy.username", ConfigType::String, "The user there.").with_default("").importance(Importance::Low),
-    ConfigKey::new("proxy.password", ConfigType::Password, "The password there.").importance(Importance::Low),
+    ConfigKey::new("proxy.port", ConfigType::Int, "The port of the proxy.").with_default("8080").importance(Importance::Low),
+    ConfigKey::new("proxy.username", ConfigType::String, "The user at the proxy.").with_default("").importance(Importance::Low),
+    ConfigKey::new("proxy.password", ConfigType::Password, "The password at the proxy.").importance(Importance::Low),
     ConfigKey::new("kerberos.user.principal", ConfigType::String, "The principal for Kerberos. It needs Java.").importance(Importance::Low),
     ConfigKey::new("kerberos.keytab.path", ConfigType::String, "The keytab for Kerberos. It needs Java.").importance(Importance::Low),
 ];

@@ -23,7 +23,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("http.ssl.truststore.password", ConfigType::Password, "The password of the trust store.").importance(Importance::Low),
     ConfigKey::new("http.ssl.trust.all.certs", ConfigType::Boolean, "Whether any certificate is accepted. Then the connection is encrypted, but may lead to someone else.").with_default("false").importance(Importance::Low),
     ConfigKey::new("http.proxy.host", ConfigType::String, "The host of a proxy.").importance(Importance::Low),
-    ConfigKey::new("http.proxy.port", ConfigType::Int, "Its port.").with_default("-1").importance(Importance::Low),
+    ConfigKey::new("http.proxy.port", ConfigType::Int, "The port of the proxy.").with_default("-1").importance(Importance::Low),
     ConfigKey::new("oauth2.access.token.url", ConfigType::String, "The URL that issues tokens.").valid_if(Validator::Checked(url_error)).importance(Importance::High),
     ConfigKey::new("oauth2.client.id", ConfigType::String, "The name of the client in requests for tokens.").importance(Importance::High),
     ConfigKey::new("oauth2.client.secret", ConfigType::Password, "The client's secret.").importance(Importance::High),

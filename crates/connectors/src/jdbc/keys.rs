@@ -127,7 +127,7 @@ pub(super) fn without_effect(keys: &[ConfigKey], settings: &Settings) -> Vec<Str
 }
 
 /// Keys that need Java, unless they have this value, or one of these with `|` between them. A dot at the end stands for all keys that begin so.
-const DEBEZIUM_JAVA: &[(&str, &str)] = &[
+pub(crate) const DEBEZIUM_JAVA: &[(&str, &str)] = &[
     ("cloud.events.schema.name.pattern", ".*CloudEvents\\.Envelope$"),
     ("collection.naming.strategy", "io.debezium.sink.naming.DefaultCollectionNamingStrategy"),
     ("collection.table.format", "${table}"),
@@ -137,7 +137,7 @@ const DEBEZIUM_JAVA: &[(&str, &str)] = &[
     ("table.naming.strategy", "io.debezium.connector.jdbc.naming.DefaultTableNamingStrategy"),
 ];
 
-const CONFLUENT_JAVA: &[(&str, &str)] = &[
+pub(crate) const CONFLUENT_JAVA: &[(&str, &str)] = &[
     ("db.timezone", "UTC"),
     ("dialect.name", "PostgreSqlDatabaseDialect|MySqlDatabaseDialect"),
     ("jdbc.credentials.provider.", ""),

@@ -77,7 +77,7 @@ const fn own_keys(ssl_mode: ConfigKey) -> [ConfigKey; OWN + keys::COUNT] {
 }
 
 /// Keys that have no effect here, besides those of all connectors: they are for Debezium's reader of the log.
-const WITHOUT_EFFECT: &[&str] = &[
+pub(crate) const WITHOUT_EFFECT: &[&str] = &[
     "binlog.buffer.size",
     "binlog.net.read.timeout",
     "binlog.net.write.timeout",
@@ -97,7 +97,7 @@ const WITHOUT_EFFECT: &[&str] = &[
 ];
 
 /// Keys that need Java, unless they have this value, besides those of all connectors.
-const JAVA: &[(&str, &str)] = &[
+pub(crate) const JAVA: &[(&str, &str)] = &[
     ("include.schema.comments", "false"),
     ("topic.naming.strategy", "io.debezium.schema.DefaultTopicNamingStrategy"),
 ];

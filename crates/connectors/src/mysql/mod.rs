@@ -35,7 +35,7 @@ mod history;
 mod incremental;
 mod inspection;
 mod inventory;
-mod keys;
+pub(crate) mod keys;
 mod lists;
 mod log;
 mod lookahead;

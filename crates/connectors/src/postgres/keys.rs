@@ -45,7 +45,7 @@ const KEYS: &[ConfigKey] = &keys::with_common::<38, { 38 + keys::COUNT }>([
     ConfigKey::new("slot.drop.on.stop", ConfigType::Boolean, "Whether the slot is dropped when the connector stops. Changes in between are then lost.").with_default("false"),
     ConfigKey::new("slot.failover", ConfigType::Boolean, "Whether standbys keep the slot, too, so that the connector goes on after a failover. Needs PostgreSQL 17.").with_default("false"),
     ConfigKey::new("slot.max.retries", ConfigType::Int, "How often to try again while another process reads the slot.").with_default("6").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
-    ConfigKey::new("slot.retry.delay.ms", ConfigType::Long, "The longest pause between attempts to read a slot that is in use. Times slot.max.retries, it is how long the task waits in all.").with_default("10000").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
+    ConfigKey::new("slot.retry.delay.ms", ConfigType::Long, "The longest pause between attempts to read a slot that is in use. In all, the task waits slot.max.retries times as long.").with_default("10000").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
     ConfigKey::new("publication.name", ConfigType::String, "The publication, which says which tables the server sends.").with_default(SHARED),
     ConfigKey::new("publication.autocreate.mode", ConfigType::String, "For which tables the connector creates a missing publication: all, those of the include lists (filtered), or none. With disabled, it must exist.").with_default("all_tables").valid_if(Validator::OneOfAnyCase(PublicationMode::NAMES)),
     ConfigKey::new("publish.via.partition.root", ConfigType::Boolean, "Whether changes of partitions count as changes of their root table.").with_default("false").importance(Importance::Low),
@@ -63,7 +63,7 @@ const KEYS: &[ConfigKey] = &keys::with_common::<38, { 38 + keys::COUNT }>([
 ]);
 
 /// Keys that have no effect here, besides those of all connectors.
-const WITHOUT_EFFECT: &[&str] = &[
+pub(crate) const WITHOUT_EFFECT: &[&str] = &[
     "flush.lsn.source",
     "lsn.flush.mode",
     "lsn.flush.timeout.action",
@@ -75,7 +75,7 @@ const WITHOUT_EFFECT: &[&str] = &[
 ];
 
 /// Keys that need Java, unless they have this value, besides those of all connectors.
-const JAVA: &[(&str, &str)] = &[
+pub(crate) const JAVA: &[(&str, &str)] = &[
     ("plugin.name", "pgoutput"),
     ("slot.stream.params", ""),
     ("snapshot.locking.mode", "none"),

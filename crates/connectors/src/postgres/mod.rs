@@ -24,7 +24,7 @@ mod event;
 mod feed;
 mod identity;
 mod incremental;
-mod keys;
+pub(crate) mod keys;
 mod lsn;
 mod memory;
 pub mod pgoutput;

@@ -52,7 +52,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ignored("quote.sql.identifiers", ConfigType::String, "always", "No effect here: names are always quoted."),
 ];
 
-const JAVA: &[(&str, &str)] = &[
+pub(crate) const JAVA: &[(&str, &str)] = &[
     ("date.calendar.system", "LEGACY"),
     ("dialect.name", "PostgreSqlDatabaseDialect|MySqlDatabaseDialect"),
     ("jdbc.credentials.provider.", ""),

@@ -10,7 +10,7 @@
 //! - With `numeric.mapping=best_fit`, a `numeric` without a precision becomes a floating-point number. The Java class cuts it to eight bits.
 
 mod column;
-mod keys;
+pub(crate) mod keys;
 mod mysql;
 mod position;
 mod postgres;

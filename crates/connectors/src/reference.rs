@@ -1,0 +1,180 @@
+//! The reference page of all settings, `docs/connect-settings.md`.
+
+use ottla_connect_core::{BuiltIn, COMMON_KEYS, ConfigKey, DefaultValue, SINK_KEYS, SOURCE_KEYS, Validator};
+
+use crate::{
+    CONNECTORS, debezium, elasticsearch, file, http, jdbc, mysql, objects, postgres, redis, webhook,
+};
+
+const INTRODUCTION: &str = "# Settings of connectors
+
+The settings of each built-in [connector](connect.md). `ottla connector create` takes them as `KEY=VALUE`, and the REST API as `config`. \
+Types and defaults are those of the class; the short names that begin with `debezium-`, and `jdbc`, change some defaults. Times whose keys \
+end with `.ms` are in milliseconds. `cargo xtask docs` writes this page from the code.
+
+Keys *without effect* are accepted, so that existing configurations run. A key that *needs Java* makes the connector run in Apache's worker, \
+unless it is empty or has a value in the brackets behind it. A `*` stands for the rest of a key.
+";
+
+/// What `ottla connector create` calls the classes to which it adds settings. Other classes go by the last part of their name.
+const SHORT_NAMES: [(BuiltIn, &str); 4] = [
+    (postgres::BUILT_IN, "debezium-postgres"),
+    (mysql::MYSQL, "debezium-mysql"),
+    (mysql::MARIADB, "debezium-mariadb"),
+    (jdbc::DEBEZIUM, "jdbc"),
+];
+
+/// A chapter of the page.
+struct Chapter {
+    title: &'static str,
+    about: &'static str,
+    connectors: &'static [BuiltIn],
+    /// Keys that several chapters share. They stand only here.
+    shared: &'static [ConfigKey],
+    /// Keys without effect that no table declares.
+    ignored: &'static [&'static [&'static str]],
+    /// Keys that need Java, each with the values that do not.
+    java: &'static [(&'static str, &'static str)],
+}
+
+const fn shared(title: &'static str, about: &'static str, shared: &'static [ConfigKey]) -> Chapter {
+    Chapter { title, about, connectors: &[], shared, ignored: &[], java: &[] }
+}
+
+const fn chapter(title: &'static str, about: &'static str, connectors: &'static [BuiltIn]) -> Chapter {
+    Chapter { connectors, ..shared(title, about, &[]) }
+}
+
+#[rustfmt::skip]
+const CHAPTERS: &[Chapter] = &[
+    shared("All connectors", "Converters and transforms have [settings of their own](connect-formats.md).", COMMON_KEYS),
+    shared("All sources", "Connectors that write to topics.", SOURCE_KEYS),
+    shared("All sinks", "Connectors that read topics. Each needs `topics` or `topics.regex`.", SINK_KEYS),
+    Chapter {
+        ignored: &[debezium::keys::WITHOUT_EFFECT, debezium::keys::PREFIXES_WITHOUT_EFFECT, &["driver."]],
+        java: debezium::keys::JAVA,
+        ..shared("Changes of all databases", "For PostgreSQL, MySQL and MariaDB. Besides these keys, `column.mask.with.N.chars` lists regular expressions for the text columns that become N asterisks, and `column.truncate.to.N.chars` for those that are cut to N characters. `column.mask.hash.*`, `time.precision.mode=structured`, and other modes of snapshots and channels of signals need Java. Other keys that begin with `database.` have no effect.", &debezium::keys::KEYS)
+    },
+    Chapter {
+        ignored: &[postgres::keys::WITHOUT_EFFECT],
+        java: postgres::keys::JAVA,
+        ..chapter("Changes of PostgreSQL", "[PostgreSQL to topics](connect-postgres.md). It also has the keys of [all databases](#changes-of-all-databases).", &[postgres::BUILT_IN])
+    },
+    Chapter {
+        ignored: &[mysql::keys::WITHOUT_EFFECT],
+        java: mysql::keys::JAVA,
+        ..chapter("Changes of MySQL and MariaDB", "[MySQL and MariaDB to topics](connect-mysql.md). They also have the keys of [all databases](#changes-of-all-databases).", &[mysql::MYSQL, mysql::MARIADB])
+    },
+    Chapter { java: jdbc::source::keys::JAVA, ..chapter("JDBC source", "[Tables to topics by queries](connect-queries.md).", &[jdbc::SOURCE]) },
+    Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "[Topics to tables](connect-sinks.md#topics-to-postgresql-mysql-and-mariadb), with Debezium's keys.", &[jdbc::DEBEZIUM]) },
+    Chapter { java: jdbc::keys::CONFLUENT_JAVA, ..chapter("JDBC sink of Confluent", "The same sink with Confluent's keys.", &[jdbc::CONFLUENT]) },
+    chapter("Elasticsearch", "[Topics to documents](connect-sinks.md#elasticsearch-and-opensearch).", &[elasticsearch::ELASTICSEARCH]),
+    chapter("OpenSearch", "The same sink with Aiven's keys. Its class has two spellings.", &[elasticsearch::OPENSEARCH, elasticsearch::OPENSEARCH_4]),
+    chapter("HTTP", "[Topics to a URL](connect-sinks.md#http), one request after another.", &[http::BUILT_IN]),
+    chapter("Webhooks", "[Signed requests](webhooks-out.md) to the servers of others.", &[webhook::BUILT_IN]),
+    chapter("Redis", "[Topics to Redis](connect-sinks.md#redis).", &[redis::BUILT_IN]),
+    chapter("Object stores", "[Topics to files](connect-objects.md) in S3, Google Cloud Storage and Azure Blob Storage. Other formats, partitioners and codecs need Java, as do proxies, tags, canned ACLs, Hive, and files for keys and headers.", &[objects::S3, objects::GCS, objects::AZURE]),
+    chapter("Files", "Lines of a file of the node to a topic, and records to lines.", &[file::SOURCE, file::SINK]),
+];
+
+/// The page, as Markdown.
+pub fn reference_page() -> String {
+    let link = |chapter: &Chapter| {
+        format!("- [{}](#{})\n", chapter.title, chapter.title.to_lowercase().replace(' ', "-"))
+    };
+    let contents: String = CHAPTERS.iter().map(link).collect();
+    format!("{INTRODUCTION}\n{contents}{}", CHAPTERS.iter().map(Chapter::text).collect::<String>())
+}
+
+impl Chapter {
+    fn text(&self) -> String {
+        let mut text = format!("\n## {}\n\n{}\n", self.title, self.about);
+        if !self.connectors.is_empty() {
+            text += "\n| class | short name |\n| --- | --- |\n";
+            text.extend(self.connectors.iter().map(|connector| {
+                format!("| `{}` | {} |\n", connector.class.class, codes(short_name(connector)))
+            }));
+        }
+        let (used, ignored): (Vec<_>, Vec<_>) = self.keys().into_iter().partition(|key| key.has_effect());
+        text += "\n| key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n";
+        text.extend(used.into_iter().map(|key| self.row(key)));
+        let mut ignored: Vec<_> =
+            ignored.iter().map(|key| key.name).chain(self.ignored.concat()).map(pattern).collect();
+        ignored.sort_unstable();
+        let java = self.java.iter().map(|(name, plain)| match *plain {
+            "" => pattern(name),
+            _ => format!("{} ({})", pattern(name), codes(plain.split('|'))),
+        });
+        text + &paragraph("Without effect", &ignored) + &paragraph("Need Java", &java.collect::<Vec<_>>())
+    }
+
+    /// Its keys, each once: the required ones first, and then by name.
+    fn keys(&self) -> Vec<&'static ConfigKey> {
+        let is_shared = |key: &ConfigKey| CHAPTERS.iter().any(|chapter| has(chapter.shared, key));
+        let own =
+            self.connectors.iter().flat_map(|connector| connector.class.keys).filter(|key| !is_shared(key));
+        let mut keys: Vec<_> = self.shared.iter().chain(own).collect();
+        keys.sort_by_key(|key| (key.default != DefaultValue::Required, key.name));
+        keys.dedup_by(|key, other| is_same(key, other));
+        keys
+    }
+
+    fn row(&self, key: &ConfigKey) -> String {
+        let default = match key.default {
+            DefaultValue::Required => "required".to_owned(),
+            _ => codes(key.default_text()),
+        };
+        let valid = match key.validator {
+            Validator::Any | Validator::Checked(_) => String::new(),
+            Validator::AtLeast(least) => format!("from {least}"),
+            Validator::OneOf(words) | Validator::OneOfAnyCase(words) => codes(words.iter().copied()),
+            Validator::NonEmpty => "not empty".to_owned(),
+        };
+        let owners: Vec<_> =
+            self.connectors.iter().filter(|connector| has(connector.class.keys, key)).collect();
+        let only = match owners.len() == self.connectors.len() {
+            true => String::new(),
+            false => format!("Only {}. ", codes(owners.into_iter().filter_map(short_name))),
+        };
+        let escape = |text: String, sign: char| text.replace(sign, &format!("\\{sign}"));
+        let sentence = ['\\', '|', '$', '*', '<'].into_iter().fold(key.documentation.to_owned(), escape);
+        format!(
+            "| `{}` | {} | {default} | {valid} | {only}{sentence} |\n",
+            key.name,
+            key.kind.name().to_lowercase()
+        )
+    }
+}
+
+fn is_same(key: &ConfigKey, other: &ConfigKey) -> bool {
+    (key.name, key.default, key.documentation) == (other.name, other.default, other.documentation)
+}
+
+fn has(keys: &[ConfigKey], key: &ConfigKey) -> bool {
+    keys.iter().any(|other| is_same(key, other))
+}
+
+/// None if the last part of its name stands for an earlier class.
+fn short_name(connector: &BuiltIn) -> Option<&'static str> {
+    let last_part = |connector: &BuiltIn| connector.class.class.rsplit('.').next();
+    let is_it = |other: &BuiltIn| other.class.class == connector.class.class;
+    if let Some((_, name)) = SHORT_NAMES.iter().find(|(other, _)| is_it(other)) {
+        return Some(name);
+    }
+    let first = CONNECTORS.iter().find(|other| last_part(other) == last_part(connector))?;
+    last_part(connector).filter(|_| is_it(first))?.strip_suffix("Connector")
+}
+
+/// A dot at the end of a key stands for all that begin so.
+fn pattern(name: &str) -> String {
+    format!("`{name}{}`", if name.ends_with('.') { "*" } else { "" })
+}
+
+fn paragraph(title: &str, keys: &[String]) -> String {
+    if keys.is_empty() { String::new() } else { format!("\n{title}: {}.\n", keys.join(", ")) }
+}
+
+fn codes<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
+    let words = words.into_iter().filter(|word| !word.is_empty());
+    words.map(|word| format!("`{}`", word.replace('\n', "\\n"))).collect::<Vec<_>>().join(", ")
+}
