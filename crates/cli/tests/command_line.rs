@@ -169,8 +169,10 @@ fn help_of_a_tool_with_operands() {
                                                 HOST1:PORT1,HOST2:PORT2; localhost:9092 by
                                                 default.
               --worker URL                    The REST API of a Connect worker, for the log
-                                                that databases keep for connectors. Without
-                                                --bootstrap-server, the local one is asked.
+                                                that databases keep for connectors. By
+                                                default ottla.connect.url of
+                                                --command-config; without a file and
+                                                servers, the local one.
               --timeout DURATION              How long to wait for a node that does not
                                                 answer, such as 30s or 2m. (default: 3s)
               --command-config FILE           A properties file with client settings.

@@ -110,14 +110,17 @@ impl Service {
             format!(
                 "the port speaks no TLS; use http://{host}, on the command line or as {key} in the file of --command-config"
             )
-        } else if text.contains("is not trusted") {
+        } else if text.contains("not valid for name") {
+            format!("{text}; call it by a name in its certificate")
+        } else if text.contains("is not trusted") || text.contains("BadSignature") {
+            // The signature is bad if the store has another authority with the same name.
             "its certificate is not trusted; ssl.truststore.location in the file of --command-config must name a store with its authority"
                 .to_owned()
         } else if text.contains("CertificateRequired") {
             "it wants a client certificate; set ssl.keystore.location in the file of --command-config"
                 .to_owned()
-        } else if text.contains("not valid for name") {
-            format!("{text}; call it by a name in its certificate")
+        } else if text.contains("invalid peer certificate") {
+            format!("{text}; the server needs another certificate")
         } else {
             return None;
         };
@@ -307,6 +310,21 @@ mod tests {
         assert!(remedy("https://a:1", &secured, 401).contains("check the login"));
         assert!(remedy("https://a:1", &secured, 403).ends_with("ottla acls --add"));
         assert_eq!(remedy("https://a:1", &secured, 400), "");
+    }
+
+    #[test]
+    fn remedy_fits_the_failure_of_tls() {
+        let remedy = |address, kind, text: &str| {
+            Service::SQL.mismatch(&ServiceClient::new(address), &io::Error::new(kind, text))
+        };
+        for (address, text, expected) in [
+            ("a:1", "the answer is no HTTP", "use https://a:1"),
+            ("https://a:1", "the port speaks no TLS", "use http://a:1"),
+            ("https://a:1", "invalid peer certificate: BadSignature", "ssl.truststore.location"),
+        ] {
+            assert!(remedy(address, ErrorKind::InvalidData, text).unwrap().contains(expected), "{text}");
+        }
+        assert_eq!(remedy("a:1", ErrorKind::ConnectionRefused, "refused"), None);
     }
 
     #[test]

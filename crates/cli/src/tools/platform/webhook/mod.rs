@@ -143,7 +143,8 @@ async fn of_existing(
     console: &mut Console<'_>,
 ) -> Result<(), Stop> {
     let topics = SettingsTopic::open(arguments).await?;
-    if !topics.read_if_allowed().await?.unwrap_or_default().webhooks.contains_key(name)
+    let state = topics.read_if_allowed().await?;
+    if state.as_ref().is_none_or(|state| !state.webhooks.contains_key(name))
         && let Some(worker) = Worker::find(arguments, &topics.admin).await?
         && let Some(webhook) = worker.webhooks().await?.into_iter().find(|webhook| webhook.name == name)
     {
@@ -153,6 +154,11 @@ async fn of_existing(
             "test" => outgoing::test(arguments, &webhook, console).await,
             _ => outgoing::show(&topics, &worker, &webhook, console).await,
         };
+    }
+    if state.is_none() {
+        return Err(Stop::Message(format!(
+            "You have no webhook {name} that sends, and those that receive need the right READ on the topic {TOPIC}."
+        )));
     }
     match command {
         "secret" => create::change_secret(arguments, name, console).await,
