@@ -45,7 +45,7 @@ use std::sync::Arc;
 
 use ottla_client::ConfigError;
 use ottla_connect_core::MemoryBudget;
-use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use tokio::sync::{Mutex, OnceCell, mpsc, watch};
 use tokio::time::Instant;
 
@@ -73,10 +73,12 @@ impl Service for WorkerConfig {
         Some(self.context.guard())
     }
 
-    async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
-        if let Err(error) = serve(self, listener, stopped).await {
-            tracing::error!(%error, "Kafka Connect cannot start");
-        }
+    fn run(self, listener: Listener, stopped: watch::Receiver<bool>) -> Running {
+        Box::pin(async move {
+            if let Err(error) = serve(self, listener, stopped).await {
+                tracing::error!(%error, "Kafka Connect cannot start");
+            }
+        })
     }
 }
 

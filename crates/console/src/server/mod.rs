@@ -17,7 +17,7 @@ pub(crate) mod sessions;
 mod traffic;
 pub(crate) mod view;
 
-use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use tokio::sync::watch;
 
 pub use crate::core::masks::{InvalidMasks, Masks};
@@ -51,9 +51,11 @@ impl Service for ServerConfig {
         Some(Guard { has_login, ..Guard::default() })
     }
 
-    async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
-        if let Err(error) = http::serve(self, listener, stopped).await {
-            tracing::error!(%error, "the console has stopped");
-        }
+    fn run(self, listener: Listener, stopped: watch::Receiver<bool>) -> Running {
+        Box::pin(async move {
+            if let Err(error) = http::serve(self, listener, stopped).await {
+                tracing::error!(%error, "the console has stopped");
+            }
+        })
     }
 }

@@ -14,6 +14,7 @@ mod standby;
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
@@ -62,8 +63,11 @@ pub trait Service: Sized + Send + 'static {
 
     /// Prepares the service, calls [`Listener::answer`] with its routes, and closes what it has opened once that returns. `stopped`
     /// becomes true when the server is to stop. The thread of the server runs this future; the runtime ends with it.
-    fn run(self, listener: Listener, stopped: watch::Receiver<bool>) -> impl Future<Output = ()>;
+    fn run(self, listener: Listener, stopped: watch::Receiver<bool>) -> Running;
 }
+
+/// The work of a service. Behind the box it is compiled in the service's own crate, and not again where the service is started.
+pub type Running = Pin<Box<dyn Future<Output = ()>>>;
 
 /// The threads of a server.
 #[derive(Debug, Clone, Copy)]

@@ -99,7 +99,7 @@ mod tests {
     use tokio::net::TcpStream;
     use tokio::sync::watch;
 
-    use super::super::Threads;
+    use super::super::{Running, Threads};
     use super::*;
 
     struct Greeting;
@@ -107,9 +107,11 @@ mod tests {
     impl Service for Greeting {
         const THREADS: Threads = Threads { name: "greeting", workers: 0, stack_bytes: 1 << 20 };
 
-        async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
-            let routes = Router::new().fallback(|| async { "hello" });
-            listener.answer(routes, stopped).await.unwrap();
+        fn run(self, listener: Listener, stopped: watch::Receiver<bool>) -> Running {
+            Box::pin(async move {
+                let routes = Router::new().fallback(|| async { "hello" });
+                listener.answer(routes, stopped).await.unwrap();
+            })
         }
     }
 

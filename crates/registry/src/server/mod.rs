@@ -10,7 +10,7 @@ mod topic;
 
 use std::sync::Arc;
 
-use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use tokio::sync::watch;
 
 pub use config::{ServerConfig, ServerConfigError, Storage, TopicConfig};
@@ -35,17 +35,21 @@ impl Service for ServerConfig {
         Some(self.context.guard())
     }
 
-    async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
-        let store = match Store::start(&self, listener.address(), stopped.clone()) {
-            Ok(store) => Arc::new(store),
-            Err(error) => return tracing::error!(%error, "the schema registry cannot reach Kafka"),
-        };
-        let measured = Arc::downgrade(&store);
-        self.context.metrics.add(move || measured.upgrade().map(|store| store.samples()).unwrap_or_default());
-        let answered = listener.answer(http::routes(Arc::clone(&store), self.context), stopped).await;
-        store.close().await;
-        if let Err(error) = answered {
-            tracing::error!(%error, "the schema registry has stopped");
-        }
+    fn run(self, listener: Listener, stopped: watch::Receiver<bool>) -> Running {
+        Box::pin(async move {
+            let store = match Store::start(&self, listener.address(), stopped.clone()) {
+                Ok(store) => Arc::new(store),
+                Err(error) => return tracing::error!(%error, "the schema registry cannot reach Kafka"),
+            };
+            let measured = Arc::downgrade(&store);
+            self.context
+                .metrics
+                .add(move || measured.upgrade().map(|store| store.samples()).unwrap_or_default());
+            let answered = listener.answer(http::routes(Arc::clone(&store), self.context), stopped).await;
+            store.close().await;
+            if let Err(error) = answered {
+                tracing::error!(%error, "the schema registry has stopped");
+            }
+        })
     }
 }

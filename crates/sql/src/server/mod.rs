@@ -26,7 +26,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ottla_http::server::{ConnectionOptions, Guard, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use ottla_service::ServiceContext;
 use tokio::sync::watch;
 
@@ -74,10 +74,12 @@ impl Service for SqlServer {
         Some(self.context.guard())
     }
 
-    async fn run(self, listener: Listener, stopped: watch::Receiver<bool>) {
-        if let Err(error) = run(self, listener, stopped).await {
-            tracing::error!(%error, "streaming SQL has stopped");
-        }
+    fn run(self, listener: Listener, stopped: watch::Receiver<bool>) -> Running {
+        Box::pin(async move {
+            if let Err(error) = run(self, listener, stopped).await {
+                tracing::error!(%error, "streaming SQL has stopped");
+            }
+        })
     }
 }
 

@@ -24,7 +24,7 @@ mod wills;
 
 use std::sync::Arc;
 
-use ottla_http::server::{ConnectionOptions, Listener, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Listener, Running, Service, Threads};
 use ottla_mqtt::topic::TopicMap;
 use ottla_service::ServiceContext;
 use tokio::sync::watch;
@@ -64,15 +64,17 @@ impl Service for MqttConfig {
         }
     }
 
-    async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
-        let clients = Clients::new(&self.context.cluster, "mqtt");
-        let broker = Broker::start(self, listener.address().ip(), clients, stopped.clone());
-        let serve = |socket, address| Client::serve(Arc::clone(&broker), socket, address);
-        if let Err(error) = listener.serve_each(serve, stopped.clone()).await {
-            tracing::error!(%error, "the listener for MQTT has stopped");
-            let _ = stopped.wait_for(|stopped| *stopped).await;
-        }
-        broker.until_idle(CLOSE_TIMEOUT).await;
-        broker.clients.producer.close(CLOSE_TIMEOUT).await;
+    fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) -> Running {
+        Box::pin(async move {
+            let clients = Clients::new(&self.context.cluster, "mqtt");
+            let broker = Broker::start(self, listener.address().ip(), clients, stopped.clone());
+            let serve = |socket, address| Client::serve(Arc::clone(&broker), socket, address);
+            if let Err(error) = listener.serve_each(serve, stopped.clone()).await {
+                tracing::error!(%error, "the listener for MQTT has stopped");
+                let _ = stopped.wait_for(|stopped| *stopped).await;
+            }
+            broker.until_idle(CLOSE_TIMEOUT).await;
+            broker.clients.producer.close(CLOSE_TIMEOUT).await;
+        })
     }
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use ottla_http::server::{AllowedOrigins, ConnectionOptions, Guard, Listener, Service, Threads};
+use ottla_http::server::{AllowedOrigins, ConnectionOptions, Guard, Listener, Running, Service, Threads};
 use ottla_service::ServiceContext;
 use tokio::sync::watch;
 
@@ -59,16 +59,18 @@ impl Service for RestConfig {
         Some(Guard { refuses_links: true, origins: Some(origins), ..self.context.guard() })
     }
 
-    async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
-        let clients = Clients::new(&self.context.cluster, "rest-proxy");
-        let proxy = Arc::new(Proxy::new(self.context, clients));
-        add_metrics(&proxy.context.metrics, &proxy.instances, Instances::samples);
-        let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&proxy));
-        if let Err(error) = listener.answer(proxy.context.counted(routes), stopped.clone()).await {
-            tracing::error!(%error, "the REST proxy has stopped");
-            let _ = stopped.wait_for(|stopped| *stopped).await;
-        }
-        proxy.instances.close(CLOSE_TIMEOUT).await;
-        proxy.clients.producer.close(CLOSE_TIMEOUT).await;
+    fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) -> Running {
+        Box::pin(async move {
+            let clients = Clients::new(&self.context.cluster, "rest-proxy");
+            let proxy = Arc::new(Proxy::new(self.context, clients));
+            add_metrics(&proxy.context.metrics, &proxy.instances, Instances::samples);
+            let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&proxy));
+            if let Err(error) = listener.answer(proxy.context.counted(routes), stopped.clone()).await {
+                tracing::error!(%error, "the REST proxy has stopped");
+                let _ = stopped.wait_for(|stopped| *stopped).await;
+            }
+            proxy.instances.close(CLOSE_TIMEOUT).await;
+            proxy.clients.producer.close(CLOSE_TIMEOUT).await;
+        })
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use ottla_http::server::{ConnectionOptions, Guard, Listener, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Listener, Running, Service, Threads};
 use ottla_service::ServiceContext;
 use tokio::sync::watch;
 
@@ -60,22 +60,24 @@ impl Service for WebhookConfig {
         None
     }
 
-    async fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) {
-        let clients = Clients::new(&self.context.cluster, "webhooks");
-        let context = self.context.clone();
-        let url = url(&context, listener.address());
-        let is_local = listener.address().ip().is_loopback();
-        let webhooks = Arc::new(Webhooks::new(self, clients, is_local));
-        add_metrics(&context.metrics, &webhooks, Webhooks::samples);
-        tokio::spawn(settings_reader::follow(Arc::clone(&webhooks), url));
-        tokio::spawn(reports::write(Arc::clone(&webhooks)));
-        let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&webhooks));
-        if let Err(error) = listener.answer(context.counted(routes), stopped.clone()).await {
-            tracing::error!(%error, "the listener for webhooks has stopped");
-            let _ = stopped.wait_for(|stopped| *stopped).await;
-        }
-        reports::withdraw_listener(&webhooks).await;
-        webhooks.clients.producer.close(CLOSE_TIMEOUT).await;
+    fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) -> Running {
+        Box::pin(async move {
+            let clients = Clients::new(&self.context.cluster, "webhooks");
+            let context = self.context.clone();
+            let url = url(&context, listener.address());
+            let is_local = listener.address().ip().is_loopback();
+            let webhooks = Arc::new(Webhooks::new(self, clients, is_local));
+            add_metrics(&context.metrics, &webhooks, Webhooks::samples);
+            tokio::spawn(settings_reader::follow(Arc::clone(&webhooks), url));
+            tokio::spawn(reports::write(Arc::clone(&webhooks)));
+            let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&webhooks));
+            if let Err(error) = listener.answer(context.counted(routes), stopped.clone()).await {
+                tracing::error!(%error, "the listener for webhooks has stopped");
+                let _ = stopped.wait_for(|stopped| *stopped).await;
+            }
+            reports::withdraw_listener(&webhooks).await;
+            webhooks.clients.producer.close(CLOSE_TIMEOUT).await;
+        })
     }
 }
 
