@@ -73,7 +73,7 @@ impl AccessControl {
     }
 }
 
-/// Where the services of this node keep their state, by the names that Confluent's and Apache's servers use.
+/// Where the services of this node keep their state.
 fn service_resources(keys: &PlatformConfig) -> Vec<ServiceResource> {
     use ResourceType::{Group, Topic, TransactionalId};
     let runs = |listener: &Option<String>| listener.as_ref().is_some_and(|address| !address.is_empty());
@@ -107,6 +107,17 @@ fn service_resources(keys: &PlatformConfig) -> Vec<ServiceResource> {
         resources.extend([Group, TransactionalId].map(|of| ServiceResource::prefixed(of, "ottla-connect")));
         resources.push(ServiceResource::prefixed(TransactionalId, "connect-cluster-ottla-connect"));
     }
+    let others = [
+        (&keys.mqtt_listener, "_ottla_mqtt_"),
+        (&keys.webhook_listener, "_ottla_webhooks"),
+        (&keys.console_listener, "_ottla_console_changes"),
+    ];
+    resources.extend(
+        others
+            .iter()
+            .filter(|(listener, _)| runs(listener))
+            .map(|(_, prefix)| ServiceResource::prefixed(Topic, *prefix)),
+    );
     resources
 }
 
