@@ -73,10 +73,12 @@ impl AccessControl {
     }
 }
 
-/// Where the services of this node keep their state.
+/// Where the cluster's services keep their state.
 fn service_resources(keys: &PlatformConfig) -> Vec<ServiceResource> {
     use ResourceType::{Group, Topic, TransactionalId};
-    let runs = |listener: &Option<String>| listener.as_ref().is_some_and(|address| !address.is_empty());
+    let runs = |listener: &Option<String>| {
+        keys.services_elsewhere || listener.as_ref().is_some_and(|address| !address.is_empty())
+    };
     let mut resources = Vec::new();
     if runs(&keys.registry_listener) {
         resources.extend([

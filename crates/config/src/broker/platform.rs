@@ -53,6 +53,9 @@ section! {
         /// With `required`, no port of the platform admits callers without a login. With `auto`, a port admits them as
         /// `User:ANONYMOUS` where Kafka's listeners do.
         http_login: String = Key::string("ottla.http.login", "auto").one_of(&["auto", "required"]).internal(),
+        /// Whether other brokers run services that this one has no listener for. Then this one, too, keeps ACLs for `*` from
+        /// opening the services' own topics.
+        services_elsewhere: bool = Key::boolean("ottla.services.elsewhere", false).internal(),
         /// Address for MQTT, as `HOST:PORT`, or with TLS as `mqtts://HOST:PORT`. Empty or not set: none.
         mqtt_listener: Option<String> = Key::optional(Type::String, "ottla.mqtt.listener").internal(),
         /// Which Kafka topic has which MQTT topics: `FILTER:TOPIC`, separated by `;`. The first filter that matches counts. `%u`

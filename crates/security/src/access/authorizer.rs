@@ -123,7 +123,7 @@ impl Authorizer {
             return allowed;
         }
         let on_cluster = by_rules(ResourceType::Cluster, ResourceType::CLUSTER_NAME);
-        if on_cluster.contains(AclOperation::Alter) || on_cluster.contains(AclOperation::ClusterAction) {
+        if on_cluster.contains(AclOperation::Alter) {
             return allowed;
         }
         let descriptions = Operations::of(&[AclOperation::Describe, AclOperation::DescribeConfigs]);
