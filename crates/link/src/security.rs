@@ -64,7 +64,7 @@ pub struct Security {
 pub struct Delegation {
     /// The caller, as the brokers read it.
     pub caller: Bytes,
-    /// Whether a broker that does not know such messages may be used all the same. That is safe only in a cluster without ACLs.
+    /// Whether a broker that refuses the message may be used all the same. That is safe only in a cluster without ACLs.
     pub is_optional: bool,
 }
 
@@ -80,7 +80,7 @@ impl Delegation {
         let answer = call(connection.call(&request, Versions::ALL, limit).await)?;
         let problem = match ErrorCode::from(answer.error_code) {
             ErrorCode::None => return Ok(()),
-            ErrorCode::IllegalSaslState if self.is_optional => return Ok(()),
+            _ if self.is_optional => return Ok(()),
             ErrorCode::IllegalSaslState => {
                 "the broker cannot act for a user, since it is Apache Kafka or an older Ottla: upgrade all brokers"
             }

@@ -52,6 +52,13 @@ fn is_node(broker: &Broker, connection: &Connection, listener: Option<&ListenerS
         return false;
     }
     let principal = connection.principal();
+    if broker.access.is_none() {
+        // All users may do everything to topics, but the console has roles of its own.
+        let super_users = broker.config.other("super.users").unwrap_or_default();
+        return listener.is_none_or(|listener| listener.sasl.is_none())
+            || *principal == node_principal(listener)
+            || super_users.split(';').any(|user| user.trim() == principal.as_str());
+    }
     let access = broker
         .access
         .as_ref()
