@@ -1,6 +1,6 @@
 //! The node, as its services see it.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,31 @@ struct RunningNode {
     has_authorizer: bool,
     ticket_key: [u8; 16],
     access: LocalAccess,
+    /// The address from which the node's clients reach its open listener, if the cluster has ACLs that may name it.
+    own_address: Option<IpAddr>,
+}
+
+impl RunningNode {
+    /// Whether an anonymous caller on this machine has the right by an ACL for the node's own address. Its clients come from there.
+    fn allows_own_address(
+        &self,
+        caller: &Caller,
+        operation: AclOperation,
+        kind: ResourceType,
+        name: &str,
+    ) -> bool {
+        let address = self.own_address.filter(|_| caller.is_anonymous() && caller.address.is_loopback());
+        address.is_some_and(|address| {
+            self.access.allows_silently(&Caller { address, ..caller.clone() }, operation, kind, name)
+        })
+    }
+}
+
+fn advertised_address(config: &ServerConfig, listener: &Endpoint) -> Option<IpAddr> {
+    let advertised =
+        config.listeners.advertised_broker.iter().find(|endpoint| endpoint.listener == listener.listener)?;
+    let addresses = (advertised.host.as_deref()?, 0).to_socket_addrs().ok()?;
+    addresses.map(|address| address.ip()).min_by_key(IpAddr::is_ipv6)
 }
 
 /// The cluster of a node that is a broker.
@@ -34,8 +59,9 @@ pub(super) fn cluster(node: &Node, config: &ServerConfig) -> Result<Cluster, Str
     let open = first.and_then(|first| address_of(config, bound, first)).map(KafkaLogin::plain);
     let ticket_key = access.ticket_key().ok_or("the node has stopped")?;
     let has_authorizer = !config.keys.general.authorizer_class_name.is_empty();
+    let own_address = first.filter(|_| has_authorizer).and_then(|first| advertised_address(config, first));
     Ok(Cluster::of_node(
-        Arc::new(RunningNode { id: config.node_id, has_authorizer, ticket_key, access }),
+        Arc::new(RunningNode { id: config.node_id, has_authorizer, ticket_key, access, own_address }),
         own,
         open,
     ))
@@ -97,7 +123,8 @@ impl HostNode for RunningNode {
     }
 
     fn allows(&self, caller: &Caller, operation: AclOperation, kind: ResourceType, name: &str) -> bool {
-        self.access.allows(caller, operation, kind, name)
+        self.allows_own_address(caller, operation, kind, name)
+            || self.access.allows(caller, operation, kind, name)
     }
 
     fn allows_silently(
@@ -107,7 +134,8 @@ impl HostNode for RunningNode {
         kind: ResourceType,
         name: &str,
     ) -> bool {
-        self.access.allows_silently(caller, operation, kind, name)
+        self.allows_own_address(caller, operation, kind, name)
+            || self.access.allows_silently(caller, operation, kind, name)
     }
 
     fn charge(&self, caller: &Caller, kind: QuotaKind, bytes: usize) -> Duration {
