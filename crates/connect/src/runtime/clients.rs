@@ -31,6 +31,16 @@ impl Clients {
 
     /// The same clients with these settings in place of the connector's `producer.override.*`.
     pub(super) fn with_producer_settings(&self, settings: &Settings) -> Self {
+        let mut settings = settings.clone();
+        // The worker's password must not go to another cluster.
+        if settings
+            .get("bootstrap.servers")
+            .is_some_and(|servers| servers != self.worker.config.own().servers())
+        {
+            for (key, value) in [("security.protocol", "PLAINTEXT"), ("sasl.jaas.config", "")] {
+                settings.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+            }
+        }
         let overrides =
             settings.iter().map(|(key, value)| (format!("producer.override.{key}"), value.clone()));
         Self { settings: overrides.collect(), ..self.clone() }

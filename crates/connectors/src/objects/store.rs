@@ -123,10 +123,11 @@ pub(super) fn s3(values: &KeyValues<'_>, retries: Retries) -> Result<Store, Task
     let builder = match login(values, sources, variable)? {
         Login::Machine => AmazonS3Builder::from_env(),
         Login::Keys([id, secret]) => {
-            let mut builder = AmazonS3Builder::new().with_access_key_id(&id).with_secret_access_key(secret);
+            let mut builder = AmazonS3Builder::new().with_access_key_id(&id).with_secret_access_key(&secret);
             // The token belongs to the key in the environment.
             if let Some(token) = variable("AWS_SESSION_TOKEN")
                 && variable("AWS_ACCESS_KEY_ID") == Some(id)
+                && variable("AWS_SECRET_ACCESS_KEY").as_ref() == Some(&secret)
             {
                 builder = builder.with_token(token);
             }
