@@ -19,3 +19,6 @@ pub use proxy::{Proxy, ProxyServer};
 pub use request::{HttpRequest, HttpResponse, ResourceUrl, ResourceUrlError, TICKET_SCHEME};
 pub use stream::HttpStream;
 pub use tls_stream::{ClientTls, Transport, encrypt};
+
+/// Names with these endings are not in the public DNS, so no foreign site can have one.
+const PRIVATE_ENDINGS: [&str; 5] = [".local", ".localdomain", ".internal", ".home.arpa", ".svc"];

@@ -11,7 +11,7 @@ use hyper_util::rt::TokioIo;
 
 use crate::client::name_of;
 use crate::connection::Connection;
-use crate::{Authorization, Transport};
+use crate::{Authorization, PRIVATE_ENDINGS, Transport};
 
 /// Whether requests go through a proxy.
 #[derive(Clone, Default)]
@@ -19,7 +19,7 @@ pub enum Proxy {
     /// They never do. This is for calls within a cluster.
     #[default]
     None,
-    /// As `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` say, except for loopback addresses.
+    /// As `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` say, except for this machine and private networks.
     Environment,
     /// They all go through this one.
     Server(ProxyServer),
@@ -90,7 +90,7 @@ fn from_variables(
     let host = name_of(host);
     // The matcher ignores a malformed proxy, so a stand-in shows whether the host is an exception. Its `*` leaves out IP addresses.
     let is_exception = Matcher::builder().all("proxy").no(&exceptions).build().intercept(&target).is_none();
-    if is_exception || exceptions.trim() == "*" || is_loopback(host) {
+    if is_exception || exceptions.trim() == "*" || is_internal(host) {
         return Ok(None);
     }
     let found = Matcher::builder().all(url.trim()).build().intercept(&target);
@@ -104,14 +104,25 @@ fn from_variables(
     Ok(Some(ProxyServer { authorization, ..ProxyServer::new(host, port, None) }))
 }
 
-fn is_loopback(host: &str) -> bool {
-    match host.parse::<IpAddr>() {
-        Ok(address) => address.to_canonical().is_loopback() || address.is_unspecified(),
-        Err(_) => host
-            .trim_end_matches('.')
-            .rsplit('.')
-            .next()
-            .is_some_and(|last| last.eq_ignore_ascii_case("localhost")),
+/// Whether a host is on this machine or in a private network. Containers often get the variables of their machine, whose proxy
+/// knows none of these.
+fn is_internal(host: &str) -> bool {
+    match host.parse::<IpAddr>().map(|address| address.to_canonical()) {
+        Ok(IpAddr::V4(address)) => {
+            address.is_loopback()
+                || address.is_unspecified()
+                || address.is_private()
+                || address.is_link_local()
+        }
+        Ok(IpAddr::V6(address)) => {
+            address.is_loopback() || address.is_unspecified() || address.is_unique_local()
+        }
+        Err(_) => {
+            let name = host.trim_end_matches('.').to_ascii_lowercase();
+            !name.contains('.')
+                || name.ends_with(".localhost")
+                || PRIVATE_ENDINGS.iter().any(|ending| name.ends_with(ending))
+        }
     }
 }
 
@@ -122,19 +133,22 @@ mod tests {
     #[test]
     fn variables_choose_the_proxy() {
         for (variables, url, expected) in [
-            ("HTTPS_PROXY=http://me:x%2By@p:3128", "https://a", "p:3128 Basic bWU6eCt5"),
-            ("HTTPS_PROXY=p:1", "http://a", "direct"),
-            ("HTTP_PROXY= http_proxy=p ALL_PROXY=q", "http://a", "p:80 "),
-            ("all_proxy=q:1 no_proxy=b,10.0.0.0/8", "https://ab", "q:1 "),
-            ("all_proxy=q:1 no_proxy=b,10.0.0.0/8", "https://a.b", "direct"),
-            ("all_proxy=q:1 no_proxy=b,10.0.0.0/8", "https://10.1.2.3", "direct"),
-            ("ALL_PROXY=q:1 NO_PROXY=*", "https://10.1.2.3", "direct"),
+            ("HTTPS_PROXY=http://me:x%2By@p:3128", "https://a.example", "p:3128 Basic bWU6eCt5"),
+            ("HTTPS_PROXY=p:1", "http://a.example", "direct"),
+            ("HTTP_PROXY= http_proxy=p ALL_PROXY=q", "http://a.example", "p:80 "),
+            ("all_proxy=q:1 no_proxy=b,192.0.2.0/24", "https://ab.example", "q:1 "),
+            ("all_proxy=q:1 no_proxy=b,192.0.2.0/24", "https://a.b", "direct"),
+            ("all_proxy=q:1 no_proxy=b,192.0.2.0/24", "https://192.0.2.3", "direct"),
+            ("ALL_PROXY=q:1 NO_PROXY=*", "https://192.0.2.3", "direct"),
             ("ALL_PROXY=q:1", "http://LocalHost", "direct"),
             ("ALL_PROXY=q:1", "http://127.0.0.2", "direct"),
+            ("ALL_PROXY=q:1", "http://10.1.2.3", "direct"),
+            ("ALL_PROXY=q:1", "http://keycloak", "direct"),
+            ("ALL_PROXY=q:1", "http://es.shop.svc.cluster.local", "direct"),
             ("ALL_PROXY=q:1", "http://[::1]", "direct"),
-            ("ALL_PROXY=socks5://q:1", "http://a", "ALL_PROXY names no HTTP proxy"),
-            ("http_proxy=ftp://q:1", "http://a", "http_proxy names no HTTP proxy"),
-            ("http_proxy=ftp://q:1 NO_PROXY=a", "http://a", "direct"),
+            ("ALL_PROXY=socks5://q:1", "http://a.example", "ALL_PROXY names no HTTP proxy"),
+            ("http_proxy=ftp://q:1", "http://a.example", "http_proxy names no HTTP proxy"),
+            ("http_proxy=ftp://q:1 NO_PROXY=a.example", "http://a.example", "direct"),
         ] {
             let value = |name: &str| {
                 variables

@@ -14,12 +14,10 @@ use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
 use super::own_page::{host_name, is_own_origin, is_this_machine};
+use crate::PRIVATE_ENDINGS;
 
 /// The key with further host names of a server, in the configuration of a node and of standalone servers.
 pub const ALLOW_HOSTS: &str = "ottla.http.allow.hosts";
-
-/// Names with these endings are not in the public DNS, so no foreign site can have one.
-const PRIVATE_ENDINGS: [&str; 5] = [".local", ".localdomain", ".internal", ".home.arpa", ".svc"];
 
 /// The rules of one server.
 #[derive(Debug, Clone, Default)]
