@@ -52,10 +52,10 @@ struct Options {
     /// Run only the tests of suites, or the parts of a scenario, whose names contain this
     #[arg(long, value_name = "PART OF A NAME")]
     test: Option<String>,
-    /// The seed of the scenario `copy`, or the first of several
+    /// The seed of the scenarios `copy` and `platform`, or the first of several
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// How many seeds the scenario `copy` runs
+    /// How many seeds the scenarios `copy` and `platform` run
     #[arg(long, value_name = "COUNT")]
     seeds: Option<u64>,
     /// Run the tests of suites as well that are listed as failing, to find those that pass

@@ -19,6 +19,7 @@ mod limits;
 mod mirroring;
 mod moves;
 mod mqtt;
+mod platform;
 mod programs;
 mod recipes;
 mod registries;
@@ -43,6 +44,9 @@ use crate::test_bed::TestBed;
 
 /// The scenarios that use neither Java nor a client of another project, so that nothing is downloaded for them.
 pub(crate) const WITHOUT_CLIENTS: &[&str] = &[copy::SCENARIO.name];
+
+/// The scenarios that need Python alone.
+pub(crate) const WITH_PYTHON_ALONE: &[&str] = &[platform::SCENARIO.name];
 
 /// A scenario.
 pub(crate) struct Scenario {
@@ -78,6 +82,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     hostile::SCENARIO,
     limits::SCENARIO,
     security::SCENARIO,
+    platform::SCENARIO,
     segments::SCENARIO,
     container::SCENARIO,
     directory::SCENARIO,

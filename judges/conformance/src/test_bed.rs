@@ -10,7 +10,7 @@ use ottla_rival::{Kafka, Machine, Node, Pair, Product};
 use crate::Options;
 use crate::clients::{self, Kcat};
 use crate::process::{TIMEOUT, execute};
-use crate::scenarios::WITHOUT_CLIENTS;
+use crate::scenarios::{WITH_PYTHON_ALONE, WITHOUT_CLIENTS};
 
 /// The folder of our Java sources.
 const JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/java");
@@ -50,15 +50,19 @@ pub(crate) struct TestBed {
 
 impl TestBed {
     pub(crate) fn prepare(options: &Options) -> anyhow::Result<Self> {
+        let names = || options.scenarios.iter().map(String::as_str);
+        let needs_python = names().any(|name| WITH_PYTHON_ALONE.contains(&name));
         let needs_clients = options.scenarios.is_empty()
-            || options.scenarios.iter().any(|name| !WITHOUT_CLIENTS.contains(&name.as_str()));
+            || names().any(|name| !WITHOUT_CLIENTS.contains(&name) && !WITH_PYTHON_ALONE.contains(&name));
         let (kafka, python, kcat) = if needs_clients {
             let kafka = Kafka::prepare(&options.work, options.libs.as_deref(), Some(Path::new(JAVA)))?;
             let (python, kcat) = (clients::python(&kafka.work)?, Kcat::prepare(&kafka.work)?);
             (kafka, python, kcat)
         } else {
             // The work directory stands in for that of the jars.
-            (Kafka::prepare(&options.work, Some(&options.work), None)?, PathBuf::new(), Kcat::default())
+            let kafka = Kafka::prepare(&options.work, Some(&options.work), None)?;
+            let python = if needs_python { clients::python(&kafka.work)? } else { PathBuf::new() };
+            (kafka, python, Kcat::default())
         };
         let ottla = match options.against {
             Product::Kafka => options.ottla.clone(),
