@@ -20,7 +20,8 @@ pub fn caller(user: &str) -> Caller {
 }
 
 impl FakeNode {
-    /// Each ACL allows something, and is written as `ann READ TOPIC orders`. A name that ends in `*` is a prefix.
+    /// Each ACL allows something, and is written as `ann READ TOPIC orders`. A name that ends in `*` is a prefix. With `!`
+    /// before the operation, it denies.
     ///
     /// # Panics
     ///
@@ -30,6 +31,7 @@ impl FakeNode {
             let [user, operation, kind, name] = acl.split(' ').collect::<Vec<_>>()[..] else {
                 panic!("{acl} is no ACL")
             };
+            let denied = operation.strip_prefix('!');
             let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
             AccessRule {
                 resource_type: ResourceType::ALL
@@ -42,9 +44,9 @@ impl FakeNode {
                 host: "*".into(),
                 operation: *AclOperation::ALL_VALUES
                     .iter()
-                    .find(|known| known.name() == operation)
+                    .find(|known| known.name() == denied.unwrap_or(operation))
                     .expect("an operation"),
-                permission: Permission::Allow,
+                permission: if denied.is_some() { Permission::Deny } else { Permission::Allow },
             }
         };
         let authorizer = Authorizer::new("User:admin", false).expect("a principal");

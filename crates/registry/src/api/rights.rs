@@ -95,9 +95,11 @@ impl Rights<'_> {
         found.is_some_and(|(subject, number, _)| self.sees(state, &subject, number))
     }
 
-    /// Whether the caller may read all versions of a subject. Producers need their schemas, too.
+    /// Whether the caller may read all versions of a subject. Producers need their schemas, too. Both rights include DESCRIBE
+    /// unless an ACL denies it, and then a list must not tell the topic's name.
     pub(super) fn may_read(&self, subject: &Subject) -> bool {
-        self.allows(AclOperation::Read, subject) || self.allows(AclOperation::Write, subject)
+        (self.allows(AclOperation::Read, subject) || self.allows(AclOperation::Write, subject))
+            && self.allows(AclOperation::Describe, subject)
     }
 
     /// Whether the caller may read this version: by its subject, or by one that references it.
@@ -238,6 +240,15 @@ mod tests {
                     "{line} {operation}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn denied_description_hides_the_subject() {
+        let mut registry = registry(&["ann READ TOPIC orders", "ann !DESCRIBE TOPIC orders"]);
+        for target in ["/subjects", "/schemas", "/schemas/ids/3", "/schemas/ids/3/subjects"] {
+            let reply = registry.get(target).to_string();
+            assert!(!reply.contains("orders"), "{target}: {reply}");
         }
     }
 
