@@ -86,8 +86,9 @@ pub enum Refusal {
 
 impl Refusal {
     /// The HTTP status.
-    pub const fn status(&self) -> u16 {
+    pub fn status(&self) -> u16 {
         match self {
+            Self::Missing(header) | Self::Malformed(header) if header == "authorization" => 401,
             Self::Missing(_) | Self::Malformed(_) | Self::NoBody(_) => 400,
             Self::WrongSignature
             | Self::WrongSignatureOrUrl(_)
@@ -126,6 +127,12 @@ fn words(time: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn missing_login_is_unauthorized() {
+        let status = |header: &str| Refusal::Missing(header.to_owned()).status();
+        assert_eq!(["authorization", "stripe-signature"].map(status), [401, 400]);
+    }
 
     #[test]
     fn age_is_in_words() {
