@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use expect_test::expect_file;
-use ottla_config::{Definition, Effect};
+use ottla_config::{Definition, Effect, PlatformConfig};
 
 #[test]
 fn reference_page_is_up_to_date() {
@@ -41,7 +41,8 @@ fn keys_are_used_or_declared_without_effect() {
     let (node, resolved) = (words(&node), words(&resolved));
     let mut wrong = Vec::new();
     for key in Definition::BROKER.keys() {
-        let field = key.name.replace('.', "_");
+        let is_of_platform = PlatformConfig::KEYS.iter().any(|known| known.name == key.name);
+        let field = key.name.trim_start_matches(if is_of_platform { "ottla." } else { "" }).replace('.', "_");
         let is_inherited = Definition::TOPIC.keys().any(|topic| topic.synonyms.contains(&key.name));
         match key.effect {
             Effect::None if node.contains(&field) => wrong.push(format!("{} has an effect", key.name)),
