@@ -114,6 +114,14 @@ groups:
         annotations:
           summary: "A database keeps {{ $value }} bytes of its log for the connector {{ $labels.connector }}."
           description: "Resume or restart the connector before the database's disk is full. If it is no longer needed, drop its replication slot."
+      - alert: OttlaQueryHasFailed
+        expr: "ottla_sql_query_status{status=\"error\"} > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The query {{ $labels.query }} on {{ $labels.instance }} has failed."
+          description: "EXPLAIN with the query's id shows the cause."
       - alert: OttlaMirrorLags
         expr: "ottla_mirror_lag_seconds > 60"
         for: 5m
