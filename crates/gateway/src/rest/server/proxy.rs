@@ -84,7 +84,10 @@ impl Proxy {
 
     /// Checks that the caller may be a member of a group.
     pub(super) fn check_group(&self, caller: &Caller, group: &str) -> Result<(), RestError> {
-        Ok(self.context.cluster.require(caller, AclOperation::Read, ResourceType::Group, group)?)
+        let require = |operation| self.context.cluster.require(caller, operation, ResourceType::Group, group);
+        require(AclOperation::Read)?;
+        // A Kafka client finds the group's coordinator only with this right, which an ACL may deny beside `Read`.
+        Ok(require(AclOperation::Describe)?)
     }
 
     /// Charges the caller's quota, and lets it wait if it is over.
