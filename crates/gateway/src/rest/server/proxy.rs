@@ -79,7 +79,10 @@ impl Proxy {
         operation: AclOperation,
         topic: &str,
     ) -> Result<(), RestError> {
-        Ok(self.context.cluster.require(caller, operation, ResourceType::Topic, topic)?)
+        let require = |operation| self.context.cluster.require(caller, operation, ResourceType::Topic, topic);
+        require(operation)?;
+        // A Kafka client finds the topic's leaders only with this right, which an ACL may deny beside the other.
+        Ok(require(AclOperation::Describe)?)
     }
 
     /// Checks that the caller may be a member of a group.
