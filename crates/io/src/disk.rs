@@ -104,6 +104,18 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     /// The descriptor for `sendfile`; `None` on a simulated disk.
     fn as_fd(&self) -> Option<BorrowedFd<'_>>;
 
+    /// Reads like [`Self::read_at`], but only what is in memory. `None` if the read would wait for the disk. A disk that cannot
+    /// tell waits.
+    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        self.read_at(buf, offset).map(Some)
+    }
+
+    /// Lets the kernel copy up to `len` bytes to a socket, and returns their number. Needs a [descriptor](Self::as_fd).
+    fn send_to(&self, socket: BorrowedFd<'_>, mut offset: u64, len: usize) -> io::Result<usize> {
+        let file = self.as_fd().ok_or(io::ErrorKind::Unsupported)?;
+        Ok(rustix::fs::sendfile(socket, file, Some(&mut offset), len)?)
+    }
+
     /// Whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)

@@ -3,7 +3,7 @@
 mod lock;
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, IoSliceMut};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::fs::statvfs;
-use rustix::io::{Errno, pwritev, retry_on_intr};
+use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev, retry_on_intr};
 
 use crate::{DirEntry, Disk, DiskFile, DiskLock, DiskSpace, EntryKind, OpenMode};
 
@@ -140,6 +140,19 @@ impl DiskFile for RealFile {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 answer => return answer,
             }
+        }
+    }
+
+    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        // The call takes the highest offset for the file's own position.
+        if i64::try_from(offset).is_err() {
+            return Err(Errno::INVAL.into());
+        }
+        match preadv2(&self.file, &mut [IoSliceMut::new(buf)], offset, ReadWriteFlags::NOWAIT) {
+            Ok(read @ 1..) => Ok(Some(read)),
+            Err(Errno::AGAIN) => Ok(None),
+            // Not all file systems know the flag, and Linux 5.9 and 5.10 return 0 before the end of a file.
+            Ok(0) | Err(_) => self.read_at(buf, offset).map(Some),
         }
     }
 
