@@ -197,6 +197,11 @@ impl<const N: usize> Entries<N> {
         Ok(())
     }
 
+    /// Closes the file without writing to it.
+    pub(crate) fn drop_file(&mut self) {
+        self.opened.take();
+    }
+
     pub(crate) fn corrupt(&self, slot: u32, what: String) -> CorruptIndexError {
         CorruptIndexError { path: self.place.path(), position: u64::from(slot) * N as u64, what }
     }

@@ -179,6 +179,10 @@ impl TimeIndex {
         self.entries.release()
     }
 
+    pub(crate) fn drop_file(&mut self) {
+        self.entries.drop_file();
+    }
+
     /// Renames the file to the suffix of `state`.
     pub fn rename(&mut self, state: FileState) -> Result<bool, DiskError> {
         self.entries.place_mut().rename(state)

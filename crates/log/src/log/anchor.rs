@@ -59,7 +59,7 @@ impl Log {
     }
 
     /// Whether the first append has nothing left to make durable.
-    pub(crate) fn is_anchored(&self) -> bool {
+    pub fn is_anchored(&self) -> bool {
         !self.unanchored.name && !self.unanchored.topic_id
     }
 

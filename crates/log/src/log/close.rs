@@ -9,6 +9,7 @@ use super::Log;
 use super::directory::sync_dir;
 use super::error::{PoisonedError, StorageError};
 use crate::paths::{PartitionDir, PartitionDirState};
+use crate::segment::Segment;
 
 impl Log {
     /// Flushes and closes the log, so that it can be opened without recovery. Its offsets can still be read; all other
@@ -47,6 +48,13 @@ impl Log {
     pub(crate) fn retire_from_use(&mut self, cause: &str) {
         let dir = self.dir.to_path_buf();
         self.poison.get_or_insert_with(|| PoisonedError { dir, cause: cause.to_owned(), is_retired: true });
+    }
+
+    /// Closes the files of a log that is out of use, without writing to them. Its space then comes back with their removal, even
+    /// if the log itself is still referenced.
+    pub(crate) fn drop_files(&mut self) {
+        self.segments.as_mut_slice().iter_mut().for_each(Segment::drop_files);
+        self.unsynced.forget_files();
     }
 
     /// Renames the log's directory within the log directory: to `-delete`, to `-stray`, or from `-future` to the

@@ -1,5 +1,6 @@
 //! Flushing the log to stable storage without holding its lock.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -72,6 +73,11 @@ impl UnsyncedFiles {
     /// Files were created or replaced. A job that is running may have synced the directory before.
     fn note_new_names(&mut self) {
         self.files.push(Arc::new(Unsynced::Directory));
+    }
+
+    /// For a log that is never flushed again.
+    pub(super) fn forget_files(&mut self) {
+        self.files.clear();
     }
 
     pub(super) fn note_truncation(&mut self) {
@@ -241,13 +247,16 @@ impl Log {
         // The next job must sync these files, and is due at once.
         self.unsynced.rolled |= synced.is_err();
         self.poison_on_failure(synced)?;
-        self.unsynced.files.retain(|file| !outcome.files.iter().any(|synced| Arc::ptr_eq(file, synced)));
+        let synced: BTreeSet<_> = outcome.files.iter().map(Arc::as_ptr).collect();
+        self.unsynced.files.retain(|file| !synced.contains(&Arc::as_ptr(file)));
         // The flush does not cover records that were truncated and appended again since it began.
         if outcome.truncations == self.unsynced.truncations {
             let target = outcome.target.min(self.unsynced.recovery_point_max());
-            self.recovery_point = self.recovery_point.max(target);
+            let before = self.recovery_point;
+            self.recovery_point = before.max(target);
             self.decided_point = self.decided_point.max(outcome.decided);
             self.last_flush = now;
+            return self.release_synced_from(before);
         }
         Ok(())
     }

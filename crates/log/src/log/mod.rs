@@ -21,6 +21,7 @@ mod flush;
 mod handle;
 mod high_watermark;
 mod load;
+mod open_segments;
 mod options;
 mod producers;
 mod read;
@@ -62,6 +63,7 @@ use anchor::Unanchored;
 use deletions::Deletions;
 use directory::LogDirectory;
 use flush::UnsyncedFiles;
+use open_segments::ReadSegments;
 use segments::Segments;
 
 /// One partition's log.
@@ -76,6 +78,7 @@ pub struct Log {
     unanchored: Unanchored,
     config: Arc<LogConfig>,
     segments: Segments,
+    read_segments: ReadSegments,
     leader_epochs: LeaderEpochCache,
     /// Whether each start reads the leader epochs from the records again. Then no flush writes them.
     recovers_epochs: bool,

@@ -156,6 +156,7 @@ impl Log {
         index: usize,
         ask: impl Fn(&Segment) -> Result<T, SegmentError>,
     ) -> Result<T, StorageError> {
+        self.note_read(index)?;
         match ask(&self.segments.as_slice()[index]) {
             Err(SegmentError::Index(error)) => {
                 self.check_batches(index)?;
@@ -169,7 +170,7 @@ impl Log {
     }
 
     /// Like [`Log::query_segment`], but closes the indexes again if they were closed before, so that a loop over many
-    /// segments does not keep all their files open.
+    /// segments or logs does not keep all their files open.
     pub(super) fn query_segment_and_release<T>(
         &mut self,
         index: usize,
@@ -178,7 +179,7 @@ impl Log {
         let segment = &self.segments.as_slice()[index];
         let was_open = segment.offset_index().is_open() || segment.time_index().is_open();
         let answer = self.query_segment(index, ask)?;
-        if !was_open && index + 1 < self.segments.as_slice().len() {
+        if !was_open {
             self.segments.as_mut_slice()[index].release_indexes()?;
         }
         Ok(answer)

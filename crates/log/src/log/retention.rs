@@ -24,17 +24,6 @@ impl Log {
         Ok(deleted)
     }
 
-    /// Closes the files of inactive, flushed segments until they are read again: a log may have more segments than a
-    /// process may have open files.
-    pub fn release_old_segments(&mut self) -> Result<(), StorageError> {
-        if self.poison.is_some() {
-            return Ok(());
-        }
-        let synced = self.segments.floor(self.recovery_point).unwrap_or(0);
-        let released = self.segments.as_mut_slice()[..synced].iter_mut().try_for_each(Segment::release);
-        self.poison_on_failure(released.map_err(StorageError::from))
-    }
-
     /// Does the same as [`Log::delete_old_segments`] except for the sync: if any were deleted, run
     /// [`Log::directory_sync`].
     pub(crate) fn rename_old_segments(&mut self, now: Timestamp) -> Result<usize, StorageError> {

@@ -101,6 +101,24 @@ impl LogManager {
         target: Offset,
         now: Timestamp,
     ) -> Result<bool, ManagerError> {
+        let changed = self.truncate_before_checkpoint(kind, partition, target, now)?;
+        self.checkpoint_truncations()?;
+        Ok(changed)
+    }
+
+    /// Truncates as [`LogManager::truncate_to`] does, but leaves the checkpoint to the caller, so that many logs share one.
+    /// **[`LogManager::checkpoint_truncations`] must succeed before records are appended again.**
+    ///
+    /// # Errors
+    ///
+    /// If the directory is or goes offline.
+    pub fn truncate_before_checkpoint(
+        &mut self,
+        kind: LogKind,
+        partition: &TopicPartition,
+        target: Offset,
+        now: Timestamp,
+    ) -> Result<bool, ManagerError> {
         self.change(kind, partition, target, |handle| lock(handle).truncate_to(target, now))
     }
 
@@ -118,13 +136,21 @@ impl LogManager {
         log_start_offset: Option<Offset>,
         now: Timestamp,
     ) -> Result<bool, ManagerError> {
-        self.change(kind, partition, new_offset, |handle| {
-            lock(handle).truncate_fully_and_start_at(new_offset, log_start_offset, now)?;
+        let mut is_lower = false;
+        let changed = self.change(kind, partition, new_offset, |handle| {
+            let mut log = lock(handle);
+            is_lower = new_offset < log.recovery_point();
+            log.truncate_fully_and_start_at(new_offset, log_start_offset, now)?;
             Ok(true)
-        })
+        })?;
+        // New replicas start at their leader's first offset. Their recovery point stays, and there may be thousands of them.
+        if is_lower {
+            self.checkpoint_truncations()?;
+        }
+        Ok(changed)
     }
 
-    /// Truncates a log to `target`, and writes the recovery points if that removed records.
+    /// Truncates a log to `target`. Returns whether that removed records.
     fn change(
         &mut self,
         kind: LogKind,
@@ -140,9 +166,7 @@ impl LogManager {
         }
         let changed = change(&handle);
         let changed = self.offline_on_storage_failure(changed)?;
-        if changed {
-            self.checkpoint_recovery_points()?;
-        }
+        self.checkpoints.has_truncation |= changed;
         Ok(changed)
     }
 }

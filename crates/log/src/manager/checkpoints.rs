@@ -1,6 +1,6 @@
 //! The directory's offset checkpoints: recovery points, log start offsets, high watermarks and first dirty offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -22,6 +22,12 @@ pub(super) struct Checkpoints {
     log_starts: OffsetCheckpoint,
     high_watermarks: OffsetCheckpoint,
     cleaned: OffsetCheckpoint,
+    /// Removed logs that the recovery points may still list.
+    stale_recovery_points: BTreeSet<TopicPartition>,
+    /// Removed logs that the log start offsets may still list.
+    stale_log_starts: BTreeSet<TopicPartition>,
+    /// Whether a log was truncated since the recovery points were written.
+    pub(super) has_truncation: bool,
 }
 
 impl Checkpoints {
@@ -32,7 +38,15 @@ impl Checkpoints {
             log_starts: checkpoint(LOG_START_CHECKPOINT),
             high_watermarks: checkpoint(REPLICATION_CHECKPOINT),
             cleaned: checkpoint(CLEANER_CHECKPOINT),
+            stale_recovery_points: BTreeSet::new(),
+            stale_log_starts: BTreeSet::new(),
+            has_truncation: false,
         }
+    }
+
+    pub(super) fn note_removal(&mut self, partition: &TopicPartition) {
+        self.stale_recovery_points.insert(partition.clone());
+        self.stale_log_starts.insert(partition.clone());
     }
 
     /// Offsets below which logs are on stable storage. If the file is unreadable, recovery takes longer, but no record
@@ -83,7 +97,30 @@ impl LogManager {
         let offsets: BTreeMap<_, _> =
             self.all_logs().map(|(partition, handle)| (partition, lock(handle).recovery_point())).collect();
         let written = self.checkpoints.recovery_points.write(offsets.into_iter());
-        self.offline_on_failure(written)
+        self.offline_on_failure(written)?;
+        self.checkpoints.stale_recovery_points.clear();
+        self.checkpoints.has_truncation = false;
+        Ok(())
+    }
+
+    /// Writes the recovery points if a log was truncated since they were last written.
+    ///
+    /// # Errors
+    ///
+    /// If the directory is or goes offline.
+    pub fn checkpoint_truncations(&mut self) -> Result<(), ManagerError> {
+        if self.checkpoints.has_truncation { self.checkpoint_recovery_points() } else { Ok(()) }
+    }
+
+    /// Removes the lines of a deleted log from the checkpoints, since they must not apply to a new log of that name.
+    pub(super) fn forget_removed(&mut self, partition: &TopicPartition) -> Result<(), ManagerError> {
+        if self.checkpoints.stale_recovery_points.contains(partition) {
+            self.checkpoint_recovery_points()?;
+        }
+        if self.checkpoints.stale_log_starts.contains(partition) {
+            self.checkpoint_log_starts()?;
+        }
+        Ok(())
     }
 
     /// Writes the start offset of each log that does not start at its first segment's base offset. Called every
@@ -101,7 +138,9 @@ impl LogManager {
         };
         let offsets: BTreeMap<_, _> = self.all_logs().filter_map(start).collect();
         let written = self.checkpoints.log_starts.write(offsets.into_iter());
-        self.offline_on_failure(written)
+        self.offline_on_failure(written)?;
+        self.checkpoints.stale_log_starts.clear();
+        Ok(())
     }
 
     /// Writes the first dirty offset of each cleaned log. Called whenever one changes.

@@ -33,7 +33,7 @@ pub use load::{LoadProgress, LoadedLog, ManagerOptions, ManagerSummary};
 pub use removal::{DirectoryDeletionJob, RemoveLog};
 
 use crate::config::LogConfig;
-use crate::log::{Log, OpenOptions};
+use crate::log::{Log, OpenOptions, StorageError};
 pub use crate::log::{LogHandle, lock};
 use crate::paths::{PartitionDirState, TopicPartition, partition_dir_name};
 use checkpoints::Checkpoints;
@@ -134,6 +134,11 @@ impl LogManager {
             }
             return Ok(handle);
         }
+        self.forget_removed(partition).map_err(|error| match error {
+            ManagerError::Offline(offline) => CreateError::from(offline),
+            ManagerError::Disk(error) => CreateError::Open(StorageError::refused(error).into()),
+            error => OfflineError { dir: self.dir.clone(), cause: error.to_string() }.into(),
+        })?;
         let state = match create.kind {
             LogKind::Current => PartitionDirState::Live,
             LogKind::Future => PartitionDirState::Future,

@@ -83,8 +83,10 @@ impl LogManager {
         Ok(self.delete_logs([(partition, *remove)])? > 0)
     }
 
-    /// Deletes logs as [`LogManager::delete_log`] does, but syncs the log directory and writes the checkpoints only
-    /// once. Returns their number.
+    /// Deletes logs as [`LogManager::delete_log`] does, but syncs the log directory only once. Returns their number.
+    ///
+    /// The checkpoints list all logs, so they are not written for each deletion. They lose the names at their next interval, or
+    /// before a log of the same name is created.
     ///
     /// # Errors
     ///
@@ -102,7 +104,7 @@ impl LogManager {
         }
         if deleted > 0 {
             self.sync_names()?;
-            self.checkpoint_all()?;
+            self.checkpoint_clean_to_if_outdated()?;
         }
         Ok(deleted)
     }
@@ -125,7 +127,7 @@ impl LogManager {
         tracing::warn!(%partition, dir = %dir.display(), "log is not known to the cluster and put aside");
         self.stray_dirs.push(dir);
         self.sync_names()?;
-        self.checkpoint_all()?;
+        self.checkpoint_clean_to_if_outdated()?;
         Ok(true)
     }
 
@@ -185,6 +187,8 @@ impl LogManager {
         let mut log = lock(&handle);
         let renamed = log.rename_dir_unsynced(&partition_dir_name(partition, state, remove.unique));
         log.retire_from_use("its partition was removed from this log directory");
+        log.drop_files();
+        self.checkpoints.note_removal(partition);
         drop(log);
         self.offline_on_storage_failure(renamed)?;
         Ok(Some(handle))

@@ -212,6 +212,14 @@ impl Segment {
         self.release_indexes()
     }
 
+    /// Closes all files of a segment that is never used again. Index entries in memory are lost.
+    pub(crate) fn drop_files(&mut self) {
+        self.log.release();
+        self.offset_index.drop_file();
+        self.time_index.drop_file();
+        self.transaction_index.release();
+    }
+
     /// Closes the indexes until they are used again, since most partitions of a node are idle.
     pub fn release_indexes(&mut self) -> Result<(), DiskError> {
         self.offset_index.release()?;

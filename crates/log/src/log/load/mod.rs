@@ -26,6 +26,7 @@ use super::deletions::Deletions;
 use super::directory::{LogDirectory, sync_dir};
 use super::error::StorageError;
 use super::flush::UnsyncedFiles;
+use super::open_segments::ReadSegments;
 use super::options::OpenOptions;
 use super::segments::Segments;
 use crate::error::{DiskError, SegmentError};
@@ -79,6 +80,7 @@ impl Log {
             unanchored,
             config: Arc::clone(&options.config),
             segments,
+            read_segments: ReadSegments::default(),
             leader_epochs,
             recovers_epochs: false,
             producers,
