@@ -13,6 +13,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::connection_task::{InFlight, Outgoing, Shared, run};
+use crate::direct::DirectConnection;
 use crate::error::{CallError, ConnectionError};
 use crate::frame::RequestFrame;
 use crate::throttle::{self, TimeLimit};
@@ -64,6 +65,7 @@ impl Connection {
             closing: Notify::new(),
             last_use: Mutex::new(Instant::now()),
             throttle: Mutex::default(),
+            heir: Mutex::new(None),
         });
         let in_flight_max = settings.in_flight_max.clamp(1, Semaphore::MAX_PERMITS);
         let (outgoing, inbox) = mpsc::channel(in_flight_max.min(1024));
@@ -158,6 +160,25 @@ impl Connection {
     /// The name that requests give this client.
     pub fn client_id(&self) -> &KafkaString {
         &self.inner.client_id
+    }
+
+    /// Ends the task of a negotiated connection without requests in flight, and goes on without one.
+    ///
+    /// # Errors
+    ///
+    /// The connection has ended.
+    pub async fn into_direct(self, response_bytes_max: usize) -> Result<DirectConnection, ConnectionError> {
+        let Inner { shared, client_id, retires, .. } = &*self.inner;
+        let (heir, stream) = oneshot::channel();
+        *shared.heir.lock() = Some(heir);
+        // A task that ends after this check finds the heir.
+        if let Some((error, _)) = self.end() {
+            return Err(error);
+        }
+        self.close();
+        let stream = stream.await.map_err(|_| shared.ended())?;
+        let (versions, retires) = (self.versions().clone(), retires.get().copied());
+        Ok(DirectConnection::new(stream.0, response_bytes_max, versions, client_id.clone(), retires))
     }
 
     /// Closes the connection; requests in flight fail.

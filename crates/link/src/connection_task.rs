@@ -1,6 +1,7 @@
 //! The task of a connection: writes requests to the socket, and hands responses to the callers that wait for them.
 
 use std::collections::VecDeque;
+use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +29,17 @@ pub(crate) struct Shared {
     pub(crate) closing: Notify,
     pub(crate) last_use: Mutex<Instant>,
     pub(crate) throttle: Mutex<Throttle>,
+    /// Gets the stream when the task ends.
+    pub(crate) heir: Mutex<Option<oneshot::Sender<Stream>>>,
+}
+
+/// The stream of a connection whose task has ended.
+pub(crate) struct Stream(pub(crate) Box<dyn Transport>);
+
+impl std::fmt::Debug for Stream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Stream").finish_non_exhaustive()
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -111,14 +123,19 @@ pub(crate) async fn run(
     shared: Arc<Shared>,
     settings: ConnectionSettings,
 ) {
-    let (read, write) = tokio::io::split(stream);
+    let (mut read, mut write) = tokio::io::split(stream);
     let error = tokio::select! {
-        error = read_answers(read, &shared, settings.response_bytes_max) => error,
-        error = write_requests(write, &mut inbox, &shared) => error,
+        error = read_answers(&mut read, &shared, settings.response_bytes_max) => error,
+        error = write_requests(&mut write, &mut inbox, &shared) => error,
         () = wait_until_idle(&shared, settings.idle) => ConnectionError::Idle,
         () = shared.closing.notified() => shared.ended(),
     };
     shared.close(error);
+    let stream = read.unsplit(write);
+    match shared.heir.lock().take() {
+        Some(heir) => drop(heir.send(Stream(stream))),
+        None => drop(stream),
+    }
     let error = shared.ended();
     if error.is_loss() {
         settings.lost.notify_one();
@@ -136,7 +153,7 @@ pub(crate) async fn run(
 }
 
 async fn write_requests<S: AsyncWrite + Unpin>(
-    mut stream: WriteHalf<S>,
+    stream: &mut WriteHalf<S>,
     inbox: &mut mpsc::Receiver<Outgoing>,
     shared: &Shared,
 ) -> ConnectionError {
@@ -149,7 +166,7 @@ async fn write_requests<S: AsyncWrite + Unpin>(
         } else {
             Some(in_flight.reply)
         };
-        if let Err(error) = stream.write_all(&frame).await {
+        if let Err(error) = write_frame(stream, &frame).await {
             let error = ConnectionError::from(error);
             if let Some(reply) = unanswered {
                 let _ = reply.send(Err(error.clone()));
@@ -164,8 +181,14 @@ async fn write_requests<S: AsyncWrite + Unpin>(
     ConnectionError::ClosedByClient
 }
 
+/// Writes a frame to the socket. Without the flush, TLS would keep the end of a frame that the socket did not take at once.
+pub(crate) async fn write_frame(stream: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
+    stream.write_all(frame).await?;
+    stream.flush().await
+}
+
 async fn read_answers<S: AsyncRead + Unpin>(
-    stream: ReadHalf<S>,
+    stream: &mut ReadHalf<S>,
     shared: &Shared,
     limit: usize,
 ) -> ConnectionError {

@@ -101,6 +101,10 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         Self { stream, buffer: BytesMut::new(), limit, last_bytes: 0 }
     }
 
+    pub(crate) fn stream_mut(&mut self) -> &mut S {
+        &mut self.stream
+    }
+
     /// The next frame, without its size.
     ///
     /// No bytes are lost if the future is dropped.
@@ -124,7 +128,11 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         while self.buffer.len() < bytes {
             let missing = bytes - self.buffer.len();
             let expected = self.buffer.len().max(self.last_bytes);
-            self.buffer.reserve(missing.min(expected).max(READ_BYTES));
+            let wanted = missing.min(expected).max(READ_BYTES);
+            // Small frames share a buffer, which would otherwise be replaced while an earlier frame is in use.
+            if self.buffer.capacity() - self.buffer.len() < missing.min(wanted).max(READ_BYTES / 4) {
+                self.buffer.reserve(wanted);
+            }
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
                 return Err(ConnectionError::ClosedByNode);
             }

@@ -6,6 +6,7 @@
 
 mod connection;
 mod connection_task;
+mod direct;
 mod error;
 mod frame;
 mod negotiate;
@@ -18,6 +19,7 @@ mod transport;
 mod versions;
 
 pub use connection::{Connection, ConnectionSettings, Pending, PendingBytes, within};
+pub use direct::DirectConnection;
 pub use error::{CallError, ConnectionError};
 pub use frame::{FrameReader, RequestFrame};
 pub use negotiate::{first_answer, first_request, login_answer, login_request, negotiate};

@@ -15,6 +15,7 @@ use ottla_wire::api::sasl_authenticate::SaslAuthenticateRequest;
 use ottla_wire::api::sasl_handshake::SaslHandshakeRequest;
 use ottla_wire::{ErrorCode, Versions};
 use rustix::rand::{GetRandomFlags, getrandom};
+use tokio::io::BufReader;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
@@ -22,6 +23,9 @@ use crate::connection::Connection;
 use crate::error::{CallError, ConnectionError};
 use crate::token_endpoint::TokenEndpoint;
 use crate::transport::Transport;
+
+/// Bytes that are read from an encrypted socket at once. By itself, rustls makes a system call for each 4 KiB.
+const ENCRYPTED_READ_BYTES: usize = 64 << 10;
 
 /// Percent of a session's lifetime after which the client logs in again, before the server ends the session.
 const SESSION_PERCENT: u32 = 85;
@@ -171,6 +175,7 @@ impl Security {
         let Some((_, config)) = &self.tls else { return Ok(stream) };
         let failed = |problem: String| ConnectionError::Tls { host: host.to_owned(), problem };
         let name = ServerName::try_from(host.to_owned()).map_err(|error| failed(error.to_string()))?;
+        let stream = BufReader::with_capacity(ENCRYPTED_READ_BYTES, stream);
         let connected = TlsConnector::from(Arc::clone(config)).connect(name, stream).await;
         let stream = connected.map_err(|error| failed(explain(&error)))?;
         Ok(Box::new(stream))
