@@ -19,6 +19,15 @@ use super::settings::{TopicSettings, log_config};
 use super::topic::{Replica, Topic, TopicState};
 use super::{Partition, Partitions};
 
+/// The replicas that one change of the metadata has touched.
+#[derive(Default)]
+struct Updated {
+    /// Replicas that are new, or have a new assignment.
+    assigned: Vec<Arc<Partition>>,
+    /// Replicas that have moved to other brokers. They are deleted together, with one sync of each log directory.
+    moved_away: Vec<Arc<Partition>>,
+}
+
 impl Partitions {
     /// Applies a change of the metadata. When this returns, requests see it. After the first change, which starts from
     /// an empty image, call [`Partitions::set_strays_aside`].
@@ -32,37 +41,30 @@ impl Partitions {
         if !deleted.is_empty() {
             self.remove_topics(&deleted);
         }
-        let mut changed: BTreeMap<Uuid, &Arc<TopicImage>> =
-            delta.created_topics().map(|topic| (topic.id, topic)).collect();
-        changed.extend(delta.changed_partitions().map(|change| (change.topic.id, change.topic)));
+        let mut changed: BTreeMap<Uuid, (&Arc<TopicImage>, Vec<(i32, Assignment)>)> =
+            delta.created_topics().map(|topic| (topic.id, (topic, Vec::new()))).collect();
         let is_start = delta.previous.provenance == Provenance::NONE;
         let assignment = if is_start { Assignment::at_start } else { Assignment::of };
-        let topics: Vec<Topic> = changed
-            .values()
-            .map(|topic| {
-                let registrations = topic.partitions.values();
-                let assignments: Vec<_> =
-                    registrations.map(|registration| assignment(registration, self.node_id)).collect();
-                self.update_topic(
-                    &topic.name,
-                    topic.id,
-                    &self.settings_of(&delta.image, &topic.name),
-                    &assignments,
-                )
-            })
-            .collect();
+        for change in delta.changed_partitions() {
+            let (_, assignments) =
+                changed.entry(change.topic.id).or_insert_with(|| (change.topic, Vec::new()));
+            assignments.push((change.partition, assignment(change.current, self.node_id)));
+        }
+        let mut updated = Updated::default();
+        let update = |(topic, assignments): &(&Arc<TopicImage>, Vec<_>)| {
+            let settings = self.settings_of(&delta.image, &topic.name);
+            self.update_topic(&topic.name, topic.id, &settings, assignments, &mut updated)
+        };
+        let topics: Vec<Topic> = changed.values().map(update).collect();
         if !topics.is_empty() {
-            self.topics.change(|table| topics.into_iter().for_each(|topic| table.insert(topic)));
-            let here = self.topics();
-            let topics = changed.keys().filter_map(|id| here.by_id(*id));
-            topics.flat_map(|topic| topic.partitions()).for_each(|partition| self.assign_fetcher(partition));
+            self.publish(topics, &updated);
             self.stop_idle_fetchers();
             self.configure_cleaner(&self.config.load());
         }
         for resource in delta.changed_configs() {
             let is_topic = resource.resource_type == ConfigResourceType::Topic;
             let topic = delta.image.topics().topic_by_name(&resource.name).filter(|_| is_topic);
-            if let Some(topic) = topic.filter(|topic| !changed.contains_key(&topic.id)) {
+            if let Some(topic) = topic.filter(|topic| delta.previous.topics().topic(topic.id).is_some()) {
                 self.configure_topic(topic.id, &self.settings_of(&delta.image, &topic.name));
             }
         }
@@ -86,18 +88,29 @@ impl Partitions {
         settings: &TopicSettings,
         assignments: &[Assignment],
     ) {
-        let topic = self.update_topic(name, id, settings, assignments);
-        let partitions: Vec<_> = topic.partitions().cloned().collect();
-        self.topics.change(|topics| topics.insert(topic));
-        partitions.iter().for_each(|partition| self.assign_fetcher(partition));
+        let assignments: Vec<_> = (0..).zip(assignments.iter().cloned()).collect();
+        let mut updated = Updated::default();
+        let topic = self.update_topic(name, id, settings, &assignments, &mut updated);
+        self.publish(vec![topic], &updated);
     }
 
+    /// Shows updated topics to requests and fetchers.
+    fn publish(self: &Arc<Self>, topics: Vec<Topic>, updated: &Updated) {
+        self.topics.change(|table| topics.into_iter().for_each(|topic| table.insert(topic)));
+        updated.assigned.iter().for_each(|partition| self.assign_fetcher(partition));
+        if !updated.moved_away.is_empty() {
+            self.delete(&updated.moved_away);
+        }
+    }
+
+    /// The topic after new assignments of some partitions, in the order of their numbers.
     fn update_topic(
         self: &Arc<Self>,
         name: &KafkaString,
         id: Uuid,
         settings: &TopicSettings,
-        assignments: &[Assignment],
+        assignments: &[(i32, Assignment)],
+        updated: &mut Updated,
     ) -> Topic {
         let former = self.topics().by_id(id).cloned();
         let state = match &former {
@@ -106,13 +119,18 @@ impl Partitions {
         };
         let is_reconfigured = former.is_some() && state.settings().log != settings.log;
         state.set_settings(settings.clone());
-        let former_replica = |index: usize| former.as_ref().and_then(|topic| topic.replicas.get(index));
-        let replicas = (0..)
-            .zip(assignments)
-            .map(|(index, assignment)| {
-                self.update_replica(&state, index, assignment, former_replica(index as usize))
-            })
-            .collect();
+        let mut replicas = former.map(|topic| topic.replicas.clone()).unwrap_or_default();
+        for (index, assignment) in assignments {
+            let Ok(place) = usize::try_from(*index) else { continue };
+            let replica = self.update_replica(&state, *index, assignment, replicas.get(place), updated);
+            if let Replica::Here(partition) = &replica {
+                updated.assigned.push(Arc::clone(partition));
+            }
+            match replicas.get_mut(place) {
+                Some(former) => *former = replica,
+                None => replicas.push(replica),
+            }
+        }
         let topic = Topic { state, replicas };
         if is_reconfigured {
             topic.partitions().for_each(|partition| partition.configure(&settings.log));
@@ -188,6 +206,7 @@ impl Partitions {
         index: i32,
         assignment: &Assignment,
         former: Option<&Replica>,
+        updated: &mut Updated,
     ) -> Replica {
         let is_here = assignment.replicas.contains(&self.node_id);
         match former {
@@ -196,7 +215,9 @@ impl Partitions {
                 Replica::Here(Arc::clone(partition))
             }
             Some(Replica::Here(partition)) => {
-                self.delete(std::slice::from_ref(partition));
+                // At once, since the rest of the change may take long.
+                partition.retire();
+                updated.moved_away.push(Arc::clone(partition));
                 Replica::Elsewhere
             }
             _ if !is_here => Replica::Elsewhere,
