@@ -1,7 +1,7 @@
 //! The context of a request: its header and its connection.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -35,6 +35,10 @@ pub(crate) struct Connection {
     principal: OnceLock<Arc<Principal>>,
     /// Whether a follower fetches on this connection.
     pub(crate) is_of_follower: AtomicBool,
+    /// The id of the fetch session that a follower has created on this connection; 0 for none.
+    pub(crate) follower_session: AtomicI32,
+    /// Whether another request has arrived and waits for the current one. The connection's task sets it before it polls that one.
+    pub(crate) has_next_request: AtomicBool,
     /// Whether it represents a client of another broker, which has forwarded the client's request in an envelope.
     pub(crate) is_envelope: bool,
     /// Whether a service of a node uses it for one of its callers.
@@ -60,6 +64,8 @@ impl Connection {
             heartbeats_of: OnceLock::new(),
             principal: OnceLock::new(),
             is_of_follower: AtomicBool::new(false),
+            follower_session: AtomicI32::new(0),
+            has_next_request: AtomicBool::new(false),
             is_envelope: false,
             acts_for_user: false,
             grants: None,

@@ -2,20 +2,25 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use hashbrown::HashMap;
+use ottla_io::Clock;
 use parking_lot::Mutex;
 
+use super::context::NO_SESSION;
 use super::session::Session;
 
 /// Sessions are spread over so many shards, so that IO threads rarely wait for each other.
 const SHARDS: usize = 8;
 
-/// A session without a request for this long can be evicted for any other. A session younger than this is never evicted
+/// A session without a request for this long expires, or is evicted for any other. A session younger than this is never evicted
 /// for a larger one.
 const EVICTION_TIME: Duration = Duration::from_secs(120);
+
+/// How often the node looks for sessions that have expired.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A session, shared by its concurrent requests.
 pub(crate) type SessionHandle = Arc<Mutex<Session>>;
@@ -116,7 +121,39 @@ impl FetchSessions {
     }
 
     pub(super) fn remove(&self, id: i32) {
-        self.shard(id).lock().sessions.remove(&id);
+        let removed = self.shard(id).lock().sessions.remove(&id);
+        // Ending the watches of a large session takes a while, during which the shard should be free.
+        drop(removed);
+    }
+
+    /// Keeps one session for the connection of a follower: `new`, or none when the connection ends. A follower that has lost a
+    /// response or a connection cannot always name its old session.
+    pub(crate) fn replace_of_follower(&self, of_connection: &AtomicI32, new: Option<i32>) {
+        let new = new.unwrap_or(NO_SESSION);
+        let old = of_connection.swap(new, Ordering::Relaxed);
+        if old != NO_SESSION && old != new {
+            self.remove(old);
+        }
+    }
+
+    /// Removes the sessions that no request has used for a while. Their clients begin new ones if they return.
+    pub(super) fn expire(&self, now: Duration) {
+        let is_expired = |handle: &SessionHandle| {
+            // A waiting request has the handle, too.
+            Arc::strong_count(handle) == 1 && now.saturating_sub(handle.lock().last_used) > EVICTION_TIME
+        };
+        for shard in &self.shards {
+            let expired: Vec<_> = shard.lock().sessions.extract_if(|_, handle| is_expired(handle)).collect();
+            drop(expired);
+        }
+    }
+
+    /// Removes expired sessions at intervals.
+    pub(crate) async fn expire_forever(&self, clock: &dyn Clock) {
+        loop {
+            tokio::time::sleep(EXPIRY_INTERVAL).await;
+            self.expire(clock.monotonic());
+        }
     }
 
     /// Stores a new session, which `create` makes from its id. `None` if there is no room for a session of this size.

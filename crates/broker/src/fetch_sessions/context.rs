@@ -8,8 +8,8 @@ use ottla_wire::ErrorCode;
 
 use super::cache::{FetchSessions, SessionHandle};
 use super::session::{
-    FINAL_EPOCH, INITIAL_EPOCH, PARTITIONS_MAX, PartitionKey, PartitionSummary, Session, WantedPartition,
-    key_of, next_epoch,
+    FINAL_EPOCH, INITIAL_EPOCH, PARTITIONS_MAX, PartitionKey, PartitionSummary, ReadAllInterval, Session,
+    WantedPartition, next_epoch,
 };
 use crate::partitions::{Partition, SessionChanges};
 
@@ -24,14 +24,14 @@ pub(crate) struct FetchHeader {
     pub(crate) uses_topic_ids: bool,
     /// Whether the request comes from a follower.
     pub(crate) is_from_follower: bool,
-    /// How often a follower's session reads all partitions, not only those that have changed.
-    pub(crate) read_all_interval: Duration,
+    /// How often a session reads all partitions, not only those that have changed.
+    pub(crate) read_all_interval: ReadAllInterval,
     /// Now, in monotonic time.
     pub(crate) now: Duration,
 }
 
 /// The session id of requests and responses without a session.
-const NO_SESSION: i32 = 0;
+pub(super) const NO_SESSION: i32 = 0;
 
 /// How a request relates to sessions.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub(crate) enum FetchContext {
         session: SessionHandle,
         /// The epoch of the session after this request arrived.
         epoch: i32,
-        /// The changes of its partitions, if it is a follower's.
+        /// The changes of its partitions, if it follows them.
         changes: Option<Arc<SessionChanges>>,
         /// Whether the session has other partitions than those to read.
         has_others: bool,
@@ -54,7 +54,7 @@ pub(crate) enum FetchContext {
 }
 
 impl FetchContext {
-    /// The changes of the session's partitions, if it is a follower's.
+    /// The changes of the session's partitions, if it follows them.
     pub(crate) fn changes(&self) -> Option<&Arc<SessionChanges>> {
         match self {
             Self::Incremental { changes, .. } => changes.as_ref(),
@@ -67,7 +67,7 @@ impl FetchContext {
         matches!(self, Self::Incremental { has_others: true, .. })
     }
 
-    /// Watches the partitions that a follower's request is about to read.
+    /// Watches the partitions that the request is about to read.
     pub(crate) fn watch<'a>(&self, partitions: impl Iterator<Item = (&'a PartitionKey, &'a Arc<Partition>)>) {
         if let Self::Incremental { session, changes: Some(_), .. } = self {
             let mut session = session.lock();
@@ -77,13 +77,10 @@ impl FetchContext {
 
     /// Takes the partitions that have changed since the request began.
     pub(crate) fn take_changed(&self) -> Vec<WantedPartition> {
-        let Self::Incremental { session, changes: Some(changes), .. } = self else { return Vec::new() };
-        let changed = changes.take();
-        if changed.is_empty() {
-            Vec::new()
-        } else {
-            session.lock().wanted_of(changed.into_iter().map(key_of))
-        }
+        let Self::Incremental { session, epoch, .. } = self else { return Vec::new() };
+        let session = session.lock();
+        // If a later request has continued the session, the changes are for that one.
+        if session.epoch == *epoch { session.take_changed() } else { Vec::new() }
     }
 }
 
@@ -131,10 +128,6 @@ impl FetchSessions {
             self.remove(header.session_id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
-        let named: Vec<PartitionKey> = match session.changes() {
-            Some(_) => wanted.iter().map(|wanted| wanted.key.clone()).collect(),
-            None => Vec::new(),
-        };
         wanted.into_iter().for_each(|wanted| session.add_or_update(wanted));
         forgotten.iter().for_each(|key| session.forget(key));
         if session.is_empty() {
@@ -144,7 +137,7 @@ impl FetchSessions {
         }
         session.last_used = header.now;
         session.epoch = next_epoch(session.epoch);
-        let wanted = session.wanted(&named, header.now, header.read_all_interval);
+        let wanted = session.wanted(header.now, header.read_all_interval);
         let (epoch, changes) = (session.epoch, session.changes().cloned());
         let has_others = wanted.len() < session.len();
         drop(session);
@@ -169,10 +162,10 @@ impl FetchSessions {
             FetchContext::Incremental { session, epoch, .. } => {
                 let mut session = session.lock();
                 if session.epoch != *epoch {
-                    session.read_all_again();
                     return Err((ErrorCode::InvalidFetchSessionEpoch, session.id));
                 }
                 partitions.retain(|(wanted, data)| session.update(&wanted.key, &summary(data)));
+                session.end_reading();
                 Ok(session.id)
             }
         }

@@ -5,8 +5,8 @@
 //! wants to read. Once they are read, [`FetchSessions::end`] takes the [`FetchContext`] of the request and leaves out
 //! the partitions that need not be sent.
 //!
-//! A follower's session reads only the partitions that have changed, since most are at rest. Every half second it reads
-//! all, so that the leader sees that the follower keeps up with them.
+//! A session reads only the partitions that have changed, since most are at rest. At intervals it reads all: so the leader
+//! sees that a follower keeps up with them, and a consumer learns of changed rights or a preferred replica.
 
 mod cache;
 mod context;
@@ -16,4 +16,4 @@ mod tests;
 
 pub(crate) use cache::FetchSessions;
 pub(crate) use context::{FetchContext, FetchHeader};
-pub(crate) use session::{PartitionKey, PartitionSummary, TopicKey, WantedPartition};
+pub(crate) use session::{PartitionKey, PartitionSummary, ReadAllInterval, TopicKey, WantedPartition};

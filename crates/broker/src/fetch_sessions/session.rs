@@ -1,6 +1,5 @@
 //! One fetch session.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,7 +68,9 @@ struct CachedPartition {
     wanted: WantedPartition,
     high_watermark: i64,
     log_start_offset: i64,
-    /// Lists the partition in the session's changes, if it is a follower's.
+    /// Its place in the order of reading.
+    place: u64,
+    /// Lists the partition in the session's changes.
     watched: Option<WatchedPartition>,
 }
 
@@ -115,27 +116,45 @@ pub(crate) struct Session {
     pub(super) uses_topic_ids: bool,
     pub(super) created: Duration,
     pub(super) last_used: Duration,
-    partitions: BTreeMap<u64, CachedPartition>,
-    places: HashMap<PartitionKey, u64>,
+    partitions: HashMap<PartitionKey, CachedPartition>,
     next_place: u64,
-    /// For a follower, which partitions it must read.
+    /// Which partitions it must read; `None` if it always reads all.
     unread: Option<Unread>,
 }
 
-/// The partitions that a follower's session must read with its next request. Followers have many partitions, of which few
-/// change between two requests.
-#[derive(Debug, Default)]
+/// The partitions that a session must read with its next request. Few of them change between two requests.
+#[derive(Debug)]
 struct Unread {
     /// Partitions that have changed.
     changes: Arc<SessionChanges>,
-    /// Partitions that were not read to their end.
+    /// Partitions that a request has named, or that were not read to their end.
     unfinished: Vec<PartitionKey>,
     /// When all partitions were last read; `None` if they must be read now.
     all_read: Option<Duration>,
+    /// Whether the last request has taken partitions without storing their results: it still waits, or was throttled or dropped.
+    is_reading: bool,
 }
+
+/// How often a session reads all its partitions.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReadAllInterval {
+    /// For a small session.
+    pub(crate) min: Duration,
+    /// For a large one.
+    pub(crate) max: Duration,
+}
+
+/// A session reads no more partitions at rest than one in this time, if the interval allows that.
+const READ_ALL_PACE: Duration = Duration::from_millis(1);
 
 impl Session {
     pub(super) fn new(id: i32, is_privileged: bool, uses_topic_ids: bool, now: Duration) -> Self {
+        let unread = || Unread {
+            changes: SessionChanges::new(is_privileged),
+            unfinished: Vec::new(),
+            all_read: None,
+            is_reading: false,
+        };
         Self {
             id,
             epoch: next_epoch(INITIAL_EPOCH),
@@ -143,11 +162,10 @@ impl Session {
             uses_topic_ids,
             created: now,
             last_used: now,
-            partitions: BTreeMap::new(),
-            places: HashMap::new(),
+            partitions: HashMap::new(),
             next_place: 0,
-            // Followers of older releases name topics by name.
-            unread: (is_privileged && uses_topic_ids).then(Unread::default),
+            // A name may come to mean another topic, so sessions of older clients look all partitions up each time.
+            unread: uses_topic_ids.then(unread),
         }
     }
 
@@ -159,116 +177,110 @@ impl Session {
         self.partitions.is_empty()
     }
 
-    /// Adds a partition at the end, or updates it.
+    /// Adds a partition at the end, or updates it. The next request reads it.
     pub(super) fn add_or_update(&mut self, wanted: WantedPartition) {
-        let place = self.places.get(&wanted.key).copied();
-        match place.and_then(|place| self.partitions.get_mut(&place)) {
-            Some(cached) => {
-                let key = cached.wanted.key.clone();
-                cached.wanted = WantedPartition { key, ..wanted };
-            }
-            None => {
-                let key = detached(&wanted.key);
-                let wanted = WantedPartition { key: key.clone(), ..wanted };
-                let cached = CachedPartition {
-                    wanted,
-                    high_watermark: NOT_SENT,
-                    log_start_offset: NOT_SENT,
-                    watched: None,
-                };
-                self.push(key, cached);
-            }
+        if let Some(unread) = self.unread.as_mut().filter(|unread| unread.all_read.is_some()) {
+            unread.unfinished.push(wanted.key.clone());
         }
+        if let Some(cached) = self.partitions.get_mut(&wanted.key) {
+            cached.wanted = WantedPartition { key: cached.wanted.key.clone(), ..wanted };
+            return;
+        }
+        let key = detached(&wanted.key);
+        let cached = CachedPartition {
+            wanted: WantedPartition { key: key.clone(), ..wanted },
+            high_watermark: NOT_SENT,
+            log_start_offset: NOT_SENT,
+            place: self.next_place,
+            watched: None,
+        };
+        self.next_place += 1;
+        self.partitions.insert(key, cached);
     }
 
     /// Removes a partition.
     pub(super) fn forget(&mut self, key: &PartitionKey) {
-        if let Some(place) = self.places.remove(key) {
-            self.partitions.remove(&place);
-        }
+        self.partitions.remove(key);
     }
 
-    /// The partitions to read, in order. For a follower these are the ones that its request names, that have changed, or
-    /// that it has not read to the end. From time to time these are all, so that the leader sees that the follower keeps up.
-    pub(super) fn wanted(
-        &mut self,
-        named: &[PartitionKey],
-        now: Duration,
-        interval: Duration,
-    ) -> Vec<WantedPartition> {
-        let Some(unread) = &mut self.unread else { return self.all_wanted() };
-        let unfinished = std::mem::take(&mut unread.unfinished);
-        let changed = unread.changes.take();
-        if unread.all_read.is_none_or(|read| now.saturating_sub(read) >= interval) {
+    /// The partitions to read, in order: those that the request names, that have changed, or that were not read to the end.
+    /// From time to time these are all.
+    pub(super) fn wanted(&mut self, now: Duration, interval: ReadAllInterval) -> Vec<WantedPartition> {
+        let Some(unread) = &mut self.unread else { return in_order(self.partitions.values()) };
+        unread.changes.take(|changed| unread.unfinished.push(key_of(changed)));
+        let interval = (READ_ALL_PACE * self.partitions.len() as u32).max(interval.min).min(interval.max);
+        let is_due = unread.all_read.is_none_or(|read| now.saturating_sub(read) >= interval);
+        if std::mem::replace(&mut unread.is_reading, true) || is_due {
             unread.all_read = Some(now);
-            return self.all_wanted();
+            unread.unfinished.clear();
+            return in_order(self.partitions.values());
         }
-        let changed = changed.into_iter().map(key_of);
-        self.wanted_of(named.iter().cloned().chain(unfinished).chain(changed))
+        in_order(unread.unfinished.drain(..).filter_map(|key| self.partitions.get(&key)))
     }
 
-    fn all_wanted(&self) -> Vec<WantedPartition> {
-        self.partitions.values().map(|cached| cached.wanted.clone()).collect()
+    /// The partitions that have changed since they were last taken, in order.
+    pub(super) fn take_changed(&self) -> Vec<WantedPartition> {
+        let mut changed = Vec::new();
+        if let Some(unread) = &self.unread {
+            unread.changes.take(|id| changed.extend(self.partitions.get(&key_of(id))));
+        }
+        in_order(changed.into_iter())
     }
 
-    /// Some partitions in the session's order. Those that the client has forgotten are left out.
-    pub(super) fn wanted_of(&self, keys: impl Iterator<Item = PartitionKey>) -> Vec<WantedPartition> {
-        let mut places: Vec<u64> = keys.filter_map(|key| self.places.get(&key).copied()).collect();
-        places.sort_unstable();
-        places.dedup();
-        let cached = places.iter().filter_map(|place| self.partitions.get(place));
-        cached.map(|cached| cached.wanted.clone()).collect()
-    }
-
-    /// The changes of its partitions, if it is a follower's session.
+    /// The changes of its partitions, if it follows them.
     pub(super) fn changes(&self) -> Option<&Arc<SessionChanges>> {
         self.unread.as_ref().map(|unread| &unread.changes)
     }
 
     /// Watches a partition that is about to be read.
     pub(super) fn watch(&mut self, key: &PartitionKey, partition: &Arc<Partition>) {
-        let Some(unread) = &self.unread else { return };
-        let place = self.places.get(key);
-        let Some(cached) = place.and_then(|place| self.partitions.get_mut(place)) else { return };
+        let (Some(unread), Some(cached)) = (&self.unread, self.partitions.get_mut(key)) else { return };
         if !cached.watched.as_ref().is_some_and(|watched| watched.is(partition)) {
             cached.watched = Some(unread.changes.watch(partition));
         }
     }
 
-    /// Reads all partitions with the next request, since it is unknown which ones the client has read.
-    pub(super) fn read_all_again(&mut self) {
+    /// Called when a request has stored the results of all partitions that it took.
+    pub(super) fn end_reading(&mut self) {
         if let Some(unread) = &mut self.unread {
-            unread.all_read = None;
+            unread.is_reading = false;
         }
     }
 
     /// Stores the offsets of a partition's response; returns whether it must be sent to the client. A partition that
     /// was removed meanwhile need not be sent.
     pub(super) fn update(&mut self, key: &PartitionKey, summary: &PartitionSummary) -> bool {
-        let Some(&place) = self.places.get(key) else { return false };
-        let Some(cached) = self.partitions.get_mut(&place) else { return false };
-        let must_send = cached.update(summary);
+        let Some(cached) = self.partitions.get_mut(key) else { return false };
         if let Some(unread) = self.unread.as_mut().filter(|_| !summary.is_at_end) {
             unread.unfinished.push(key.clone());
         }
-        if summary.has_records
-            && let Some(cached) = self.partitions.remove(&place)
-        {
-            self.push(key.clone(), cached);
+        if summary.has_records {
+            cached.place = self.next_place;
+            self.next_place += 1;
         }
-        must_send
-    }
-
-    fn push(&mut self, key: PartitionKey, cached: CachedPartition) {
-        let place = self.next_place;
-        self.next_place += 1;
-        self.places.insert(key, place);
-        self.partitions.insert(place, cached);
+        cached.update(summary)
     }
 }
 
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.partitions.clear();
+        if let Some(unread) = &self.unread {
+            unread.changes.close();
+        }
+    }
+}
+
+/// What the client wants of these partitions, in the session's order and each once.
+fn in_order<'a>(partitions: impl Iterator<Item = &'a CachedPartition>) -> Vec<WantedPartition> {
+    let mut partitions: Vec<&CachedPartition> = partitions.collect();
+    partitions.sort_unstable_by_key(|cached| cached.place);
+    partitions.dedup_by_key(|cached| cached.place);
+    partitions.iter().map(|cached| cached.wanted.clone()).collect()
+}
+
 /// The key of a partition that a request names by id.
-pub(super) fn key_of(partition: TopicIdPartition) -> PartitionKey {
+fn key_of(partition: TopicIdPartition) -> PartitionKey {
     PartitionKey { topic: TopicKey::Id(partition.topic), index: partition.partition }
 }
 

@@ -24,13 +24,17 @@ fn key(index: i32) -> PartitionKey {
     PartitionKey { topic: TopicKey::Name(KafkaString::from_static("topic")), index }
 }
 
+fn every(interval: Duration) -> ReadAllInterval {
+    ReadAllInterval { min: interval, max: interval }
+}
+
 fn header(session_id: i32, session_epoch: i32, seconds: u64) -> FetchHeader {
     FetchHeader {
         session_id,
         session_epoch,
         uses_topic_ids: false,
         is_from_follower: false,
-        read_all_interval: Duration::ZERO,
+        read_all_interval: every(Duration::ZERO),
         now: Duration::from_secs(seconds),
     }
 }
@@ -185,7 +189,38 @@ fn no_slots_disable_sessions() {
 }
 
 #[test]
+fn idle_session_expires() {
+    let sessions = FetchSessions::new(8);
+    let [_idle, used, waiting] = [0; 3].map(|_| begin(&sessions, 1, header(0, 0, 0)));
+    continue_session(&sessions, header(used, 1, 100), |_| UNCHANGED).unwrap();
+    let _request = sessions.begin(header(waiting, 1, 0), Vec::new(), Vec::new()).unwrap();
+    sessions.expire(Duration::from_secs(121));
+    assert_eq!(sessions.len(), 2);
+    continue_session(&sessions, header(used, 2, 121), |_| UNCHANGED).unwrap();
+}
+
+#[test]
+fn connection_of_follower_has_one_session() {
+    let (sessions, connection) = (FetchSessions::new(8), 0.into());
+    for _ in 0..3 {
+        sessions.replace_of_follower(&connection, Some(begin(&sessions, 1, header(0, 0, 0))));
+        assert_eq!(sessions.len(), 1);
+    }
+    sessions.replace_of_follower(&connection, None);
+    assert_eq!(sessions.len(), 0);
+}
+
+#[test]
 fn follower_reads_only_changed_partitions() {
+    reads_only_changed_partitions(true);
+}
+
+#[test]
+fn consumer_reads_only_changed_partitions() {
+    reads_only_changed_partitions(false);
+}
+
+fn reads_only_changed_partitions(is_from_follower: bool) {
     let rig = Rig::new();
     rig.create_topic(4);
     let key = |index| PartitionKey { topic: TopicKey::Id(TOPIC_ID), index };
@@ -193,8 +228,8 @@ fn follower_reads_only_changed_partitions() {
     let sessions = FetchSessions::new(8);
     let at = |session_id, session_epoch, seconds| FetchHeader {
         uses_topic_ids: true,
-        is_from_follower: true,
-        read_all_interval: Duration::from_secs(1),
+        is_from_follower,
+        read_all_interval: every(Duration::from_secs(1)),
         ..header(session_id, session_epoch, seconds)
     };
     let (context, all) = sessions.begin(at(0, 0, 0), (0..4).map(wanted).collect(), Vec::new()).unwrap();
@@ -222,4 +257,9 @@ fn follower_reads_only_changed_partitions() {
     assert_eq!(read(&[], 0, true), [1, 2], "they were not read to the end");
     assert_eq!(read(&[], 0, true), [0; 0]);
     assert_eq!(read(&[], 1, true), [0, 1, 2, 3], "now and then all are read");
+
+    rig.append(3, 1);
+    let dropped = sessions.begin(at(id, epoch + 1, 1), Vec::new(), Vec::new()).unwrap().1;
+    let next = sessions.begin(at(id, epoch + 2, 1), Vec::new(), Vec::new()).unwrap().1;
+    assert_eq!((dropped.len(), next.len()), (1, 4), "a request without a response loses no change");
 }

@@ -1,35 +1,35 @@
-//! Tells fetch sessions of followers which partitions have changed, so that a fetch costs nothing for the others.
+//! Tells fetch sessions which partitions have changed, so that a fetch costs nothing for the others.
 //!
 //! A session has one [`SessionChanges`], and a [`Watch`] at each of its partitions. A partition that changes adds itself to the
 //! session's list once, until the session takes the list and reads it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker};
 
 use ottla_replica::TopicIdPartition;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until};
 
 use super::Partition;
-use super::waiters::Waiter;
+use super::waiters::Progress;
 
 /// The partitions of a session that have changed since it last took them.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct SessionChanges {
+    /// A follower waits for appended bytes, a consumer for those below the high watermark.
+    is_of_follower: bool,
     state: Mutex<Changes>,
 }
 
 #[derive(Debug, Default)]
 struct Changes {
     changed: Vec<Arc<Watch>>,
-    /// Bytes that were appended to them.
-    appended_bytes: i64,
+    /// Their new bytes.
+    bytes: i64,
     /// Whether a partition has another leader or was deleted, so that a fetch must not wait.
     has_moved: bool,
-    /// The session's waiting fetch.
-    waiter: Option<Arc<Waiter>>,
-    /// When the timer of [`SessionChanges::keep_timer`] ends.
-    timer_end: Option<Instant>,
+    /// The session's waiting fetch, and the bytes that it waits for.
+    waiter: Option<(Waker, i64)>,
 }
 
 /// A partition that a session watches.
@@ -49,6 +49,10 @@ pub(crate) struct WatchedPartition {
 }
 
 impl SessionChanges {
+    pub(crate) fn new(is_of_follower: bool) -> Arc<Self> {
+        Arc::new(Self { is_of_follower, state: Mutex::default() })
+    }
+
     /// Watches a partition. The session must read it afterwards, since earlier changes are not listed.
     pub(crate) fn watch(self: &Arc<Self>, partition: &Arc<Partition>) -> WatchedPartition {
         let watch =
@@ -59,68 +63,52 @@ impl SessionChanges {
     }
 
     /// Takes the changed partitions. The session must read them afterwards.
-    pub(crate) fn take(&self) -> Vec<TopicIdPartition> {
+    pub(crate) fn take(&self, mut changed: impl FnMut(TopicIdPartition)) {
         let mut state = self.state.lock();
-        (state.appended_bytes, state.has_moved) = (0, false);
-        let changed = std::mem::take(&mut state.changed);
-        // Before the partitions are read: a later change lists them again.
-        changed.iter().for_each(|watch| watch.is_listed.store(false, Ordering::SeqCst));
-        changed.iter().map(|watch| watch.id).collect()
+        (state.bytes, state.has_moved) = (0, false);
+        for watch in state.changed.drain(..) {
+            // Before the partition is read: a later change lists it again.
+            watch.is_listed.store(false, Ordering::SeqCst);
+            changed(watch.id);
+        }
     }
 
-    /// Waits until this many bytes were appended since the last [`SessionChanges::take`], or a partition has moved.
-    pub(crate) async fn wait_for(&self, missing: i64) {
-        let waiter = Waiter::new(missing);
-        {
-            let mut state = self.state.lock();
-            if state.has_moved || state.appended_bytes >= missing {
-                return;
-            }
-            waiter.count(state.appended_bytes);
-            state.waiter = Some(Arc::clone(&waiter));
+    /// Ready once there are this many new bytes since the last [`SessionChanges::take`], or a partition has moved.
+    pub(crate) fn poll_bytes(&self, context: &Context<'_>, missing: i64) -> Poll<()> {
+        let mut state = self.state.lock();
+        if state.has_moved || state.bytes >= missing {
+            return Poll::Ready(());
         }
-        // If the future is dropped, the waiter stays until the next fetch of the session. Waking it has no effect.
-        waiter.done().await;
+        // If the fetch ends for another reason, the waker stays until the next one. Waking it does no harm.
+        state.waiter = Some((context.waker().clone(), missing));
+        Poll::Pending
     }
 
-    /// Keeps a timer running on this thread until the deadline of a fetch that has ended early, unless one is running already.
-    ///
-    /// If a new timer ends before all others, tokio interrupts the thread's wait for events. Without this timer, each fetch would cause
-    /// that, since the timers of connections are much longer.
-    pub(crate) fn keep_timer(&self, deadline: Instant) {
-        let mut state = self.state.lock();
-        if state.timer_end.is_none_or(|end| end <= Instant::now()) {
-            state.timer_end = Some(deadline);
-            tokio::spawn(sleep_until(deadline));
-        }
+    /// Called after the session has dropped its watches. The listed ones would keep this alive, as it keeps them.
+    pub(crate) fn close(&self) {
+        *self.state.lock() = Changes::default();
     }
 }
 
 impl Watch {
-    /// Lists the partition. Returns the waiting fetch if that has all it waits for.
-    fn note(self: &Arc<Self>, appended_bytes: u32) -> Option<Arc<Waiter>> {
+    /// Lists the partition, and wakes the waiting fetch if that has all it waits for.
+    fn note(self: &Arc<Self>, bytes: u32, has_moved: bool) {
         let was_listed = self.is_listed.swap(true, Ordering::SeqCst);
-        if was_listed && appended_bytes == 0 {
-            return None;
+        if was_listed && bytes == 0 && !has_moved {
+            return;
         }
-        let mut state = self.session.state.lock();
+        let mut guard = self.session.state.lock();
+        let state = &mut *guard;
         if !was_listed {
             state.changed.push(Arc::clone(self));
         }
-        state.appended_bytes += i64::from(appended_bytes);
-        let waiter = state.waiter.as_ref().filter(|_| appended_bytes > 0)?;
-        waiter.count(appended_bytes.into()).then(|| Arc::clone(waiter))
-    }
-
-    /// Lists the partition, and returns the waiting fetch in any case.
-    fn note_move(self: &Arc<Self>) -> Option<Arc<Waiter>> {
-        let was_listed = self.is_listed.swap(true, Ordering::SeqCst);
-        let mut state = self.session.state.lock();
-        if !was_listed {
-            state.changed.push(Arc::clone(self));
+        state.bytes = state.bytes.saturating_add(bytes.into());
+        state.has_moved |= has_moved;
+        let done = state.waiter.take_if(|(_, missing)| has_moved || state.bytes >= *missing);
+        drop(guard);
+        if let Some((waker, _)) = done {
+            waker.wake();
         }
-        state.has_moved = true;
-        state.waiter.clone()
     }
 }
 
@@ -137,7 +125,7 @@ impl Drop for WatchedPartition {
     }
 }
 
-/// The sessions that watch a partition: few, since only followers do.
+/// The sessions that watch a partition.
 #[derive(Debug, Default)]
 pub(super) struct Watches(Mutex<Vec<Arc<Watch>>>);
 
@@ -150,37 +138,44 @@ impl Watches {
         self.0.lock().retain(|other| !Arc::ptr_eq(other, watch));
     }
 
-    /// Lists the partition in all sessions, and wakes the fetches that have all they wait for.
-    pub(super) fn note(&self, appended_bytes: u32) {
-        let done: Vec<_> = self.0.lock().iter().filter_map(|watch| watch.note(appended_bytes)).collect();
-        done.iter().for_each(|waiter| waiter.wake_if_done());
+    /// Lists the partition in the sessions that can see the progress, and wakes the fetches that have all they wait for.
+    pub(super) fn note_progress(&self, progress: &Progress) {
+        for watch in self.0.lock().iter() {
+            if watch.session.is_of_follower {
+                watch.note(progress.appended_bytes, false);
+            } else if progress.visible_bytes > 0 {
+                watch.note(progress.visible_bytes, false);
+            }
+        }
+    }
+
+    /// Lists the partition in all sessions.
+    pub(super) fn note_change(&self) {
+        self.0.lock().iter().for_each(|watch| watch.note(0, false));
     }
 
     /// Lists the partition in all sessions, and wakes their fetches.
     pub(super) fn note_move(&self) {
-        let waiting: Vec<_> = self.0.lock().iter().filter_map(Watch::note_move).collect();
-        waiting.iter().for_each(|waiter| waiter.wake());
+        self.0.lock().iter().for_each(|watch| watch.note(0, true));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use futures_util::FutureExt;
-
     use super::*;
     use crate::testing::Rig;
 
     fn ids(changes: &SessionChanges) -> Vec<i32> {
-        changes.take().iter().map(|id| id.partition).collect()
+        let mut ids = Vec::new();
+        changes.take(|id| ids.push(id.partition));
+        ids
     }
 
     #[test]
     fn changed_partitions_are_listed_once() {
         let rig = Rig::new();
         rig.create_topic(3);
-        let changes = Arc::new(SessionChanges::default());
+        let changes = SessionChanges::new(true);
         let watched: Vec<_> = (0..3).map(|index| changes.watch(&rig.partition(index))).collect();
         for index in [2, 0, 2] {
             rig.append(index, 1);
@@ -198,31 +193,29 @@ mod tests {
     fn fetch_waits_for_bytes() {
         let rig = Rig::new();
         rig.create_topic(1);
-        let changes = Arc::new(SessionChanges::default());
+        let changes = SessionChanges::new(true);
         let _watched = changes.watch(&rig.partition(0));
-        let mut waiting = std::pin::pin!(changes.wait_for(1));
-        assert!(waiting.as_mut().now_or_never().is_none());
+        let has = |bytes| changes.poll_bytes(&Context::from_waker(Waker::noop()), bytes).is_ready();
+        assert!(!has(1));
         rig.append(0, 1);
-        assert!(waiting.now_or_never().is_some());
-        assert!(changes.wait_for(1).now_or_never().is_some(), "the bytes came before the wait");
-        changes.take();
-        assert!(changes.wait_for(1).now_or_never().is_none());
+        assert!(has(1) && !has(1 << 30));
+        ids(&changes);
+        assert!(!has(1));
         rig.partition(0).waiters().wake_all();
-        assert!(changes.wait_for(1 << 30).now_or_never().is_some());
+        assert!(has(1 << 30));
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn one_timer_runs_at_a_time() {
-        let changes = SessionChanges::default();
-        let timers = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
-        let begin = Instant::now();
-        for millis in [500, 510, 520] {
-            changes.keep_timer(begin + Duration::from_millis(millis));
-        }
-        assert_eq!(timers(), 1);
-        sleep_until(begin + Duration::from_millis(501)).await;
-        assert_eq!(timers(), 0);
-        changes.keep_timer(begin + Duration::from_millis(1001));
-        assert_eq!(timers(), 1);
+    #[test]
+    fn consumer_waits_for_the_high_watermark() {
+        let rig = Rig::new();
+        rig.create_topic(1);
+        let (changes, partition) = (SessionChanges::new(false), rig.partition(0));
+        let _watched = changes.watch(&partition);
+        let progress =
+            Progress { high_watermark: partition.high_watermark(), visible_bytes: 0, appended_bytes: 9 };
+        partition.announce(&progress);
+        assert_eq!(ids(&changes), [0; 0]);
+        partition.announce(&Progress { visible_bytes: 9, appended_bytes: 0, ..progress });
+        assert_eq!(ids(&changes), [0]);
     }
 }

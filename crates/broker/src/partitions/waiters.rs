@@ -51,33 +51,33 @@ pub(crate) struct Progress {
 
 /// A waiting request.
 #[derive(Debug)]
-pub(crate) struct Waiter {
+struct Waiter {
     /// How much is still missing: bytes or partitions, depending on [`Wanted`].
     missing: AtomicI64,
     notify: Notify,
 }
 
 impl Waiter {
-    pub(super) fn new(missing: i64) -> Arc<Self> {
+    fn new(missing: i64) -> Arc<Self> {
         Arc::new(Self { missing: AtomicI64::new(missing), notify: Notify::new() })
     }
 
     /// Counts what arrived. Returns whether nothing is missing: the entry is then done, and the caller
     /// [wakes](Self::wake_if_done) the request.
-    pub(super) fn count(&self, arrived: i64) -> bool {
+    fn count(&self, arrived: i64) -> bool {
         self.missing.fetch_sub(arrived, Ordering::AcqRel) <= arrived
     }
 
     /// Wakes the request if nothing is missing. Each caller of [`Self::count`] calls this afterwards, so that the last
     /// one wakes the request.
-    pub(super) fn wake_if_done(&self) {
+    fn wake_if_done(&self) {
         if self.is_done() {
             self.notify.notify_one();
         }
     }
 
     /// Wakes the request even if something is missing, since the partition has changed.
-    pub(super) fn wake(&self) {
+    fn wake(&self) {
         self.missing.store(0, Ordering::Release);
         self.notify.notify_one();
     }
@@ -87,7 +87,7 @@ impl Waiter {
     }
 
     /// Waits until nothing is missing, or the request was woken.
-    pub(super) async fn done(&self) {
+    async fn done(&self) {
         while !self.is_done() {
             self.notify.notified().await;
         }
@@ -137,7 +137,7 @@ pub(crate) struct Waiters {
     /// Number of entries for the low watermark, which few requests wait for.
     low_watermark_count: AtomicUsize,
     entries: Mutex<HashMap<u64, Entry>>,
-    /// The fetch sessions of followers.
+    /// The fetch sessions that watch the partition.
     watches: Watches,
 }
 
@@ -150,9 +150,9 @@ impl Waiters {
         self.watches.remove(watch);
     }
 
-    /// Notes a change that followers learn with their next fetch.
+    /// Notes a change that sessions learn with their next fetch.
     pub(super) fn note_change(&self) {
-        self.watches.note(0);
+        self.watches.note_change();
     }
 
     fn insert(&self, key: u64, entry: Entry) {
@@ -188,7 +188,7 @@ impl Waiters {
         if self.has_any() {
             self.finish(|entry| entry.advance(progress));
         }
-        self.watches.note(progress.appended_bytes);
+        self.watches.note_progress(progress);
     }
 
     /// Whether any request waits.

@@ -3,7 +3,7 @@
 //!
 //! The response is built by hand: headers and small record sets in memory, and between them parts of log files that
 //! `sendfile` copies to the socket. A fetch that finds less than `min_bytes` registers with its partitions, which wake
-//! it once there is more.
+//! it once there is more. A follower ends its wait by sending another request, since it has more partitions to copy.
 //!
 //! Followers read up to the log end offset, and their fetch offset tells the leader how far they have copied. Consumers
 //! may read from followers: if `replica.selector.class` says so, the leader names one in their rack (KIP-392).
@@ -17,8 +17,11 @@ mod respond;
 #[cfg(test)]
 mod tests;
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -33,7 +36,8 @@ use self::respond::PartitionResponse;
 use super::{Reply, RequestContext, RequestError, Started, decode};
 use crate::broker::Broker;
 use crate::fetch_sessions::{
-    FetchContext, FetchHeader, FetchSessions, PartitionKey, PartitionSummary, TopicKey, WantedPartition,
+    FetchContext, FetchHeader, FetchSessions, PartitionKey, PartitionSummary, ReadAllInterval, TopicKey,
+    WantedPartition,
 };
 use crate::partitions::{FollowerFetch, Reader, Registration, SessionChanges, Wanted};
 
@@ -51,8 +55,11 @@ const READ_COMMITTED: i8 = 1;
 /// The replica id of a log that moves between directories of one broker. All other negative ids are consumers.
 const FUTURE_LOCAL_REPLICA: i32 = -3;
 
-/// As often as an idle follower fetches by default.
-const READ_ALL_INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// Up to this many partitions are searched one by one, which is quicker than hashing them.
+const SEARCHED_TARGETS_MAX: usize = 32;
+
+/// As often as an idle client fetches by default.
+const READ_ALL_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 /// A fetch request in progress.
 struct Fetch {
@@ -76,7 +83,7 @@ impl Awaited {
     async fn done(&self) {
         match self {
             Self::Partitions(registration) => registration.done().await,
-            Self::Session(changes, missing) => changes.wait_for(*missing).await,
+            Self::Session(changes, missing) => poll_fn(|context| changes.poll_bytes(context, *missing)).await,
         }
     }
 }
@@ -134,15 +141,38 @@ pub(super) fn start(
         Ok(fetch) => fetch,
         Err(reply) => return Ok(Started::Done(reply)),
     };
-    // A fetch that reads again while it waits counts once.
-    for partition in fetch.targets.iter().flat_map(|target| &target.partition) {
-        partition.topic().metrics.total_fetch_requests.add(1);
-    }
+    count_requests(&fetch.targets);
     let read = fetch.read(true);
     if fetch.is_satisfied(&read) {
         return Ok(Started::Done(fetch.end(read)));
     }
     Ok(Started::Waiting(Box::pin(fetch.wait(read))))
+}
+
+/// Counts a fetch for the topics of these partitions. One that reads a partition again while it waits counts once.
+fn count_requests(targets: &[Target]) {
+    for partition in targets.iter().flat_map(|target| &target.partition) {
+        partition.topic().metrics.total_fetch_requests.add(1);
+    }
+}
+
+/// Looks partitions up, checks the client's rights, and lets the session watch them.
+fn targets_of(
+    broker: &Broker,
+    context: &RequestContext,
+    session: &FetchContext,
+    sender: &Sender,
+    wanted: Vec<WantedPartition>,
+) -> Vec<Target> {
+    let topics = broker.partitions.topics();
+    let mut targets: Vec<Target> = wanted.into_iter().map(|wanted| Target::find(&topics, wanted)).collect();
+    if let Some(access) = context.access(broker) {
+        refuse::forbidden(&access, sender.is_follower(), &mut targets);
+    }
+    session.watch(
+        targets.iter().filter_map(|target| Some((&target.wanted.key, target.partition.as_ref().ok()?))),
+    );
+    targets
 }
 
 impl Fetch {
@@ -176,15 +206,7 @@ impl Fetch {
         let (wanted, forgotten) = partitions_of(request, header.uses_topic_ids);
         let begun = broker.fetch_sessions.begin(header, wanted, forgotten);
         let (session, wanted) = begun.map_err(|error| respond::error_reply(broker, &context, error, 0))?;
-        let topics = broker.partitions.topics();
-        let mut targets: Vec<Target> =
-            wanted.into_iter().map(|wanted| Target::find(&topics, wanted)).collect();
-        if let Some(access) = context.access(broker) {
-            refuse::forbidden(&access, sender.is_follower(), &mut targets);
-        }
-        let found =
-            targets.iter().filter_map(|target| Some((&target.wanted.key, target.partition.as_ref().ok()?)));
-        session.watch(found);
+        let targets = targets_of(broker, &context, &session, &sender, wanted);
         // Like Kafka, check the isolation level only if there is a partition to read.
         match refusal.filter(|_| targets.iter().any(|target| target.partition.is_ok())) {
             Some(refusal) => Err(Reply::message(refusal)),
@@ -223,22 +245,28 @@ impl Fetch {
                 }
                 awaited.done().await;
             };
-            let waited = tokio::time::timeout_at(deadline, done).await;
+            let is_over = self.wait_until(deadline, done).await;
             has_waited = true;
             drop(awaited);
             self.add_changed();
             latest = self.read(false);
             self.mark_deleted(&mut latest);
-            if waited.is_err() {
-                return self.end(latest);
-            }
-            if self.is_satisfied(&latest) {
-                if let Some(changes) = self.session.changes() {
-                    changes.keep_timer(deadline);
-                }
+            if is_over || self.is_satisfied(&latest) {
                 return self.end(latest);
             }
         }
+    }
+
+    /// Waits for `done`. Returns true if the wait is over before: at the deadline, or at a follower's next request.
+    async fn wait_until(&self, deadline: tokio::time::Instant, done: impl Future<Output = ()>) -> bool {
+        let mut waited = pin!(tokio::time::timeout_at(deadline, done));
+        poll_fn(|context| {
+            if self.sender.is_follower() && self.context.connection.has_next_request.load(Ordering::Relaxed) {
+                return Poll::Ready(true);
+            }
+            waited.as_mut().poll(context).map(|waited| waited.is_err())
+        })
+        .await
     }
 
     /// Like Kafka, reports partitions as unknown if their topic was deleted during the wait. Partitions that now have
@@ -256,24 +284,24 @@ impl Fetch {
         }
     }
 
-    /// Adds the partitions of a follower's session that have changed during the wait.
+    /// Adds the partitions of the session that have changed during the wait.
     fn add_changed(&mut self) {
-        let changed = self.session.take_changed();
-        if changed.is_empty() {
-            return;
+        let mut changed = self.session.take_changed();
+        let known = self.targets.iter().map(|target| &target.wanted.key);
+        if known.len() <= SEARCHED_TARGETS_MAX {
+            changed.retain(|wanted| !known.clone().any(|key| *key == wanted.key));
+        } else if !changed.is_empty() {
+            let known: HashSet<&PartitionKey> = known.collect();
+            changed.retain(|wanted| !known.contains(&wanted.key));
         }
-        let known: HashSet<PartitionKey> =
-            self.targets.iter().map(|target| target.wanted.key.clone()).collect();
-        let topics = self.broker.partitions.topics();
-        let new = changed.into_iter().filter(|wanted| !known.contains(&wanted.key));
-        let mut new: Vec<Target> = new.map(|wanted| Target::find(&topics, wanted)).collect();
-        if let Some(access) = self.context.access(&self.broker) {
-            refuse::forbidden(&access, true, &mut new);
+        if !changed.is_empty() {
+            let mut new = targets_of(&self.broker, &self.context, &self.session, &self.sender, changed);
+            count_requests(&new);
+            self.targets.append(&mut new);
         }
-        self.targets.append(&mut new);
     }
 
-    /// The bytes that are missing: in all partitions of a follower's session, or in the partitions that were read.
+    /// The bytes that are missing: in all partitions of a session, or in the partitions that were read.
     fn awaited(&self, reading: &ReadResults) -> Awaited {
         let missing = self.limits.bytes_min.saturating_sub(reading.bytes_available);
         let missing = i64::try_from(missing).unwrap_or(i64::MAX);
@@ -331,6 +359,10 @@ impl Fetch {
         }
         match broker.fetch_sessions.end(&session, &mut partitions, PartitionResponse::summary) {
             Ok(session_id) => {
+                if sender.is_follower() && matches!(session, FetchContext::Full(_)) {
+                    let of_connection = &context.connection.follower_session;
+                    broker.fetch_sessions.replace_of_follower(of_connection, Some(session_id));
+                }
                 let mut partitions: Vec<_> = partitions.into_iter().map(|(_, partition)| partition).collect();
                 respond::reply(&broker, &context, session_id, sender.is_follower(), &mut partitions)
             }
@@ -339,11 +371,14 @@ impl Fetch {
     }
 }
 
-/// How often a follower's session reads all its partitions. Those at rest are otherwise not read, so their follower would seem
-/// to fall behind.
-fn read_all_interval(broker: &Broker) -> Duration {
+/// How often a session reads all its partitions. Those at rest are otherwise not read, so their follower would seem to fall
+/// behind.
+fn read_all_interval(broker: &Broker) -> ReadAllInterval {
     let lag_time_max_ms = broker.config.keys.replication.replica_lag_time_max_ms;
-    READ_ALL_INTERVAL_MAX.min(Duration::from_millis(lag_time_max_ms.unsigned_abs() / 4))
+    ReadAllInterval {
+        min: READ_ALL_INTERVAL_MIN,
+        max: Duration::from_millis(lag_time_max_ms.unsigned_abs() / 10),
+    }
 }
 
 fn limits(

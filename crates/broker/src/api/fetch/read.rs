@@ -77,6 +77,8 @@ pub(super) struct PartitionResult {
     pub(super) slice: Option<LogSlice>,
     /// The log end offset at the time of the read.
     pub(super) log_end_offset: Offset,
+    /// Whether the client had all records that it may read.
+    pub(super) is_at_end: bool,
     /// The replica that the consumer should read from instead of this one.
     pub(super) preferred_replica: Option<i32>,
 }
@@ -92,18 +94,24 @@ impl PartitionResult {
             aborted_transactions: None,
             slice: None,
             log_end_offset: Offset::NONE,
+            is_at_end: false,
             preferred_replica: None,
         }
     }
 
     /// The result of a successful read, and the records available to it.
-    fn of(read: PartitionRead) -> (Self, Available) {
+    fn of(read: PartitionRead, offset: Offset, isolation: FetchIsolation) -> (Self, Available) {
         let mut result = Self {
             high_watermark: read.high_watermark.0,
             last_stable_offset: read.last_stable_offset.0,
             log_start_offset: read.log_start_offset.0,
             log_end_offset: read.log_end_offset,
             ..Self::error(ErrorCode::None)
+        };
+        let end = match isolation {
+            FetchIsolation::LogEnd => read.log_end_offset,
+            FetchIsolation::HighWatermark => read.high_watermark,
+            FetchIsolation::TransactionCommitted => read.last_stable_offset,
         };
         match read.found {
             Found::Diverging(diverging) => {
@@ -112,6 +120,7 @@ impl PartitionResult {
             }
             Found::Records { read, is_behind } => {
                 let bytes = read.slice.as_ref().map_or(0, |slice| slice.len);
+                result.is_at_end = offset >= end;
                 // A client cannot use an incomplete batch.
                 let is_whole = !read.first_batch_incomplete;
                 result.slice = read.slice.filter(|_| is_whole);
@@ -224,7 +233,7 @@ fn read_one(
         Ok(read) if bytes_max < 0 && wanted.fetch_offset < read.high_watermark => {
             ErrorCode::UnknownServerError
         }
-        Ok(read) => return PartitionResult::of(read),
+        Ok(read) => return PartitionResult::of(read, wanted.fetch_offset, limits.isolation),
         Err(failure) => {
             log_failure(broker, partition, wanted.fetch_offset, &failure);
             failure.code()

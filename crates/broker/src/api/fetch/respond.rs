@@ -103,9 +103,7 @@ impl PartitionResponse {
                 }
                 _ => result.aborted_transactions,
             },
-            is_at_end: error == ErrorCode::None
-                && result.diverging.is_none()
-                && result.log_end_offset == target.wanted.fetch_offset,
+            is_at_end: result.is_at_end,
             slice: result.slice,
             preferred_replica: result.preferred_replica,
             current_leader: None,
