@@ -13,6 +13,7 @@ mod client_log_limiter;
 mod coordinator;
 mod fetch_sessions;
 mod internode;
+mod io_pool;
 mod loggers;
 mod metrics;
 mod mirror;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use ottla_config::{ServerConfig, Written};
 use ottla_controller::image::{MetadataLoader, Provenance};
 use ottla_coordinator::TransactionalProducer;
@@ -39,7 +40,7 @@ use crate::coordinator::transaction::{
     MarkerWriter, Membership, TransactionActionRunner, TransactionCoordinatorOptions, TransactionCoordinators,
 };
 use crate::fetch_sessions::FetchSessions;
-use crate::internode::{AskError, Asked, Peer, Peers, RemoteBrokers};
+use crate::internode::{AskError, Asked, Hurry, Line, Peer, Peers, RemoteBrokers};
 use crate::metrics::{IdleShare, RequestMetrics, ServiceMetrics};
 use crate::mirror::Mirrors;
 use crate::net::Gates;
@@ -295,14 +296,33 @@ fn context(broker: &Broker, api_key: ApiKey, api_version: i16) -> RequestContext
 
 /// Sends a request at its newest version and waits for the response.
 pub(crate) async fn answer(broker: &Arc<Broker>, request: RequestBody) -> ResponseBody {
+    answer_hurried(broker, request, std::future::pending()).await
+}
+
+/// The same on a connection that gets another request when `hurry` ends.
+pub(crate) async fn answer_hurried(
+    broker: &Arc<Broker>,
+    request: RequestBody,
+    hurry: impl Future<Output = ()>,
+) -> ResponseBody {
     let api_key = request.api_key();
     let version = api_key.api().expect("an API with versions").served_versions(false).last;
     let mut body = BytesMut::new();
     request.encode(version, &mut body).expect("a valid request");
-    match api::start(broker, context(broker, api_key, version), body).expect("a well-formed request") {
-        Started::Done(reply) => decoded(reply, api_key, version),
-        Started::Waiting(reply) | Started::Alone(reply) => decoded(reply.await, api_key, version),
-    }
+    let context = context(broker, api_key, version);
+    let connection = Arc::clone(&context.connection);
+    let reply = match api::start(broker, context, body).expect("a well-formed request") {
+        Started::Done(reply) => reply,
+        Started::Waiting(mut reply) | Started::Alone(mut reply) => tokio::select! {
+            biased;
+            reply = &mut reply => reply,
+            () = hurry => {
+                connection.has_next_request.store(true, std::sync::atomic::Ordering::Relaxed);
+                reply.await
+            }
+        },
+    };
+    decoded(reply, api_key, version)
 }
 
 /// Decodes the response in a reply.
@@ -451,5 +471,19 @@ struct NoPeers;
 impl Peers for NoPeers {
     fn ask(&self, _: Peer, _: u32, _: RequestBody) -> Asked {
         Box::pin(std::future::ready(Err(AskError::Unreachable("there are no other nodes".to_owned()))))
+    }
+
+    fn line(self: Arc<Self>, _: i32) -> Box<dyn Line> {
+        Box::new(Self)
+    }
+}
+
+impl Line for NoPeers {
+    fn ask<'a>(
+        &'a mut self,
+        request: RequestBody,
+        _: Hurry<'a>,
+    ) -> BoxFuture<'a, Result<ResponseBody, AskError>> {
+        Peers::ask(self, Peer::Controller, 0, request)
     }
 }

@@ -43,18 +43,12 @@ impl FetchSession {
         let is_news = |&(partition, target): &(&TopicIdPartition, &FetchTarget)| {
             is_full || self.sent.get(partition) != Some(target)
         };
-        let topics = fetch_topics(wanted.iter().filter(is_news), partition_max_bytes);
-        let mut forgotten: Vec<ForgottenTopic> = Vec::new();
-        for key in self.sent.keys().filter(|key| !is_full && !wanted.contains_key(*key)) {
-            match forgotten.last_mut().filter(|last| last.topic_id == key.topic) {
-                Some(topic) => topic.partitions.push(key.partition),
-                None => forgotten.push(ForgottenTopic {
-                    topic_id: key.topic,
-                    partitions: vec![key.partition],
-                    ..ForgottenTopic::default()
-                }),
-            }
+        let mut topics = Vec::new();
+        for (key, target) in wanted.iter().filter(is_news) {
+            add_target(&mut topics, key, target, partition_max_bytes);
         }
+        let forgotten =
+            forgotten_topics(self.sent.keys().filter(|key| !is_full && !wanted.contains_key(*key)));
         self.sent = wanted;
         FetchRequest {
             session_id: self.id,
@@ -65,18 +59,31 @@ impl FetchSession {
         }
     }
 
-    /// Builds the next request if at most these targets have changed since the last one. The session must have
-    /// [begun](Self::has_begun).
+    /// Builds the next request if at most these targets have changed since the last one; `None` for a partition that is no
+    /// longer wanted. The session must have [begun](Self::has_begun).
     pub fn request_changed(
         &mut self,
-        mut changed: BTreeMap<TopicIdPartition, FetchTarget>,
+        changed: impl Iterator<Item = (TopicIdPartition, Option<FetchTarget>)>,
         partition_max_bytes: i32,
     ) -> FetchRequest {
         assert!(self.has_begun(), "the first request of a session has all partitions");
-        changed.retain(|partition, target| self.sent.get(partition) != Some(target));
-        let topics = fetch_topics(changed.iter(), partition_max_bytes);
-        self.sent.extend(changed);
-        FetchRequest { session_id: self.id, session_epoch: self.epoch, topics, ..FetchRequest::default() }
+        let (mut topics, mut forgotten) = (Vec::new(), Vec::new());
+        for (key, target) in changed {
+            match target {
+                Some(target) if self.sent.insert(key, target) != Some(target) => {
+                    add_target(&mut topics, &key, &target, partition_max_bytes);
+                }
+                None if self.sent.remove(&key).is_some() => forgotten.push(key),
+                Some(_) | None => {}
+            }
+        }
+        FetchRequest {
+            session_id: self.id,
+            session_epoch: self.epoch,
+            topics,
+            forgotten_topics_data: forgotten_topics(forgotten.iter()),
+            ..FetchRequest::default()
+        }
     }
 
     /// Whether the source knows the partitions of the last request.
@@ -122,23 +129,31 @@ impl FetchSession {
     }
 }
 
-fn fetch_topics<'a>(
-    targets: impl Iterator<Item = (&'a TopicIdPartition, &'a FetchTarget)>,
-    partition_max_bytes: i32,
-) -> Vec<FetchTopic> {
-    let mut topics: Vec<FetchTopic> = Vec::new();
-    for (key, target) in targets {
-        let partition = fetch_partition(key.partition, target, partition_max_bytes);
-        match topics.last_mut().filter(|last| last.topic_id == key.topic) {
-            Some(topic) => topic.partitions.push(partition),
-            None => topics.push(FetchTopic {
+fn add_target(topics: &mut Vec<FetchTopic>, key: &TopicIdPartition, target: &FetchTarget, bytes_max: i32) {
+    let partition = fetch_partition(key.partition, target, bytes_max);
+    match topics.last_mut().filter(|last| last.topic_id == key.topic) {
+        Some(topic) => topic.partitions.push(partition),
+        None => topics.push(FetchTopic {
+            topic_id: key.topic,
+            partitions: vec![partition],
+            ..FetchTopic::default()
+        }),
+    }
+}
+
+fn forgotten_topics<'a>(keys: impl Iterator<Item = &'a TopicIdPartition>) -> Vec<ForgottenTopic> {
+    let mut forgotten: Vec<ForgottenTopic> = Vec::new();
+    for key in keys {
+        match forgotten.last_mut().filter(|last| last.topic_id == key.topic) {
+            Some(topic) => topic.partitions.push(key.partition),
+            None => forgotten.push(ForgottenTopic {
                 topic_id: key.topic,
-                partitions: vec![partition],
-                ..FetchTopic::default()
+                partitions: vec![key.partition],
+                ..ForgottenTopic::default()
             }),
         }
     }
-    topics
+    forgotten
 }
 
 fn fetch_partition(partition: i32, target: &FetchTarget, partition_max_bytes: i32) -> FetchPartition {
@@ -186,7 +201,13 @@ mod tests {
             session.handle_response(&begun).unwrap();
         }
         let expected = all.request(targets(&[(0, 0), (1, 5), (2, 0), (3, 6)]), 100);
-        assert_eq!(changed.request_changed(targets(&[(1, 5), (2, 0), (3, 6)]), 100), expected);
+        assert_eq!(
+            changed.request_changed(
+                targets(&[(1, 5), (2, 0), (3, 6)]).into_iter().map(|(key, target)| (key, Some(target))),
+                100
+            ),
+            expected
+        );
         assert_eq!((expected.topics.len(), changed.partitions()), (2, 4));
         assert_eq!(all.sent, changed.sent);
     }

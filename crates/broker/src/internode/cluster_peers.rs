@@ -1,16 +1,19 @@
 //! The other nodes of the cluster: brokers at their inter-broker listener, and the active controller.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_link::CallError;
+use futures_util::future::BoxFuture;
+use ottla_link::{CallError, ConnectionError, DirectConnection};
 use ottla_quorum::ControllerHandle;
 use ottla_quorum::metadata::cache::MetadataCache;
 use ottla_wire::Versions;
-use ottla_wire::api::{ApiKey, RequestBody};
+use ottla_wire::api::{ApiKey, RequestBody, ResponseBody};
+use tokio::time::{Instant, Sleep, sleep};
 
 use super::links::{Address, Links, Listener, Outgoing};
-use super::{AskError, Asked, Peer, Peers};
+use super::{AskError, Asked, Hurry, Line, Peer, Peers};
 
 /// How long a request waits for the controller, for example during an election.
 const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -47,8 +50,8 @@ impl ClusterPeers {
 }
 
 impl Peers for ClusterPeers {
-    fn for_current_thread(&self) -> Option<Arc<dyn Peers>> {
-        Some(Arc::new(Self { links: Arc::new(self.links.for_current_thread()), ..self.clone() }))
+    fn line(self: Arc<Self>, broker: i32) -> Box<dyn Line> {
+        Box::new(BrokerLine { peers: self, broker, open: None })
     }
 
     fn ask(&self, peer: Peer, channel: u32, request: RequestBody) -> Asked {
@@ -63,21 +66,77 @@ impl Peers for ClusterPeers {
                 });
             }
         };
-        let api = request.api_key();
-        let mut versions = api.api().map_or(Versions::NONE, |api| api.served_versions(false));
-        if api == ApiKey::Fetch {
-            versions.first = FETCH_VERSION_MIN;
-        }
+        let versions = versions_of(request.api_key());
         let asked = self
             .address(broker, channel)
             .map(|address| self.links.ask(address, Outgoing { request, versions, limit: self.timeout }));
-        Box::pin(async {
-            asked?.await.map_err(|error| match error {
-                CallError::Connection(_) => AskError::Unreachable(error.to_string()),
-                CallError::UnsupportedVersion(_) | CallError::Encode(_) => {
-                    AskError::Unsupported(error.to_string())
+        Box::pin(async { Ok(asked?.await?) })
+    }
+}
+
+/// The versions in which a broker asks another one.
+fn versions_of(api: ApiKey) -> Versions {
+    let versions = api.api().map_or(Versions::NONE, |api| api.served_versions(false));
+    if api == ApiKey::Fetch { Versions { first: FETCH_VERSION_MIN, ..versions } } else { versions }
+}
+
+impl From<CallError> for AskError {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Connection(_) => Self::Unreachable(error.to_string()),
+            CallError::UnsupportedVersion(_) | CallError::Encode(_) => Self::Unsupported(error.to_string()),
+        }
+    }
+}
+
+/// The connection of one fetcher.
+struct BrokerLine {
+    peers: Arc<ClusterPeers>,
+    broker: i32,
+    /// A request takes it, and puts it back with its response. So it closes after an error, or if the request is dropped.
+    open: Option<Box<OpenLine>>,
+}
+
+struct OpenLine {
+    connection: DirectConnection,
+    /// The timeout of the current request. Postponing a timer costs less than starting another one.
+    timeout: Pin<Box<Sleep>>,
+}
+
+impl BrokerLine {
+    async fn open(peers: &ClusterPeers, broker: i32) -> Result<Box<OpenLine>, AskError> {
+        let connection =
+            peers.links.open_direct(&peers.address(broker, 0)?).await.map_err(CallError::from)?;
+        Ok(Box::new(OpenLine { connection, timeout: Box::pin(sleep(peers.timeout)) }))
+    }
+}
+
+impl Line for BrokerLine {
+    fn ask<'a>(
+        &'a mut self,
+        request: RequestBody,
+        hurry: Hurry<'a>,
+    ) -> BoxFuture<'a, Result<ResponseBody, AskError>> {
+        Box::pin(async move {
+            let mut open = match self.open.take().filter(|open| !open.connection.is_retired()) {
+                Some(open) => open,
+                None => Box::pin(Self::open(&self.peers, self.broker)).await?,
+            };
+            let (api, after) = (request.api_key(), self.peers.timeout);
+            open.timeout.as_mut().reset(Instant::now() + after);
+            let response = tokio::select! {
+                biased;
+                response = open.connection.call(request, versions_of(api), hurry) => response,
+                () = &mut open.timeout => Err(ConnectionError::TimedOut { api, after }.into()),
+            };
+            match &response {
+                Ok(_) => self.open = Some(open),
+                Err(CallError::Connection(_)) => {}
+                Err(error) => {
+                    self.peers.links.log_unsupported(&self.peers.address(self.broker, 0)?, api, error)
                 }
-            })
+            }
+            Ok(response?)
         })
     }
 }

@@ -9,10 +9,9 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use futures_util::future::Either;
 use ottla_link::{
-    CallError, Connection, ConnectionError, ConnectionSettings, RequestFrame, SocketOptions, negotiate, open,
-    resolve, within,
+    CallError, Connection, ConnectionError, ConnectionSettings, DirectConnection, RequestFrame,
+    SocketOptions, negotiate, open, resolve, within,
 };
 use ottla_quorum::network::{Answering, Network, SendFailure};
 use ottla_wire::api::{ApiKey, RequestBody, ResponseBody};
@@ -28,6 +27,8 @@ const CONNECT_MAX: Duration = Duration::from_secs(10);
 /// Idle connections close after this time. It is shorter than the default `connections.max.idle.ms`, so that the other
 /// node does not close them first.
 const IDLE_MAX: Duration = Duration::from_secs(9 * 60);
+/// Other nodes are trusted with responses of any size.
+const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 /// Limit of requests in flight on one connection.
 const IN_FLIGHT_MAX: usize = 64;
 /// Interval of the log line for requests that a node does not support.
@@ -67,8 +68,8 @@ pub(crate) struct Links {
     connections: Arc<Connections>,
     /// The response timeouts: for requests of the quorum, and for all others.
     limits: (Duration, Duration),
-    /// Stops the thread for the connections; `None` if they are on the thread that uses them.
-    stop: Option<oneshot::Sender<()>>,
+    /// Stops the thread for the connections when it is dropped.
+    _stop: oneshot::Sender<()>,
 }
 
 struct Connections {
@@ -112,30 +113,20 @@ impl Links {
                 unsupported: Mutex::default(),
             }),
             limits: (quorum_limit, limit),
-            stop: Some(stop),
+            _stop: stop,
         }))
     }
 
-    /// New connections to the same nodes, served by the calling thread's runtime: requests and responses then wake no
-    /// other thread.
-    ///
-    /// # Panics
-    ///
-    /// If the thread has no runtime.
-    pub(crate) fn for_current_thread(&self) -> Self {
-        let Connections { client_id, socket, logins, .. } = &*self.connections;
-        Self {
-            runtime: Handle::current(),
-            connections: Arc::new(Connections {
-                client_id: client_id.clone(),
-                socket: *socket,
-                logins: logins.clone(),
-                by_address: Mutex::default(),
-                unsupported: Mutex::default(),
-            }),
-            limits: self.limits,
-            stop: None,
-        }
+    /// Opens a connection that is not shared, and that the calling task drives.
+    pub(super) async fn open_direct(&self, address: &Address) -> Result<DirectConnection, ConnectionError> {
+        let target = format!("{}:{}", address.host, address.port);
+        let connection = within(CONNECT_MAX, &target, self.connections.connect(address, CONNECT_MAX)).await?;
+        connection.into_direct(RESPONSE_BYTES_MAX).await
+    }
+
+    /// Logs that a node does not support a request of a direct connection.
+    pub(super) fn log_unsupported(&self, address: &Address, api: ApiKey, error: &CallError) {
+        self.connections.log_unsupported(address, api, error);
     }
 
     /// Sends a request. If the future is dropped, the response is lost, but the request may still take effect.
@@ -144,22 +135,12 @@ impl Links {
         address: Address,
         outgoing: Outgoing,
     ) -> impl Future<Output = Result<ResponseBody, CallError>> + Send + use<> {
-        // On the connection's own thread, only opening it needs a task: that must go on if the future is dropped.
-        if self.stop.is_none()
-            && let Some(connection) = self.connections.open_connection(&address)
-        {
-            let limit = outgoing.limit;
-            let request = self.connections.encode(&address, outgoing, &connection);
-            return Either::Left(async move { exchange(connection, request?, limit).await });
-        }
         let (answer, answered) = oneshot::channel();
         let connections = Arc::downgrade(&self.connections);
         self.runtime.spawn(async move {
             let _ = answer.send(ask(connections, address, outgoing).await);
         });
-        Either::Right(async {
-            answered.await.unwrap_or_else(|_| Err(ConnectionError::ClosedByClient.into()))
-        })
+        async { answered.await.unwrap_or_else(|_| Err(ConnectionError::ClosedByClient.into())) }
     }
 }
 
@@ -214,13 +195,6 @@ fn encode(
 }
 
 impl Connections {
-    /// The connection to an address, if it is open.
-    fn open_connection(&self, address: &Address) -> Option<Connection> {
-        let slot = self.by_address.lock().get(address).cloned()?;
-        let connection = slot.try_lock().ok()?;
-        connection.as_ref().filter(|connection| connection.is_open()).cloned()
-    }
-
     fn encode(
         &self,
         address: &Address,
@@ -273,7 +247,7 @@ impl Connections {
         let settings = ConnectionSettings {
             client_id: self.client_id.clone(),
             in_flight_max: IN_FLIGHT_MAX,
-            response_bytes_max: i32::MAX as usize,
+            response_bytes_max: RESPONSE_BYTES_MAX,
             idle: Some(IDLE_MAX),
             lost: Arc::new(Notify::new()),
         };

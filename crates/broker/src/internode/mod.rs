@@ -11,6 +11,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use ottla_wire::api::{RequestBody, ResponseBody};
 
 pub(crate) use cluster_peers::ClusterPeers;
@@ -26,7 +27,7 @@ pub(crate) enum Peer {
     Controller,
 }
 
-/// The channel for transaction markers. Fetchers use channels from 0 on.
+/// The channel for transaction markers.
 pub(crate) const MARKERS_CHANNEL: u32 = u32::MAX;
 /// The channel to add partitions to transactions.
 pub(crate) const TRANSACTIONS_CHANNEL: u32 = u32::MAX - 1;
@@ -49,16 +50,28 @@ pub(crate) type Asked = Pin<Box<dyn Future<Output = Result<ResponseBody, AskErro
 
 /// Sends requests to other nodes.
 ///
-/// Each `channel` of a peer is a connection of its own, so that a fetch that waits for records does not block other
-/// requests. Each channel responds in the order of its requests. Requests use the newest version that both sides
+/// Each `channel` of a peer is a connection of its own, so that a request that waits does not block those of other
+/// kinds. Each channel responds in the order of its requests. Requests use the newest version that both sides
 /// support, and so do the responses.
 pub(crate) trait Peers: Send + Sync {
     /// Sends a request. Fails without a response within `replica.socket.timeout.ms`. If the future is dropped, the
     /// response is lost, but the request may still take effect.
     fn ask(&self, peer: Peer, channel: u32, request: RequestBody) -> Asked;
 
-    /// The same peers over connections that the calling thread's runtime serves. `None` if there is no difference.
-    fn for_current_thread(&self) -> Option<Arc<dyn Peers>> {
-        None
-    }
+    /// A connection of its own to a broker, for a fetcher. It opens with the first request.
+    fn line(self: Arc<Self>, broker: i32) -> Box<dyn Line>;
 }
+
+/// Sends requests to one broker, one at a time, within the task of the caller.
+pub(crate) trait Line: Send {
+    /// Sends a request. Fails without a response within `replica.socket.timeout.ms`. If `hurry` ends first, asks the broker
+    /// not to wait for records any longer.
+    fn ask<'a>(
+        &'a mut self,
+        request: RequestBody,
+        hurry: Hurry<'a>,
+    ) -> BoxFuture<'a, Result<ResponseBody, AskError>>;
+}
+
+/// Ends when a request should no longer wait.
+pub(crate) type Hurry<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;

@@ -1,12 +1,10 @@
 //! The share of time in which the threads that serve clients are idle.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::runtime::{Handle, RuntimeMetrics};
 
-use crate::net::Naps;
+use crate::io_pool::PoolGauge;
 
 /// The shortest time that the share covers.
 const WINDOW: Duration = Duration::from_secs(60);
@@ -15,7 +13,7 @@ const WINDOW: Duration = Duration::from_secs(60);
 /// are read.
 #[derive(Debug, Default)]
 pub(crate) struct IdleShare {
-    threads: Mutex<Vec<(RuntimeMetrics, Arc<Naps>)>>,
+    pools: Mutex<Vec<PoolGauge>>,
     /// The last two samples that are at least a window apart.
     samples: Mutex<[Sample; 2]>,
 }
@@ -28,19 +26,19 @@ struct Sample {
 }
 
 impl IdleShare {
-    /// Adds a thread with a runtime of its own.
-    pub(crate) fn add_thread(&self, runtime: &Handle, naps: Arc<Naps>) {
-        self.threads.lock().push((runtime.metrics(), naps));
+    pub(crate) fn add_pool(&self, pool: PoolGauge) {
+        self.pools.lock().push(pool);
     }
 
     /// The idle share from 0 to 1. `now` is the time since the node's start.
     pub(super) fn value(&self, now: Duration) -> f64 {
-        let threads = self.threads.lock();
-        let busy = |(runtime, naps): &(RuntimeMetrics, Arc<Naps>)| {
-            runtime.worker_total_busy_duration(0).saturating_sub(naps.napped())
-        };
-        let busy = threads.iter().map(busy).sum();
-        idle_share(&mut self.samples.lock(), Sample { at: now, busy }, threads.len())
+        let (counts, times): (Vec<_>, Vec<_>) =
+            self.pools.lock().iter().map(PoolGauge::threads_and_busy_time).unzip();
+        idle_share(
+            &mut self.samples.lock(),
+            Sample { at: now, busy: times.iter().sum() },
+            counts.iter().sum(),
+        )
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::future;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -14,7 +15,7 @@ use ottla_wire::api::sasl_authenticate::SaslAuthenticateRequest;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{debug, error, warn};
 
 use super::encode::encode_frame;
@@ -23,7 +24,6 @@ use super::frame::{Frame, Incoming};
 use super::header::HeaderReader;
 use super::login::{LOGIN_MAX, Login, Step};
 use super::memory::RequestMemory;
-use super::naps::Naps;
 use super::outgoing::Outgoing;
 use super::pending::{PendingRequests, ReceivedRequest, release_when_answered, release_when_begun, timed};
 use super::sending::UnsentResponses;
@@ -32,6 +32,7 @@ use super::stream::Stream;
 use super::throttle::Throttle;
 use crate::api::{self, Connection, Piece, Reply, RequestContext, RequestError, Started};
 use crate::broker::Broker;
+use crate::io_pool::Naps;
 use crate::metrics::RequestTimes;
 use crate::security::{ListenerSecurity, answer_service, is_gateway};
 
@@ -42,7 +43,7 @@ const PIPELINED_MAX: usize = 64;
 /// responses.
 const UNREAD_BYTES_MAX: usize = 64 << 10;
 
-/// Bytes of requests after which the thread's other connections get their turn.
+/// Bytes of requests after which the pool's other tasks get their turn.
 const TURN_BYTES: usize = 1 << 20;
 
 /// Bytes that a request counts for in addition to its size.
@@ -63,7 +64,7 @@ pub(crate) struct ConnectionOptions {
     pub(crate) idle_max: Option<Duration>,
     /// The memory that all requests share.
     pub(crate) memory: Arc<RequestMemory>,
-    /// The naps of the connection's thread.
+    /// The naps of the connection's pool.
     pub(crate) naps: Arc<Naps>,
 }
 
@@ -209,10 +210,9 @@ impl ConnectionTask {
 
     async fn serve(&mut self) -> Result<(), ConnectionError> {
         let idle_max = self.options.idle_max.unwrap_or(NEVER).min(NEVER);
-        let begun = Instant::now();
-        let idle = sleep(if self.is_authenticated() { idle_max } else { idle_max.min(LOGIN_MAX) });
+        let mut active = Instant::now();
+        let idle = signalled(sleep(if self.is_authenticated() { idle_max } else { idle_max.min(LOGIN_MAX) }));
         tokio::pin!(idle);
-        let mut active = begun;
         // Closes the connection once the earlier requests have their responses.
         let mut refused = None;
         let mut may_read_on = false;
@@ -240,7 +240,9 @@ impl ConnectionTask {
             if may_continue && self.can_start() && self.incoming.has_frame() {
                 continue;
             }
-            let wants_bytes = may_continue && !self.incoming.has_frame() && !self.throttle.is_on();
+            let has_frame = self.incoming.has_frame();
+            self.connection.has_next_request.store(has_frame, Ordering::Relaxed);
+            let wants_bytes = may_continue && !has_frame && !self.throttle.is_on();
             let has_room = !wants_bytes || self.incoming.reserve_room();
             self.incoming.free_if_empty();
             tokio::select! {
@@ -271,7 +273,7 @@ impl ConnectionTask {
                     if active.elapsed() >= idle_max {
                         return Err(ConnectionError::Idle(idle_max));
                     }
-                    idle.as_mut().reset(active + idle_max);
+                    idle.set(signalled(sleep_until(active + idle_max)));
                     continue;
                 }
             }
@@ -549,6 +551,7 @@ impl ConnectionTask {
 impl Drop for ConnectionTask {
     /// Counts abandoned requests, too: otherwise the slowest ones would be missing in the metrics.
     fn drop(&mut self) {
+        self.broker.fetch_sessions.replace_of_follower(&self.connection.follower_session, None);
         let now = self.now();
         self.pending.abandoned(&self.connection, now).for_each(|handled| self.sending.push(handled));
         self.sending.end(&self.broker.requests, now);

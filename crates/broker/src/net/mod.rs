@@ -1,6 +1,6 @@
 //! The node's listeners and connections.
 //!
-//! Each connection belongs to one IO thread, which handles its requests one after another. Only produce requests overlap: the
+//! Each connection is a task of an [IO pool](crate::io_pool), and handles its requests one after another. Only produce requests overlap: the
 //! next one may start while earlier ones wait for their replicas, but not while one waits for a transaction coordinator.
 //! Responses are sent in the order of the requests.
 
@@ -15,7 +15,6 @@ mod header;
 mod limits;
 mod login;
 mod memory;
-mod naps;
 mod outgoing;
 mod overrides;
 mod pending;
@@ -39,5 +38,5 @@ pub(crate) use gates::Gates;
 pub(crate) use limits::ListenerNumbers;
 #[cfg(test)]
 pub(crate) use memory::RequestMemory;
-pub(crate) use naps::Naps;
+pub(crate) use signal::signalled;
 pub(crate) use threads::IoThreads;

@@ -178,12 +178,9 @@ impl Outgoing {
 
 fn send_file(stream: &TcpStream, piece: &mut FilePiece) -> Result<(), WriteError> {
     let sent = match piece.file.as_fd() {
-        Some(file) => {
-            let mut position = piece.position;
-            let sent = stream.try_io(Interest::WRITABLE, || {
-                rustix::fs::sendfile(stream.as_fd(), file, Some(&mut position), piece.len)
-                    .map_err(io::Error::from)
-            });
+        Some(_) => {
+            let send = || piece.file.send_to(stream.as_fd(), piece.position, piece.len);
+            let sent = stream.try_io(Interest::WRITABLE, send);
             // Sockets never fail with this error.
             let is_of_file = |error: &io::Error| error.raw_os_error() == Some(Errno::IO.raw_os_error());
             sent.map_err(|error| match is_of_file(&error) {

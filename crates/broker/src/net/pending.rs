@@ -2,13 +2,11 @@
 
 use std::collections::VecDeque;
 use std::future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::stream::FuturesOrdered;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::FutureExt;
 use ottla_wire::api::ApiKey;
 use tokio::time::Instant;
 
@@ -42,8 +40,9 @@ impl ReceivedRequest {
 /// Requests that wait for their responses, in the order of their arrival.
 #[derive(Default)]
 pub(super) struct PendingRequests {
-    requests: VecDeque<ReceivedRequest>,
-    replies: FuturesOrdered<MeasuredReply>,
+    requests: VecDeque<PendingRequest>,
+    /// How many of them have had their first step.
+    begun: usize,
     /// Whether all are produce requests, during which other produce requests may start.
     pub(super) only_produce: bool,
 }
@@ -60,16 +59,28 @@ impl PendingRequests {
     /// Adds a request with its future response.
     pub(super) fn push(&mut self, request: ReceivedRequest, reply: ReplyFuture) {
         self.only_produce = request.api_key == ApiKey::Produce;
-        self.requests.push_back(request);
-        self.replies.push_back(MeasuredReply { reply, worked: Duration::ZERO });
+        self.requests.push_back(PendingRequest { request, step: Step::Waiting(reply) });
     }
 
     /// Waits for the response to the oldest request; none if there is no request. Nothing is lost if the future is dropped.
+    ///
+    /// Later requests only take their first step, in which they start their timers and flushes. Their responses must wait anyway.
     pub(super) async fn next(&mut self) -> Option<(ReceivedRequest, Reply)> {
-        let (reply, worked) = self.replies.next().await?;
-        let mut request = self.requests.pop_front().expect("every response has a request");
-        request.times.worked += worked;
-        Some((request, reply))
+        future::poll_fn(|context| self.poll_next(context)).await
+    }
+
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<(ReceivedRequest, Reply)>> {
+        let Some(oldest) = self.requests.front_mut() else { return Poll::Ready(None) };
+        oldest.advance(context);
+        self.requests.iter_mut().skip(self.begun.max(1)).for_each(|pending| pending.advance(context));
+        self.begun = self.requests.len();
+        match self.requests.pop_front_if(|oldest| matches!(oldest.step, Step::Done(_))) {
+            Some(PendingRequest { request, step: Step::Done(reply) }) => {
+                self.begun -= 1;
+                Poll::Ready(Some((request, reply)))
+            }
+            _ => Poll::Pending,
+        }
     }
 
     /// The requests for the metrics if the client disconnects now.
@@ -78,28 +89,33 @@ impl PendingRequests {
         connection: &Connection,
         now: Duration,
     ) -> impl Iterator<Item = HandledRequest> {
-        self.requests.iter().map(move |request| {
-            let mut handled = request.handled(connection);
+        self.requests.iter().map(move |pending| {
+            let mut handled = pending.request.handled(connection);
             (handled.times.answered, handled.times.sending) = (now, now);
             handled
         })
     }
 }
 
-/// A future response, and how long threads have worked on it.
-struct MeasuredReply {
-    reply: ReplyFuture,
-    worked: Duration,
+struct PendingRequest {
+    request: ReceivedRequest,
+    step: Step,
 }
 
-impl Future for MeasuredReply {
-    type Output = (Reply, Duration);
+enum Step {
+    Waiting(ReplyFuture),
+    Done(Reply),
+}
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+impl PendingRequest {
+    /// Works on the response, and measures the time of that.
+    fn advance(&mut self, context: &mut Context<'_>) {
+        let Step::Waiting(reply) = &mut self.step else { return };
         let begun = Instant::now();
-        let polled = self.reply.as_mut().poll(context);
-        self.worked += begun.elapsed();
-        polled.map(|reply| (reply, self.worked))
+        if let Poll::Ready(reply) = reply.as_mut().poll(context) {
+            self.step = Step::Done(reply);
+        }
+        self.request.times.worked += begun.elapsed();
     }
 }
 

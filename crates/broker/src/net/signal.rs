@@ -10,7 +10,7 @@ use futures_util::task::AtomicWaker;
 
 /// Waits for a future that is rarely ready, and polls it only when it has woken the task. Each poll of a shared signal takes a
 /// lock of the signal, and a connection is polled for each of its requests.
-pub(super) async fn signalled<F: Future>(signal: F) -> F::Output {
+pub(crate) async fn signalled<F: Future>(signal: F) -> F::Output {
     let mut signal = pin!(signal);
     let wakes = Arc::new(Wakes { is_woken: AtomicBool::new(true), task: AtomicWaker::new() });
     let waker = Waker::from(Arc::clone(&wakes));

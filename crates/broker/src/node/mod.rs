@@ -69,7 +69,8 @@ pub struct Node {
     access: LocalAccess,
     stop: Sender<bool>,
     failure: Receiver<Option<Arc<str>>>,
-    threads: Vec<JoinHandle<()>>,
+    /// The thread that accepts connections, and ends after the last one.
+    thread: JoinHandle<()>,
     partitions: Arc<Partitions>,
     groups: Arc<GroupCoordinators>,
     transactions: Arc<TransactionCoordinators>,
@@ -150,10 +151,8 @@ impl Node {
         // directory that stays locked until the partitions are closed.
         self.metadata.stop();
         self.stop.send_replace(true);
-        for thread in self.threads {
-            // A panic is logged already.
-            let _ = thread.join();
-        }
+        // A panic is logged already.
+        let _ = self.thread.join();
         self.partitions.close();
     }
 

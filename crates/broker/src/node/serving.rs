@@ -13,6 +13,7 @@ use tracing::warn;
 use super::start::Securities;
 use super::watch::{FailureWatch, watch_for_failures};
 use crate::broker::Broker;
+use crate::io_pool::IoPool;
 use crate::metrics::MetricsEndpoint;
 use crate::net::{self, BindError, BoundSocket, CLOSING_MAX, ConnectionOptions, Entrance, IoThreads};
 
@@ -34,7 +35,7 @@ impl Acceptor {
 
 /// The running threads.
 pub(super) struct ServingThreads {
-    pub(super) threads: Vec<JoinHandle<()>>,
+    pub(super) thread: JoinHandle<()>,
     pub(super) failure: Failure,
     pub(super) acceptor: Acceptor,
 }
@@ -46,12 +47,13 @@ pub(super) struct ServingOptions {
     pub(super) suspected: mpsc::UnboundedReceiver<i32>,
     pub(super) stopped: watch::Receiver<bool>,
     pub(super) securities: Securities,
+    pub(super) pools: Arc<[IoPool]>,
 }
 
 impl ServingOptions {
-    /// Starts the IO threads and the thread that accepts connections.
+    /// Starts the thread that accepts connections. It ends after the last connection.
     pub(super) fn start(self, written: &Written, broker: &Arc<Broker>) -> io::Result<ServingThreads> {
-        let Self { metrics, losses, suspected, stopped, securities } = self;
+        let Self { metrics, losses, suspected, stopped, securities, pools } = self;
         let (sender, mut sockets) = mpsc::unbounded_channel::<BoundSocket>();
         let network = &broker.config.keys.network;
         let options = ConnectionOptions {
@@ -60,8 +62,8 @@ impl ServingOptions {
             memory: Arc::clone(broker.gates.memory()),
             naps: Arc::default(),
         };
-        let count = io_thread_count(written, &broker.config);
-        let (io_threads, mut threads) = IoThreads::start(count, broker, options, &stopped)?;
+        pools.iter().for_each(|pool| broker.idle_share.add_pool(pool.gauge()));
+        let (io_threads, connections) = IoThreads::new(pools, broker, options, &stopped);
         let send_buffer_bytes =
             buffer_bytes(written, "socket.send.buffer.bytes", network.socket_send_buffer_bytes);
         let send_buffer_bytes = usize::try_from(send_buffer_bytes).ok().filter(|bytes| *bytes > 0);
@@ -84,8 +86,15 @@ impl ServingOptions {
         let (broker, gates) = (Arc::clone(broker), Arc::clone(&broker.gates));
         let closing = Arc::new(Semaphore::new(CLOSING_MAX));
         let work = move || {
-            runtime.block_on(async {
+            runtime.block_on(async move {
                 let mut tasks = tokio::task::JoinSet::new();
+                let (owner, mut stop) = (Arc::clone(&broker), stopped.clone());
+                tasks.spawn(async move {
+                    tokio::select! {
+                        () = owner.fetch_sessions.expire_forever(&*owner.clock) => {}
+                        _ = stop.wait_for(|stop| *stop) => {}
+                    }
+                });
                 if let Some(endpoint) = metrics {
                     let serving = endpoint.serve(broker, stopped.clone());
                     tasks.spawn(async move {
@@ -122,16 +131,18 @@ impl ServingOptions {
                         }
                     }
                 }
+                drop(io_threads);
+                connections.ended().await;
             });
         };
-        threads.push(thread::Builder::new().name("ottla-accept".to_owned()).spawn(work)?);
-        Ok(ServingThreads { threads, failure, acceptor: Acceptor(sender) })
+        let thread = thread::Builder::new().name("ottla-accept".to_owned()).spawn(work)?;
+        Ok(ServingThreads { thread, failure, acceptor: Acceptor(sender) })
     }
 }
 
-/// One thread per core, or fewer if `num.network.threads` and `num.io.threads` are set and their sum is smaller: an IO thread
+/// How many IO threads may work at once: one per core, or fewer if `num.network.threads` and `num.io.threads` are set and their sum is smaller: an IO thread
 /// does the work of both for its connections.
-fn io_thread_count(written: &Written, config: &ServerConfig) -> usize {
+pub(super) fn io_thread_count(written: &Written, config: &ServerConfig) -> usize {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     if !["num.network.threads", "num.io.threads"].iter().any(|key| written.contains(key)) {
         return cores;

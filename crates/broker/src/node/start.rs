@@ -31,7 +31,7 @@ use super::error::SuperUserError;
 use super::publish::{
     AccessPublisher, CertificatesPublisher, GatesPublisher, PartitionsPublisher, QuotasPublisher,
 };
-use super::serving::{ServingOptions, ServingThreads, buffer_bytes};
+use super::serving::{ServingOptions, ServingThreads, buffer_bytes, io_thread_count};
 use super::{BoundListener, Node, NodeOptions, StartError, in_use, unsupported};
 use crate::auto_create::TopicCreator;
 use crate::broker::Broker;
@@ -44,6 +44,7 @@ use crate::coordinator::transaction::{
 };
 use crate::fetch_sessions::FetchSessions;
 use crate::internode::{ClusterPeers, Links, Peers, RemoteBrokers};
+use crate::io_pool::IoPool;
 use crate::loggers::Loggers;
 use crate::metrics::{IdleShare, MetricsEndpoint, Monitor, RequestMetrics, ServiceMetrics};
 use crate::mirror::{MirrorPublisher, Mirrors};
@@ -84,7 +85,9 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     let securities = securities(&config, &sockets, &metadata.cache())?;
     let parts = Parts::new(&options, &config, &metadata, opened.partitions, links);
     let coordinators = Coordinators::new(&parts);
-    parts.partitions.connect(Arc::clone(&parts.peers));
+    let pools = IoPool::start_all(io_thread_count(&options.written, &config));
+    let pools: Arc<[IoPool]> = pools.map_err(StartError::Thread)?.into();
+    parts.partitions.connect(Arc::clone(&parts.peers), Arc::clone(&pools));
     let broker = Arc::new(broker(options.loggers, &storage, &parts, &coordinators, access, suspects));
 
     let listeners = sockets.iter().map(BoundListener::of).collect();
@@ -95,8 +98,8 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     let for_clients = securities.iter().filter(|(name, _)| !is_controller(name));
     let access = LocalAccess::new(&broker, for_clients.map(|(_, security)| Arc::clone(security)));
     let (stop, stopped) = watch::channel(false);
-    let serving = ServingOptions { metrics, losses: opened.losses, suspected, stopped, securities };
-    let ServingThreads { threads, failure, acceptor } =
+    let serving = ServingOptions { metrics, losses: opened.losses, suspected, stopped, securities, pools };
+    let ServingThreads { thread, failure, acceptor } =
         serving.start(&options.written, &broker).map_err(StartError::Thread)?;
     let (for_controllers, for_clients): (Vec<_>, Vec<_>) =
         sockets.into_iter().partition(|socket| socket.listener == Listener::Controller);
@@ -118,7 +121,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
         access,
         stop,
         failure,
-        threads,
+        thread,
         partitions: parts.partitions,
         groups: coordinators.groups,
         transactions: coordinators.transactions,

@@ -203,7 +203,10 @@ impl Partitions {
                     self.update_leader_eligibility(directory);
                     measured
                 }
-                Task::RemoveFiles => self.remove_due_files(directory),
+                Task::RemoveFiles => {
+                    self.close_files_if_short(directory);
+                    self.remove_due_files(directory)
+                }
                 Task::HighWatermarks => self.checkpoint_high_watermarks(directory),
                 Task::Retention => self.delete_old_segments(directory),
                 Task::RecoveryPoints => with_manager(directory, |manager| {
@@ -251,6 +254,18 @@ impl Partitions {
         with_manager(directory, |manager| manager.release_old_segments())?;
         let logs = directory.manager().as_ref().map(LogManager::uncompacted_logs).unwrap_or_default();
         for_each_log(&logs, |handle| delete_old_segments(handle, self.now()))
+    }
+
+    /// Closes the files of old segments in all directories, if a request for this one has found no descriptor.
+    fn close_files_if_short(&self, directory: &Directory) {
+        if !directory.take_must_close_files() {
+            return;
+        }
+        for directory in self.online_directories() {
+            if let Err(error) = with_manager(directory, |manager| manager.release_old_segments()) {
+                directory.report(&error);
+            }
+        }
     }
 
     /// Measures the free space. On a full volume retention does not wait for its interval, and deleted records do not

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use super::event::Event;
 use super::flush_times::FlushTimes;
 use super::room::{self, Room};
+use crate::io_pool::announce_wait;
 
 /// A log directory. After a failure it is offline until the node is restarted. The others stay online.
 #[derive(Debug)]
@@ -30,6 +31,7 @@ pub(crate) struct Directory {
     cordoned: AtomicBool,
     /// Whether the log already says that the process has too many open files.
     lacks_files: AtomicBool,
+    must_close_files: AtomicBool,
     /// `None` if it could not be opened, or was closed.
     manager: Mutex<Option<LogManager>>,
     disk: Arc<dyn Disk>,
@@ -60,6 +62,7 @@ impl Directory {
             reported: AtomicBool::new(false),
             cordoned: AtomicBool::new(false),
             lacks_files: AtomicBool::new(false),
+            must_close_files: AtomicBool::new(false),
             manager: Mutex::new(manager),
             disk,
             room: Room::default(),
@@ -115,7 +118,11 @@ impl Directory {
 
     /// Its logs; `None` if it could not be opened or was closed.
     pub(super) fn manager(&self) -> parking_lot::MutexGuard<'_, Option<LogManager>> {
-        self.manager.lock()
+        self.manager.try_lock().unwrap_or_else(|| {
+            // Its holder may be writing checkpoints.
+            announce_wait();
+            self.manager.lock()
+        })
     }
 
     /// Whether there is space for an append of this many bytes. Clients are refused while some is left for the node
@@ -204,11 +211,17 @@ impl Directory {
         }
     }
 
-    /// Logs the error only once, until [`Self::forget_lack_of_files`] is called.
+    /// Has the files of old segments closed. Logs the error only once, until [`Self::forget_lack_of_files`] is called.
     fn log_lack_of_files(&self, error: &dyn std::error::Error) {
+        self.must_close_files.store(true, Ordering::Release);
         if !self.lacks_files.swap(true, Ordering::AcqRel) {
             tracing::error!(dir = %self.path.display(), %error, "the process has too many open files: requests fail");
         }
+    }
+
+    /// Whether a request has found no descriptor since the last call.
+    pub(super) fn take_must_close_files(&self) -> bool {
+        self.must_close_files.swap(false, Ordering::AcqRel)
     }
 
     /// Allows the next such error to be logged.

@@ -96,9 +96,10 @@ impl Partition {
                 self.append_as_follower(epoch, records, &options)?;
                 self.apply_leader_offsets(epoch, high_watermark, log_start)
             }
-            Step::Truncate(target) => {
-                self.truncate(epoch, |name, manager| manager.truncate_to(LogKind::Current, name, target, now))
-            }
+            Step::Truncate(target) => self.truncate(epoch, |name, manager| {
+                self.awaits_checkpoint.store(true, Ordering::Release);
+                manager.truncate_before_checkpoint(LogKind::Current, name, target, now)
+            }),
             Step::StartAt(start) => self.truncate(epoch, |name, manager| {
                 manager.truncate_fully_and_start_at(LogKind::Current, name, start, None, now)
             }),
@@ -118,6 +119,7 @@ impl Partition {
         if !self.has_room(records.len(), AppendOrigin::Replication) {
             return Err(FollowError::NoRoom);
         }
+        self.checkpoint_truncation()?;
         let append = || {
             self.with_log(|log| {
                 self.check_follows(epoch)?;
@@ -190,6 +192,20 @@ impl Partition {
         let _no_other_role = self.truncating.lock();
         self.check_follows(epoch)?;
         Ok(self.change_log(|manager| change(&self.name(), manager))?)
+    }
+
+    /// Makes the recovery point durable if the log was truncated, as it must be before the next append. After a change of
+    /// leaders many logs are truncated together, and the first call writes the checkpoint for all of them.
+    pub(super) fn checkpoint_truncation(&self) -> Result<(), ManagerError> {
+        if !self.awaits_checkpoint.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        let directory = self.directory();
+        let mut guard = directory.manager();
+        guard.as_mut().map_or(Ok(()), LogManager::checkpoint_truncations)?;
+        // Under the manager's lock, as it is set.
+        self.awaits_checkpoint.store(false, Ordering::Release);
+        Ok(())
     }
 
     /// Changes the log through its directory. `truncating` must be locked.

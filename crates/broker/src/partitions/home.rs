@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use ottla_log::log::{Log, StorageError};
-use ottla_log::manager::{LogHandle, lock};
+use ottla_log::manager::LogHandle;
 use ottla_log::producer_state::AppendOrigin;
 use ottla_record::{Offset, Timestamp};
 
 use super::Partition;
 use super::directory::Directory;
+use crate::io_pool::lock;
 
 /// A log with its directory.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 //! [`Partitions`] opens the log directories, finds a request's partitions in its [`TopicTable`], and follows the
 //! metadata: it creates, configures, leads, follows and deletes replicas. A [`Partition`] appends and reads. One
 //! background thread runs periodic tasks: flushes, retention, checkpoints, removal of files. Other threads compact
-//! logs. None of this runs on an IO thread.
+//! logs. None of this runs in an IO pool.
 //!
 //! Each partition's [`role`] holds the state of its replication. The [`fetchers`] copy partitions that other brokers
 //! lead.

@@ -28,6 +28,7 @@ use super::moves::Moves;
 use super::replication::Replication;
 use super::settings::log_config;
 use super::topic::TopicTable;
+use crate::io_pool::WatchedDisk;
 
 /// A log directory to open.
 #[derive(Debug, Clone)]
@@ -163,7 +164,10 @@ fn open_all(open: &OpenPartitions<'_>) -> Vec<Result<(LogManager, ManagerSummary
         progress: open.progress,
     };
     let open_one = |to_open: &DirectoryToOpen| match to_open.id {
-        Some(_) => LogManager::open(Arc::clone(&open.disk), &to_open.path, &options),
+        Some(_) => {
+            let disk = WatchedDisk::new(Arc::clone(&open.disk), Arc::clone(&open.clock));
+            LogManager::open(Arc::new(disk), &to_open.path, &options)
+        }
         None => {
             let cause = "its meta.properties cannot be read".to_owned();
             Err(OfflineError { dir: to_open.path.clone(), cause }.into())

@@ -53,6 +53,8 @@ pub(crate) struct Partition {
     pub(super) role: Mutex<Role>,
     /// Held while a follower truncates the log. Locked before the log.
     pub(super) truncating: Mutex<()>,
+    /// Whether the log was truncated, and the checkpoint may still have its old recovery point.
+    pub(super) awaits_checkpoint: AtomicBool,
     /// The epoch in which this node leads, or [`NOT_LEADING`] or [`FOLLOWING`].
     pub(super) leader_epoch: AtomicI32,
     /// The newest leader epoch in the metadata, whichever broker leads.
@@ -122,6 +124,7 @@ impl Partition {
             replication,
             role: Mutex::new(Role::Idle),
             truncating: Mutex::new(()),
+            awaits_checkpoint: AtomicBool::new(false),
             leader_epoch: AtomicI32::new(NOT_LEADING),
             known_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
             epoch_start_offset: AtomicI64::new(0),

@@ -40,6 +40,9 @@ impl Partition {
             // A follower finishes truncating before it can lead: a leader's log is never truncated.
             let _not_truncating = self.truncating.lock();
             self.make_accepted_cut(assignment);
+            if let Err(error) = self.checkpoint_truncation() {
+                self.directory().report(&error);
+            }
             self.with_log(|log| self.assign_role(assignment, log))
         };
         if is_changed {

@@ -111,7 +111,7 @@ impl LedSharePartition {
             inner: Mutex::new(inner),
             timer: Notify::new(),
         });
-        tokio::spawn(Arc::clone(&opened).run());
+        crate::io_pool::spawn(Arc::clone(&opened).run());
         opened
     }
 

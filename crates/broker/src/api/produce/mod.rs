@@ -21,13 +21,14 @@ use std::time::Duration;
 use bytes::BytesMut;
 use ottla_replica::{Acknowledgement, Wait};
 use ottla_wire::ErrorCode;
+use tokio::time::{Instant, timeout_at};
 
 use self::append::{AppendContext, Appended};
 use self::decode::Request;
 use self::verify::{Verdict, Verification};
 use super::{Reply, RequestContext, RequestError, Started};
 use crate::broker::Broker;
-use crate::partitions::{Partition, Registration, Wanted};
+use crate::partitions::{Registration, Wanted};
 use crate::security::Access;
 
 /// The client id of Kafka's own admin client, which may write to internal topics.
@@ -98,9 +99,10 @@ async fn end(
     mut appended: Vec<Appended>,
 ) -> Reply {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let deadline = Instant::now() + timeout;
     flush(broker, &mut appended).await;
     if request.acks == ACKS_ALL {
-        wait_for_replicas(&mut appended, timeout).await;
+        wait_for_replicas(&mut appended, deadline).await;
     }
     respond::reply(broker, context, request.acks, appended)
 }
@@ -126,22 +128,17 @@ async fn flush(broker: &Arc<Broker>, appended: &mut [Appended]) {
     }
 }
 
-/// Waits until all in-sync replicas have the batches, or the timeout ends.
-async fn wait_for_replicas(appended: &mut [Appended], timeout: Duration) {
-    let waited = tokio::time::timeout(timeout, async {
-        loop {
-            let is_pending =
-                |appended: &&Appended| appended.acknowledgement() == Some(Acknowledgement::Pending);
-            let pending = appended.iter().filter(is_pending).filter_map(|appended| appended.required.clone());
-            let pending: Vec<(Arc<Partition>, Wait)> = pending.collect();
-            if pending.is_empty() {
-                break;
-            }
-            let mut registration = Registration::for_high_watermarks(pending.len());
-            for (partition, wait) in &pending {
+/// Waits until all in-sync replicas have the batches, or until the deadline.
+async fn wait_for_replicas(appended: &mut [Appended], deadline: Instant) {
+    let waited = timeout_at(deadline, async {
+        // The response needs all of them, so one at a time is enough, and followers copy them together.
+        for appended in appended.iter().rev() {
+            let Some((partition, wait)) = &appended.required else { continue };
+            while appended.acknowledgement() == Some(Acknowledgement::Pending) {
+                let mut registration = Registration::for_high_watermarks(1);
                 registration.add(partition, Wanted::HighWatermark(wait.offset));
+                registration.done().await;
             }
-            registration.done().await;
         }
     });
     // A partition that is still pending after this has timed out.

@@ -1,6 +1,7 @@
 //! A fetcher: copies partitions from one broker, with one request at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -14,20 +15,26 @@ use ottla_wire::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, Li
 use ottla_wire::api::{RequestBody, ResponseBody};
 
 use super::{Change, Inbox, Partition, Partitions};
-use crate::internode::{Peer, Peers};
+use crate::internode::Line;
+use crate::net::signalled;
 use crate::partitions::follow::FollowError;
 
 /// How often all partitions are looked at, not only those of the last response: retention may have raised a log start offset.
-const CHECK_ALL_INTERVAL_MS: i64 = 500;
+const CHECK_ALL_INTERVAL_MS: i64 = 5_000;
+
+/// How soon a partition is looked at again that is throttled or has no room.
+const PAUSE_MS: i64 = 50;
+
+/// For how long the first records of new logs may delay the other partitions of a response, since each needs syncs. The remaining
+/// new logs pause for as long, while the background thread goes on syncing them.
+const NEW_LOGS_MS: i64 = 50;
 
 /// Parameters of a fetcher.
 pub(super) struct FetcherOptions {
     /// The broker to copy from.
     pub(super) source: i32,
-    /// The number of the fetcher, which gives its connections to the source.
-    pub(super) channel: u32,
     pub(super) partitions: Weak<Partitions>,
-    pub(super) peers: Arc<dyn Peers>,
+    pub(super) line: Box<dyn Line>,
     pub(super) inbox: Arc<Inbox>,
 }
 
@@ -37,6 +44,10 @@ struct Followed {
     follower: Follower,
     /// Whether it had all replicated records after the last response. It is not throttled then.
     is_in_sync: bool,
+    /// Whether its log has had a record, or needs no sync for the first one.
+    is_anchored: bool,
+    /// When it may be fetched again after it has made way for other partitions.
+    resumes: Timestamp,
 }
 
 impl Followed {
@@ -44,20 +55,40 @@ impl Followed {
         self.follower.position().leader_epoch
     }
 
-    /// Whether it may be fetched now, and is not waiting after a failure.
-    fn is_ready(&self, now: Timestamp) -> bool {
-        self.follower.due().is_some_and(|due| due <= now)
-    }
-
-    /// What to fetch; `None` while it is throttled or its disk is full.
-    fn target(&self) -> Option<FetchTarget> {
+    /// What to fetch now, or else when to look again: `None` before new metadata.
+    fn target(&self, now: Timestamp) -> Result<FetchTarget, Option<Timestamp>> {
+        let due = self.follower.due().map(|due| due.max(self.resumes));
+        if due.is_none_or(|due| due > now) {
+            return Err(due);
+        }
         let is_paused =
             !self.is_in_sync && self.partition.is_throttled() || self.partition.directory().is_exhausted();
-        let target = || FetchTarget {
-            position: self.follower.position(),
-            log_start: self.partition.log_start_offset(),
-        };
-        (!is_paused).then(target)
+        if is_paused {
+            return Err(Some(Timestamp(now.0 + PAUSE_MS)));
+        }
+        Ok(FetchTarget { position: self.follower.position(), log_start: self.partition.log_start_offset() })
+    }
+}
+
+/// Partitions that are left out of requests for a while.
+#[derive(Default)]
+struct Resting {
+    partitions: BTreeSet<(Timestamp, TopicIdPartition)>,
+}
+
+impl Resting {
+    /// The target of a partition, if it is followed and need not rest.
+    fn target(&mut self, id: TopicIdPartition, followed: &Followed, now: Timestamp) -> Option<FetchTarget> {
+        followed.target(now).map_err(|due| self.partitions.extend(due.map(|due| (due, id)))).ok()
+    }
+
+    fn next_due(&self) -> Option<Timestamp> {
+        self.partitions.first().map(|(due, _)| *due)
+    }
+
+    fn take_due(&mut self, now: Timestamp) -> Option<TopicIdPartition> {
+        self.next_due().filter(|due| *due <= now)?;
+        self.partitions.pop_first().map(|(_, id)| id)
     }
 }
 
@@ -69,21 +100,13 @@ pub(super) enum Next {
     Stop,
 }
 
-/// Why a request has no response.
-enum NoAnswer {
-    Unreachable,
-    /// The fetcher must stop, or copy another partition.
-    Interrupted,
-}
-
 pub(super) struct Fetcher {
     options: FetcherOptions,
-    /// Which of its two connections to the source is in use.
-    uses_second_channel: bool,
     followed: BTreeMap<TopicIdPartition, Followed>,
     session: FetchSession,
     /// Partitions whose fetch position may have changed since the last request.
     changed: Vec<TopicIdPartition>,
+    resting: Resting,
     /// When the positions of all partitions were last looked at.
     all_checked: Option<Timestamp>,
 }
@@ -92,10 +115,10 @@ impl Fetcher {
     pub(super) fn new(options: FetcherOptions) -> Self {
         Self {
             options,
-            uses_second_channel: false,
             followed: BTreeMap::new(),
             session: FetchSession::default(),
             changed: Vec::new(),
+            resting: Resting::default(),
             all_checked: None,
         }
     }
@@ -105,11 +128,17 @@ impl Fetcher {
         Arc::clone(&self.options.inbox)
     }
 
-    /// Copies until it is stopped. Its connections are on this thread, too.
+    /// Copies until it is stopped.
     pub(super) async fn run(mut self) {
-        if let Some(peers) = self.options.peers.for_current_thread() {
-            self.options.peers = peers;
+        let inbox = Arc::clone(&self.options.inbox);
+        tokio::select! {
+            biased;
+            () = signalled(inbox.stopped.notified()) => {}
+            () = self.copy() => {}
         }
+    }
+
+    async fn copy(&mut self) {
         loop {
             match self.next() {
                 Next::Stop => return,
@@ -119,7 +148,7 @@ impl Fetcher {
         }
     }
 
-    async fn rest(&self, until: Option<Timestamp>) {
+    async fn rest(&mut self, until: Option<Timestamp>) {
         const LONG: Duration = Duration::from_secs(3600);
         let now = self.options.partitions.upgrade().map(|partitions| partitions.replication.now());
         let wait = match (until, now) {
@@ -132,13 +161,7 @@ impl Fetcher {
     /// Handles messages, and returns what to do next.
     pub(super) fn next(&mut self) -> Next {
         let Some(partitions) = self.options.partitions.upgrade() else { return Next::Stop };
-        let (changes, is_stopped) = {
-            let mut state = self.options.inbox.state.lock();
-            (std::mem::take(&mut state.changes), state.is_stopped)
-        };
-        if is_stopped {
-            return Next::Stop;
-        }
+        let changes = std::mem::take(&mut *self.options.inbox.state.lock()).changes;
         let now = partitions.replication.now();
         let config = partitions.config();
         let keys = &config.keys.replication;
@@ -146,33 +169,27 @@ impl Fetcher {
         if added > 0 {
             tracing::info!(source = self.options.source, partitions = added, "started to copy partitions");
         }
-        let has_changes = !changes.is_empty();
         for change in changes {
             match change {
                 Change::Follow { partition, epoch } => {
+                    self.changed.push(partition.id());
                     self.follow(partition, epoch, now, keys.replica_fetch_backoff_ms.into());
                 }
-                Change::Forget(partition) => drop(self.followed.remove(&partition)),
+                Change::Forget(partition) => {
+                    self.changed.push(partition);
+                    self.followed.remove(&partition);
+                }
             }
         }
-        let changed = if has_changes { None } else { self.changed_targets(now) };
-        let request = if let Some(changed) = changed {
-            self.session.request_changed(changed, keys.replica_fetch_max_bytes)
-        } else {
-            self.all_checked = Some(now);
-            self.changed.clear();
-            let ready = self.followed.iter().filter(|(_, followed)| followed.is_ready(now));
-            let targets: BTreeMap<TopicIdPartition, FetchTarget> =
-                ready.filter_map(|(id, followed)| Some((*id, followed.target()?))).collect();
-            if targets.is_empty() {
-                let is_any_paused = self.followed.values().any(|followed| followed.is_ready(now));
-                let due = self.followed.values().filter_map(|followed| followed.follower.due());
-                let quota =
-                    is_any_paused.then(|| Timestamp(now.0 + i64::from(keys.replica_fetch_backoff_ms)));
-                return Next::Rest(due.filter(|due| *due > now).chain(quota).min());
-            }
-            self.session.request(targets, keys.replica_fetch_max_bytes)
-        };
+        let request = self.request(now, keys.replica_fetch_max_bytes);
+        let due = self.resting.next_due();
+        if self.session.partitions() == 0 {
+            // The request is not sent, so the source still has the old partitions.
+            self.session.handle_failure();
+            return Next::Rest(due);
+        }
+        // A partition that rests should not also wait for the records of the others.
+        let rest_ms = due.map_or(i32::MAX, |due| i32::try_from(due - now).unwrap_or(i32::MAX).max(1));
         let broker_epoch = partitions.broker_epoch.load(std::sync::atomic::Ordering::Acquire);
         Next::Ask(Box::new(FetchRequest {
             replica_state: ReplicaState {
@@ -180,27 +197,32 @@ impl Fetcher {
                 replica_epoch: broker_epoch,
                 ..ReplicaState::default()
             },
-            max_wait_ms: keys.replica_fetch_wait_max_ms,
+            max_wait_ms: keys.replica_fetch_wait_max_ms.min(rest_ms),
             min_bytes: keys.replica_fetch_min_bytes,
             max_bytes: keys.replica_fetch_response_max_bytes,
             ..request
         }))
     }
 
-    /// The targets that may have changed since the last request; `None` if all partitions must be looked at. With many
-    /// partitions, that would cost more than copying the records of the few busy ones.
-    fn changed_targets(&mut self, now: Timestamp) -> Option<BTreeMap<TopicIdPartition, FetchTarget>> {
-        let is_recent = self.all_checked.is_some_and(|checked| now - checked < CHECK_ALL_INTERVAL_MS);
-        // A partition that was left out of the last request may be ready now.
-        let has_all = self.session.has_begun() && self.session.partitions() == self.followed.len();
-        if !is_recent || !has_all {
-            return None;
+    /// The next request of the session. It usually looks only at partitions that may have changed: with many partitions, looking
+    /// at all would cost more than copying the records of the few busy ones.
+    fn request(&mut self, now: Timestamp, bytes_max: i32) -> FetchRequest {
+        let Self { followed, session, changed, resting, .. } = self;
+        if session.has_begun()
+            && self.all_checked.is_some_and(|checked| now - checked < CHECK_ALL_INTERVAL_MS)
+        {
+            changed.extend(std::iter::from_fn(|| resting.take_due(now)));
+            changed.sort_unstable();
+            changed.dedup();
+            let target = |id| (id, followed.get(&id).and_then(|followed| resting.target(id, followed, now)));
+            return session.request_changed(changed.drain(..).map(target), bytes_max);
         }
-        let target = |id: TopicIdPartition| {
-            let followed = self.followed.get(&id).filter(|followed| followed.is_ready(now))?;
-            Some((id, followed.target()?))
-        };
-        self.changed.drain(..).map(target).collect()
+        self.all_checked = Some(now);
+        changed.clear();
+        resting.partitions.clear();
+        let targets =
+            followed.iter().filter_map(|(id, followed)| Some((*id, resting.target(*id, followed, now)?)));
+        session.request(targets.collect(), bytes_max)
     }
 
     fn follow(&mut self, partition: Arc<Partition>, epoch: LeaderEpoch, now: Timestamp, backoff_ms_max: i64) {
@@ -210,7 +232,10 @@ impl Fetcher {
         let id = partition.id();
         tracing::debug!(topic = %partition.topic().name, partition = partition.index(), source = self.options.source, %epoch,
             offset = %follower.position().offset, "following");
-        self.followed.insert(id, Followed { partition, follower, is_in_sync: false });
+        self.followed.insert(
+            id,
+            Followed { partition, follower, is_in_sync: false, is_anchored: false, resumes: now },
+        );
         if let Some(first) = first {
             self.apply_step(id, &first, &[], now);
         }
@@ -222,22 +247,16 @@ impl Fetcher {
         let Some(partitions) = self.options.partitions.upgrade() else { return };
         let now = partitions.replication.now();
         let answered = match sent {
-            Ok(ResponseBody::Fetch(response)) => {
+            Some(ResponseBody::Fetch(response)) => {
                 self.session.handle_response(&response).map(|()| response).map_err(|error| error.name())
             }
-            Err(NoAnswer::Interrupted) => {
-                self.session.handle_failure();
-                // The source responds in order on each connection, so that the next request would wait for this one.
-                self.uses_second_channel = !self.uses_second_channel;
-                return;
-            }
-            Ok(_) | Err(NoAnswer::Unreachable) => {
+            _ => {
                 self.session.handle_failure();
                 Err("the broker cannot be reached")
             }
         };
         match answered {
-            Ok(response) => self.handle(response, now).await,
+            Ok(response) => self.handle(&partitions, response, now).await,
             Err(error) => {
                 tracing::debug!(source = self.options.source, error, "a fetch failed");
                 for followed in
@@ -249,49 +268,66 @@ impl Fetcher {
         }
     }
 
-    /// Sends a request and waits for its response, unless it is interrupted.
-    async fn send(&self, request: RequestBody) -> Result<ResponseBody, NoAnswer> {
-        let FetcherOptions { source, channel, .. } = self.options;
-        let channel = 2 * channel + u32::from(self.uses_second_channel);
-        tokio::select! {
-            answer = self.options.peers.ask(Peer::Broker(source), channel, request) => answer.map_err(|error| {
-                tracing::debug!(source, %error, "a request failed");
-                NoAnswer::Unreachable
-            }),
-            () = self.is_interrupted() => Err(NoAnswer::Interrupted),
-        }
+    /// Sends a request and waits for its response. A new leader's producers wait until the fetcher copies their partition, so a
+    /// request that waits for records is hurried then.
+    async fn send(&mut self, request: RequestBody) -> Option<ResponseBody> {
+        let FetcherOptions { source, line, inbox, .. } = &mut self.options;
+        let hurry = pin!(inbox.has_new_partition());
+        line.ask(request, hurry)
+            .await
+            .inspect_err(|error| tracing::debug!(source, %error, "a request failed"))
+            .ok()
     }
 
-    /// Waits until the fetcher must stop or copy another partition. A new leader's producers wait for the latter, and
-    /// it must not be delayed by a request that waits for records.
-    async fn is_interrupted(&self) {
-        let inbox = &self.options.inbox;
-        loop {
-            let is_urgent = {
-                let state = inbox.state.lock();
-                state.is_stopped || state.changes.iter().any(|change| matches!(change, Change::Follow { .. }))
-            };
-            if is_urgent {
-                return;
-            }
-            inbox.notify.notified().await;
-        }
-    }
-
-    async fn handle(&mut self, response: FetchResponse, now: Timestamp) {
-        let mut out_of_range = Vec::new();
+    async fn handle(&mut self, partitions: &Partitions, response: FetchResponse, now: Timestamp) {
+        let (mut out_of_range, mut truncated) = (Vec::new(), Vec::new());
         for topic in response.responses {
             for data in topic.partitions {
                 let id = TopicIdPartition { topic: topic.topic_id, partition: data.partition_index };
                 let Some(position) = self.session.sent(&id).map(|target| target.position) else { continue };
-                if self.handle_partition(id, &position, data, now) == Some(Step::AskBounds) {
-                    out_of_range.push(id);
+                self.changed.push(id);
+                if self.makes_way(partitions, id, &data, now) {
+                    continue;
                 }
+                match self.handle_partition(id, &position, data, now) {
+                    Some(Step::AskBounds) => out_of_range.push(id),
+                    Some(Step::Truncate(_)) => truncated.push(id),
+                    _ => {}
+                }
+            }
+        }
+        for followed in truncated.iter().filter_map(|id| self.followed.get(id)) {
+            if let Err(error) = followed.partition.checkpoint_truncation() {
+                followed.partition.directory().report(&error);
             }
         }
         for id in out_of_range {
             self.fetch_leader_bounds(id, now).await;
         }
+    }
+
+    /// Whether the first records of a new log are left for a later request, since the response that came at `came` has already
+    /// taken long.
+    fn makes_way(
+        &mut self,
+        partitions: &Partitions,
+        id: TopicIdPartition,
+        data: &PartitionData,
+        came: Timestamp,
+    ) -> bool {
+        let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
+        let Some(followed) =
+            self.followed.get_mut(&id).filter(|followed| has_records && !followed.is_anchored)
+        else {
+            return false;
+        };
+        let now = partitions.replication.now();
+        followed.is_anchored =
+            now - came < NEW_LOGS_MS || followed.partition.with_log(|log| log.is_anchored());
+        if !followed.is_anchored {
+            followed.resumes = Timestamp(now.0 + NEW_LOGS_MS);
+        }
+        !followed.is_anchored
     }
 
     fn handle_partition(
@@ -301,7 +337,6 @@ impl Fetcher {
         data: PartitionData,
         now: Timestamp,
     ) -> Option<Step> {
-        self.changed.push(id);
         let followed = self.followed.get_mut(&id)?;
         let answer = answer_of(&data);
         if answer.error != ErrorCode::None {
@@ -374,7 +409,7 @@ impl Fetcher {
     }
 
     async fn leader_offset(
-        &self,
+        &mut self,
         partition: &Partition,
         epoch: LeaderEpoch,
         timestamp: i64,
@@ -392,7 +427,7 @@ impl Fetcher {
         };
         let replica_id = self.options.partitions.upgrade()?.node_id;
         let request = ListOffsetsRequest { replica_id, topics: vec![topic], ..ListOffsetsRequest::default() };
-        let Ok(ResponseBody::ListOffsets(response)) = self.send(request.into()).await else {
+        let Some(ResponseBody::ListOffsets(response)) = self.send(request.into()).await else {
             return None;
         };
         let answer = response.topics.first()?.partitions.first()?;

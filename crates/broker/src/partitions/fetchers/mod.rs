@@ -1,7 +1,7 @@
 //! Copies the partitions that other brokers lead.
 //!
-//! For each source broker there are up to `num.replica.fetchers` [`Fetcher`]s, each on its own thread, since appends
-//! block for as long as the disk takes. One request fetches all partitions of a fetcher. [`Fetchers`] follows the
+//! For each source broker there are up to `num.replica.fetchers` [`Fetcher`]s, each a task of an IO pool with a
+//! connection of its own. One request fetches all partitions of a fetcher. [`Fetchers`] follows the
 //! metadata and assigns partitions to fetchers.
 
 mod fetcher;
@@ -11,9 +11,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::panic::resume_unwind;
-use std::sync::Arc;
-use std::thread::JoinHandle;
+use std::sync::{Arc, mpsc};
 
 use ottla_record::LeaderEpoch;
 use ottla_replica::TopicIdPartition;
@@ -22,6 +20,7 @@ use tokio::sync::Notify;
 
 use super::{Partition, Partitions};
 use crate::internode::Peers;
+use crate::io_pool::IoPool;
 use fetcher::{Fetcher, FetcherOptions};
 pub(super) use isr::IsrSender;
 
@@ -44,29 +43,41 @@ enum Change {
 struct Inbox {
     state: Mutex<InboxState>,
     notify: Notify,
+    stopped: Notify,
 }
 
 #[derive(Debug, Default)]
 struct InboxState {
     changes: Vec<Change>,
-    is_stopped: bool,
+    has_new_partition: bool,
 }
 
 impl Inbox {
     fn change(&self, change: Change) {
-        self.state.lock().changes.push(change);
+        let mut state = self.state.lock();
+        state.has_new_partition |= matches!(change, Change::Follow { .. });
+        state.changes.push(change);
+        drop(state);
         self.notify.notify_one();
     }
 
     fn stop(&self) {
-        self.state.lock().is_stopped = true;
-        self.notify.notify_one();
+        self.stopped.notify_one();
+    }
+
+    /// Waits until there is a partition to copy that the last request lacks.
+    async fn has_new_partition(&self) {
+        while !self.state.lock().has_new_partition {
+            self.notify.notified().await;
+        }
     }
 }
 
-struct Thread {
+/// A running fetcher, which stops when this is dropped.
+struct Running {
     inbox: Arc<Inbox>,
-    join: JoinHandle<()>,
+    /// Number of its partitions.
+    partitions: usize,
 }
 
 /// All fetchers of a node.
@@ -78,19 +89,27 @@ pub(super) struct Fetchers {
 #[derive(Default)]
 struct State {
     /// `None` before this node can connect to others.
-    peers: Option<Arc<dyn Peers>>,
-    threads: BTreeMap<FetcherId, Thread>,
+    connected: Option<Connected>,
+    running: BTreeMap<FetcherId, Running>,
     /// The fetcher of each partition, and the leader epoch in which it copies.
     assigned: BTreeMap<TopicIdPartition, (FetcherId, LeaderEpoch)>,
     /// `None` before the first partition.
     isr: Option<IsrSender>,
 }
 
+/// What fetchers need to run.
+struct Connected {
+    peers: Arc<dyn Peers>,
+    pools: Arc<[IoPool]>,
+    /// Each fetcher holds a copy of the sender, so that the receiver notices the end of the last one.
+    alive: (mpsc::Sender<()>, mpsc::Receiver<()>),
+}
+
 impl Partitions {
     /// From now on, copies partitions that other brokers lead, and sends changes of in-sync replicas to the controller.
     /// Called once this node can connect to others.
-    pub(crate) fn connect(self: &Arc<Self>, peers: Arc<dyn Peers>) {
-        self.fetchers.state.lock().peers = Some(peers);
+    pub(crate) fn connect(self: &Arc<Self>, peers: Arc<dyn Peers>, pools: Arc<[IoPool]>) {
+        self.fetchers.state.lock().connected = Some(Connected { peers, pools, alive: mpsc::channel() });
         for topic in self.topics().iter() {
             topic.partitions().for_each(|partition| self.assign_fetcher(partition));
         }
@@ -100,7 +119,7 @@ impl Partitions {
     /// no fetcher copies it.
     pub(super) fn assign_fetcher(self: &Arc<Self>, partition: &Arc<Partition>) {
         let mut state = self.fetchers.state.lock();
-        let Some(peers) = &state.peers else { return };
+        let Some(Connected { peers, .. }) = &state.connected else { return };
         if state.isr.is_none() {
             match IsrSender::start(self, Arc::clone(peers)) {
                 Ok(isr) => state.isr = Some(isr),
@@ -115,21 +134,19 @@ impl Partitions {
         if state.assigned.get(&id) == wanted.as_ref() {
             return;
         }
-        if let Some((former, _)) = state.assigned.remove(&id)
-            && wanted.is_none_or(|(fetcher, _)| fetcher != former)
-        {
+        let former = state.assigned.remove(&id).map(|(former, _)| former);
+        let is_same_fetcher = former == wanted.map(|(fetcher, _)| fetcher);
+        if let Some(former) = former.filter(|_| !is_same_fetcher) {
             state.forget(former, id);
         }
         let Some((fetcher, epoch)) = wanted else { return };
-        match self.inbox_of(&mut state, fetcher) {
-            Ok(inbox) => {
-                inbox.change(Change::Follow { partition: Arc::clone(partition), epoch });
-                state.assigned.insert(id, (fetcher, epoch));
-            }
-            Err(error) => {
-                tracing::error!(%error, source = fetcher.source, "cannot start a fetcher thread")
-            }
-        }
+        let State { connected: Some(connected), running, assigned, .. } = &mut *state else { return };
+        let number = running.len();
+        let running =
+            running.entry(fetcher).or_insert_with(|| self.start_fetcher(connected, fetcher, number));
+        running.partitions += usize::from(!is_same_fetcher);
+        running.inbox.change(Change::Follow { partition: Arc::clone(partition), epoch });
+        assigned.insert(id, (fetcher, epoch));
     }
 
     /// Removes a partition that is out of use from its fetcher.
@@ -140,59 +157,36 @@ impl Partitions {
         }
     }
 
-    fn inbox_of(self: &Arc<Self>, state: &mut State, id: FetcherId) -> std::io::Result<Arc<Inbox>> {
-        if let Some(thread) = state.threads.get(&id) {
-            return Ok(Arc::clone(&thread.inbox));
-        }
+    /// Starts the node's fetcher with this number, in the next pool in turn.
+    fn start_fetcher(self: &Arc<Self>, connected: &Connected, id: FetcherId, number: usize) -> Running {
+        let Connected { peers, pools, alive } = connected;
         let inbox = Arc::new(Inbox::default());
-        let peers =
-            state.peers.clone().ok_or_else(|| std::io::Error::other("there are no connections yet"))?;
         let options = FetcherOptions {
             source: id.source,
-            channel: id.number,
             partitions: Arc::downgrade(self),
-            peers,
+            line: Arc::clone(peers).line(id.source),
             inbox: Arc::clone(&inbox),
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let name = format!("ottla-fetch-{}-{}", id.source, id.number);
-        let work = move || {
-            // The fetcher is a task like its connections. Waking the future of `block_on` instead would take another look at the
-            // event queue for each response.
-            let fetcher = runtime.spawn(Fetcher::new(options).run());
-            if let Err(error) = runtime.block_on(fetcher)
-                && error.is_panic()
-            {
-                resume_unwind(error.into_panic());
-            }
-        };
-        let join = std::thread::Builder::new().name(name).spawn(work)?;
-        state.threads.insert(id, Thread { inbox: Arc::clone(&inbox), join });
-        Ok(inbox)
+        let alive = alive.0.clone();
+        pools[number % pools.len()].spawn(async move {
+            Fetcher::new(options).run().await;
+            drop(alive);
+        });
+        Running { inbox, partitions: 0 }
     }
 
-    /// Stops fetchers without partitions.
+    /// Stops fetchers without partitions. The metadata thread does not wait for their end.
     pub(super) fn stop_idle_fetchers(&self) {
-        let mut state = self.fetchers.state.lock();
-        let State { threads, assigned, .. } = &mut *state;
-        let is_idle = |id: &FetcherId| !assigned.values().any(|(fetcher, _)| fetcher == id);
-        let idle: Vec<FetcherId> = threads.keys().copied().filter(is_idle).collect();
-        for id in idle {
-            // The thread ends on its own: the metadata thread does not wait for its last response.
-            if let Some(thread) = threads.remove(&id) {
-                thread.inbox.stop();
-            }
-        }
+        self.fetchers.state.lock().running.retain(|_, running| running.partitions > 0);
     }
 
     /// Stops all fetchers, and waits until none uses a log any more.
     pub(super) fn stop_fetchers(&self) {
-        let State { threads, isr, .. } = std::mem::take(&mut *self.fetchers.state.lock());
-        threads.values().for_each(|thread| thread.inbox.stop());
-        for thread in threads.into_values() {
-            if thread.join.join().is_err() {
-                tracing::error!("a fetcher thread has panicked");
-            }
+        let State { connected, running, isr, .. } = std::mem::take(&mut *self.fetchers.state.lock());
+        drop(running);
+        if let Some(Connected { alive: (sender, ended), .. }) = connected {
+            drop(sender);
+            let _ = ended.recv();
         }
         if let Some(isr) = isr {
             isr.stop();
@@ -202,9 +196,16 @@ impl Partitions {
 
 impl State {
     fn forget(&mut self, fetcher: FetcherId, partition: TopicIdPartition) {
-        if let Some(thread) = self.threads.get(&fetcher) {
-            thread.inbox.change(Change::Forget(partition));
+        if let Some(running) = self.running.get_mut(&fetcher) {
+            running.partitions -= 1;
+            running.inbox.change(Change::Forget(partition));
         }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.inbox.stop();
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use ottla_config::ServerConfig;
 use ottla_controller::image::{MetadataImage, Provenance};
 use ottla_record::{LeaderEpoch, Offset};
@@ -22,7 +23,8 @@ use parking_lot::Mutex;
 use super::fetcher::{Fetcher, FetcherOptions, Next};
 use super::{Change, Inbox};
 use crate::broker::Broker;
-use crate::internode::{AskError, Asked, Peer, Peers};
+use crate::internode::{AskError, Asked, Hurry, Line, Peer, Peers};
+use crate::io_pool::IoPool;
 use crate::partitions::eligibility::Candidates;
 use crate::partitions::quota::{ThrottledPartitions, ThrottledReplicas};
 use crate::partitions::{Assignment, TopicSettings};
@@ -56,6 +58,25 @@ impl Peers for Wire {
                 (Some(broker), request) => Ok(testing::answer(&broker, request).await),
                 (None, _) => Err(AskError::Unreachable("no such node".to_owned())),
             }
+        })
+    }
+
+    fn line(self: Arc<Self>, broker: i32) -> Box<dyn Line> {
+        Box::new(WireLine(self.nodes.lock().get(&broker).cloned().unwrap_or_default()))
+    }
+}
+
+struct WireLine(Weak<Broker>);
+
+impl Line for WireLine {
+    fn ask<'a>(
+        &'a mut self,
+        request: RequestBody,
+        hurry: Hurry<'a>,
+    ) -> BoxFuture<'a, Result<ResponseBody, AskError>> {
+        Box::pin(async move {
+            let broker = self.0.upgrade().ok_or_else(|| AskError::Unreachable("no such node".to_owned()))?;
+            Ok(testing::answer_hurried(&broker, request, hurry).await)
         })
     }
 }
@@ -129,9 +150,8 @@ impl Scene {
         inbox.change(Change::Follow { partition, epoch });
         Fetcher::new(FetcherOptions {
             source,
-            channel: 0,
             partitions: Arc::downgrade(self.follower.partitions()),
-            peers: Arc::clone(&self.wire) as Arc<dyn Peers>,
+            line: Arc::clone(&self.wire).line(source),
             inbox,
         })
     }
@@ -474,7 +494,8 @@ async fn connected_replicas_follow_without_help() {
     let scene = Scene::new();
     scene.assign(&replicated(NODE, &[NODE, OTHER], 0));
     for rig in [&scene.leader, &scene.follower] {
-        rig.partitions().connect(Arc::clone(&scene.wire) as Arc<dyn Peers>);
+        rig.partitions()
+            .connect(Arc::clone(&scene.wire) as Arc<dyn Peers>, [IoPool::start(1).unwrap()].into());
     }
     for end in 1..=20 {
         scene.leader.append(0, 1);

@@ -3,9 +3,9 @@
 //! Waking a thread costs about as much as all the work on a produce request. Clients that send requests without waiting for
 //! responses lose nothing if the thread sleeps a moment longer and then finds several of them.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The length of a nap. Timers make it some 50 µs longer.
 const NAP: Duration = Duration::from_micros(150);
@@ -19,7 +19,7 @@ const NAPS_PER_JOINED_REQUEST: u32 = 5;
 /// The most naps after the last joined request. Clients that wait for each response get them up to 4 ms later in all.
 const NAPS_LEFT_MAX: u32 = 20;
 
-/// Decides when an IO thread naps before it waits for events. Only that thread changes it.
+/// Decides when the thread that asks for the events of a pool naps before it waits for them.
 #[derive(Debug, Default)]
 pub(crate) struct Naps {
     /// Number of wake-ups.
@@ -28,17 +28,13 @@ pub(crate) struct Naps {
     is_pipelined: AtomicBool,
     /// How many naps follow even if no request joins another. Requests of a busy client do so only now and then.
     naps_left: AtomicU32,
-    napped_nanos: AtomicU64,
 }
 
 impl Naps {
     /// Called before the thread waits for events. Naps if clients pipeline their requests.
-    pub(super) fn before_park(&self) {
+    pub(super) fn before_wait(&self) {
         if self.is_due() {
-            let began = Instant::now();
             thread::sleep(NAP);
-            let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
-            self.napped_nanos.fetch_add(nanos, Ordering::Relaxed);
         }
     }
 
@@ -55,16 +51,11 @@ impl Naps {
     }
 
     /// Notes a request. `last_wake` belongs to its connection: the wake-up in which its last request came.
-    pub(super) fn note_request(&self, last_wake: &mut u32) {
+    pub(crate) fn note_request(&self, last_wake: &mut u32) {
         let wake = self.wake.load(Ordering::Relaxed);
         if std::mem::replace(last_wake, wake) == wake {
             self.is_pipelined.store(true, Ordering::Relaxed);
         }
-    }
-
-    /// The time that the thread has napped, which its runtime counts as busy.
-    pub(crate) fn napped(&self) -> Duration {
-        Duration::from_nanos(self.napped_nanos.load(Ordering::Relaxed))
     }
 }
 
