@@ -108,7 +108,11 @@ impl Decode for Lz4Stream<'_> {
 fn read_block(block: &[u8], block_size_max: usize, output: &mut Output<'_>) -> Result<(), Failure> {
     let most = block_size_max.min(block.len().saturating_mul(MAX_EXPANSION));
     let is_cut = output.is_cut(most);
-    match decompress_into(block, output.room(most)) {
+    let room = output.room(most);
+    // The reference library, which Kafka uses too, is the faster one. The other tells why a block fails.
+    let size = i32::try_from(room.len()).unwrap_or(i32::MAX);
+    match lz4::block::decompress_to_buffer(block, Some(size), room).or_else(|_| decompress_into(block, room))
+    {
         Ok(written) => output.advance(written),
         Err(lz4_flex::block::DecompressError::OutputTooSmall { .. }) if is_cut => Err(Failure::TooLarge),
         Err(_) => Err(Failure::Corrupt("a block is invalid")),
@@ -184,5 +188,42 @@ impl Lz4Encoder {
             block.len() as u32 | STORED_BIT
         };
         output[length_at..block_at].copy_from_slice(&length.to_le_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn read(block: &[u8], mut space: Vec<u8>) -> Result<Vec<u8>, Failure> {
+        let mut output = Output::new(&mut space, BLOCK_SIZE);
+        read_block(block, BLOCK_SIZE, &mut output)?;
+        Ok(output.finish().to_vec())
+    }
+
+    proptest! {
+        #[test]
+        fn damaged_block_reads_as_with_either_library(
+            text in proptest::collection::vec(0_u8..4, 1..2000),
+            damage in proptest::collection::vec(any::<(prop::sample::Index, u8)>(), 0..3),
+        ) {
+            let mut block = lz4_flex::block::compress(&text);
+            for (at, byte) in damage {
+                *at.get_mut(&mut block) = byte;
+            }
+            let found = read(&block, Vec::new());
+            if let Ok(expected) = lz4_flex::block::decompress(&block, BLOCK_SIZE) {
+                prop_assert_eq!(&found, &Ok(expected));
+            }
+            prop_assert_eq!(found, read(&block, vec![0xff; BLOCK_SIZE]), "bytes of an earlier batch must not show");
+        }
+    }
+
+    #[test]
+    fn match_at_distance_0_shows_no_earlier_bytes() {
+        let block = [&[0x1f, b'a', 0, 0, 200, 0xf0, 85][..], &[b'b'; 100]].concat();
+        assert_eq!(read(&block, vec![0xff; BLOCK_SIZE]), read(&block, Vec::new()));
     }
 }
