@@ -23,7 +23,8 @@ const SETTINGS: [(&str, &str); 5] = [
     ("min.insync.replicas", "2"),
 ];
 
-/// A cluster whose nodes are brokers and controllers with the ids from 1 on. They are killed when it is dropped.
+/// A cluster whose nodes have the ids from 1 on. The first three are brokers and controllers. All are killed when it is
+/// dropped.
 #[derive(Debug)]
 pub struct Cluster<'a> {
     pair: &'a Pair,
@@ -87,6 +88,28 @@ impl<'a> Cluster<'a> {
             nodes.push(Node::member(pair, product, &format!("{name}-{id}"), &settings, ports, format)?);
         }
         Ok(Self { pair, nodes })
+    }
+
+    /// Formats one more node with these additional settings, which is only a broker and is not started.
+    pub fn add_broker(
+        &mut self,
+        product: Product,
+        name: &str,
+        settings: &[(&str, &str)],
+    ) -> anyhow::Result<&mut Node<'a>> {
+        let id = self.nodes.len() + 1;
+        let controllers: Vec<String> =
+            self.nodes[..3].iter().map(|node| format!("127.0.0.1:{}", node.controller_port())).collect();
+        let (id_text, controllers) = (id.to_string(), controllers.join(","));
+        let own = [
+            ("node.id", id_text.as_str()),
+            ("process.roles", "broker"),
+            ("controller.quorum.bootstrap.servers", controllers.as_str()),
+        ];
+        let settings = [&SETTINGS[..], &own, settings].concat();
+        let node = Node::member(self.pair, product, &format!("{name}-{id}"), &settings, ports::free()?, &[])?;
+        self.nodes.push(node);
+        Ok(self.node(id))
     }
 
     /// Starts all nodes at once and returns when they listen.

@@ -67,7 +67,7 @@ impl<'a> Node<'a> {
         Ok(node)
     }
 
-    /// Formats one of the nodes in `controller.quorum.voters`.
+    /// Formats a node of a cluster.
     pub(crate) fn member(
         pair: &'a Pair,
         product: Product,
@@ -135,8 +135,11 @@ impl<'a> Node<'a> {
         let has_servers = settings.iter().any(|(key, _)| *key == "controller.quorum.bootstrap.servers");
         let servers = format!("controller.quorum.bootstrap.servers=127.0.0.1:{controller}\n");
         let servers = if has_servers { "" } else { &servers };
+        let is_only_broker = settings.contains(&("process.roles", "broker"));
+        let controller =
+            if is_only_broker { String::new() } else { format!(",CONTROLLER://127.0.0.1:{controller}") };
         let own = format!(
-            "listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}{listeners}\n\
+            "listeners=PLAINTEXT://127.0.0.1:{port}{controller}{listeners}\n\
              advertised.listeners=PLAINTEXT://127.0.0.1:{port}{listeners}\n\
              {servers}log.dirs={}{directories}\n",
             node.data().display()
@@ -212,6 +215,13 @@ impl<'a> Node<'a> {
     /// Its configuration file.
     pub fn properties(&self) -> PathBuf {
         self.dir.join("server.properties")
+    }
+
+    /// The value of a key in its configuration file.
+    pub fn setting(&self, key: &str) -> anyhow::Result<String> {
+        let properties = fs::read_to_string(self.properties())?;
+        let value = properties.lines().rev().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+        Ok(value.with_context(|| format!("{} has no {key}", self.properties().display()))?.to_owned())
     }
 
     fn log(&self) -> PathBuf {
