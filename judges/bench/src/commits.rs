@@ -2,7 +2,7 @@
 //!
 //! Each consumer has a group and a connection of its own, and commits again as soon as the last commit is answered. All
 //! groups belong to one partition, whose coordinator can write several commits at once, depending on
-//! `group.coordinator.append.linger.ms`. The nodes take turns, and the best round counts. All consumers share one
+//! `group.coordinator.append.linger.ms`. The nodes take turns. All consumers share one
 //! thread, which limits the rate if a node answers faster than the thread can send.
 
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! Compares our log cleaner with Apache Kafka's, on the same logs.
 //!
 //! Each cleans several copies of a log one after the other, as a node would that has been running for a while, and the
-//! best counts. Only the cleaning itself is timed, with the default settings of a node.
+//! median counts. Only the cleaning itself is timed, with the default settings of a node.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -24,7 +24,9 @@ use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, TopicProduc
 use ottla_wire::api::{RequestBody, ResponseBody};
 
 use crate::connection::Connection;
+use crate::figures::ratio_cell;
 use crate::hostile::{Client, Times, quantile};
+use crate::spread::Spread;
 use crate::turns::Products;
 
 const TOPIC: &str = "orders";
@@ -72,7 +74,7 @@ pub fn run(options: &ConsoleOptions) -> anyhow::Result<()> {
 
     println!("# console: {} orders", options.orders);
     let read = read_files(&node.data())?;
-    println!("{:<44} {:>9.0} ms", "reading their files from the page cache", read);
+    println!("{:<44} {read:>22} ms", "reading their files from the page cache");
     let last = options.orders - 1;
     for (what, kind, text) in [
         ("search for a text", "text", format!("order-{last}")),
@@ -81,14 +83,13 @@ pub fn run(options: &ConsoleOptions) -> anyhow::Result<()> {
     ] {
         let target =
             format!("/api/topics/{TOPIC}/messages?from=beginning&kind={kind}&find={}", escaped(&text));
-        let mut times = Vec::new();
+        let mut times = Spread::default();
         for _ in 0..3 {
             let (time, answer) = get(port, &target)?;
             ensure!(answer.contains("\"isAll\":true,\"found\":1"), "{what}: {}", tail(&answer));
-            times.push(time);
+            times.add(time);
         }
-        let best = times.into_iter().fold(f64::INFINITY, f64::min);
-        println!("{what:<44} {best:>9.0} ms {:>6.2} times", best / read);
+        println!("{what:<44} {times:>22} ms {:>6} times", ratio_cell(times.ratio_to(&read)));
     }
     measure_producer(options, &node, port)?;
 
@@ -182,10 +183,10 @@ fn escaped(text: &str) -> String {
     text.bytes().map(byte).collect()
 }
 
-/// Milliseconds to read the topic's files from the page cache; the best of three.
-fn read_files(data: &Path) -> anyhow::Result<f64> {
+/// Milliseconds to read the topic's files from the page cache, three times.
+fn read_files(data: &Path) -> anyhow::Result<Spread> {
     let mut buffer = vec![0; 1 << 20];
-    let mut best = f64::INFINITY;
+    let mut times = Spread::default();
     for _ in 0..3 {
         let start = Instant::now();
         for partition in 0..PARTITIONS {
@@ -197,9 +198,9 @@ fn read_files(data: &Path) -> anyhow::Result<f64> {
                 }
             }
         }
-        best = best.min(start.elapsed().as_secs_f64() * 1000.0);
+        times.add(start.elapsed().as_secs_f64() * 1000.0);
     }
-    Ok(best)
+    Ok(times)
 }
 
 fn create_topics(

@@ -27,6 +27,7 @@ pub mod node;
 pub mod partitions;
 pub mod registry;
 mod session;
+mod spread;
 pub mod sql;
 pub mod transactions;
 mod turns;

@@ -1,8 +1,7 @@
 //! Compares a node with Apache Kafka's, by Kafka's own performance tests.
 //!
 //! The kernel counts the CPU seconds of the node for each GB of records, and its memory. Rates and latencies are those
-//! that the tests print. Their client runs on the same machine and may be the bottleneck. The nodes take turns, and the
-//! best round counts, since disturbances only make a round slower.
+//! that the tests print. Their client runs on the same machine and may be the bottleneck. The nodes take turns.
 
 mod encrypted;
 pub(crate) mod load;

@@ -13,6 +13,8 @@ use clap::Args;
 use ottla_rival::files::renew;
 use ottla_rival::{Server, ports};
 
+use crate::spread::Spread;
+
 /// Options for measuring registries.
 #[derive(Debug, Args)]
 pub struct RegistryOptions {
@@ -51,10 +53,10 @@ pub fn run(options: &RegistryOptions) -> anyhow::Result<()> {
     let ours = format!("http://127.0.0.1:{registry}");
     let subjects: Vec<&str> = [ours.as_str()].into_iter().chain(options.beside.as_deref()).collect();
     println!("# registry: {} connections, {} s each", options.connections, options.seconds);
-    println!("{:<48} {:>14} {:>14}", "", "registered/s", "looked up/s");
+    let mut rates = vec![(Spread::default(), Spread::default()); subjects.len()];
     // The first round warms up the JVM.
     for round in 0..=options.rounds {
-        for url in &subjects {
+        for (url, rates) in subjects.iter().zip(&mut rates) {
             let registered = rate(options, url, |thread, n| {
                 let name = format!("S{round}_{thread}_{n}");
                 let schema = format!(
@@ -66,9 +68,14 @@ pub fn run(options: &RegistryOptions) -> anyhow::Result<()> {
             let looked_up =
                 rate(options, url, |_, n| (format!("GET /schemas/ids/{}", n % 50 + 1), String::new()))?;
             if round > 0 {
-                println!("{url:<48} {registered:>14.0} {looked_up:>14.0}");
+                rates.0.add(registered);
+                rates.1.add(looked_up);
             }
         }
+    }
+    println!("{:<48} {:>26} {:>26}", "median (range)", "registered/s", "looked up/s");
+    for (url, (registered, looked_up)) in subjects.iter().zip(rates) {
+        println!("{url:<48} {registered:>26} {looked_up:>26}");
     }
     println!("memory of the node with its registry: {} MiB", node.memory_kib("VmRSS")? / 1024);
     node.stop()?;

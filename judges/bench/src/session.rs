@@ -18,13 +18,38 @@ pub struct Session {
     scale: Scale,
 }
 
-/// The best of several rounds.
+/// One round, or the median of several.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Measured {
-    /// Nanoseconds per operation in the fastest round.
+    /// Nanoseconds per operation in that round.
     pub nanos: f64,
     /// Heap allocations per operation, averaged over that round.
     pub allocations: f64,
+    /// Nanoseconds per operation in the fastest round and in the slowest.
+    pub range: [f64; 2],
+}
+
+impl Measured {
+    /// One round.
+    pub fn new(nanos: f64, allocations: f64) -> Self {
+        Self { nanos, allocations, range: [nanos; 2] }
+    }
+
+    /// The round in the middle, with the range of all.
+    ///
+    /// # Panics
+    ///
+    /// If there are no rounds.
+    pub fn median(mut rounds: Vec<Self>) -> Self {
+        rounds.sort_by(|a, b| a.nanos.total_cmp(&b.nanos));
+        Self { range: [rounds[0].nanos, rounds[rounds.len() - 1].nanos], ..rounds[rounds.len() / 2] }
+    }
+
+    /// The range in percent of the median; empty for one round.
+    fn deviation(&self) -> String {
+        let [fastest, slowest] = self.range.map(|nanos| (nanos / self.nanos - 1.0) * 100.0);
+        if fastest < slowest { format!("{fastest:+.0} to {slowest:+.0} %") } else { String::new() }
+    }
 }
 
 /// Our time and the limit, for the same bytes.
@@ -56,25 +81,24 @@ impl Session {
         }
     }
 
-    /// Measures `operation` in rounds of about 50 ms. The best round counts, since disturbances only make a round
-    /// slower.
+    /// Measures `operation` in rounds of about 50 ms.
     pub fn measure<T>(&self, mut operation: impl FnMut() -> T) -> Measured {
         let rounds = self.pick(9, 1);
         let round_time = self.pick(Duration::from_millis(50), Duration::ZERO);
         let repeats = repeats_for(round_time, &mut operation);
-        let best =
-            (0..rounds).map(|_| round(repeats, &mut operation)).min_by(|a, b| a.nanos.total_cmp(&b.nanos));
-        best.unwrap_or(Measured { nanos: 0.0, allocations: 0.0 })
+        Measured::median((0..rounds).map(|_| round(repeats, &mut operation)).collect())
     }
 
-    /// Prints a line with our time, the limit, and their ratio.
+    /// Prints a line with our time and the limit, each with its range, and their ratio.
     pub fn print(&self, comparison: &Comparison<'_>) {
         let Comparison { what, bytes, ours, limit_is, limit } = comparison;
         println!(
-            "{what:<44} {:>12} {:>11} | {limit_is:<20} {:>12} {:>11} | {:>6.2}x | {:>5.1} allocations",
+            "{what:<44} {:>12} {:>13} {:>11} | {limit_is:<20} {:>12} {:>13} {:>11} | {:>6.2}x | {:>5.1} allocations",
             time(ours.nanos),
+            ours.deviation(),
             rate(*bytes, ours.nanos),
             time(limit.nanos),
+            limit.deviation(),
             rate(*bytes, limit.nanos),
             ours.nanos / limit.nanos,
             ours.allocations,
@@ -102,7 +126,7 @@ fn round<T>(repeats: u32, operation: &mut impl FnMut() -> T) -> Measured {
     }
     let nanos = start.elapsed().as_nanos() as f64;
     let allocations = crate::allocations::count() - allocations_before;
-    Measured { nanos: nanos / f64::from(repeats), allocations: allocations as f64 / f64::from(repeats) }
+    Measured::new(nanos / f64::from(repeats), allocations as f64 / f64::from(repeats))
 }
 
 fn time(nanos: f64) -> String {

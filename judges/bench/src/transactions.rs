@@ -2,7 +2,7 @@
 //!
 //! One producer commits transactions as fast as it can, each with records in three partitions. Then a consumer with
 //! `read_committed` counts the records; those of some aborted transactions must not be among them. The nodes take
-//! turns, and the best round counts.
+//! turns.
 
 use std::time::{Duration, Instant};
 

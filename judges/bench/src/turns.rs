@@ -37,7 +37,7 @@ impl Products {
 #[derive(Debug, Args)]
 pub(crate) struct Turns {
     /// Rounds of each node
-    #[arg(long, default_value_t = 2)]
+    #[arg(long, default_value_t = 3)]
     pub(crate) rounds: u32,
     /// Measure only this product
     #[arg(long, value_name = "kafka|ottla")]

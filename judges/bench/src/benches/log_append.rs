@@ -35,25 +35,18 @@ fn run(session: &Session) -> anyhow::Result<()> {
             session.print(&Comparison {
                 what: &format!("append {name}, {kind}"),
                 bytes: batch.len(),
-                ours: best(session, || append_to_log(&batch, appends))?,
+                ours: median(session, || append_to_log(&batch, appends))?,
                 limit_is: "crc32c and pwrite",
-                limit: best(session, || append_to_file(&batch, appends))?,
+                limit: median(session, || append_to_file(&batch, appends))?,
             });
         }
     }
     Ok(())
 }
 
-/// The best of several rounds. Each starts with an empty file, so that all of them grow one.
-fn best(session: &Session, round: impl Fn() -> anyhow::Result<Measured>) -> anyhow::Result<Measured> {
-    let mut best = round()?;
-    for _ in 1..session.pick(7, 1) {
-        let measured = round()?;
-        if measured.nanos < best.nanos {
-            best = measured;
-        }
-    }
-    Ok(best)
+/// The median of several rounds. Each starts with an empty file, so that all of them grow one.
+fn median(session: &Session, round: impl Fn() -> anyhow::Result<Measured>) -> anyhow::Result<Measured> {
+    Ok(Measured::median((0..session.pick(7, 1)).map(|_| round()).collect::<Result<_, _>>()?))
 }
 
 fn time(appends: usize, mut append: impl FnMut(usize) -> anyhow::Result<()>) -> anyhow::Result<Measured> {
@@ -66,7 +59,7 @@ fn time(appends: usize, mut append: impl FnMut(usize) -> anyhow::Result<()>) -> 
     let nanos = start.elapsed().as_nanos() as f64;
     let allocations = (allocations::count() - allocations_before) as f64;
     let appends = (appends - 1) as f64;
-    Ok(Measured { nanos: nanos / appends, allocations: allocations / appends })
+    Ok(Measured::new(nanos / appends, allocations / appends))
 }
 
 fn append_to_log(batch: &[u8], appends: usize) -> anyhow::Result<Measured> {

@@ -80,7 +80,7 @@ pub(crate) fn clean(mut log: Log) -> anyhow::Result<Measured> {
     let start = Instant::now();
     black_box(cleaner.clean(&log, &cleanable, NOW, &mut |_| ControlFlow::Continue(()))?);
     let nanos = start.elapsed().as_nanos() as f64;
-    Ok(Measured { nanos, allocations: (allocations::count() - allocations_before) as f64 })
+    Ok(Measured::new(nanos, (allocations::count() - allocations_before) as f64))
 }
 
 pub(crate) fn open(disk: &Arc<dyn Disk>, dir: &Path) -> anyhow::Result<Log> {

@@ -57,7 +57,7 @@ fn once<T>(operation: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<(Mea
     let value = operation()?;
     let nanos = start.elapsed().as_nanos() as f64;
     let allocations = (allocations::count() - allocations_before) as f64;
-    Ok((Measured { nanos, allocations }, value))
+    Ok((Measured::new(nanos, allocations), value))
 }
 
 fn open(disk: &Arc<dyn Disk>, dir: &Path, threads: usize) -> anyhow::Result<LogManager> {

@@ -8,6 +8,7 @@ use anyhow::anyhow;
 use ottla_sql::testing::{InputRecord, LocalQuery, Times};
 
 use super::scratch_dir::ScratchDir;
+use crate::spread::Spread;
 use crate::{Bench, Session, allocations};
 
 pub(super) const BENCH: Bench = Bench {
@@ -53,7 +54,7 @@ const QUERIES: [(&str, &str); 6] = [
 
 fn run(session: &Session) -> anyhow::Result<()> {
     println!(
-        "{:<18}{:>9}{:>11}{:>9}{:>9}{:>9}{:>9}{:>13}",
+        "{:<18}{:>9}{:>11}{:>9}{:>9}{:>9}{:>24}{:>13}",
         "", "decode", "operators", "reads", "encode", "commit", "sum", "allocations"
     );
     let commits = session.pick(50, 1);
@@ -88,7 +89,7 @@ fn run(session: &Session) -> anyhow::Result<()> {
             .map(|records| query.convert(topic, records))
             .collect::<Result<_, _>>()
             .map_err(failed)?;
-        let mut best: Option<(Times, u64)> = None;
+        let mut counted = Vec::new();
         for commit in 0..commits {
             let records = &records[commit % records.len()];
             query.decode(topic, records).map_err(failed)?;
@@ -98,35 +99,25 @@ fn run(session: &Session) -> anyhow::Result<()> {
             let measured = (query.times(), allocations::count() - before);
             // The first half fills the state.
             if 2 * commit >= commits - 1 {
-                best = Some(best.map_or(measured, |best| least(best, measured)));
+                counted.push(measured);
             }
         }
-        let Some((times, allocations)) = best else { continue };
-        print(name, &times, allocations, records_per_commit);
+        print(name, &counted, records_per_commit);
     }
     Ok(())
 }
 
-/// The lower time of each part.
-fn least(one: (Times, u64), other: (Times, u64)) -> (Times, u64) {
-    let times = Times {
-        decode: one.0.decode.min(other.0.decode),
-        operators: one.0.operators.min(other.0.operators),
-        reads: one.0.reads.min(other.0.reads),
-        encode: one.0.encode.min(other.0.encode),
-        commit: one.0.commit.min(other.0.commit),
-    };
-    (times, one.1.min(other.1))
-}
-
-fn print(name: &str, times: &Times, allocations: u64, records: usize) {
-    let Times { decode, operators, reads, encode, commit } = *times;
+/// Prints the median of each part, and the range of their sum.
+fn print(name: &str, commits: &[(Times, u64)], records: usize) {
+    let parts = |times: &Times| [times.decode, times.operators, times.reads, times.encode, times.commit];
     print!("{name:<18}");
-    for (part, width) in [decode, operators, reads, encode, commit].into_iter().zip([9, 11, 9, 9, 9]) {
-        print!("{:>width$.0}", nanos(part, records));
+    for (part, width) in [9, 11, 9, 9, 9].into_iter().enumerate() {
+        let spread: Spread = commits.iter().map(|(times, _)| nanos(parts(times)[part], records)).collect();
+        print!("{:>width$.0}", spread.median().unwrap_or_default());
     }
-    let sum = nanos(decode + operators + reads + encode + commit, records);
-    println!("{sum:>9.0}{:>13.1}", allocations as f64 / records as f64);
+    let sum: Spread = commits.iter().map(|(times, _)| nanos(parts(times).iter().sum(), records)).collect();
+    let allocations: Spread = commits.iter().map(|(_, count)| *count as f64 / records as f64).collect();
+    println!("{sum:>24}{:>13.1}", allocations.median().unwrap_or_default());
 }
 
 fn nanos(time: Duration, records: usize) -> f64 {
