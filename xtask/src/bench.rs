@@ -16,6 +16,8 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     let needs_node = [
         "node",
         "cluster",
+        "production",
+        "isolation",
         "partitions",
         "transactions",
         "commits",

@@ -9,9 +9,11 @@
 //! [`transactions`], [`commits`] and [`members`] certain loads on both, [`compaction`] the cleaners, [`registry`] two
 //! schema registries, [`partitions`] what idle partitions cost, [`sql`] streaming SQL with Kafka Streams, [`connectors`] the connector for
 //! PostgreSQL with Debezium, [`mirror`] the mirror with `MirrorMaker` 2. [`hostile`] and [`console`] measure a node under disturbing load.
+//! [`production`] has the loads of services, with TLS and a warm JVM, and [`isolation`] what clients notice of the work for other partitions.
 
 pub mod allocations;
 mod benches;
+mod clients;
 pub mod cluster;
 pub mod commits;
 pub mod compaction;
@@ -20,11 +22,13 @@ pub mod connectors;
 pub mod console;
 mod figures;
 pub mod hostile;
+pub mod isolation;
 pub mod members;
 pub mod mirror;
 pub mod mqtt;
 pub mod node;
 pub mod partitions;
+pub mod production;
 pub mod registry;
 mod session;
 mod spread;

@@ -10,11 +10,13 @@ use ottla_bench::compaction::{self, CompactionOptions};
 use ottla_bench::connectors::{self, ConnectorsOptions};
 use ottla_bench::console::{self, ConsoleOptions};
 use ottla_bench::hostile::{self, HostileOptions};
+use ottla_bench::isolation::{self, IsolationOptions};
 use ottla_bench::members::{self, MembersOptions};
 use ottla_bench::mirror::{self, MirrorOptions};
 use ottla_bench::mqtt::{self, MqttOptions};
 use ottla_bench::node::{self, NodeOptions};
 use ottla_bench::partitions::{self, PartitionsOptions};
+use ottla_bench::production::{self, ProductionOptions};
 use ottla_bench::registry::{self, RegistryOptions};
 use ottla_bench::sql::{self, SqlOptions};
 use ottla_bench::transactions::{self, TransactionsOptions};
@@ -43,6 +45,10 @@ enum SideBySide {
     Node(NodeOptions),
     /// A cluster of three nodes, compared with Apache Kafka's, and how long the failure of a leader lasts
     Cluster(ClusterOptions),
+    /// Small, compressed batches over TLS that groups follow, compared with a warm Apache Kafka
+    Production(ProductionOptions),
+    /// What producers notice of a slow file, new partitions and a new node, and how the work of a change grows
+    Isolation(IsolationOptions),
     /// What partitions without traffic cost, compared with Apache Kafka
     Partitions(PartitionsOptions),
     /// Many consumers that commit offsets at once, compared with Apache Kafka
@@ -80,6 +86,8 @@ fn main() -> anyhow::Result<()> {
         return match side_by_side {
             SideBySide::Node(options) => node::run(options),
             SideBySide::Cluster(options) => cluster::run(options),
+            SideBySide::Production(options) => production::run(options),
+            SideBySide::Isolation(options) => isolation::run(options),
             SideBySide::Partitions(options) => partitions::run(options),
             SideBySide::Commits(options) => commits::run(options),
             SideBySide::Members(options) => members::run(options),

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+func printUsage() {
+	var read, written, sum int64
+	for _, pid := range list(*pids) {
+		counts := string(must(os.ReadFile("/proc/" + pid + "/io")))
+		must(fmt.Sscanf(counts, "rchar: %d\nwchar: %d", &read, &written))
+		sum += written
+	}
+	fmt.Printf("cpu=%f written=%d\n", nodesCPU(), sum)
+}
+
+// The CPU seconds of the processes of -pids.
+func nodesCPU() (seconds float64) {
+	for _, pid := range list(*pids) {
+		seconds += cpuSeconds(must(strconv.Atoi(pid)))
+	}
+	return seconds
+}
+
+// Reads the CPU clock of a process, which counts nanoseconds and includes threads that have ended. The files in /proc
+// do only one or the other.
+func cpuSeconds(pid int) float64 {
+	// The id that clock_getcpuclockid(3) returns on Linux.
+	clock := int32(^pid<<3 | 2)
+	var now unix.Timespec
+	if err := unix.ClockGettime(clock, &now); err != nil {
+		check(fmt.Errorf("cannot read the CPU time of process %d: %w", pid, err))
+	}
+	return time.Duration(now.Nano()).Seconds()
+}
+
+// The messages that the nodes with these addresses of metrics have handled so far.
+//
+// A message is a request that a node receives, or a response that a follower's fetcher receives. The metric has each
+// fetch twice: as Fetch, and as FetchConsumer or FetchFollower. The second count of a follower's fetch stands for its
+// response, so only FetchConsumer is left out.
+func countMessages(addresses []string) (count float64) {
+	for _, address := range addresses {
+		response := must(http.Get("http://" + address + "/metrics"))
+		page := string(must(io.ReadAll(response.Body)))
+		check(response.Body.Close())
+		for line := range strings.Lines(page) {
+			if strings.HasPrefix(line, "kafka_network_requestmetrics_requests_total{") &&
+				!strings.Contains(line, `request="FetchConsumer"`) {
+				words := strings.Fields(line)
+				count += must(strconv.ParseFloat(words[len(words)-1], 64))
+			}
+		}
+	}
+	return count
+}

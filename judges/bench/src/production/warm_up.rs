@@ -1,0 +1,86 @@
+//! Decides when a load has warmed a product.
+
+use std::fmt;
+use std::time::Duration;
+
+use ottla_rival::Product;
+
+/// A window is cheaper than another if it costs less than this share of it.
+const CHEAPER: f64 = 0.97;
+
+/// The windows of a load before its rounds.
+#[derive(Debug)]
+pub(super) struct WarmUp {
+    product: Product,
+    least: Duration,
+    most: Duration,
+    elapsed: Duration,
+    /// The CPU time for a record in each window.
+    costs: Vec<f64>,
+}
+
+impl WarmUp {
+    pub(super) fn new(product: Product, least: Duration, most: Duration) -> Self {
+        Self { product, least, most, elapsed: Duration::ZERO, costs: Vec::new() }
+    }
+
+    /// Adds a window that has ended `elapsed` after the start.
+    pub(super) fn add(&mut self, elapsed: Duration, cost: f64) {
+        self.elapsed = elapsed;
+        self.costs.push(cost);
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        let is_warm = match self.product {
+            Product::Kafka => self.elapsed >= self.least && self.has_settled(),
+            // It compiles nothing, but its buffers and the page cache have a first use too.
+            Product::Ottla => !self.costs.is_empty(),
+        };
+        is_warm || self.elapsed >= self.most
+    }
+
+    /// Whether neither of the last two windows is cheaper than all before them.
+    fn has_settled(&self) -> bool {
+        let [before @ .., one, other] = &self.costs[..] else { return false };
+        before.iter().any(|cost| one.min(*other) >= cost * CHEAPER)
+    }
+}
+
+impl fmt::Display for WarmUp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = self.elapsed.as_secs();
+        match (self.product, self.has_settled()) {
+            (Product::Kafka, true) => write!(f, "{seconds} s, settled"),
+            (Product::Kafka, false) => write!(f, "{seconds} s, NOT settled"),
+            (Product::Ottla, _) => write!(f, "{seconds} s"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The end of a warm-up of 40 to 70 s in windows of 10 s.
+    fn end(product: Product, costs: [u32; 8]) -> String {
+        let mut warm_up = WarmUp::new(product, Duration::from_secs(40), Duration::from_secs(70));
+        for (window, cost) in (1..).zip(costs) {
+            if !warm_up.is_over() {
+                warm_up.add(Duration::from_secs(10 * window), cost.into());
+            }
+        }
+        warm_up.to_string()
+    }
+
+    #[test]
+    fn kafka_is_warmed_until_its_cost_stops_falling() {
+        assert_eq!(end(Product::Kafka, [900, 500, 520, 400, 395, 410, 400, 400]), "60 s, settled");
+    }
+
+    #[test]
+    fn warm_up_stays_within_its_limits() {
+        assert_eq!(end(Product::Kafka, [400; 8]), "40 s, settled");
+        assert_eq!(end(Product::Kafka, [900, 800, 700, 600, 500, 400, 300, 200]), "70 s, NOT settled");
+        assert_eq!(end(Product::Ottla, [900, 800, 700, 600, 500, 400, 300, 200]), "10 s");
+    }
+}
