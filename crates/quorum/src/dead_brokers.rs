@@ -126,15 +126,15 @@ impl Dialler {
 
     /// The other unfenced brokers.
     fn serving(&self) -> Vec<RegisteredBroker> {
-        let image = self.metadata.peek();
-        let others = image.cluster().unfenced().filter(|broker| broker.id != self.node_id);
+        let cluster = self.metadata.registrations();
+        let others = cluster.unfenced().filter(|broker| broker.id != self.node_id);
         others.map(|broker| RegisteredBroker { broker: broker.id, epoch: broker.epoch }).collect()
     }
 
     /// The address of an unfenced broker.
     fn address(&self, broker: i32) -> Option<(RegisteredBroker, String, u16)> {
-        let image = self.metadata.peek();
-        let registration = image.cluster().broker(broker).filter(|registration| !registration.fenced)?;
+        let cluster = self.metadata.registrations();
+        let registration = cluster.broker(broker).filter(|registration| !registration.fenced)?;
         let listener = registration.listeners.get(self.listener.as_str())?;
         Some((
             RegisteredBroker { broker, epoch: registration.epoch },

@@ -108,7 +108,7 @@ impl WeakInbox {
 }
 
 /// Sends requests to the active controller. A response arrives after the changes are committed. If this node's
-/// controller is the active one, they are also published within the node by then.
+/// controller is the active one, those of clients are also published within the node by then.
 #[derive(Clone)]
 pub struct ControllerHandle {
     pub(super) node_id: i32,
@@ -233,7 +233,18 @@ impl ControllerHandle {
                 Some(id) if id == self.node_id => {
                     let (client, listener) = (client.cloned().unwrap_or_default(), KafkaString::default());
                     let answer = self.ask_here(request.clone(), version, Via::Broker, client, listener);
-                    answer.await?.filter(|answer| !is_not_controller(answer))
+                    let is_heartbeat = matches!(request, RequestBody::BrokerHeartbeat(_));
+                    let elected = async {
+                        if leader.wait_for(|leader| leader.epoch != known.epoch).await.is_err() {
+                            std::future::pending().await
+                        }
+                    };
+                    tokio::select! {
+                        biased;
+                        answer = answer => answer?.filter(|answer| !is_not_controller(answer)),
+                        // The response may wait for this node's disks, while a new controller misses the heartbeats.
+                        () = elected, if is_heartbeat => None,
+                    }
                 }
                 Some(_) => tokio::select! {
                     answer = self.ask_there(client, &known, &request, version) => answer?,

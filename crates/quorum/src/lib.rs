@@ -5,7 +5,8 @@
 //! - The quorum's thread owns the log, the state machine of the quorum (`ottla-raft`) and, on a controller, the
 //!   controller (`ottla-controller`). It appends records and sends requests to the other replicas.
 //! - The [follower's thread](metadata::follower) builds images of the cluster from committed records, publishes them
-//!   within the node, and only then sends the responses to the requests that changed them.
+//!   within the node, and only then sends the responses to the clients that changed them. Requests of nodes, such as
+//!   heartbeats, wait only for the commit.
 //!
 //! Other parts of the node ask the active controller, on whichever node it is, through a [`ControllerHandle`].
 //! [`storage`] formats log directories and checks them at each start, [`registration`] registers the broker and sends

@@ -113,6 +113,7 @@ impl QuorumThread {
             replayed.map_err(|source| MetadataFailure::Replay { offset, source })?;
         }
         self.applied = id.end_offset;
+        self.replayed = id.end_offset;
         self.raft.handle_snapshot_installed(steady_now, id, len, &loaded.control);
         self.follower.take_snapshot(loaded);
         Ok(())

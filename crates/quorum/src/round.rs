@@ -1,5 +1,7 @@
 //! A round: decisions of the controller that share one append and one sync.
 
+use std::time::Duration;
+
 use ottla_controller::image::Provenance;
 use ottla_controller::{Controller, VersionedRecord};
 use ottla_raft::BatchPlace;
@@ -21,23 +23,41 @@ pub(crate) enum Reply {
     TooLarge,
 }
 
-/// A response that is sent once its records are committed and published.
+/// What a response waits for after the commit of its records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Await {
+    /// Nothing. The requester is a node, which learns of changes from the log. It would be fenced, or its partitions
+    /// would stand still, if it had to wait for the disks of this node's broker.
+    Nothing,
+    /// That this node has published the records, so that the requester finds their effects here.
+    Publication,
+    /// The same, but not for long. The requester is a client of another broker, which may or may not come here next.
+    BriefPublication,
+}
+
+/// A response that is sent once its records are committed.
 #[derive(Debug)]
 pub(crate) struct PendingResponse {
     pub(super) to: oneshot::Sender<Reply>,
     pub(super) response: ResponseBody,
+    pub(super) awaits: Await,
 }
 
 impl PendingResponse {
-    /// Whether the registration of a node waits for it. It sends its requests one after another.
-    pub(crate) fn is_for_registration(&self) -> bool {
-        matches!(
-            self.response,
-            ResponseBody::BrokerHeartbeat(_)
-                | ResponseBody::BrokerRegistration(_)
-                | ResponseBody::ControllerRegistration(_)
-                | ResponseBody::AssignReplicasToDirs(_)
-        )
+    /// Whether the registration of this node waits for it. It sends its requests one after another.
+    pub(crate) const fn is_for_registration(&self) -> bool {
+        matches!(self.response, ResponseBody::BrokerHeartbeat(_))
+    }
+
+    /// Sends the response after `limit`, or as soon as the returned one is sent in its place. Needs a runtime.
+    pub(super) fn sent_within(self, limit: Duration) -> Self {
+        let (to, published) = oneshot::channel();
+        let stand_in = Self { to, response: ResponseBody::Envelope(Default::default()), awaits: self.awaits };
+        tokio::spawn(async move {
+            let _ = tokio::time::timeout(limit, published).await;
+            self.send();
+        });
+        stand_in
     }
 
     /// Sends the response, if the requester still waits.

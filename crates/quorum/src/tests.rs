@@ -1,5 +1,6 @@
 //! Tests of one node on a simulated disk; those of three nodes are in `cluster`.
 
+mod busy;
 mod cluster;
 
 use std::path::Path;
@@ -496,6 +497,7 @@ fn node_registers_again_after_upgrade() {
     assert_eq!(broker.directories.len(), 2);
     assert_eq!(image.topics().topic_by_name("a").unwrap().partitions[&0].leader_epoch.0, 0);
     fail_one().unwrap();
+    running.wait_for_registration();
     assert_eq!(running.cache.image().cluster().broker(1).unwrap().directories, directories);
     running.stop();
 }

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_controller::{Controller, Outcome, VersionedRecord};
+use ottla_controller::{Controller, Outcome, VersionedRecord, Via};
 use ottla_io::Clock;
 use ottla_raft::{BatchPlace, Inbound, LeaderAndEpoch, Output, Raft, RequestId};
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::ErrorCode;
-use ottla_wire::api::ResponseBody;
+use ottla_wire::api::{RequestBody, ResponseBody};
 use ottla_wire::metadata::MetadataRecord;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ use super::handle::{Command, InboundRequest, RefusedBroker};
 use super::log::{LoadedBatch, MetadataLog};
 use super::messages::{is_for_raft, not_controller, to_raft};
 use super::network::Network;
-use super::round::{Decision, PendingResponse, Reply, Round};
+use super::round::{Await, Decision, PendingResponse, Reply, Round};
 use crate::dead_brokers::Suspects;
 use crate::metadata::cache::QuorumStatus;
 use crate::metadata::follower::{Committed, FollowerQueue};
@@ -40,6 +40,8 @@ const CLEAN_INTERVAL: Duration = Duration::from_secs(60);
 const ROOM_RETRY: Duration = Duration::from_millis(100);
 /// How long a stopping leader waits until another voter is elected.
 const HANDOVER_MAX: Duration = Duration::from_secs(1);
+/// Limit of [`Await::BriefPublication`].
+const BRIEF_PUBLICATION_MAX: Duration = Duration::from_millis(500);
 
 /// The state of the quorum's thread.
 pub(super) struct QuorumThread {
@@ -55,9 +57,13 @@ pub(super) struct QuorumThread {
     pub(super) elected_epoch: Option<LeaderEpoch>,
     /// Responses that wait until the log is committed up to an offset.
     pub(super) pending: VecDeque<(Offset, PendingResponse)>,
-    /// End offset of the committed records that the follower has received. An inactive controller has replayed them
-    /// too.
+    /// Responses to committed requests that wait until the follower has received the log up to an offset.
+    pub(super) unpublished: VecDeque<(Offset, PendingResponse)>,
+    /// End offset of the committed records that the follower has received.
     pub(super) applied: Offset,
+    /// End offset of the committed records that the controller has replayed. It is ahead of `applied` while the queue
+    /// of the follower is full.
+    pub(super) replayed: Offset,
     /// The output that failed on a full volume. It is retried before any other.
     pub(super) unwritten: Option<Output>,
     /// Whether the log already has a line about the full volume.
@@ -288,6 +294,7 @@ impl QuorumThread {
 
     /// Decides one request. Returns whether it has raised `kraft.version`, after which the round must end.
     fn decide_one(&mut self, inbound: InboundRequest, round: &mut Round) -> Result<bool, MetadataFailure> {
+        let awaits = self.awaits(&inbound);
         let InboundRequest { request, version, via, client, answer, .. } = inbound;
         let now = self.steady_now();
         // While the volume is full, this controller cannot write decisions. Another one may become active.
@@ -305,7 +312,7 @@ impl QuorumThread {
         };
         let Outcome { records, mut response, atomic } = outcome;
         let Some(level) = kraft_version else {
-            let answer = Some(PendingResponse { to: answer, response });
+            let answer = Some(PendingResponse { to: answer, response, awaits });
             round.add(Decision { records, atomic, answer }, controller)?;
             return Ok(false);
         };
@@ -331,9 +338,30 @@ impl QuorumThread {
         };
         *round = self.begin_round();
         let Some(controller) = &mut self.controller else { return Ok(true) };
-        let answer = Some(PendingResponse { to: answer, response });
+        let answer = Some(PendingResponse { to: answer, response, awaits });
         round.add(Decision { records, atomic, answer }, controller)?;
         Ok(true)
+    }
+
+    /// What the response to a request will wait for after the commit.
+    fn awaits(&self, inbound: &InboundRequest) -> Await {
+        match &inbound.request {
+            // This node's broker serves clients only once it knows that it is unfenced, and closes its logs only once it
+            // has resigned. Its session does not end meanwhile: see `Controller::broker_lives`.
+            RequestBody::BrokerHeartbeat(heartbeat) if heartbeat.broker_id == self.node_id => {
+                let cluster = self.controller.as_ref().map(|controller| controller.image().cluster());
+                let is_active = cluster.is_some_and(|cluster| cluster.is_active(self.node_id));
+                if is_active && !heartbeat.want_shut_down { Await::Nothing } else { Await::Publication }
+            }
+            RequestBody::BrokerHeartbeat(_)
+            | RequestBody::BrokerRegistration(_)
+            | RequestBody::ControllerRegistration(_)
+            | RequestBody::AlterPartition(_)
+            | RequestBody::AssignReplicasToDirs(_)
+            | RequestBody::AllocateProducerIds(_) => Await::Nothing,
+            _ if inbound.via == Via::Broker && !inbound.listener.is_empty() => Await::BriefPublication,
+            _ => Await::Publication,
+        }
     }
 
     fn begin_round(&self) -> Round {
@@ -376,27 +404,42 @@ impl QuorumThread {
             }
         }
         self.send_committed_responses();
+        if let Some(controller) = &self.controller {
+            self.follower.publish_registrations(controller.image().shared_cluster());
+        }
         Ok(())
     }
 
-    /// Passes the responses of committed requests to the follower, which sends them after it has published the records.
+    /// Sends the responses to committed requests, or passes them to the follower, which sends them after it has published
+    /// the records.
     fn send_committed_responses(&mut self) {
-        while let Some((_, answer)) = self.pending.pop_front_if(|(end_offset, _)| *end_offset <= self.applied)
-        {
+        while let Some((end_offset, answer)) = self.pending.pop_front_if(|(end, _)| *end <= self.replayed) {
+            match answer.awaits {
+                Await::Nothing => answer.send(),
+                Await::Publication => self.unpublished.push_back((end_offset, answer)),
+                Await::BriefPublication => {
+                    let answer = answer.sent_within(BRIEF_PUBLICATION_MAX);
+                    self.unpublished.push_back((end_offset, answer));
+                }
+            }
+        }
+        while let Some((_, answer)) = self.unpublished.pop_front_if(|(end, _)| *end <= self.applied) {
             self.follower.respond(answer);
         }
     }
 
-    /// Passes committed records to the follower, until its queue is full, and replays them in an inactive controller.
+    /// Passes committed records to the follower, until its queue is full, and replays all in an inactive controller.
     pub(super) fn apply(&mut self) -> Result<(), MetadataFailure> {
         let committed = self.raft.high_watermark().unwrap_or(Offset(0));
+        if self.active_epoch == Some(self.raft.epoch()) {
+            // The active controller has replayed its records when it decided them.
+            self.replayed = self.replayed.max(committed);
+        }
         while self.applied < committed && self.follower.has_room() {
             let batches = self.log.read_batches(self.applied, committed)?;
             let Some(last) = batches.last() else { break };
             self.applied = last.end_offset;
-            if self.active_epoch.is_none() {
-                self.replay(&batches)?;
-            }
+            self.replay(&batches)?;
             let quorum = self.raft.quorum();
             let voters = quorum.voters_before(self.applied).map(ottla_raft::VoterSet::to_record);
             let kraft_version = quorum.kraft_version_before(self.applied);
@@ -405,14 +448,34 @@ impl QuorumThread {
         if self.applied >= committed {
             self.follower.put_caught_up();
         }
+        self.replay_up_to(committed)?;
         self.activate_if_ready()
     }
 
+    /// Reads committed records that an inactive controller lacks, and replays them.
+    fn replay_up_to(&mut self, committed: Offset) -> Result<(), MetadataFailure> {
+        while self.controller.is_some() && self.active_epoch.is_none() && self.replayed < committed {
+            let batches = self.log.read_batches(self.replayed, committed)?;
+            if batches.is_empty() {
+                break;
+            }
+            self.replay(&batches)?;
+        }
+        Ok(())
+    }
+
+    /// Replays those batches that an inactive controller lacks.
     fn replay(&mut self, batches: &[LoadedBatch]) -> Result<(), MetadataFailure> {
-        let Some(controller) = &mut self.controller else { return Ok(()) };
-        for (provenance, record) in batches.iter().flat_map(LoadedBatch::records) {
-            let replayed = controller.replay(provenance, &record.record);
-            replayed.map_err(|source| MetadataFailure::Replay { offset: provenance.offset, source })?;
+        let (Some(controller), None) = (&mut self.controller, self.active_epoch) else { return Ok(()) };
+        for batch in batches {
+            if batch.end_offset <= self.replayed {
+                continue;
+            }
+            for (provenance, record) in batch.records() {
+                let replayed = controller.replay(provenance, &record.record);
+                replayed.map_err(|source| MetadataFailure::Replay { offset: provenance.offset, source })?;
+            }
+            self.replayed = batch.end_offset;
         }
         Ok(())
     }
@@ -420,7 +483,7 @@ impl QuorumThread {
     /// Activates the controller of a new leader once it has replayed all committed records.
     pub(super) fn activate_if_ready(&mut self) -> Result<(), MetadataFailure> {
         let committed = self.raft.high_watermark().unwrap_or(Offset(0));
-        if self.elected_epoch.is_none() || self.applied < committed {
+        if self.elected_epoch.is_none() || self.replayed < committed {
             return Ok(());
         }
         let (epoch, now, node_id) = (self.elected_epoch.take(), self.steady_now(), self.node_id);
@@ -434,9 +497,10 @@ impl QuorumThread {
         }
         self.active_epoch = epoch;
         tracing::info!(epoch = self.raft.epoch().0, "this node is the active controller");
-        let image = self.follower.published();
-        let others = image.cluster().unfenced().filter(|broker| broker.id != node_id);
+        let cluster = controller.image().shared_cluster();
+        self.follower.publish_registrations(cluster);
         if let Some(suspects) = &self.suspects {
+            let others = cluster.unfenced().filter(|broker| broker.id != node_id);
             others.for_each(|broker| suspects.name(broker.id));
         }
         self.append_outcome(outcome)
@@ -462,13 +526,8 @@ impl QuorumThread {
             replayed.map_err(|source| MetadataFailure::Replay { offset: id.end_offset, source })?;
             offset = id.end_offset;
         }
-        while offset < self.applied {
-            let batches = self.log.read_batches(offset, self.applied)?;
-            let Some(last) = batches.last() else { break };
-            offset = last.end_offset;
-            self.replay(&batches)?;
-        }
-        Ok(())
+        let committed = std::mem::replace(&mut self.replayed, offset).max(self.applied);
+        self.replay_up_to(committed)
     }
 
     pub(super) fn status(&self) -> QuorumStatus {

@@ -123,6 +123,11 @@ impl MetadataImage {
         &self.cluster
     }
 
+    /// Like [`cluster`](Self::cluster), to keep without the rest of the image.
+    pub const fn shared_cluster(&self) -> &Arc<ClusterImage> {
+        &self.cluster
+    }
+
     /// Topics and their partitions.
     pub fn topics(&self) -> &TopicsImage {
         &self.topics

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use arc_swap::{ArcSwap, Guard};
-use ottla_controller::image::MetadataImage;
+use ottla_controller::image::{ClusterImage, MetadataImage};
 use ottla_record::{LeaderEpoch, Offset};
 
 /// The newest published image. Reading it takes no lock.
 pub struct MetadataCache {
     image: ArcSwap<MetadataImage>,
     quorum: ArcSwap<QuorumStatus>,
+    registrations: ArcSwap<ClusterImage>,
     /// Offset of the last record that all publishers have applied. The image may be ahead.
     applied: AtomicI64,
 }
@@ -35,7 +36,12 @@ impl Default for QuorumStatus {
 
 impl Default for MetadataCache {
     fn default() -> Self {
-        Self { image: ArcSwap::default(), quorum: ArcSwap::default(), applied: AtomicI64::new(-1) }
+        Self {
+            image: ArcSwap::default(),
+            quorum: ArcSwap::default(),
+            registrations: ArcSwap::default(),
+            applied: AtomicI64::new(-1),
+        }
     }
 }
 
@@ -53,6 +59,18 @@ impl MetadataCache {
     /// The state of the metadata quorum.
     pub fn quorum(&self) -> QuorumStatus {
         **self.quorum.load()
+    }
+
+    /// The brokers as this node's controller knows them; none if it has no controller. Unlike the image, they do not fall
+    /// behind while the publishers wait for a disk.
+    pub(crate) fn registrations(&self) -> Guard<Arc<ClusterImage>> {
+        self.registrations.load()
+    }
+
+    pub(crate) fn publish_registrations(&self, cluster: &Arc<ClusterImage>) {
+        if !Arc::ptr_eq(&self.registrations.load(), cluster) {
+            self.registrations.store(Arc::clone(cluster));
+        }
     }
 
     /// Offset of the last record that partitions and coordinators have applied; -1 before the first.

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ottla_controller::image::{MetadataDelta, MetadataImage, MetadataLoader, ReplayError};
+use ottla_controller::image::{ClusterImage, MetadataDelta, MetadataImage, MetadataLoader, ReplayError};
 use ottla_io::{Clock, Disk};
 use ottla_record::{Offset, Timestamp};
 use ottla_wire::Uuid;
@@ -23,12 +23,13 @@ use crate::registration::{self, MisplacedReplica};
 use crate::{PendingResponse, WeakInbox};
 
 /// Maximum size of the committed records in the queue. The quorum's thread reads the rest from the log later.
-const QUEUED_BYTES_MAX: usize = 64 << 20;
+/// Tests fill a smaller one.
+const QUEUED_BYTES_MAX: usize = if cfg!(test) { 64 << 10 } else { 64 << 20 };
 /// Maximum number of events before an image is published.
 const EVENTS_MAX: usize = 256;
 
 /// A part of the node that reacts to changes of the metadata. It runs on the follower's thread, before the responses to
-/// the requests that made the change, so that clients find its effects.
+/// the clients that made the change, so that they find its effects.
 pub trait MetadataPublisher: Send {
     /// Applies a change.
     fn apply(&mut self, delta: &MetadataDelta);
@@ -107,6 +108,11 @@ impl FollowerQueue {
         self.cache.image()
     }
 
+    /// Publishes the registrations as the controller has them, without waiting for the follower.
+    pub(crate) fn publish_registrations(&self, cluster: &Arc<ClusterImage>) {
+        self.cache.publish_registrations(cluster);
+    }
+
     pub(crate) fn take(&self, committed: Committed) {
         self.queued_bytes.fetch_add(committed.size(), Ordering::AcqRel);
         self.put(Event::Committed(committed));
@@ -139,6 +145,8 @@ impl FollowerQueue {
 pub(crate) struct Follower {
     events: mpsc::UnboundedReceiver<Event>,
     queued_bytes: Arc<AtomicUsize>,
+    /// Whether the quorum's thread may have found the queue full, and waits to hear of room.
+    was_full: bool,
     loader: MetadataLoader,
     pub(super) cache: Arc<MetadataCache>,
     config: Arc<DynamicConfig>,
@@ -189,6 +197,7 @@ impl Follower {
         let follower = Self {
             events,
             queued_bytes,
+            was_full: false,
             loader: MetadataLoader::new(),
             cache,
             config,
@@ -256,7 +265,6 @@ impl Follower {
             };
             let Some(event) = event else { break };
             let mut responses = VecDeque::new();
-            let was_full = self.queued_bytes.load(Ordering::Acquire) >= QUEUED_BYTES_MAX;
             self.handle(event, &mut responses)?;
             for _ in 1..EVENTS_MAX {
                 let Ok(event) = self.events.try_recv() else { break };
@@ -265,7 +273,7 @@ impl Follower {
             self.publish();
             self.respond_all(responses);
             self.begin_snapshot_if_due();
-            if was_full {
+            if std::mem::take(&mut self.was_full) {
                 self.inbox.notify_room().await;
             }
         }
@@ -287,7 +295,7 @@ impl Follower {
                     let replayed = self.loader.replay(provenance, &record.record);
                     replayed.map_err(|error| (provenance.offset, error))?;
                 }
-                self.queued_bytes.fetch_sub(size, Ordering::AcqRel);
+                self.was_full |= self.queued_bytes.fetch_sub(size, Ordering::AcqRel) >= QUEUED_BYTES_MAX;
                 self.snapshots.add_bytes(size as u64);
                 self.quorum = (committed.kraft_version, committed.voters);
                 self.cache.publish_quorum(committed.status);

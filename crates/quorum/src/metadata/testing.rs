@@ -14,6 +14,7 @@ use ottla_io::sim::{SimClock, SimDisk};
 use ottla_io::{Disk, SystemClock};
 use ottla_record::Timestamp;
 use ottla_wire::api::create_topics::{CreatableTopic, CreateTopicsRequest};
+use ottla_wire::api::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use ottla_wire::api::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use ottla_wire::metadata::feature_level::FeatureLevelRecord;
 use ottla_wire::{KafkaString, Uuid};
@@ -198,9 +199,11 @@ impl Running {
         runtime.block_on(future)
     }
 
-    /// Waits until this node has sent all its reports about the last change to the controller.
+    /// Waits until this node has sent all its reports about the last change to the controller, and published their effects.
     pub fn wait_for_registration(&self) {
         self.wait(self.handle.assign_directories(Vec::new())).expect("a registration");
+        // The response to a client follows the publication of all earlier records.
+        self.wait(self.handle.ask(ListPartitionReassignmentsRequest::default(), 0)).expect("a controller");
     }
 
     /// Creates a topic. Returns the error code.

@@ -130,11 +130,8 @@ impl Registration {
         let mut heartbeat_at = Instant::now() + self.lifecycle.heartbeat_interval;
         loop {
             tokio::select! {
+                // A long queue of commands must not delay a heartbeat.
                 biased;
-                command = commands.recv() => match command {
-                    Some(command) => self.handle(command).await,
-                    None => return,
-                },
                 () = tokio::time::sleep_until(heartbeat_at) => {
                     if self.controller.has_ended() {
                         // The node has failed. Heartbeats would keep its session alive, so its next start could not
@@ -147,6 +144,10 @@ impl Registration {
                     self.heartbeat().await;
                     heartbeat_at = Instant::now() + self.lifecycle.heartbeat_interval;
                 }
+                command = commands.recv() => match command {
+                    Some(command) => self.handle(command).await,
+                    None => return,
+                },
             }
         }
     }
