@@ -101,7 +101,7 @@ pub(super) struct AccessPublisher(pub(super) Option<Arc<AccessControl>>);
 impl MetadataPublisher for AccessPublisher {
     fn apply(&mut self, delta: &MetadataDelta) {
         let Some(access) = &self.0 else { return };
-        if !access.has_rules() || delta.previous.acls() != delta.image.acls() {
+        if !access.has_rules() || delta.acls_changed() {
             access.set_rules(AccessRules::new(delta.image.acls().rules()));
         }
     }

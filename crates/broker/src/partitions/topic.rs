@@ -1,9 +1,11 @@
 //! The topics a node knows, and how requests find their partitions.
 
+use std::borrow::Borrow;
+use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
-use hashbrown::HashMap;
+use hashbrown::{DefaultHashBuilder, HashTable};
 use ottla_wire::{KafkaString, Uuid};
 use parking_lot::Mutex;
 
@@ -98,8 +100,8 @@ impl Topic {
 /// All topics, by name and by id.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Topics {
-    by_name: HashMap<KafkaString, Arc<Topic>>,
-    by_id: HashMap<Uuid, Arc<Topic>>,
+    by_name: ShardedMap<KafkaString, Arc<Topic>>,
+    by_id: ShardedMap<Uuid, Arc<Topic>>,
 }
 
 impl Topics {
@@ -134,7 +136,73 @@ impl Topics {
     }
 }
 
-/// The topics as requests see them. Reads take no lock. Changes copy the table, since they are rare.
+/// Number of branches of a [`ShardedMap`], and of shards in each branch.
+const FAN_OUT: usize = 64;
+
+type Slots<T> = [Option<Arc<T>>; FAN_OUT];
+type Shard<K, V> = HashTable<(K, V)>;
+
+/// A hash map whose clones share their entries. The hash of a key picks a branch and a shard in it, and a change copies
+/// only these two. With 100,000 keys, a shard has 24.
+#[derive(Debug, Clone)]
+struct ShardedMap<K, V> {
+    hasher: DefaultHashBuilder,
+    branches: Slots<Slots<Shard<K, V>>>,
+}
+
+impl<K, V> Default for ShardedMap<K, V> {
+    fn default() -> Self {
+        Self { hasher: DefaultHashBuilder::default(), branches: [const { None }; FAN_OUT] }
+    }
+}
+
+impl<K: Hash + Eq + Clone, V: Clone> ShardedMap<K, V> {
+    /// The branch and the shard of a hash. A shard itself uses the lowest and the highest bits.
+    const fn place(hash: u64) -> (usize, usize) {
+        let middle = (hash >> 32) as usize;
+        (middle % FAN_OUT, middle / FAN_OUT % FAN_OUT)
+    }
+
+    fn get<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
+        let hash = self.hasher.hash_one(key);
+        let (branch, shard) = Self::place(hash);
+        let shard = self.branches[branch].as_ref()?[shard].as_ref()?;
+        shard.find(hash, |(other, _)| other.borrow() == key).map(|(_, value)| value)
+    }
+
+    fn values(&self) -> impl Iterator<Item = &V> {
+        let shards = self.branches.iter().flatten().flat_map(|branch| branch.iter().flatten());
+        shards.flat_map(|shard| shard.iter()).map(|(_, value)| value)
+    }
+
+    fn insert(&mut self, key: K, value: V) {
+        let Self { hasher, branches } = self;
+        let hash = hasher.hash_one(&key);
+        let shard = Self::shard_mut(branches, hash);
+        shard
+            .entry(hash, |(other, _)| *other == key, |(other, _)| hasher.hash_one(other))
+            .insert((key, value));
+    }
+
+    fn remove(&mut self, key: &K) -> Option<V> {
+        let hash = self.hasher.hash_one(key);
+        let found = Self::shard_mut(&mut self.branches, hash).find_entry(hash, |(other, _)| other == key);
+        let ((_, value), _) = found.ok()?.remove();
+        Some(value)
+    }
+
+    /// The shard of a hash, which is copied if a clone shares it.
+    fn shard_mut(branches: &mut Slots<Slots<Shard<K, V>>>, hash: u64) -> &mut Shard<K, V> {
+        let (branch, shard) = Self::place(hash);
+        let branch = branches[branch].get_or_insert_with(|| Arc::new([const { None }; FAN_OUT]));
+        Arc::make_mut(Arc::make_mut(branch)[shard].get_or_insert_default())
+    }
+}
+
+/// The topics as requests see them. Reads take no lock. A change copies only the shards that it touches.
 #[derive(Debug, Default)]
 pub(crate) struct TopicTable {
     topics: ArcSwap<Topics>,
@@ -154,5 +222,30 @@ impl TopicTable {
         let result = change(&mut topics);
         self.topics.store(Arc::new(topics));
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn change_of_a_clone_copies_few_entries() {
+        let mut first = ShardedMap::default();
+        for number in 0..10_000 {
+            first.insert(KafkaString::from(format!("t{number}")), Arc::new(number));
+        }
+        let mut second = first.clone();
+        second.insert("t1".into(), Arc::new(-1));
+        assert_eq!(second.remove(&"t2".into()), Some(Arc::new(2)));
+        assert_eq!(second.remove(&"t2".into()), None);
+        let found = |map: &ShardedMap<KafkaString, Arc<i32>>| {
+            ["t1", "t2", "t3"].map(|key| map.get(key).map(|value| **value))
+        };
+        assert_eq!(found(&first), [Some(1), Some(2), Some(3)]);
+        assert_eq!(found(&second), [Some(-1), None, Some(3)]);
+        assert_eq!((first.values().count(), second.values().count()), (10_000, 9_999));
+        let copied = first.values().filter(|value| Arc::strong_count(value) > 1).count();
+        assert!(copied < 100, "{copied}");
     }
 }

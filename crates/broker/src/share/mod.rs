@@ -24,7 +24,7 @@ use ottla_record::Offset;
 use ottla_share::{
     AcquiredRecords, ConnectionId, SessionKey, ShareSessions, StatePartition, TopicIdPartition,
 };
-use ottla_wire::{ErrorCode, KafkaString};
+use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -50,7 +50,8 @@ pub(crate) struct SharePartitionManager {
     metadata: Arc<MetadataCache>,
     clock: Arc<dyn Clock>,
     pub(crate) states: Arc<ShareStates>,
-    partitions: Mutex<BTreeMap<StatePartition, Arc<LedSharePartition>>>,
+    /// By partition and group.
+    partitions: Mutex<BTreeMap<(TopicIdPartition, KafkaString), Arc<LedSharePartition>>>,
     /// Cached settings of groups, with the metadata offset that they are from.
     settings: Mutex<(Offset, BTreeMap<KafkaString, ShareSettings>)>,
     pub(crate) sessions: Mutex<ShareSessions>,
@@ -115,14 +116,14 @@ impl SharePartitionManager {
         let partition = topic.partition(topic_partition.partition).map_err(|error| error.code())?;
         let leader_epoch = partition.leader_epoch().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let settings = self.settings(group);
-        let key = key(group, topic_partition);
+        let key = (topic_partition, group.detach());
         let mut partitions = self.partitions.lock();
         if let Some(cached) = partitions.get(&key).filter(|cached| cached.is_current()) {
             cached.configure(settings);
             return Ok(Arc::clone(cached));
         }
         let opened = LedSharePartition::open(
-            key.clone(),
+            state_partition(&key.1, topic_partition),
             Arc::clone(partition),
             leader_epoch,
             settings,
@@ -141,7 +142,7 @@ impl SharePartitionManager {
         group: &KafkaString,
         topic_partition: TopicIdPartition,
     ) -> Option<Arc<LedSharePartition>> {
-        self.partitions.lock().get(&key(group, topic_partition)).cloned()
+        self.partitions.lock().get(&(topic_partition, group.clone())).cloned()
     }
 
     /// Closes the session of a member and releases the records that it holds.
@@ -167,7 +168,7 @@ impl SharePartitionManager {
         // Without members, an administrator may reset the group's offsets, so its state must be loaded again.
         if !self.sessions.lock().has_group(group) {
             let mut partitions = self.partitions.lock();
-            let of_group = partitions.extract_if(.., |key, _| key.group_id == *group);
+            let of_group = partitions.extract_if(.., |(_, of), _| of == group);
             let unused: Vec<_> = of_group.map(|(_, partition)| partition).collect();
             drop(partitions);
             unused.iter().for_each(|partition| partition.close(ErrorCode::NotLeaderOrFollower));
@@ -180,10 +181,12 @@ impl SharePartitionManager {
         ShareConnection { id, manager: Arc::downgrade(self) }
     }
 
-    /// Closes the share partitions that this node no longer leads.
-    fn close_lost(&self) {
+    /// Closes the share partitions of all groups for a partition, unless this node still leads it in the same epoch.
+    fn close_if_lost(&self, topic_id: Uuid, partition: i32) {
+        let first_of = |partition| (TopicIdPartition { topic_id, partition }, KafkaString::EMPTY);
+        let groups = first_of(partition)..first_of(partition.saturating_add(1));
         let lost: Vec<_> =
-            self.partitions.lock().extract_if(.., |_, partition| !partition.is_current()).collect();
+            self.partitions.lock().extract_if(groups, |_, partition| !partition.is_current()).collect();
         lost.iter().for_each(|(_, partition)| partition.close(ErrorCode::NotLeaderOrFollower));
     }
 
@@ -194,9 +197,9 @@ impl SharePartitionManager {
     }
 }
 
-fn key(group: &KafkaString, topic_partition: TopicIdPartition) -> StatePartition {
+fn state_partition(group: &KafkaString, topic_partition: TopicIdPartition) -> StatePartition {
     StatePartition {
-        group_id: group.detach(),
+        group_id: group.clone(),
         topic_id: topic_partition.topic_id,
         partition: topic_partition.partition,
     }
@@ -248,7 +251,12 @@ impl Drop for FetchWait {
 pub(crate) struct SharePartitionPublisher(pub(crate) Arc<SharePartitionManager>);
 
 impl MetadataPublisher for SharePartitionPublisher {
-    fn apply(&mut self, _: &MetadataDelta) {
-        self.0.close_lost();
+    fn apply(&mut self, delta: &MetadataDelta) {
+        for topic in delta.deleted_topics() {
+            topic.partitions.keys().for_each(|&partition| self.0.close_if_lost(topic.id, partition));
+        }
+        for change in delta.changed_partitions() {
+            self.0.close_if_lost(change.topic.id, change.partition);
+        }
     }
 }

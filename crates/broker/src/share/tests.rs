@@ -1,8 +1,11 @@
 //! Requests of share group members to a node with metadata from the test.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use ottla_controller::features::SHARE_VERSION;
 use ottla_group::SharePartitions;
+use ottla_quorum::metadata::follower::MetadataPublisher;
 use ottla_wire::api::share_acknowledge::ShareAcknowledgeRequest;
 use ottla_wire::api::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, PartitionData, ShareFetchRequest, ShareFetchResponse,
@@ -167,4 +170,17 @@ async fn invalid_sessions_are_refused() {
     assert_eq!(error(fetch(&"a".repeat(37), 0, &[])).await, ErrorCode::InvalidRequest);
     let renewing = ShareFetchRequest { is_renew_ack: true, ..fetch("a", 0, &[]) };
     assert_eq!(error(renewing).await, ErrorCode::InvalidRequest);
+}
+
+#[tokio::test]
+async fn only_a_change_of_its_partition_closes_a_share_partition() {
+    let mut scene = new_scene().await;
+    let shares = Arc::clone(&scene.metadata.rig.broker.shares);
+    let place = ottla_share::TopicIdPartition { topic_id: TOPIC_ID, partition: 0 };
+    let mut publisher = super::SharePartitionPublisher(Arc::clone(&shares));
+    shares.open(&GROUP, place).unwrap();
+    publisher.apply(&scene.metadata.create("other", Uuid::from_halves(3, 3), 1));
+    assert!(shares.find(&GROUP, place).is_some());
+    publisher.apply(&scene.metadata.next_epoch(TOPIC_ID, 1));
+    assert!(shares.find(&GROUP, place).is_none());
 }

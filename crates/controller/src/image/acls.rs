@@ -12,13 +12,14 @@ use ottla_wire::metadata::remove_access_control_entry::RemoveAccessControlEntryR
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::error::ReplayError;
+use super::shared_map::SharedMap;
 use crate::outcome::VersionedRecord;
 
 /// All ACLs.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct AclsImage {
     /// The ACLs by id.
-    pub entries: BTreeMap<Uuid, Arc<AccessControlEntryRecord>>,
+    pub entries: SharedMap<Uuid, Arc<AccessControlEntryRecord>>,
 }
 
 impl AclsImage {
@@ -42,7 +43,7 @@ impl AclsImage {
         &mut self,
         record: &RemoveAccessControlEntryRecord,
     ) -> Result<(), ReplayError> {
-        self.entries.remove(&record.id).map(drop).ok_or(ReplayError::UnknownAcl(record.id))
+        self.entries.remove(&record.id).then_some(()).ok_or(ReplayError::UnknownAcl(record.id))
     }
 
     pub(super) fn write(&self, records: &mut Vec<VersionedRecord>) {

@@ -10,6 +10,7 @@ use ottla_wire::api::describe_client_quotas::{
 use ottla_wire::metadata::client_quota::{ClientQuotaRecord, EntityData};
 use ottla_wire::{ErrorCode, KafkaString};
 
+use super::shared_map::SharedMap;
 use crate::outcome::VersionedRecord;
 
 /// The entity of a quota: the parts `user`, `client-id` and `ip`, each with a name, or `None` for the default.
@@ -19,7 +20,7 @@ pub type ClientQuotaEntity = BTreeMap<KafkaString, Option<KafkaString>>;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ClientQuotasImage {
     /// The quotas by entity and key.
-    pub entities: BTreeMap<ClientQuotaEntity, BTreeMap<KafkaString, f64>>,
+    pub entities: SharedMap<ClientQuotaEntity, BTreeMap<KafkaString, f64>>,
 }
 
 impl ClientQuotasImage {
@@ -78,14 +79,16 @@ impl ClientQuotasImage {
             (part.entity_type.detach(), part.entity_name.as_ref().map(KafkaString::detach))
         };
         let entity: ClientQuotaEntity = record.entity.iter().map(part).collect();
-        if !record.remove {
-            self.entities.entry(entity).or_default().insert(record.key.detach(), record.value);
-            return;
+        let mut quotas = self.entities.get(&entity).cloned().unwrap_or_default();
+        if record.remove {
+            quotas.remove(&record.key);
+        } else {
+            quotas.insert(record.key.detach(), record.value);
         }
-        let Some(quotas) = self.entities.get_mut(&entity) else { return };
-        quotas.remove(&record.key);
         if quotas.is_empty() {
             self.entities.remove(&entity);
+        } else {
+            self.entities.insert(entity, quotas);
         }
     }
 

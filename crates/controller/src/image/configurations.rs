@@ -7,6 +7,7 @@ use ottla_config::{Definition, Resource};
 use ottla_wire::KafkaString;
 use ottla_wire::metadata::config::ConfigRecord;
 
+use super::shared_map::SharedMap;
 use crate::outcome::VersionedRecord;
 
 /// Kinds of resources with configurations, numbered as in Kafka.
@@ -102,7 +103,7 @@ impl ConfigResource {
 /// The dynamic configurations of all resources.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConfigurationsImage {
-    resources: BTreeMap<ConfigResource, Arc<BTreeMap<KafkaString, KafkaString>>>,
+    resources: SharedMap<ConfigResource, Arc<BTreeMap<KafkaString, KafkaString>>>,
 }
 
 impl ConfigurationsImage {
@@ -134,28 +135,23 @@ impl ConfigurationsImage {
             return None;
         }
         let resource = ConfigResource { resource_type, name: record.resource_name.detach() };
+        let mut values = self.values(&resource).cloned().unwrap_or_default();
         match &record.value {
-            Some(value) => {
-                let values = Arc::make_mut(self.resources.entry(resource.clone()).or_default());
-                values.insert(record.name.detach(), value.detach());
-            }
-            None => self.remove_value(&resource, &record.name),
+            Some(value) => values.insert(record.name.detach(), value.detach()),
+            None => values.remove(&record.name),
+        };
+        if values.is_empty() {
+            self.resources.remove(&resource);
+        } else {
+            self.resources.insert(resource.clone(), Arc::new(values));
         }
         Some(resource)
-    }
-
-    fn remove_value(&mut self, resource: &ConfigResource, key: &str) {
-        let Some(values) = self.resources.get_mut(resource) else { return };
-        Arc::make_mut(values).remove(key);
-        if values.is_empty() {
-            self.resources.remove(resource);
-        }
     }
 
     /// Removes all values of a deleted topic. Returns its resource; `None` if it had no values.
     pub(super) fn replay_remove_topic(&mut self, name: &KafkaString) -> Option<ConfigResource> {
         let resource = ConfigResource::topic(name.clone());
-        self.resources.remove(&resource).map(|_| resource)
+        self.resources.remove(&resource).then_some(resource)
     }
 
     pub(super) fn write(&self, records: &mut Vec<VersionedRecord>) {

@@ -1,6 +1,5 @@
 //! Delegation tokens, stored as records.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_sasl::{Secret, TokenHmac};
@@ -13,6 +12,7 @@ use ottla_wire::api::describe_delegation_token::{
 use ottla_wire::metadata::delegation_token::DelegationTokenRecord;
 use ottla_wire::metadata::remove_delegation_token::RemoveDelegationTokenRecord;
 
+use super::shared_map::SharedMap;
 use crate::features::MetadataVersion;
 use crate::outcome::VersionedRecord;
 
@@ -20,7 +20,7 @@ use crate::outcome::VersionedRecord;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct DelegationTokenImage {
     /// The tokens by id.
-    pub tokens: BTreeMap<KafkaString, Arc<DelegationTokenRecord>>,
+    pub tokens: SharedMap<KafkaString, Arc<DelegationTokenRecord>>,
 }
 
 impl DelegationTokenImage {

@@ -14,7 +14,8 @@ use super::topics::TopicImage;
 /// The parts of an image that records have changed, even if later records reverted this.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Touched {
-    pub(super) topics: BTreeSet<Uuid>,
+    /// Topics, each with its new or changed partitions.
+    pub(super) topics: BTreeMap<Uuid, BTreeSet<i32>>,
     pub(super) configs: BTreeSet<ConfigResource>,
     pub(super) brokers: BTreeSet<i32>,
     pub(super) controllers: BTreeSet<i32>,
@@ -24,11 +25,16 @@ pub(super) struct Touched {
 }
 
 impl Touched {
-    /// All parts that may differ between two images.
+    /// All parts that may differ between two images. This costs as much as they are large, so it is only for snapshots
+    /// and the first image of a node.
     pub(super) fn between(one: &MetadataImage, other: &MetadataImage) -> Self {
         let both = [one, other];
+        let mut topics: BTreeMap<Uuid, BTreeSet<i32>> = BTreeMap::new();
+        for topic in both.iter().flat_map(|image| image.topics.iter()) {
+            topics.entry(topic.id).or_default().extend(topic.partitions.keys());
+        }
         Self {
-            topics: both.iter().flat_map(|image| image.topics.iter()).map(|topic| topic.id).collect(),
+            topics,
             configs: both
                 .iter()
                 .flat_map(|image| image.configs.resources())
@@ -40,6 +46,24 @@ impl Touched {
             client_quotas: true,
             security: true,
         }
+    }
+
+    pub(super) fn add_partition(&mut self, topic: Uuid, partition: i32) {
+        self.topics.entry(topic).or_default().insert(partition);
+    }
+
+    /// Adds the parts that later records have changed.
+    pub(super) fn add(&mut self, later: Self) {
+        let Self { topics, configs, brokers, controllers, features, client_quotas, security } = later;
+        for (topic, partitions) in topics {
+            self.topics.entry(topic).or_default().extend(partitions);
+        }
+        self.configs.extend(configs);
+        self.brokers.extend(brokers);
+        self.controllers.extend(controllers);
+        self.features |= features;
+        self.client_quotas |= client_quotas;
+        self.security |= security;
     }
 }
 
@@ -124,7 +148,8 @@ impl MetadataDelta {
     pub fn changed_partitions(&self) -> impl Iterator<Item = PartitionChanges<'_>> {
         self.touched_topics(&self.image).flat_map(|topic| {
             let before = self.previous.topics.topic(topic.id);
-            topic.partitions.iter().filter_map(move |(&partition, current)| {
+            self.touched.topics[&topic.id].iter().filter_map(move |&partition| {
+                let current = topic.partitions.get(&partition)?;
                 let previous = before.and_then(|topic| topic.partitions.get(&partition));
                 let is_same =
                     previous.is_some_and(|previous| Arc::ptr_eq(previous, current) || previous == current);
@@ -202,6 +227,11 @@ impl MetadataDelta {
         self.touched.client_quotas && self.previous.client_quotas != self.image.client_quotas
     }
 
+    /// Whether ACLs changed.
+    pub fn acls_changed(&self) -> bool {
+        self.touched.security && self.previous.acls != self.image.acls
+    }
+
     /// Whether ACLs, credentials or tokens changed.
     pub fn security_changed(&self) -> bool {
         let (before, after) = (&self.previous, &self.image);
@@ -212,7 +242,7 @@ impl MetadataDelta {
     }
 
     fn touched_topics<'a>(&'a self, image: &'a MetadataImage) -> impl Iterator<Item = &'a Arc<TopicImage>> {
-        self.touched.topics.iter().filter_map(|&id| image.topics.topic(id))
+        self.touched.topics.keys().filter_map(|&id| image.topics.topic(id))
     }
 }
 

@@ -16,11 +16,11 @@ use super::{MetadataImage, Provenance};
 pub struct MetadataLoader {
     published: Arc<MetadataImage>,
     settled: State,
-    /// The image with the records of the open transaction, if there is one.
+    /// The image with the records of the open transaction, if there is one, and what they have changed.
     transaction: Option<State>,
 }
 
-#[derive(Debug, Default, Clone)]
+#[derive(Debug, Default)]
 struct State {
     image: MetadataImage,
     touched: Touched,
@@ -55,12 +55,18 @@ impl MetadataLoader {
     /// If the record contradicts earlier ones. Then nothing has changed.
     pub fn replay(&mut self, provenance: Provenance, record: &MetadataRecord) -> Result<(), ReplayError> {
         match (record, self.transaction.take()) {
-            (MetadataRecord::BeginTransaction(_), None) => self.transaction = Some(self.settled.clone()),
+            (MetadataRecord::BeginTransaction(_), None) => {
+                self.transaction =
+                    Some(State { image: self.settled.image.clone(), touched: Touched::default() });
+            }
             (MetadataRecord::BeginTransaction(_), open @ Some(_)) => {
                 self.transaction = open;
                 return Err(ReplayError::NestedTransaction);
             }
-            (MetadataRecord::EndTransaction(_), Some(ended)) => self.settled = ended,
+            (MetadataRecord::EndTransaction(_), Some(ended)) => {
+                self.settled.image = ended.image;
+                self.settled.touched.add(ended.touched);
+            }
             (MetadataRecord::AbortTransaction(_), Some(_)) => {}
             (MetadataRecord::EndTransaction(_) | MetadataRecord::AbortTransaction(_), None) => {
                 return Err(ReplayError::NoTransaction);
@@ -95,10 +101,6 @@ impl MetadataLoader {
         let image = Arc::new(self.settled.image.clone());
         let previous = std::mem::replace(&mut self.published, Arc::clone(&image));
         let touched = std::mem::take(&mut self.settled.touched);
-        if let Some(open) = &mut self.transaction {
-            // The records before the transaction are published now.
-            open.touched = Touched::between(&image, &open.image);
-        }
         Some(MetadataDelta::new(previous, image, touched))
     }
 }

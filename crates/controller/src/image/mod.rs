@@ -1,6 +1,7 @@
 //! The image of a cluster: its state after replaying the metadata log.
 //!
-//! [`MetadataImage`] is cheap to clone, and clones do not change when the original does. [`MetadataLoader`] creates
+//! [`MetadataImage`] is cheap to clone, and clones do not change when the original does. They share what has not
+//! changed, so a record costs about the same in a cluster of any size. [`MetadataLoader`] creates
 //! images from a log, including its transactions. A [`MetadataDelta`] contains the differences between two images.
 
 mod acls;
@@ -15,6 +16,7 @@ mod loader;
 mod mirrors;
 mod partition;
 mod scram;
+mod shared_map;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -39,6 +41,7 @@ pub use loader::MetadataLoader;
 pub(crate) use mirrors::mirror_record;
 pub use partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 pub use scram::ScramImage;
+pub use shared_map::SharedMap;
 pub use topics::{TopicImage, TopicsImage};
 
 use crate::features::MetadataVersion;
@@ -258,31 +261,31 @@ impl MetadataImage {
     fn replay_topics(&mut self, record: &MetadataRecord, touched: &mut Touched) -> Result<(), ReplayError> {
         use MetadataRecord as R;
         let topics = Arc::make_mut(&mut self.topics);
-        let topic = match record {
+        match record {
             R::Topic(record) => {
                 topics.replay_topic(record)?;
-                record.topic_id
+                touched.topics.entry(record.topic_id).or_default();
             }
             R::Partition(record) => {
                 topics.replay_partition(record)?;
-                record.topic_id
+                touched.add_partition(record.topic_id, record.partition_id);
             }
             R::PartitionChange(record) => {
                 topics.replay_change(record)?;
-                record.topic_id
+                touched.add_partition(record.topic_id, record.partition_id);
             }
             R::RemoveTopic(record) => {
                 let name = topics.replay_remove(record.topic_id)?;
                 touched.configs.extend(Arc::make_mut(&mut self.configs).replay_remove_topic(&name));
-                record.topic_id
+                touched.topics.entry(record.topic_id).or_default();
             }
             R::ClearElr(record) => {
-                touched.topics.append(&mut topics.replay_clear_elr(record)?);
-                return Ok(());
+                for (topic, partition) in topics.replay_clear_elr(record)? {
+                    touched.add_partition(topic, partition);
+                }
             }
-            _ => return Ok(()),
-        };
-        touched.topics.insert(topic);
+            _ => {}
+        }
         Ok(())
     }
 

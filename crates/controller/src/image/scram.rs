@@ -12,6 +12,7 @@ use ottla_wire::metadata::remove_user_scram_credential::RemoveUserScramCredentia
 use ottla_wire::metadata::user_scram_credential::UserScramCredentialRecord;
 use ottla_wire::{ErrorCode, KafkaString};
 
+use super::shared_map::SharedMap;
 use crate::features::MetadataVersion;
 use crate::outcome::VersionedRecord;
 
@@ -19,7 +20,7 @@ use crate::outcome::VersionedRecord;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ScramImage {
     /// The credentials by mechanism and user.
-    pub credentials: BTreeMap<(i8, KafkaString), Arc<UserScramCredentialRecord>>,
+    pub credentials: SharedMap<(i8, KafkaString), Arc<UserScramCredentialRecord>>,
 }
 
 impl ScramImage {

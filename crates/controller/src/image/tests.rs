@@ -212,3 +212,50 @@ fn topics_are_listed_in_pages() {
         ("abc".into(), "bc".into(), "c".into(), "".into())
     );
 }
+
+/// A cluster of 1,000 topics, of which [`TOPIC`] has 1,000 partitions.
+fn large_cluster() -> MetadataLoader {
+    let mut loader = MetadataLoader::new();
+    let others = (1..1000).map(|number| topic(&format!("t{number}"), Uuid::from_halves(8, number)));
+    let partitions = (0..1000).map(|number| partition(number, &[1]).into());
+    for record in others.chain([topic("t", TOPIC)]).chain(partitions) {
+        loader.replay(at(0), &record).unwrap();
+    }
+    loader.publish();
+    loader
+}
+
+fn election(partition_id: i32) -> MetadataRecord {
+    PartitionChangeRecord { partition_id, topic_id: TOPIC, leader: 1, ..Default::default() }.into()
+}
+
+/// A copy of a map would count as another owner of each of its values.
+#[test]
+fn change_copies_no_other_topics_or_partitions() {
+    let mut loader = large_cluster();
+    loader.replay(at(1), &election(500)).unwrap();
+    loader.replay(at(2), &topic("new", Uuid::from_halves(9, 9))).unwrap();
+    let delta = loader.publish().unwrap();
+    let topics = delta.image.topics();
+    assert!(topics.iter().all(|topic| Arc::strong_count(topic) == 2), "once by name and once by id");
+    assert!(topics.topic(TOPIC).unwrap().partitions.values().all(|state| Arc::strong_count(state) == 1));
+    assert_eq!(delta.previous.topics().len() + 1, topics.len());
+}
+
+#[test]
+fn delta_has_the_changes_before_and_in_a_transaction_once() {
+    let changed = |loader: &mut MetadataLoader| -> Vec<i32> {
+        loader.publish().unwrap().changed_partitions().map(|change| change.partition).collect()
+    };
+    let begin = MetadataRecord::BeginTransaction(Default::default());
+    let end = MetadataRecord::EndTransaction(Default::default());
+    let mut loader = large_cluster();
+    for record in [election(1), begin.clone(), election(2)] {
+        loader.replay(at(1), &record).unwrap();
+    }
+    assert_eq!(changed(&mut loader), [1]);
+    for record in [end.clone(), election(3), begin, election(4), end] {
+        loader.replay(at(2), &record).unwrap();
+    }
+    assert_eq!(changed(&mut loader), [2, 3, 4]);
+}

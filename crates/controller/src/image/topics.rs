@@ -1,6 +1,5 @@
 //! Topics and their partitions.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_wire::metadata::MetadataRecord;
@@ -12,6 +11,7 @@ use ottla_wire::{KafkaString, Uuid};
 
 use super::error::ReplayError;
 use super::partition::PartitionRegistration;
+use super::shared_map::SharedMap;
 use crate::features::MetadataVersion;
 use crate::outcome::VersionedRecord;
 
@@ -23,14 +23,14 @@ pub struct TopicImage {
     /// Its id.
     pub id: Uuid,
     /// Its partitions by number. In a log of Kafka they are numbered from 0 without gaps.
-    pub partitions: BTreeMap<i32, Arc<PartitionRegistration>>,
+    pub partitions: SharedMap<i32, Arc<PartitionRegistration>>,
 }
 
 /// All topics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopicsImage {
-    by_id: BTreeMap<Uuid, Arc<TopicImage>>,
-    by_name: BTreeMap<KafkaString, Uuid>,
+    by_id: SharedMap<Uuid, Arc<TopicImage>>,
+    by_name: SharedMap<KafkaString, Arc<TopicImage>>,
 }
 
 impl TopicsImage {
@@ -41,12 +41,12 @@ impl TopicsImage {
 
     /// The topic with this name.
     pub fn topic_by_name(&self, name: &str) -> Option<&Arc<TopicImage>> {
-        self.by_id.get(self.by_name.get(name)?)
+        self.by_name.get(name)
     }
 
     /// The id of the topic with this name.
     pub fn topic_id(&self, name: &str) -> Option<Uuid> {
-        self.by_name.get(name).copied()
+        self.by_name.get(name).map(|topic| topic.id)
     }
 
     /// A partition.
@@ -56,13 +56,13 @@ impl TopicsImage {
 
     /// All topics, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
-        self.by_name.values().filter_map(|id| self.by_id.get(id))
+        self.by_name.values()
     }
 
     /// The topics from a name on, sorted by name; for responses with several pages.
     pub fn iter_from<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Arc<TopicImage>> {
         let from = (std::ops::Bound::Included(name), std::ops::Bound::Unbounded);
-        self.by_name.range::<str, _>(from).filter_map(|(_, id)| self.by_id.get(id))
+        self.by_name.range::<str, _>(from).map(|(_, topic)| topic)
     }
 
     /// Number of topics.
@@ -81,79 +81,84 @@ impl TopicsImage {
             existing,
             id: record.topic_id,
         };
-        if let Some(&existing) = self.by_name.get(&record.name) {
+        if let Some(existing) = self.topic_id(&record.name) {
             return Err(exists(&record.name, existing));
         }
         if let Some(topic) = self.by_id.get(&record.topic_id) {
             return Err(exists(&topic.name, topic.id));
         }
-        let name = record.name.detach();
-        let topic = TopicImage { name: name.clone(), id: record.topic_id, partitions: BTreeMap::new() };
-        self.by_name.insert(name, topic.id);
-        self.by_id.insert(topic.id, Arc::new(topic));
+        self.put(TopicImage {
+            name: record.name.detach(),
+            id: record.topic_id,
+            partitions: SharedMap::default(),
+        });
         Ok(())
     }
 
     /// Removes the topic and returns its name.
     pub(super) fn replay_remove(&mut self, id: Uuid) -> Result<KafkaString, ReplayError> {
-        let topic = self.by_id.remove(&id).ok_or(ReplayError::UnknownTopic(id))?;
-        self.by_name.remove(&topic.name);
-        Ok(topic.name.clone())
+        let name = self.known(id)?.name.clone();
+        self.by_id.remove(&id);
+        self.by_name.remove(&name);
+        Ok(name)
     }
 
     pub(super) fn replay_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayError> {
         let registration = PartitionRegistration::from_record(record)?;
-        let topic = self.topic_mut(record.topic_id)?;
-        topic.partitions.insert(record.partition_id, Arc::new(registration));
-        Ok(())
+        self.put_partition(record.topic_id, record.partition_id, registration)
     }
 
     pub(super) fn replay_change(&mut self, record: &PartitionChangeRecord) -> Result<(), ReplayError> {
-        let topic = self.topic_mut(record.topic_id)?;
-        let unknown =
-            || ReplayError::UnknownPartition { topic: record.topic_id, partition: record.partition_id };
-        let partition = topic.partitions.get_mut(&record.partition_id).ok_or_else(unknown)?;
-        *partition = Arc::new(partition.changed(record)?);
-        Ok(())
+        let (topic, partition) = (record.topic_id, record.partition_id);
+        let registration = self.known(topic)?.partitions.get(&partition);
+        let changed =
+            registration.ok_or(ReplayError::UnknownPartition { topic, partition })?.changed(record)?;
+        self.put_partition(topic, partition, changed)
     }
 
-    /// Clears the eligible leader replicas in a record. Returns the changed topics.
+    /// Clears the eligible leader replicas in a record. Returns the changed partitions.
     pub(super) fn replay_clear_elr(
         &mut self,
         record: &ClearElrRecord,
-    ) -> Result<BTreeSet<Uuid>, ReplayError> {
-        let topics: Vec<Uuid> = if record.topic_name.is_empty() {
-            self.by_id.keys().copied().collect()
+    ) -> Result<Vec<(Uuid, i32)>, ReplayError> {
+        let topics: Vec<Arc<TopicImage>> = if record.topic_name.is_empty() {
+            self.by_id.values().cloned().collect()
         } else {
             let unknown = || ReplayError::UnknownTopicName(record.topic_name.to_string());
-            vec![self.topic_id(&record.topic_name).ok_or_else(unknown)?]
+            vec![Arc::clone(self.topic_by_name(&record.topic_name).ok_or_else(unknown)?)]
         };
-        let mut changed = BTreeSet::new();
-        for id in topics {
-            if self.clear_elr(id) {
-                changed.insert(id);
+        let mut changed = Vec::new();
+        for topic in topics {
+            for (&partition, registration) in &topic.partitions {
+                if let Some(cleared) = registration.without_elr() {
+                    self.put_partition(topic.id, partition, cleared)?;
+                    changed.push((topic.id, partition));
+                }
             }
         }
         Ok(changed)
     }
 
-    fn clear_elr(&mut self, id: Uuid) -> bool {
-        let Some(topic) = self.by_id.get_mut(&id) else { return false };
-        let cleared: Vec<_> = topic
-            .partitions
-            .iter()
-            .filter_map(|(&partition, registration)| Some((partition, registration.without_elr()?)))
-            .collect();
-        if cleared.is_empty() {
-            return false;
-        }
-        let topic = Arc::make_mut(topic);
-        topic.partitions.extend(cleared.into_iter().map(|(partition, new)| (partition, Arc::new(new))));
-        true
+    fn known(&self, id: Uuid) -> Result<&TopicImage, ReplayError> {
+        self.by_id.get(&id).map(|topic| &**topic).ok_or(ReplayError::UnknownTopic(id))
     }
 
-    fn topic_mut(&mut self, id: Uuid) -> Result<&mut TopicImage, ReplayError> {
-        self.by_id.get_mut(&id).map(Arc::make_mut).ok_or(ReplayError::UnknownTopic(id))
+    fn put_partition(
+        &mut self,
+        id: Uuid,
+        partition: i32,
+        state: PartitionRegistration,
+    ) -> Result<(), ReplayError> {
+        let mut topic = self.known(id)?.clone();
+        topic.partitions.insert(partition, Arc::new(state));
+        self.put(topic);
+        Ok(())
+    }
+
+    fn put(&mut self, topic: TopicImage) {
+        let topic = Arc::new(topic);
+        self.by_name.insert(topic.name.clone(), Arc::clone(&topic));
+        self.by_id.insert(topic.id, topic);
     }
 
     pub(super) fn write(&self, version: MetadataVersion, with_elr: bool, records: &mut Vec<VersionedRecord>) {
@@ -177,9 +182,9 @@ impl TopicsImage {
             topic.partitions.values().for_each(|partition| partition.invariants());
         }
         assert_eq!(self.by_id.len(), self.by_name.len(), "as many names as ids");
-        for (name, id) in &self.by_name {
-            let topic = self.by_id.get(id).expect("the id of a name");
-            assert_eq!((&topic.name, topic.id), (name, *id), "the topic of a name");
+        for (name, topic) in &self.by_name {
+            let by_id = self.by_id.get(&topic.id).expect("the id of a name");
+            assert!(topic.name == *name && Arc::ptr_eq(topic, by_id), "the topic of the name {name}");
         }
     }
 }

@@ -174,7 +174,7 @@ impl ConsumerGroup {
 
     /// Topics have changed. If members subscribe to one of them, the next heartbeat compares the hash.
     pub(crate) fn note_topics_changed(&mut self, changed: &BTreeSet<&KafkaString>) {
-        if self.subscriptions.topics().any(|topic| changed.contains(topic)) {
+        if self.subscriptions.has_any(changed) {
             self.checked_epoch = None;
         }
     }

@@ -1,6 +1,6 @@
 //! Counts the subscribers of topics and expressions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_wire::KafkaString;
 
@@ -20,6 +20,15 @@ impl Subscriptions {
     /// All subscribed topics, sorted.
     pub(crate) fn topics(&self) -> impl Iterator<Item = &KafkaString> {
         self.topics.keys()
+    }
+
+    /// Whether one of these topics is subscribed. It goes through the smaller of the two sets.
+    pub(crate) fn has_any(&self, names: &BTreeSet<&KafkaString>) -> bool {
+        if names.len() < self.topics.len() {
+            names.iter().any(|name| self.has_topic(name))
+        } else {
+            self.topics().any(|topic| names.contains(topic))
+        }
     }
 
     pub(crate) fn has_topic(&self, topic: &str) -> bool {

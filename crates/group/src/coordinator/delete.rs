@@ -150,7 +150,7 @@ impl GroupCoordinator {
         let is_gone = |topic: &KafkaString, id: Uuid| {
             ids_by_name.get(topic).is_some_and(|ids| id.is_zero() || ids.contains(&id))
         };
-        let gone = self.offsets.iter().chain(self.pending_offsets.iter());
+        let gone = self.offsets.of_topics(&ids_by_name).chain(self.pending_offsets.iter());
         let records: Vec<GroupRecord> = gone
             .filter(|(_, topic, _, offset)| is_gone(topic, offset.topic_id))
             .map(|(group, topic, partition, _)| GroupRecord::offset_tombstone(group, topic, partition))

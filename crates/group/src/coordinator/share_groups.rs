@@ -302,7 +302,7 @@ impl GroupCoordinator {
     pub(super) fn forget_share_states(&mut self, topics: &[Uuid]) {
         let affected: Vec<KafkaString> = self
             .share_groups()
-            .filter(|group| group.states.topics().iter().any(|topic| topics.contains(topic)))
+            .filter(|group| topics.iter().any(|topic| group.states.has_topic(*topic)))
             .map(|group| group.id.clone())
             .collect();
         for group in affected {

@@ -77,6 +77,23 @@ impl Offsets {
         })
     }
 
+    /// Like [`iter`](Self::iter), for the topics that are keys of `names`. It visits no offsets of other topics.
+    pub(crate) fn of_topics<'a, V>(
+        &'a self,
+        names: &'a BTreeMap<&KafkaString, V>,
+    ) -> impl Iterator<Item = (&'a KafkaString, &'a KafkaString, i32, &'a OffsetAndMetadata)> {
+        self.0.iter().flat_map(move |(group, topics)| {
+            let found: Vec<_> = if names.len() < topics.len() {
+                names.keys().filter_map(|name| topics.get_key_value(*name)).collect()
+            } else {
+                topics.iter().filter(|(topic, _)| names.contains_key(topic)).collect()
+            };
+            found.into_iter().flat_map(move |(topic, partitions)| {
+                partitions.iter().map(move |(partition, offset)| (group, topic, *partition, offset))
+            })
+        })
+    }
+
     pub(crate) fn put(
         &mut self,
         group: &KafkaString,

@@ -127,6 +127,11 @@ impl ShareStates {
         topics.copied().collect::<BTreeSet<Uuid>>().into_iter().collect()
     }
 
+    /// Whether the topic is one of [`topics`](Self::topics).
+    pub(crate) fn has_topic(&self, topic: Uuid) -> bool {
+        self.initializing.contains_key(&topic) || self.can_delete(topic)
+    }
+
     /// Whether the topic has states that can be deleted, or their deletion has not finished.
     pub(crate) fn can_delete(&self, topic: Uuid) -> bool {
         self.initialized.contains_key(&topic) || self.deleting.contains_key(&topic)

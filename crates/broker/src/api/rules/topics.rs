@@ -50,7 +50,7 @@ impl Guarded for metadata::MetadataRequest {
             // Topics named by id are checked in the response, which has their names.
             refused = take_refused(topics, |topic| {
                 let Some(name) = &topic.name else { return true };
-                let exists = || image.topics().iter().any(|found| found.name == *name);
+                let exists = || image.topics().topic_by_name(name).is_some();
                 access.topic(Describe, name) && (may_create || exists() || access.topic(Create, name))
             });
         }
