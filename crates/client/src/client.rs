@@ -1,6 +1,6 @@
 //! The basis of all clients: connections, metadata and requests of any kind.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::config::ClientConfig;
 use crate::coordinator::{CoordinatorKind, find};
-use crate::error::{CallError, ClientError};
+use crate::error::{ApiError, CallError, ClientError};
 use crate::metadata::{Cluster, Metadata, MetadataOptions};
 use crate::net::{Backoff, Connection, Connector, Peer, Pool, Purpose, RequestFrame, Tcp};
 
@@ -23,6 +23,16 @@ use crate::net::{Backoff, Connection, Connector, Peer, Pool, Purpose, RequestFra
 #[derive(Debug, Clone)]
 pub struct Client {
     inner: Arc<Inner>,
+    /// Set in a client that reports on a cluster, and therefore does not wait until it has recovered.
+    survey: Option<Arc<Survey>>,
+}
+
+/// The brokers of a cluster at one moment.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub(crate) brokers: BTreeSet<i32>,
+    /// Those that did not answer.
+    pub(crate) silent: BTreeSet<i32>,
 }
 
 #[derive(Debug)]
@@ -102,7 +112,29 @@ impl Client {
         let pool = Arc::new(Pool::new(Arc::clone(&config), connector));
         let metadata = Metadata::start(&config, &pool, options);
         let inner = Inner { config, pool, metadata, coordinators: Mutex::new(HashMap::new()) };
-        Self { inner: Arc::new(inner) }
+        Self { inner: Arc::new(inner), survey: None }
+    }
+
+    /// The same client, which sends nothing to the silent brokers and waits for no election.
+    pub(crate) fn with_survey(&self, survey: Survey) -> Self {
+        Self { inner: Arc::clone(&self.inner), survey: Some(Arc::new(survey)) }
+    }
+
+    pub(crate) fn survey(&self) -> Option<&Survey> {
+        self.survey.as_deref()
+    }
+
+    /// Whether this client tries again after an error.
+    pub(crate) fn retries(&self, error: &ClientError) -> bool {
+        use ErrorCode::{BrokerNotAvailable, CoordinatorNotAvailable, LeaderNotAvailable};
+        let is_outage = matches!(
+            error,
+            ClientError::Api(ApiError {
+                code: BrokerNotAvailable | CoordinatorNotAvailable | LeaderNotAvailable,
+                ..
+            })
+        );
+        error.is_retriable() && !(is_outage && self.survey.is_some())
     }
 
     /// The client's configuration.
@@ -164,7 +196,7 @@ impl Client {
             match answer {
                 Ok(response) => {
                     let code: ErrorCode = check(&response);
-                    if !code.is_retriable() || !attempts.wait_after(code).await {
+                    if !self.retries(&code.into()) || !attempts.wait_after(code).await {
                         return Ok(response);
                     }
                 }
@@ -266,6 +298,10 @@ impl Client {
     }
 
     async fn connect(&self, cluster: &Cluster, id: i32, purpose: Purpose) -> Result<Connection, ClientError> {
+        if self.survey().is_some_and(|survey| survey.silent.contains(&id)) {
+            let message = Some(format!("broker {id} does not answer"));
+            return Err(ApiError { code: ErrorCode::BrokerNotAvailable, message }.into());
+        }
         let Some(broker) = cluster.brokers.get(&id) else {
             self.inner.metadata.request_update();
             return Err(ClientError::UnknownNode(id));
@@ -375,7 +411,7 @@ impl<'a> Attempts<'a> {
     ///
     /// The error is permanent or the time is up.
     async fn wait_or_fail(&mut self, error: ClientError) -> Result<(), ClientError> {
-        if !error.is_retriable() || matches!(error, ClientError::TimedOut { .. }) {
+        if !self.client.retries(&error) || matches!(error, ClientError::TimedOut { .. }) {
             return Err(error);
         }
         self.client.heed(self.target, error.code());

@@ -10,7 +10,7 @@ import { state } from "./groups.js";
 import { askForReset } from "./reset.js";
 import { Table } from "./table.js";
 
-/** @typedef {{topic: string, partition: number, committed: number | null, start: number, end: number, lag: number | null, waitingMs: number | null, member: string | null}} Row */
+/** @typedef {{topic: string, partition: number, committed: number | null, start: number, end: number | null, lag: number | null, waitingMs: number | null, member: string | null}} Row */
 /** @typedef {{id: string, instance: string | null, client: string, host: string, partitions: number}} Member */
 
 export class GroupPage extends Part {
@@ -53,7 +53,7 @@ export class GroupPage extends Part {
         summary,
         state(group.state),
         `, ${plural(group.members.length, "member")}, lag `,
-        h("b", null, number(lag)),
+        h("b", null, number(group.partitions.some((/** @type {Row} */ row) => row.end == null) ? null : lag)),
       );
       const stuck = group.partitions.find((/** @type {Row} */ row) => row.lag && row.committed != null);
       const look =

@@ -9,7 +9,7 @@ import { state } from "./groups.js";
 import { periodList, trafficCharts } from "./overview.js";
 import { Table } from "./table.js";
 
-/** @typedef {{id: string, state: string, lag: number}} Reader */
+/** @typedef {{id: string, state: string, lag: number | null}} Reader */
 /** @typedef {import("./access.js").Acl} Acl */
 
 export class TopicUse extends Part {

@@ -32,6 +32,7 @@ impl ClusterObserver {
     ///
     /// No broker answers.
     pub async fn look(&self, admin: &Admin, now_ms: i64) -> Result<ClusterSummary, ClientError> {
+        let admin = &view::survey(admin).await?;
         let view = view::look(admin).await?;
         let groups = group_view::look(admin, &self.history, now_ms).await;
         let topics = view.topics.iter().filter(|topic| !topic.is_internal);

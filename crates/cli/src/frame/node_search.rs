@@ -29,12 +29,16 @@ const REFUSED_LIMIT: Duration = Duration::from_millis(400);
 impl Arguments {
     /// Waits until a node answers, for `--timeout` at most, and returns the address of the first that does.
     pub(crate) async fn find_node(&self, config: &ClientConfig) -> Result<Option<Address>, Stop> {
+        self.search(self.node_timeout()?, self.has(&TIMEOUT), config, " --timeout 30s waits longer.").await
+    }
+
+    /// The value of `--timeout`.
+    pub(super) fn node_timeout(&self) -> Result<Duration, Stop> {
         let text = self.value(&TIMEOUT)?.unwrap_or_default();
         let wrong = || {
             Stop::Usage(format!("--timeout {text} is no length of time: 30s, 500ms or 2m would be right."))
         };
-        let limit = parse_duration(text).ok_or_else(wrong)?;
-        self.search(limit, self.has(&TIMEOUT), config, " --timeout 30s waits longer.").await
+        parse_duration(text).ok_or_else(wrong)
     }
 
     /// The same for a tool whose `--timeout` has another meaning or is a plain number. `None` stands for the default.

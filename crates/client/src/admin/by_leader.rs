@@ -61,7 +61,7 @@ impl Admin {
             };
             for (partition, result) in self.round(operation, &pending, leaders, deadline).await {
                 match result {
-                    Err(error) if error.is_retriable() => {
+                    Err(error) if self.client.retries(&error) => {
                         last.insert(partition, error);
                     }
                     result => {

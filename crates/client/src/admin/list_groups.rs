@@ -45,8 +45,13 @@ impl Admin {
     /// No node returned the cluster's metadata.
     pub fn list_groups<'a>(&'a self, filter: &'a GroupFilter) -> BoxFuture<'a, GroupLists> {
         Box::pin(async move {
-            let cluster = self.client.metadata().refresh(self.deadline()).await?;
-            let asked = cluster.brokers.keys().map(|broker| self.groups_of(*broker, filter));
+            let brokers = match self.client.survey() {
+                Some(survey) => survey.brokers.clone(),
+                None => {
+                    self.client.metadata().refresh(self.deadline()).await?.brokers.keys().copied().collect()
+                }
+            };
+            let asked = brokers.iter().map(|broker| self.groups_of(*broker, filter));
             let (mut groups, mut errors) = (Vec::new(), Vec::new());
             for result in join_all(asked).await {
                 match result {

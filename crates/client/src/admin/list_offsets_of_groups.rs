@@ -39,7 +39,7 @@ impl Admin {
             while !pending.is_empty() {
                 for (group, result) in self.ask_coordinators(&pending, deadline).await {
                     match result {
-                        Err(error) if error.is_retriable() => {
+                        Err(error) if self.client.retries(&error) => {
                             self.client.heed(&Target::group(group.clone()), error.code());
                             last.insert(group, error);
                         }

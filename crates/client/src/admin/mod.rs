@@ -53,6 +53,7 @@ mod rounds;
 mod scram_credentials;
 mod share_groups;
 mod streams_groups;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod unregister_broker;

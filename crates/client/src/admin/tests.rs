@@ -4,6 +4,7 @@ mod controllers;
 mod groups;
 mod quota;
 mod security;
+mod survey;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -8,20 +8,21 @@ use ottla_io::now_ms;
 use ottla_wire::KafkaString;
 use serde_json::{Value, json};
 
-use super::reader::{Offsets, offsets};
+use super::reader::{self, Offsets};
 use super::{Answer, Context, reply};
-use crate::core::concern::Concern;
+use crate::core::concern::{Concern, names};
 use crate::core::dead_letter::is_for_dead_letters;
 use crate::core::health::ClusterView;
 use crate::core::history::History;
-use crate::core::lag::{PartitionLag, causes, deleted, known_offsets, records_behind};
+use crate::core::lag::{PartitionLag, causes, deleted, known_lag, known_offsets};
 use crate::server::error::ApiError;
 use crate::server::group_view::{CHUNK, committed as committed_by, partition_lags, skip_empty_tails};
 use crate::server::lines::respond;
+use crate::server::view::survey;
 
 /// Writes a line with all groups, then a line with the lag of each group.
 pub(super) async fn list(context: &Context) -> Answer {
-    let admin = context.access.admin.clone();
+    let admin = survey(&context.access.admin).await?;
     let (groups, errors) = admin.list_groups(&GroupFilter::default()).await?;
     let failures: Vec<String> = errors.iter().map(ToString::to_string).collect();
     let first = json!({"groups": groups.iter().map(listing).collect::<Vec<_>>(), "failures": failures});
@@ -60,9 +61,9 @@ fn listing(group: &GroupListing) -> Value {
     })
 }
 
-/// The lag of a group; none if it has members but no committed offsets.
+/// The lag of a group; none if it has members but no committed offsets, or if an end offset is unknown.
 fn lag(offsets: &Offsets, is_empty: bool, ends: &HashMap<TopicPartition, i64>) -> Option<i64> {
-    (is_empty || !offsets.is_empty()).then(|| records_behind(offsets, ends))
+    (is_empty || !offsets.is_empty()).then(|| known_lag(offsets, ends))?
 }
 
 /// The committed offsets of a group.
@@ -78,7 +79,7 @@ pub(super) async fn describe(admin: &Admin, group: &KafkaString) -> Result<Group
 }
 
 pub(super) async fn show(context: &Context, group: &str) -> Answer {
-    let admin = &context.access.admin;
+    let admin = &survey(&context.access.admin).await?;
     let id = KafkaString::from(group);
     let description = describe(admin, &id).await?;
     let committed = committed(admin, &id).await?;
@@ -86,10 +87,10 @@ pub(super) async fn show(context: &Context, group: &str) -> Answer {
     let partitions: BTreeSet<TopicPartition> = committed.keys().chain(assigned).cloned().collect();
     let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
     let (starts, ends) = tokio::join!(
-        offsets(admin, &partitions, OffsetSpec::Earliest),
-        offsets(admin, &partitions, OffsetSpec::Latest)
+        reader::known_offsets(admin, &partitions, OffsetSpec::Earliest),
+        reader::known_offsets(admin, &partitions, OffsetSpec::Latest)
     );
-    let (starts, ends) = (starts.unwrap_or_default(), ends.unwrap_or_default().into_iter().collect());
+    let ends: HashMap<TopicPartition, i64> = ends.into_iter().collect();
     // A partition without a committed offset has its lag from the start offset on.
     let (mut advanced, mut firsts) = (committed.clone(), starts.clone());
     firsts.retain(|partition, _| !committed.contains_key(partition));
@@ -101,13 +102,21 @@ pub(super) async fn show(context: &Context, group: &str) -> Answer {
             let mut row = row(partition, lag, history, now);
             row["committed"] = json!(committed.get(partition));
             row["start"] = json!(starts.get(partition).copied().unwrap_or_default());
+            if !ends.contains_key(partition) {
+                (row["end"], row["lag"]) = (Value::Null, Value::Null);
+            }
             row
         };
         let rows: Vec<Value> = lags.iter().map(row).collect();
         (rows, lags.into_values().collect::<Vec<_>>())
     };
     let (rows, lags) = known(&context.access.history.lock());
+    let unknown: Vec<_> = partitions.iter().filter(|partition| !ends.contains_key(partition)).collect();
     let mut causes = causes(&description.state, description.members.len(), &lags);
+    if !unknown.is_empty() {
+        let text = format!("The lag is unknown, since no leader tells the end offset: {}", names(&unknown));
+        causes.insert(0, Concern::urgent(text, "The overview names brokers that are down or do not answer."));
+    }
     causes.extend(deleted(&committed, &starts));
     let letters = context.access.view().await.map(|view| dead_letter_topics(&view, group, &partitions));
     Ok(reply(&json!({

@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 use super::permissions::acl_to_json;
 use super::reader::Offsets;
 use super::{Answer, Context, reply};
-use crate::core::lag::records_behind;
+use crate::core::lag::known_lag;
 use crate::server::group_view::{CHUNK, committed};
+use crate::server::view::survey;
 
 /// The groups with committed offsets for the topic, each with its lag there, and the ACLs that apply to the topic.
 pub(super) async fn show(context: &Context, topic: &str) -> Answer {
@@ -23,6 +24,7 @@ pub(super) async fn show(context: &Context, topic: &str) -> Answer {
         resource_name: Some(topic.into()),
         ..AccessFilter::default()
     };
+    let admin = &survey(admin).await?;
     let groups_filter = GroupFilter::default();
     let (listed, acls) = tokio::join!(admin.list_groups(&groups_filter), admin.describe_acls(&filter));
     let (listed, errors) = listed?;
@@ -38,7 +40,7 @@ pub(super) async fn show(context: &Context, topic: &str) -> Answer {
             let offsets: Offsets = offsets.into_iter().flatten().filter(of_topic).collect();
             if !offsets.is_empty() {
                 let state = states.get(group.as_str());
-                let lag = records_behind(&offsets, &ends);
+                let lag = known_lag(&offsets, &ends);
                 groups.push(json!({"id": group.as_str(), "state": state, "lag": lag}));
             }
         }

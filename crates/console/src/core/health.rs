@@ -19,6 +19,8 @@ const CONTROLLER_DELAY_MAX_MS: i64 = 15_000;
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterView {
     pub(crate) cluster: ClusterDescription,
+    /// Brokers that are not fenced, but do not answer.
+    pub(crate) silent: Vec<i32>,
     /// None if the user may not describe it; an error if the controllers do not answer.
     pub(crate) quorum: Result<Option<QuorumDescription>, String>,
     /// Sorted by name.
@@ -67,6 +69,10 @@ impl ClusterView {
         let mut found = Vec::new();
         let down = self.down_nodes(now_ms);
         found.extend(self.down(&down));
+        found.extend(self.silent.iter().filter(|broker| !down.contains(broker)).map(|broker| {
+            let remedy = "See its log, and check that clients can reach its advertised address.";
+            Concern::urgent(format!("Broker {broker} does not answer."), remedy)
+        }));
         found.extend(self.leaderless());
         found.extend(self.under_replicated());
         found.extend(self.disks.iter().filter_map(DiskSummary::concern));
@@ -207,6 +213,12 @@ mod tests {
 
     const NOW: i64 = 1_000_000;
 
+    #[test]
+    fn broker_that_does_not_answer_is_named() {
+        let concerns = ClusterView { silent: vec![2], ..view() }.concerns(NOW, &[]);
+        assert!(concerns[0].is_urgent && concerns[0].text == "Broker 2 does not answer.", "{concerns:?}");
+    }
+
     fn view() -> ClusterView {
         let node = |id| ClusterNode { id, address: Address::new("h", 9092), rack: None, is_fenced: false };
         let voter = |id, caught_up| QuorumReplica {
@@ -217,6 +229,7 @@ mod tests {
             last_caught_up: Some(Timestamp(caught_up)),
         };
         ClusterView {
+            silent: Vec::new(),
             cluster: ClusterDescription {
                 cluster_id: Some("c".to_owned()),
                 controller: Some(1),

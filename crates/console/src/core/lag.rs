@@ -61,6 +61,14 @@ pub(crate) fn records_behind(
     committed.iter().filter_map(|(partition, offset)| Some((ends.get(partition)? - offset).max(0))).sum()
 }
 
+/// The lag of a group, if all end offsets are known.
+pub(crate) fn known_lag(
+    committed: &BTreeMap<TopicPartition, i64>,
+    ends: &HashMap<TopicPartition, i64>,
+) -> Option<i64> {
+    committed.keys().all(|partition| ends.contains_key(partition)).then(|| records_behind(committed, ends))
+}
+
 /// The causes of the lag, the most likely one first; none without a lag.
 pub(crate) fn causes(state: &str, members: usize, partitions: &[PartitionLag]) -> Vec<Concern> {
     let behind: Vec<&PartitionLag> = partitions.iter().filter(|partition| partition.has_lag()).collect();

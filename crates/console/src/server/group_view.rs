@@ -7,11 +7,12 @@ use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_wire::KafkaString;
 use parking_lot::Mutex;
 
+use super::view::survey;
 use crate::EmptyTails;
 use crate::core::concern::Concern;
 use crate::core::group_health::{GroupHealth, concerns, is_growing};
 use crate::core::history::{History, Number};
-use crate::core::lag::{PartitionLag, Reader, known_offsets, records_behind, stuck};
+use crate::core::lag::{PartitionLag, Reader, known_lag, known_offsets, records_behind, stuck};
 
 /// Groups whose offsets are fetched with one call.
 pub(crate) const CHUNK: usize = 1000;
@@ -32,6 +33,10 @@ pub(crate) struct GroupView {
 
 /// Describes all groups that the user may describe, and stores their lag in the history.
 pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -> GroupView {
+    let admin = &match survey(admin).await {
+        Ok(admin) => admin,
+        Err(error) => return GroupView { failures: vec![unlisted(&error)], ..GroupView::default() },
+    };
     let (mut groups, errors) = match admin.list_groups(&GroupFilter::default()).await {
         Ok(listed) => listed,
         Err(error) => return GroupView { failures: vec![unlisted(&error)], ..GroupView::default() },
@@ -49,7 +54,9 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
             let id = group.group_id.as_str();
             let lag = records_behind(offsets, &ends);
             let mut history = history.lock();
-            history.put(Number::Lag(id.to_owned()), now_ms, lag as f64);
+            if let Some(lag) = known_lag(offsets, &ends) {
+                history.put(Number::Lag(id.to_owned()), now_ms, lag as f64);
+            }
             history.progress.record(id, offsets, &ends, now_ms);
             for partition in offsets.keys() {
                 let Some(end) = ends.get(partition) else { continue };

@@ -1,6 +1,7 @@
 //! Describes a whole cluster.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use ottla_client::admin::{ClusterDescription, DescribeClusterOptions};
 use ottla_client::{Admin, CallOptions, ClientError, Target};
@@ -19,12 +20,26 @@ const OF_SERVERS: [&str; 6] = [
     "default_ksql_processing_log",
 ];
 
+/// After this time, a broker counts as not answering.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// A client for one description, which does not wait for brokers that hang or for partitions without a leader.
+///
+/// # Errors
+///
+/// No broker answers.
+pub(crate) async fn survey(admin: &Admin) -> Result<Admin, ClientError> {
+    admin.survey(SILENCE_MAX).await
+}
+
 /// Sends all requests at the same time. Parts that the user may not describe are missing, and the failures say so.
 ///
 /// # Errors
 ///
 /// No broker answers.
 pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
+    let admin = &survey(admin).await?;
+    let silent = admin.silent_brokers();
     let (cluster, topics, quorum) = tokio::join!(cluster(admin), topics(admin), admin.describe_quorum());
     let cluster = cluster?;
     let mut failures = Vec::new();
@@ -32,7 +47,12 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
         failures.push(format!("Topics cannot be listed: {error}"));
         Vec::new()
     });
-    let brokers: Vec<i32> = cluster.nodes.iter().filter(|node| !node.is_fenced).map(|node| node.id).collect();
+    let brokers: Vec<i32> = cluster
+        .nodes
+        .iter()
+        .filter(|node| !node.is_fenced && !silent.contains(&node.id))
+        .map(|node| node.id)
+        .collect();
     let mut disks = Vec::new();
     let mut sizes: HashMap<KafkaString, TopicSizes> = HashMap::new();
     for (node, directories) in admin.describe_log_dirs(&brokers).await {
@@ -69,7 +89,7 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
         }
         quorum => quorum.map(Some).map_err(|error| error.to_string()),
     };
-    Ok(ClusterView { cluster, quorum, topics, disks, failures })
+    Ok(ClusterView { cluster, silent, quorum, topics, disks, failures })
 }
 
 /// Bytes of a topic's replicas.

@@ -1,19 +1,21 @@
 //! `lag`: shows the lag of consumer groups.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use ottla_client::Admin;
-use ottla_client::admin::{DescribeClusterOptions, GroupDescription};
+use ottla_client::admin::{DescribeClusterOptions, GroupListing, Results};
+use ottla_client::{Admin, Target};
 use ottla_connect::rest::Rest;
 use ottla_console::EmptyTails;
+use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic};
 use ottla_wire::{ErrorCode, KafkaString};
 
 use crate::frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Service, Stop,
     Syntax, TIMEOUT, Tool, most_similar, write_columns,
 };
-use crate::tools::kafka::consumer_groups::{OffsetRow, consumer_groups, offsets_of};
+use crate::tools::kafka::consumer_groups::{GroupRows, OffsetRow, consumer_groups, offsets_of};
 use crate::tools::node::disk::size;
 use crate::tools::platform::connector::retained_logs;
 
@@ -21,7 +23,7 @@ pub(crate) const TOOL: Tool = Tool {
     name: "lag",
     script: None,
     summary: "Show the lag of consumer groups.",
-    description: "Shows the lag of consumer groups, the largest first, or of each partition of one group. Below the groups are connectors for which a database keeps its log. Without a committed offset, the lag counts from the first record. A partition has no lag if only markers of transactions and aborted records are left to read.",
+    description: "Shows the lag of consumer groups, the largest first, or of each partition of one group. Below the groups are connectors for which a database keeps its log. Without a committed offset, the lag counts from the first record. A partition has no lag if only markers of transactions and aborted records are left to read. A lag is - while a leader or coordinator does not answer.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("GROUP")],
         options: &[BOOTSTRAP_SERVER, WORKER, TIMEOUT, COMMAND_CONFIG],
@@ -46,20 +48,45 @@ const WORKER_TIMEOUT: Duration = Duration::from_secs(5);
 const UNKNOWN: &str = "-";
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let admin = arguments.admin().await?;
-    let known: Vec<KafkaString> =
-        consumer_groups(&admin).await?.into_iter().map(|group| group.group_id).collect();
+    let (admin, limit) = arguments.reporting_admin().await?;
+    let admin = admin.survey(limit).await?;
+    let (groups, errors) = consumer_groups(&admin).await?;
+    let mut gaps: Vec<String> = errors.iter().map(ToString::to_string).collect();
+    gaps.extend(missing_coordinators(&admin).await);
+    let known: Vec<KafkaString> = groups.iter().map(|group| group.group_id.clone()).collect();
     match arguments.words().first() {
-        Some(id) if known.iter().any(|group| group.as_str() == id) => of_group(&admin, id, console).await,
+        // If the list is incomplete, only the group's coordinator can tell.
+        Some(id) if !gaps.is_empty() || known.iter().any(|group| group.as_str() == id) => {
+            of_group(&admin, id, console).await
+        }
         Some(id) => Err(Stop::Message(absence(id, &known, is_hidden(&admin, id).await))),
         None => {
-            of_all(&admin, &known, console).await?;
+            if !groups.is_empty() {
+                of_all(&admin, &groups, console).await?;
+            } else if gaps.is_empty() {
+                writeln!(console.err()?, "There are no consumer groups.")?;
+            }
+            for gap in gaps {
+                console.note_failure();
+                writeln!(console.err()?, "Groups may be missing here: {gap}")?;
+            }
             match worker(arguments).await? {
                 Some(worker) => of_databases(&admin, &worker, console).await,
                 None => Ok(()),
             }
         }
     }
+}
+
+/// Says how many partitions with the offsets of groups have no leader. No broker lists their groups.
+async fn missing_coordinators(admin: &Admin) -> Option<String> {
+    const OFFSETS: &str = "__consumer_offsets";
+    let topics = Some(vec![MetadataRequestTopic { name: Some(OFFSETS.into()), ..Default::default() }]);
+    let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
+    let topic = admin.client().request(&Target::Any, request).await.ok()?.topics.pop()?;
+    let leaderless = topic.partitions.iter().filter(|partition| partition.leader_id < 0).count();
+    let all = topic.partitions.len();
+    (leaderless > 0).then(|| format!("no broker leads {leaderless} of the {all} partitions of {OFFSETS}"))
 }
 
 /// The Connect worker to ask. Unless the user names one, only the local node has one that belongs to it.
@@ -107,12 +134,12 @@ fn absence(id: &str, known: &[KafkaString], is_hidden: bool) -> String {
 pub(crate) async fn lags_of(
     admin: &Admin,
     groups: &[KafkaString],
-) -> Result<(Vec<(GroupDescription, Vec<OffsetRow>)>, EmptyTails), Stop> {
-    let found = offsets_of(admin, groups).await?;
-    let rows = found.iter().flat_map(|(_, rows)| rows);
+) -> (Results<KafkaString, GroupRows>, EmptyTails) {
+    let found = offsets_of(admin, groups).await;
+    let rows = found.values().flatten().flat_map(|(_, rows)| rows);
     let unread = rows.filter_map(|row| Some((&row.partition, unread_offsets(row)?))).collect();
     let tails = EmptyTails::find(admin, unread).await;
-    Ok((found, tails))
+    (found, tails)
 }
 
 fn unread_offsets(row: &OffsetRow) -> Option<Range<i64>> {
@@ -126,31 +153,75 @@ fn lag(row: &OffsetRow, tails: &EmptyTails) -> Option<i64> {
     Some(if tails.contains(&row.partition, start) { 0 } else { end - start })
 }
 
-async fn of_all(admin: &Admin, groups: &[KafkaString], console: &mut Console<'_>) -> Result<(), Stop> {
-    if groups.is_empty() {
-        return Ok(writeln!(console.err()?, "There are no consumer groups.")?);
+pub(crate) const GROUP_COLUMNS: [Column; 4] =
+    [Column::Left("GROUP"), Column::Left("STATE"), Column::Right("MEMBERS"), Column::Right("LAG")];
+
+/// The cells for [`GROUP_COLUMNS`]: groups with an unknown lag first, then the largest lag.
+pub(crate) fn group_cells(
+    groups: &[GroupListing],
+    found: &Results<KafkaString, GroupRows>,
+    tails: &EmptyTails,
+) -> Vec<[String; 4]> {
+    let line = |listed: &GroupListing| {
+        let id = listed.group_id.to_string();
+        let Some(Ok((group, rows))) = found.get(&listed.group_id) else {
+            return (None, [id, listed.state.to_string(), text(None), text(None)]);
+        };
+        let lag = sum(rows, tails);
+        (lag, [id, group.state.to_string(), group.members.len().to_string(), text(lag)])
+    };
+    let mut lines: Vec<_> = groups.iter().map(line).collect();
+    lines.sort_by_cached_key(|(lag, cells)| (lag.map(std::cmp::Reverse), cells[0].clone()));
+    lines.into_iter().map(|(_, cells)| cells).collect()
+}
+
+fn text(number: Option<i64>) -> String {
+    number.map_or_else(|| UNKNOWN.to_owned(), |number| number.to_string())
+}
+
+async fn of_all(admin: &Admin, groups: &[GroupListing], console: &mut Console<'_>) -> Result<(), Stop> {
+    let ids: Vec<KafkaString> = groups.iter().map(|group| group.group_id.clone()).collect();
+    let (found, tails) = lags_of(admin, &ids).await;
+    write_columns(console.out(), GROUP_COLUMNS, &group_cells(groups, &found, &tails))?;
+    let described = || found.values().flatten();
+    let beginning = described().filter(|(_, rows)| rows.iter().any(|row| counts_all(row, &tails)));
+    let beginning: Vec<String> = beginning.map(|(group, _)| group.group_id.to_string()).collect();
+    write_note(console, &beginning)?;
+    write_unknown(console, described().flat_map(|(_, rows)| rows))?;
+    let mut failed =
+        found.iter().filter_map(|(id, group)| Some((id.to_string(), group.as_ref().err()?))).peekable();
+    if let Some(&(_, error)) = failed.peek() {
+        let ids: Vec<String> = failed.map(|(id, _)| id).collect();
+        console.note_failure();
+        writeln!(console.err()?, "The coordinator does not describe {}: {error}", some_of(&ids))?;
     }
-    let (mut found, mut beginning) = (Vec::new(), Vec::new());
-    let (groups, tails) = lags_of(admin, groups).await?;
-    for (group, rows) in groups {
-        if rows.iter().any(|row| counts_all(row, &tails)) {
-            beginning.push(group.group_id.as_str().to_owned());
-        }
-        found.push((sum(&rows, &tails), group));
+    Ok(())
+}
+
+/// Names the partitions whose lag is unknown.
+fn write_unknown<'a>(
+    console: &mut Console<'_>,
+    rows: impl Iterator<Item = &'a OffsetRow>,
+) -> std::io::Result<()> {
+    let unknown: BTreeSet<_> = rows.filter(|row| row.unread().is_none()).map(|row| &row.partition).collect();
+    if unknown.is_empty() {
+        return Ok(());
     }
-    found.sort_by(|(left, one), (right, other)| (right, &one.group_id).cmp(&(left, &other.group_id)));
-    let rows: Vec<_> = found
-        .into_iter()
-        .map(|(lag, group)| {
-            let members = group.members.len().to_string();
-            [group.group_id.as_str().to_owned(), group.state.as_str().to_owned(), members, lag.to_string()]
-        })
-        .collect();
-    let columns =
-        [Column::Left("GROUP"), Column::Left("STATE"), Column::Right("MEMBERS"), Column::Right("LAG")];
-    write_columns(console.out(), columns, &rows)?;
-    beginning.sort();
-    Ok(write_note(console, &beginning)?)
+    let names = some_of(&unknown.iter().map(ToString::to_string).collect::<Vec<_>>());
+    writeln!(
+        console.err()?,
+        "The lag is unknown, since no leader answers for {names}. ottla top shows the cause."
+    )
+}
+
+/// The first names of a list, and the number of the others.
+fn some_of(names: &[String]) -> String {
+    const NAMES_MAX: usize = 5;
+    let first = names[..names.len().min(NAMES_MAX)].join(", ");
+    match names.len().saturating_sub(NAMES_MAX) {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
 }
 
 /// Whether the group has committed nothing in a partition with records, so that its lag counts from the start offset.
@@ -161,25 +232,22 @@ fn counts_all(row: &OffsetRow, tails: &EmptyTails) -> bool {
 /// Explains how the lag of groups or partitions without a committed offset is counted. The tool does not know where
 /// their consumers will start.
 fn write_note(console: &mut Console<'_>, without: &[String]) -> std::io::Result<()> {
-    const NAMES_MAX: usize = 5;
     if without.is_empty() {
         return Ok(());
     }
-    let more = match without.len().saturating_sub(NAMES_MAX) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    let names = without[..without.len().min(NAMES_MAX)].join(", ");
+    let names = some_of(without);
     writeln!(
         console.err()?,
-        "The lag counts from the first record if there is no valid committed offset: {names}{more}. Consumers with \
+        "The lag counts from the first record if there is no valid committed offset: {names}. Consumers with \
          auto.offset.reset=latest, the default, will start at the end instead."
     )
 }
 
 async fn of_group(admin: &Admin, id: &str, console: &mut Console<'_>) -> Result<(), Stop> {
-    let (groups, tails) = lags_of(admin, &[id.into()]).await?;
-    Ok(write_group(console, id, groups.into_iter().flat_map(|(_, rows)| rows).collect(), &tails)?)
+    let (mut groups, tails) = lags_of(admin, &[id.into()]).await;
+    let unknown = |error| Stop::Message(format!("The coordinator does not describe {id}: {error}"));
+    let rows = groups.remove(id).transpose().map_err(unknown)?.map(|(_, rows)| rows);
+    Ok(write_group(console, id, rows.unwrap_or_default(), &tails)?)
 }
 
 fn write_group(
@@ -192,7 +260,6 @@ fn write_group(
         return writeln!(console.err()?, "Group {id} has no assigned partitions and no committed offsets.");
     }
     rows.sort_by(|left, right| left.partition.cmp(&right.partition));
-    let text = |number: Option<i64>| number.map_or_else(|| UNKNOWN.to_owned(), |number| number.to_string());
     let mut cells: Vec<_> = rows
         .iter()
         .map(|row| {
@@ -209,7 +276,7 @@ fn write_group(
         .collect();
     if rows.len() > 1 {
         let empty = String::new;
-        cells.push(["total".to_owned(), empty(), empty(), empty(), sum(&rows, tails).to_string(), empty()]);
+        cells.push(["total".to_owned(), empty(), empty(), empty(), text(sum(&rows, tails)), empty()]);
     }
     let columns = [
         Column::Left("TOPIC"),
@@ -222,12 +289,13 @@ fn write_group(
     write_columns(console.out(), columns, &cells)?;
     let without: Vec<String> =
         rows.iter().filter(|row| counts_all(row, tails)).map(|row| row.partition.to_string()).collect();
-    write_note(console, &without)
+    write_note(console, &without)?;
+    write_unknown(console, rows.iter())
 }
 
-/// The lag of all partitions whose lag is known.
-pub(crate) fn sum(rows: &[OffsetRow], tails: &EmptyTails) -> i64 {
-    rows.iter().filter_map(|row| lag(row, tails)).sum()
+/// The lag of all partitions, if that of each is known.
+fn sum(rows: &[OffsetRow], tails: &EmptyTails) -> Option<i64> {
+    rows.iter().map(|row| lag(row, tails)).sum()
 }
 
 #[cfg(test)]
@@ -265,6 +333,35 @@ mod tests {
             The lag counts from the first record if there is no valid committed offset: orders-2. Consumers with auto.offset.reset=latest, the default, will start at the end instead.
         "#]]
         .assert_eq(&String::from_utf8(err).unwrap());
+    }
+
+    #[test]
+    fn partition_without_a_leader_makes_the_sum_unknown() {
+        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let rows =
+            vec![row(0, Some(5), 7, None), OffsetRow { start: None, end: None, ..row(1, Some(4), 0, None) }];
+        write_group(&mut Console::new(&mut out, &mut err), "g", rows, &EmptyTails::default()).unwrap();
+        expect![[r#"
+            TOPIC   PARTITION  COMMITTED  END  LAG  CLIENT
+            orders          0          5    7    2  -
+            orders          1          4    -    -  -
+            total                                -
+            The lag is unknown, since no leader answers for orders-1. ottla top shows the cause.
+        "#]]
+        .assert_eq(&String::from_utf8([out, err].concat()).unwrap());
+    }
+
+    #[test]
+    fn group_without_a_coordinator_has_an_unknown_lag() {
+        let empty = KafkaString::default;
+        let group = GroupListing {
+            group_id: "g".into(),
+            protocol_type: empty(),
+            state: "Stable".into(),
+            group_type: empty(),
+        };
+        let found = Results::from([("g".into(), Err(ErrorCode::CoordinatorNotAvailable.into()))]);
+        assert_eq!(group_cells(&[group], &found, &EmptyTails::default()), [["g", "Stable", "-", "-"]]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use ottla_client::{Admin, TopicPartition};
 use ottla_console::{ClusterObserver, ClusterSummary};
 use ottla_wire::KafkaString;
 
-use super::lag::{lags_of, sum};
+use super::lag::{GROUP_COLUMNS, group_cells, lags_of};
 use crate::frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, OptionSpec, Run, Stop, StopSignals, Syntax,
     TIMEOUT, Tool, write_columns,
@@ -54,24 +54,32 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let wrong =
         || Stop::Usage(format!("--interval {text} is no length of time: 500ms, 2s or 1m would be right."));
     let interval = parse_duration(text).filter(|interval| !interval.is_zero()).ok_or_else(wrong)?;
-    let admin = arguments.admin().await?;
+    let (admin, limit) = arguments.reporting_admin().await?;
     let mut signals = StopSignals::listen()?;
     tokio::select! {
-        ended = watch(&admin, interval, console) => ended,
+        ended = watch(&admin, limit, interval, console) => ended,
         _ = signals.next() => Ok(()),
     }
 }
 
-async fn watch(admin: &Admin, interval: Duration, console: &mut Console<'_>) -> Result<(), Stop> {
+/// A broker that is silent for `limit` counts as not answering.
+async fn watch(
+    cluster: &Admin,
+    limit: Duration,
+    interval: Duration,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
     let is_live = console.terminals().out;
     let observer = ClusterObserver::default();
-    let mut before = ends(admin, &summary(admin, &observer).await?).await;
+    let mut admin = cluster.survey(limit).await?;
+    let mut before = ends(&admin, &summary(&admin, &observer).await?).await;
     let mut measured = Instant::now();
     loop {
         tokio::time::sleep(interval).await;
-        let summary = summary(admin, &observer).await?;
-        let now = ends(admin, &summary).await;
-        let page = page(&summary, &rates(&before, &now, measured.elapsed()), lags(admin).await?)?;
+        let (summary, lags) = tokio::join!(summary(&admin, &observer), lags(&admin));
+        let summary = summary?;
+        let now = ends(&admin, &summary).await;
+        let page = page(&summary, &rates(&before, &now, measured.elapsed()), &lags?)?;
         measured = Instant::now();
         before = now;
         write!(console.out(), "{}{page}", if is_live { CLEAR } else { "" })?;
@@ -79,6 +87,7 @@ async fn watch(admin: &Admin, interval: Duration, console: &mut Console<'_>) -> 
         if !is_live {
             return Ok(());
         }
+        admin = cluster.survey(limit).await?;
     }
 }
 
@@ -103,26 +112,19 @@ fn rates(before: &Ends, now: &Ends, elapsed: Duration) -> BTreeMap<KafkaString, 
 }
 
 /// The groups with the largest lag: group, state, members and lag.
-async fn lags(admin: &Admin) -> Result<Vec<(String, String, usize, i64)>, Stop> {
-    let groups: Vec<KafkaString> =
-        consumer_groups(admin).await?.into_iter().map(|group| group.group_id).take(GROUPS_MAX).collect();
-    let mut lags = Vec::new();
-    if !groups.is_empty() {
-        let (groups, tails) = lags_of(admin, &groups).await?;
-        for (group, rows) in groups {
-            let lag = sum(&rows, &tails);
-            let (id, state) = (group.group_id.as_str().to_owned(), group.state.as_str().to_owned());
-            lags.push((id, state, group.members.len(), lag));
-        }
-    }
-    lags.sort_by(|one, other| (other.3, &one.0).cmp(&(one.3, &other.0)));
-    Ok(lags)
+async fn lags(admin: &Admin) -> Result<Vec<[String; 4]>, Stop> {
+    // The summary names the brokers that list no groups.
+    let (mut groups, _) = consumer_groups(admin).await?;
+    groups.truncate(GROUPS_MAX);
+    let ids: Vec<KafkaString> = groups.iter().map(|group| group.group_id.clone()).collect();
+    let (found, tails) = lags_of(admin, &ids).await;
+    Ok(group_cells(&groups, &found, &tails))
 }
 
 fn page(
     summary: &ClusterSummary,
     rates: &BTreeMap<KafkaString, f64>,
-    lags: Vec<(String, String, usize, i64)>,
+    lags: &[[String; 4]],
 ) -> Result<String, Stop> {
     let mut page = String::new();
     let (brokers, topics, mebibytes) = (summary.brokers, summary.topics.len(), summary.bytes >> 20);
@@ -152,15 +154,8 @@ fn page(
     let mut tables = Vec::new();
     tables.push(b'\n');
     write_columns(&mut tables, columns, &rows)?;
-    let rows: Vec<_> = lags
-        .into_iter()
-        .take(LINES_MAX)
-        .map(|(group, state, members, lag)| [group, state, members.to_string(), lag.to_string()])
-        .collect();
-    let columns =
-        [Column::Left("GROUP"), Column::Left("STATE"), Column::Right("MEMBERS"), Column::Right("LAG")];
     tables.push(b'\n');
-    write_columns(&mut tables, columns, &rows)?;
+    write_columns(&mut tables, GROUP_COLUMNS, &lags[..lags.len().min(LINES_MAX)])?;
     page.push_str(&String::from_utf8_lossy(&tables));
     Ok(page)
 }
@@ -187,9 +182,9 @@ mod tests {
             Ends::from([end(0, first), end(1, second)])
         };
         let rates = rates(&ends(10, 10), &ends(30, 50), Duration::from_secs(2));
-        let lags = vec![
-            ("billing".to_owned(), "Stable".to_owned(), 2, 1200),
-            ("mail".to_owned(), "Empty".to_owned(), 0, 7),
+        let lags = [
+            ["billing", "Stable", "2", "1200"].map(str::to_owned),
+            ["mail", "Empty", "0", "7"].map(str::to_owned),
         ];
         expect![[r#"
             Brokers: 3  Topics: 2  Data: 30 MiB
@@ -204,6 +199,6 @@ mod tests {
             billing  Stable        2  1200
             mail     Empty         0     7
         "#]]
-        .assert_eq(&page(&summary, &rates, lags).unwrap());
+        .assert_eq(&page(&summary, &rates, &lags).unwrap());
     }
 }

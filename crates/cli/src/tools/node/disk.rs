@@ -36,16 +36,32 @@ struct Disk {
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let admin = arguments.admin().await?;
+    let (admin, limit) = arguments.reporting_admin().await?;
+    let admin = admin.survey(limit).await?;
     let topic = arguments.words().first();
     if let Some(topic) = topic {
         ensure_exists(&admin, topic, arguments).await?;
     }
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    let brokers: Vec<i32> = cluster.nodes.iter().map(|node| node.id).collect();
-    let mut disks = Vec::new();
+    let with_fenced = DescribeClusterOptions { include_fenced_brokers: true, ..Default::default() };
+    let cluster = match admin.describe_cluster(with_fenced).await {
+        // Older brokers do not report fenced ones.
+        Err(error) if error.code() == ErrorCode::UnsupportedVersion => {
+            admin.describe_cluster(DescribeClusterOptions::default()).await?
+        }
+        cluster => cluster?,
+    };
+    let brokers: Vec<i32> = cluster.nodes.iter().filter(|node| !node.is_fenced).map(|node| node.id).collect();
+    let (mut disks, mut failures) = (Vec::new(), Vec::new());
     for (broker, directories) in admin.describe_log_dirs(&brokers).await {
-        disks.extend(directories?.into_iter().map(|(path, content)| Disk { broker, path, content }));
+        match directories {
+            Ok(found) => {
+                disks.extend(found.into_iter().map(|(path, content)| Disk { broker, path, content }))
+            }
+            Err(error) => failures.push((broker, error)),
+        }
+    }
+    if disks.is_empty() && !failures.is_empty() {
+        return Err(failures.swap_remove(0).1.into());
     }
     match topic {
         Some(topic) => write_replicas(console, topic, &disks)?,
@@ -59,6 +75,13 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         console.note_failure();
         let (broker, path, why) = (disk.broker, &disk.path, disk.content.error.message());
         writeln!(console.err()?, "Broker {broker} cannot use {path}: {why}")?;
+    }
+    for (broker, error) in failures {
+        console.note_failure();
+        writeln!(console.err()?, "The disks of broker {broker} are missing here: {error}")?;
+    }
+    for node in cluster.nodes.iter().filter(|node| node.is_fenced) {
+        writeln!(console.err()?, "The disks of broker {} are missing here: it is down or fenced.", node.id)?;
     }
     Ok(())
 }

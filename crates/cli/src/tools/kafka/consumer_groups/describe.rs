@@ -96,35 +96,41 @@ impl OffsetRow {
     }
 }
 
-/// Fetches the start offsets of the partitions in these rows.
-pub(super) async fn add_starts(admin: &Admin, rows: &mut [&mut OffsetRow]) {
-    let partitions: BTreeSet<TopicPartition> = rows.iter().map(|row| row.partition.clone()).collect();
-    let starts = offsets(admin, partitions.iter(), OffsetSpec::Earliest).await;
-    for row in rows {
-        row.start = starts.get(&row.partition).copied();
-    }
+/// The rows of a group, with the current end offsets.
+async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<OffsetRow>, Failure> {
+    let committed = committed(admin, &group.group_id).await?;
+    let ends = offsets(admin, partitions_of(group, &committed), OffsetSpec::Latest).await;
+    Ok(rows_of(group, &committed, &ends))
+}
+
+/// The partitions that are assigned or have a committed offset; some may come twice.
+pub(super) fn partitions_of<'a>(
+    group: &'a GroupDescription,
+    committed: &'a BTreeMap<TopicPartition, OffsetAndMetadata>,
+) -> impl Iterator<Item = &'a TopicPartition> {
+    group.members.iter().flat_map(|member| &member.assignment).chain(committed.keys())
 }
 
 /// The partitions of the members, the member with most partitions first, then partitions without a member.
-pub(super) async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<OffsetRow>, Failure> {
-    let committed = committed(admin, &group.group_id).await?;
+pub(super) fn rows_of(
+    group: &GroupDescription,
+    committed: &BTreeMap<TopicPartition, OffsetAndMetadata>,
+    ends: &BTreeMap<TopicPartition, i64>,
+) -> Vec<OffsetRow> {
     let mut members: Vec<&GroupMember> =
         group.members.iter().filter(|member| !member.assignment.is_empty()).collect();
     members.sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let assigned: BTreeSet<&TopicPartition> = members.iter().flat_map(|member| &member.assignment).collect();
-    let unassigned: Vec<&TopicPartition> =
-        committed.keys().filter(|partition| !assigned.contains(partition)).collect();
-    let partitions = assigned.iter().copied().chain(unassigned.iter().copied());
-    let ends = offsets(admin, partitions, OffsetSpec::Latest).await;
     let mut rows = Vec::new();
     for member in members {
         let member_columns =
             [&member.member_id, &member.host, &member.client_id].map(|column| column.as_str().to_owned());
-        let row = |partition| offset_row(partition, &committed, &ends, Some(member_columns.clone()));
+        let row = |partition| offset_row(partition, committed, ends, Some(member_columns.clone()));
         rows.extend(member.assignment.iter().map(row));
     }
-    rows.extend(unassigned.into_iter().map(|partition| offset_row(partition, &committed, &ends, None)));
-    Ok(rows)
+    let unassigned = committed.keys().filter(|partition| !assigned.contains(partition));
+    rows.extend(unassigned.map(|partition| offset_row(partition, committed, ends, None)));
+    rows
 }
 
 fn offset_row(
@@ -145,7 +151,7 @@ fn offset_row(
 }
 
 /// The start or end offsets of partitions that have a leader.
-async fn offsets(
+pub(super) async fn offsets(
     admin: &Admin,
     partitions: impl Iterator<Item = &TopicPartition>,
     spec: OffsetSpec,

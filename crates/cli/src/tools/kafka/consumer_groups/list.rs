@@ -1,7 +1,7 @@
 //! `--list`.
 
-use ottla_client::Admin;
 use ottla_client::admin::{GroupFilter, GroupListing};
+use ottla_client::{Admin, ClientError};
 use ottla_wire::KafkaString;
 
 use super::Failure;
@@ -62,16 +62,26 @@ pub(super) async fn consumer_groups(admin: &Admin) -> Result<Vec<GroupListing>, 
     listed(admin, &filter).await.map_err(|error| Failure::caused_twice(&error))
 }
 
-async fn listed(admin: &Admin, filter: &GroupFilter) -> Result<Vec<GroupListing>, ottla_client::ClientError> {
-    let (mut groups, errors) = admin.list_groups(filter).await?;
-    if let Some(error) = errors.into_iter().next() {
-        return Err(error);
-    }
+/// The groups of consumers that brokers list, and the errors of the other brokers.
+pub(super) async fn available_consumer_groups(
+    admin: &Admin,
+) -> Result<(Vec<GroupListing>, Vec<ClientError>), ClientError> {
+    let filter = GroupFilter { protocol_types: protocol_types(), ..GroupFilter::default() };
+    let (groups, errors) = admin.list_groups(&filter).await?;
+    Ok((of_consumers(groups), errors))
+}
+
+async fn listed(admin: &Admin, filter: &GroupFilter) -> Result<Vec<GroupListing>, ClientError> {
+    let (groups, errors) = admin.list_groups(filter).await?;
+    errors.into_iter().next().map_or_else(|| Ok(of_consumers(groups)), Err)
+}
+
+fn of_consumers(mut groups: Vec<GroupListing>) -> Vec<GroupListing> {
     groups.retain(|group| {
         group.group_type.is_empty() || TYPES.iter().any(|kind| kind.eq_ignore_ascii_case(&group.group_type))
     });
     sort_as_map(&mut groups, CAPACITY, |group| hash_code(&group.group_id));
-    Ok(groups)
+    groups
 }
 
 fn write(

@@ -9,8 +9,10 @@ pub(crate) mod options;
 mod plan;
 mod reset;
 
+use std::collections::BTreeMap;
+
 use ottla_client::OffsetAndMetadata;
-use ottla_client::admin::{GroupDescription, GroupListing};
+use ottla_client::admin::{GroupDescription, GroupListing, OffsetSpec, Results};
 use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_wire::KafkaString;
 use regex::Regex;
@@ -97,24 +99,41 @@ impl From<Failure> for Stop {
     }
 }
 
-/// All groups of consumers.
-pub(crate) async fn consumer_groups(admin: &Admin) -> Result<Vec<GroupListing>, Stop> {
-    Ok(list::consumer_groups(admin).await?)
+/// The groups of consumers that brokers list, and the errors of the other brokers.
+pub(crate) async fn consumer_groups(admin: &Admin) -> Result<(Vec<GroupListing>, Vec<ClientError>), Stop> {
+    Ok(list::available_consumer_groups(admin).await?)
 }
 
-/// Groups with the partitions that they read or have read.
-pub(crate) async fn offsets_of(
-    admin: &Admin,
-    groups: &[KafkaString],
-) -> Result<Vec<(GroupDescription, Vec<OffsetRow>)>, Stop> {
-    let mut found = Vec::new();
-    for group in describe_groups(admin, groups).await? {
-        let rows = describe::offset_rows(admin, &group).await?;
-        found.push((group, rows));
-    }
-    let mut rows: Vec<&mut OffsetRow> = found.iter_mut().flat_map(|(_, rows)| rows).collect();
-    describe::add_starts(admin, &mut rows).await;
-    Ok(found)
+/// A group with the partitions that it reads or has read.
+pub(crate) type GroupRows = (GroupDescription, Vec<OffsetRow>);
+
+/// Describes groups, each with its own result. Each leader is asked once for all of them.
+pub(crate) async fn offsets_of(admin: &Admin, groups: &[KafkaString]) -> Results<KafkaString, GroupRows> {
+    let (described, mut committed) =
+        tokio::join!(admin.describe_groups(groups, false), admin.list_offsets_of_groups(groups));
+    let mut with_offsets = |id: &KafkaString, group: GroupDescription| {
+        let mut offsets = BTreeMap::new();
+        for (partition, offset) in committed.remove(id).transpose()?.unwrap_or_default() {
+            offsets.extend(offset?.map(|offset| (partition, offset)));
+        }
+        Ok((group, offsets))
+    };
+    let found: Results<KafkaString, _> = described
+        .into_iter()
+        .map(|(id, group)| (id.clone(), group.and_then(|group| with_offsets(&id, group))))
+        .collect();
+    let partitions =
+        || found.values().flatten().flat_map(|(group, offsets)| describe::partitions_of(group, offsets));
+    let (starts, ends) = tokio::join!(
+        describe::offsets(admin, partitions(), OffsetSpec::Earliest),
+        describe::offsets(admin, partitions(), OffsetSpec::Latest)
+    );
+    let with_rows = |(group, offsets)| {
+        let mut rows = describe::rows_of(&group, &offsets, &ends);
+        rows.iter_mut().for_each(|row| row.start = starts.get(&row.partition).copied());
+        (group, rows)
+    };
+    found.into_iter().map(|(id, group)| (id, group.map(with_rows))).collect()
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
@@ -184,10 +203,10 @@ async fn describe_groups(admin: &Admin, groups: &[KafkaString]) -> Result<Vec<Gr
 pub(crate) async fn committed(
     admin: &Admin,
     group: &KafkaString,
-) -> Result<std::collections::BTreeMap<TopicPartition, OffsetAndMetadata>, Failure> {
+) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Failure> {
     let results =
         admin.list_group_offsets(group, None, false).await.map_err(|error| Failure::caused_twice(&error))?;
-    let mut offsets = std::collections::BTreeMap::new();
+    let mut offsets = BTreeMap::new();
     for (partition, result) in results {
         if let Some(offset) = result.map_err(|error| Failure::caused_twice(&error))? {
             offsets.insert(partition, offset);
