@@ -30,7 +30,11 @@ impl NodeLogins {
             port: 0,
         };
         let brokers = endpoint(&listeners.inter_broker_listener, listeners.inter_broker_security_protocol);
-        let brokers = security(config, &brokers, &config.keys.sasl.sasl_mechanism_inter_broker_protocol)?;
+        // A controller sends no requests to brokers.
+        let brokers = match config.process_roles.broker {
+            true => security(config, &brokers, &config.keys.sasl.sasl_mechanism_inter_broker_protocol)?,
+            false => Security::default(),
+        };
         let controllers = listeners.controller_listener_names.first();
         let controllers =
             controllers.and_then(|name| ottla_config::ListenerName::new(name)).and_then(|name| {
@@ -86,4 +90,30 @@ fn login(config: &ServerConfig, endpoint: &Endpoint, mechanism: &str) -> Result<
         password: option("password")?,
     };
     Ok(Login { mechanism, credentials: LoginCredentials::Fixed(credentials) })
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_config::Written;
+
+    use super::*;
+
+    fn logins(more: &str) -> Result<NodeLogins, SecurityError> {
+        let text = format!(
+            "node.id=1\ncontroller.quorum.voters=1@localhost:9093\ncontroller.listener.names=CONTROLLER\n\
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT,EXTERNAL:SASL_PLAINTEXT\n\
+             inter.broker.listener.name=EXTERNAL\nsasl.mechanism.inter.broker.protocol=PLAIN\n{more}"
+        );
+        let written = Written::from_file("server.properties", text.as_bytes()).unwrap();
+        NodeLogins::new(&ServerConfig::from_written(&written).unwrap())
+    }
+
+    #[test]
+    fn only_brokers_need_the_login_of_brokers() {
+        logins("process.roles=controller\nlisteners=CONTROLLER://:9093").unwrap();
+        let both = "process.roles=broker,controller\nlisteners=CONTROLLER://:9093,EXTERNAL://:9092\n\
+                    sasl.enabled.mechanisms=PLAIN";
+        let error = logins(both).unwrap_err().to_string();
+        assert!(error.contains("nodes need it to log in"), "{error}");
+    }
 }

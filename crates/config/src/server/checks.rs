@@ -263,7 +263,7 @@ fn check_advertised_hosts(config: &ServerConfig) -> Result<(), String> {
 }
 
 fn check_sasl(config: &ServerConfig, written: &Written) -> Result<(), String> {
-    if !config.listeners.inter_broker_security_protocol.uses_sasl() {
+    if !config.process_roles.broker || !config.listeners.inter_broker_security_protocol.uses_sasl() {
         return Ok(());
     }
     let own_key =
