@@ -39,8 +39,6 @@ pub(super) async fn describe(
     sort_as_kafkas_client(&mut described);
     let resource =
         |topic: &TopicDescription| ConfigResource::new(ConfigResourceType::Topic, topic.name.clone());
-    let resources: Vec<ConfigResource> = described.iter().map(resource).collect();
-    let mut configs = admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await;
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let report = Report {
         reports: Reports::new(arguments),
@@ -48,12 +46,19 @@ pub(super) async fn describe(
         live_brokers: cluster.nodes.iter().map(|node| node.id).collect(),
         reassignments: reassignments(admin, &described).await?,
     };
-    for (topic, resource) in described.iter().zip(&resources) {
-        let Some(configs) = configs.remove(resource) else { continue };
-        report.write(console.out(), topic, configs?)?;
+    for topics in described.chunks(CONFIGS_PER_REQUEST) {
+        let resources: Vec<ConfigResource> = topics.iter().map(resource).collect();
+        let mut configs = admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await;
+        for (topic, resource) in topics.iter().zip(&resources) {
+            let Some(configs) = configs.remove(resource) else { continue };
+            report.write(console.out(), topic, configs?)?;
+        }
     }
     Ok(())
 }
+
+/// Topics in one request for configurations. The node needs several kilobytes for each, since it returns all keys.
+const CONFIGS_PER_REQUEST: usize = 500;
 
 /// The default of Kafka's tool.
 const PARTITIONS_PER_RESPONSE: i32 = 2000;
