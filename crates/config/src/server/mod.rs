@@ -67,6 +67,23 @@ pub struct ServerConfig {
 }
 
 impl ServerConfig {
+    /// Whether the configuration names a controller that may be another node.
+    pub fn names_other_controllers(&self) -> bool {
+        if !self.process_roles.controller {
+            return true;
+        }
+        if !self.quorum_voters.is_empty() {
+            return self.quorum_voters.keys().any(|voter| *voter != self.node_id);
+        }
+        let is_own = |server: &HostPort| {
+            let is_loopback = server.host == "localhost"
+                || server.host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback());
+            let mut own = self.listeners.advertised_controller.iter().chain(&self.listeners.listeners);
+            own.any(|own| own.port == server.port && (is_loopback || own.host.as_ref() == Some(&server.host)))
+        };
+        self.quorum_bootstrap_servers.len() > 1 || !self.quorum_bootstrap_servers.iter().all(is_own)
+    }
+
     /// Resolves the written configuration of a node.
     ///
     /// # Errors

@@ -31,6 +31,10 @@ pub struct NodeStorage {
     pub bootstrap: BootstrapMetadata,
 }
 
+const COPIES_EXIST: &str = "If its disk is lost, the node can copy the metadata from the other controllers, as long as most of them have theirs";
+const NO_COPY_EXISTS: &str =
+    "Do not format it: the cluster would start empty, without the partitions in the other directories";
+
 /// The node cannot start with its directories. If Kafka has the same error, the message is the same.
 #[derive(Debug, Error)]
 pub enum OpenStorageError {
@@ -57,12 +61,16 @@ pub enum OpenStorageError {
     /// The directory for the metadata log is not formatted, but others are.
     #[error(
         "No `meta.properties` found in {dir}, which should have the cluster's metadata: bring its disk back, or set \
-         metadata.log.dir to the directory that has them now. Do not format it: the cluster would start empty, without \
-         the partitions in the other directories"
+         metadata.log.dir to the directory that has them now. {}",
+        if *has_copies { COPIES_EXIST } else { NO_COPY_EXISTS }
     )]
     NoMetadata {
         /// The directory.
         dir: String,
+        /// The cluster id of the other directories.
+        cluster_id: Option<String>,
+        /// Whether the configuration names other controllers, which have the metadata, too.
+        has_copies: bool,
     },
     /// `meta.properties` has no id. Nodes with ZooKeeper wrote such files.
     #[error("Error: {what} ID not found in {dir}")]
@@ -122,11 +130,12 @@ impl NodeStorage {
         }
         found.verify(ExpectedNode { cluster_id: None, node_id: Some(config.node_id) })?;
         check_other_metadata_logs(disk, &found, &metadata_log_dir)?;
+        let cluster_id = found.formatted.values().find_map(|properties| properties.cluster_id.clone());
         if found.empty.contains(&metadata_log_dir) {
-            return Err(OpenStorageError::NoMetadata { dir: metadata_log_dir });
+            let has_copies = config.names_other_controllers();
+            return Err(OpenStorageError::NoMetadata { dir: metadata_log_dir, cluster_id, has_copies });
         }
         if let Some(dir) = found.empty.first() {
-            let cluster_id = found.formatted.values().find_map(|properties| properties.cluster_id.clone());
             return Err(OpenStorageError::NotFormatted { dir: dir.clone(), cluster_id });
         }
         let (cluster_id, directories) = with_ids(disk, &found, now, random)?;

@@ -71,13 +71,7 @@ pub(crate) fn run_until_stopped(
     let mut signals = signals.context("cannot listen to signals")?;
     let node_id = config.node_id;
     let file = if has_file { None } else { Some(file_to_format_by(&written)) };
-    let is_controller = config.process_roles.controller;
-    let advice = Advice {
-        ports,
-        file,
-        standalone: is_controller && config.quorum_voters.is_empty(),
-        has_others: !is_controller || config.quorum_voters.keys().any(|voter| *voter != node_id),
-    };
+    let advice = Advice::new(&config, ports, file);
     tracing::info!(node_id, version = env!("CARGO_PKG_VERSION"), "starting");
     let platform_config = config.clone();
     let platform_written = written.clone();
@@ -105,26 +99,40 @@ struct Advice {
     ports: &'static str,
     /// The lines that a configuration file for formatting needs; `None` if the user has a file.
     file: Option<String>,
-    /// Whether formatting needs `--standalone`, since the configuration names no voters.
-    standalone: bool,
-    /// Whether the cluster has other nodes, as far as the configuration tells.
+    /// Whether the node is a controller whose configuration names no voters. Formatting must then say who they are.
+    is_dynamic_voter: bool,
+    /// Whether the cluster has other controllers, as far as the configuration tells.
     has_others: bool,
 }
 
 impl Advice {
+    fn new(config: &ServerConfig, ports: &'static str, file: Option<String>) -> Self {
+        let is_dynamic_voter = config.process_roles.controller && config.quorum_voters.is_empty();
+        Self { ports, file, is_dynamic_voter, has_others: config.names_other_controllers() }
+    }
+
     /// The error's text already includes its causes.
     fn on(&self, error: &StartError) -> anyhow::Error {
         let remedy = match error {
-            StartError::Storage(OpenStorageError::NoneFormatted { .. }) => {
-                let what = if self.has_others {
-                    "for a new cluster, format this node and the others with the same id: this one"
-                } else {
-                    "for a new cluster, format"
-                };
-                self.format(what, &random_uuid().to_string())
+            StartError::Storage(OpenStorageError::NoneFormatted { .. }) if self.has_others => {
+                self.join_or_create()
             }
-            StartError::Storage(OpenStorageError::NotFormatted { cluster_id: Some(cluster_id), .. }) => self
-                .format("if the directory is new, and not one whose disk is missing, format it", cluster_id),
+            StartError::Storage(OpenStorageError::NoneFormatted { .. }) => {
+                self.format("for a new cluster, format", &random_uuid().to_string()) + &self.file_lines()
+            }
+            StartError::Storage(OpenStorageError::NotFormatted { cluster_id: Some(cluster_id), .. }) => {
+                let what = "if the directory is new, and not one whose disk is missing, format it";
+                self.format(what, cluster_id) + &self.file_lines()
+            }
+            StartError::Storage(OpenStorageError::NoMetadata {
+                cluster_id: Some(cluster_id),
+                has_copies: true,
+                ..
+            }) => {
+                self.format("for that, format the directory", cluster_id)
+                    + &self.file_lines()
+                    + self.become_voter()
+            }
             StartError::Listener(BindError::InUse { .. }) => {
                 format!("\nstop that program, or choose another port with {}", self.ports)
             }
@@ -133,16 +141,53 @@ impl Advice {
         anyhow::anyhow!("the node cannot start: {error}{remedy}")
     }
 
-    fn format(&self, what: &str, cluster_id: &str) -> String {
-        let standalone = if self.standalone { " --standalone" } else { "" };
-        let lines = self
-            .file
-            .as_ref()
-            .map_or_else(String::new, |file| format!(", where FILE has these lines:\n{file}"));
+    /// An empty node cannot tell whether the other controllers are new, too.
+    fn join_or_create(&self) -> String {
+        let join =
+            self.format("to join a cluster that exists, such as with a new disk, format this node", "ID");
+        let voters =
+            if self.is_dynamic_voter { " --initial-controllers NODE@HOST:PORT:DIRECTORY,..." } else { "" };
+        let create = format!(
+            "for a new cluster, format this node and the others with the same id: this one with: ottla storage \
+             format{voters} --ignore-formatted --cluster-id {} --config FILE",
+            random_uuid()
+        );
+        let list = match self.is_dynamic_voter {
+            true => {
+                "\n  give all controllers the same list, with a DIRECTORY from `ottla storage random-uuid` for each"
+            }
+            false => "",
+        };
         format!(
-            "\n{what} with: ottla storage format{standalone} --ignore-formatted --cluster-id {cluster_id} \
-             --config FILE{lines}"
+            "{join}\n  ID is cluster.id in meta.properties of another node; `ottla cluster cluster-id --bootstrap-server \
+             HOST:PORT` prints it{}\n{create}{}{list}",
+            self.become_voter(),
+            self.file_lines()
         )
+    }
+
+    /// The command that formats directories of this node, and creates no second cluster beside other controllers.
+    fn format(&self, what: &str, cluster_id: &str) -> String {
+        let voters = match (self.is_dynamic_voter, self.has_others) {
+            (true, true) => " --no-initial-controllers",
+            (true, false) => " --standalone",
+            (false, _) => "",
+        };
+        format!(
+            "\n{what} with: ottla storage format{voters} --ignore-formatted --cluster-id {cluster_id} --config FILE"
+        )
+    }
+
+    const fn become_voter(&self) -> &'static str {
+        if !self.is_dynamic_voter {
+            return "";
+        }
+        "\n  the node then has no vote: unless controller.quorum.auto.join.enable=true, run `ottla metadata-quorum` with \
+         remove-controller for a lost disk, and with add-controller"
+    }
+
+    fn file_lines(&self) -> String {
+        self.file.as_ref().map_or_else(String::new, |file| format!(", where FILE has these lines:\n{file}"))
     }
 }
 
@@ -282,17 +327,60 @@ mod tests {
 
     #[test]
     fn nodes_of_a_new_cluster_share_one_id() {
-        let advice = Advice { ports: "", file: None, standalone: false, has_others: true };
+        let advice = Advice { ports: "", file: None, is_dynamic_voter: false, has_others: true };
         let error = OpenStorageError::NoneFormatted { dirs: vec!["/new".to_owned()] };
         let said = advice.on(&error.into()).to_string();
         let expected = "the others with the same id: this one with: ottla storage format --ignore-formatted --cluster-id";
         assert!(said.contains(expected), "{said}");
     }
 
+    /// The advice of a controller with these `controller.quorum.bootstrap.servers`.
+    fn advice_with(servers: &str, error: OpenStorageError) -> String {
+        let text = format!(
+            "process.roles=controller\nnode.id=1\nlisteners=CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n\
+             advertised.listeners=CONTROLLER://one:9093\ncontroller.quorum.bootstrap.servers={servers}"
+        );
+        let written = Written::from_file("server.properties", text.as_bytes()).unwrap();
+        Advice::new(&ServerConfig::from_written(&written).unwrap(), "", None).on(&error.into()).to_string()
+    }
+
+    #[test]
+    fn standalone_is_only_for_a_node_that_names_no_other_controller() {
+        for (servers, is_alone) in [
+            ("one:9093", true),
+            ("localhost:9093", true),
+            ("localhost:9193", false),
+            ("two:9093", false),
+            ("one:9093,two:9093,three:9093", false),
+        ] {
+            let said =
+                advice_with(servers, OpenStorageError::NoneFormatted { dirs: vec!["/new".to_owned()] });
+            let flags = ["--standalone", "--no-initial-controllers", " --initial-controllers"];
+            assert_eq!(flags.map(|flag| said.contains(flag)), [is_alone, !is_alone, !is_alone], "{said}");
+            let error =
+                OpenStorageError::NotFormatted { dir: "/new".to_owned(), cluster_id: Some("c".to_owned()) };
+            assert_eq!(advice_with(servers, error).contains("--standalone"), is_alone, "{servers}");
+        }
+    }
+
+    #[test]
+    fn lost_metadata_directory_is_formatted_only_beside_other_controllers() {
+        let lost = |has_copies| OpenStorageError::NoMetadata {
+            dir: "/one".to_owned(),
+            cluster_id: Some("c".to_owned()),
+            has_copies,
+        };
+        let said = advice_with("one:9093,two:9093", lost(true));
+        let command = "format --no-initial-controllers --ignore-formatted --cluster-id c ";
+        assert!(said.contains(command) && !said.contains("Do not format"), "{said}");
+        let said = advice_with("one:9093", lost(false));
+        assert!(said.contains("Do not format") && !said.contains("storage format"), "{said}");
+    }
+
     #[test]
     fn new_directory_is_formatted_with_existing_cluster_id() {
         let file = Some("node.id=1".to_owned());
-        let advice = Advice { ports: "", file, standalone: true, has_others: false };
+        let advice = Advice { ports: "", file, is_dynamic_voter: true, has_others: false };
         let cluster_id = Some("5L6g3nShT-eMCtK--X86sw".to_owned());
         let error = OpenStorageError::NotFormatted { dir: "/new".to_owned(), cluster_id };
         let said = advice.on(&error.into()).to_string();
