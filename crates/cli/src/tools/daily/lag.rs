@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use ottla_client::admin::{DescribeClusterOptions, GroupListing, Results};
-use ottla_client::{Admin, Target};
+use ottla_client::{Admin, ClientError, Target};
 use ottla_connect::rest::Rest;
 use ottla_console::EmptyTails;
 use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic};
@@ -193,9 +193,18 @@ async fn of_all(admin: &Admin, groups: &[GroupListing], console: &mut Console<'_
     if let Some(&(_, error)) = failed.peek() {
         let ids: Vec<String> = failed.map(|(id, _)| id).collect();
         console.note_failure();
-        writeln!(console.err()?, "The coordinator does not describe {}: {error}", some_of(&ids))?;
+        writeln!(console.err()?, "{}", undescribed(&some_of(&ids), error))?;
     }
     Ok(())
+}
+
+fn undescribed(groups: &str, error: &ClientError) -> String {
+    match error.code() {
+        ErrorCode::CoordinatorNotAvailable => {
+            format!("No broker coordinates {groups}. ottla top shows the cause.")
+        }
+        _ => format!("The coordinator does not describe {groups}: {error}"),
+    }
 }
 
 /// Names the partitions whose lag is unknown.
@@ -245,7 +254,7 @@ fn write_note(console: &mut Console<'_>, without: &[String]) -> std::io::Result<
 
 async fn of_group(admin: &Admin, id: &str, console: &mut Console<'_>) -> Result<(), Stop> {
     let (mut groups, tails) = lags_of(admin, &[id.into()]).await;
-    let unknown = |error| Stop::Message(format!("The coordinator does not describe {id}: {error}"));
+    let unknown = |error| Stop::Message(undescribed(id, &error));
     let rows = groups.remove(id).transpose().map_err(unknown)?.map(|(_, rows)| rows);
     Ok(write_group(console, id, rows.unwrap_or_default(), &tails)?)
 }
