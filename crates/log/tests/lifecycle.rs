@@ -220,8 +220,8 @@ fn read_segment_times_spares_the_search_its_reads() {
         let opens = rig.sim.counters().opens;
         let found = lock(&handle).offset_for_timestamp(query).expect("searches");
         assert_eq!(found.map(|found| found.offset.0), offset);
-        // The log file and two indexes of the matching segment, and the time index of the active one.
-        assert!(rig.sim.counters().opens - opens <= 4, "{query:?}");
+        // The log file and two indexes of the matching segment, and the time index of the active one, which is closed in between.
+        assert!(rig.sim.counters().opens - opens <= 5, "{query:?}");
     }
 }
 

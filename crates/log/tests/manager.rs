@@ -13,7 +13,7 @@ use ottla_io::sim::{Failure, Fault, FaultRule, Operation, SimClock, SimDisk};
 use ottla_io::{DirEntry, Disk, DiskFile, DiskLock, DiskSpace, OpenMode};
 use ottla_log::clean_shutdown::Shutdown;
 use ottla_log::config::LogConfig;
-use ottla_log::log::{LeaderAppendOptions, Log, StorageError};
+use ottla_log::log::{FetchIsolation, LeaderAppendOptions, Log, ReadOptions, StorageError};
 use ottla_log::manager::{
     CloseOptions, CreateLog, LogHandle, LogKind, LogManager, ManagerError, ManagerOptions, ManagerSummary,
     RemoveLog, delete_old_segments, flush_log, lock,
@@ -448,9 +448,7 @@ fn log_is_deleted_from_full_volume() {
     append(&create(&mut manager, "a"), 2);
     sim.set_capacity(Some(0));
     let remove = RemoveLog { kind: LogKind::Current, unique: 1, now: NOW };
-    // Its checkpoints are written when there is room again.
-    let error = manager.delete_log(&partition("a", 0), &remove).expect_err("no room for checkpoints");
-    assert!(error.is_full() && manager.offline().is_none(), "{error}");
+    assert!(manager.delete_log(&partition("a", 0), &remove).expect("needs no room"));
     manager.due_directory_deletion(Timestamp(i64::MAX)).expect("is to be removed").run().expect("removes");
     assert_eq!(names(&sim).iter().filter(|name| name.starts_with("a-0")).count(), 0);
 }
@@ -497,4 +495,74 @@ fn lack_of_room_or_descriptors_refuses_only_the_new_log() {
         assert!(!names(&sim).contains(&"a-0".to_owned()), "another directory may get the log");
     }
     manager.create_log(&partition("a", 0), &log).expect("creates");
+}
+
+/// The log file with this offset, for as long as the log keeps it open.
+fn file_at(handle: &LogHandle, offset: i64) -> Weak<dyn DiskFile> {
+    let isolation = FetchIsolation::LogEnd;
+    let options =
+        ReadOptions { start_offset: Offset(offset), bytes_max: 1, min_one_message: true, isolation };
+    Arc::downgrade(&lock(handle).read(&options).expect("reads").slice.expect("has the offset").file)
+}
+
+#[test]
+fn reader_of_many_segments_keeps_few_open() {
+    let (mut manager, _) = open(&disk()).expect("opens");
+    let handle = create(&mut manager, "a");
+    append(&handle, 200);
+    flush_log(&handle, NOW).expect("flushes");
+    assert!(lock(&handle).segment_count() > 20);
+    let mut files: Vec<_> = (0..200).map(|offset| file_at(&handle, offset)).collect();
+    files.dedup_by(|one, other| one.ptr_eq(other));
+    assert_eq!(files.iter().filter_map(Weak::upgrade).count(), 5, "four old segments and the active one");
+}
+
+#[test]
+fn deleted_log_closes_its_files() {
+    let (mut manager, _) = open(&disk()).expect("opens");
+    let handle = create(&mut manager, "a");
+    append(&handle, 20);
+    let files = [0, 19].map(|offset| file_at(&handle, offset));
+    let remove = RemoveLog { kind: LogKind::Current, unique: 1, now: NOW };
+    manager.delete_log(&partition("a", 0), &remove).expect("deletes");
+    assert!(files.iter().all(|file| file.upgrade().is_none()));
+}
+
+#[test]
+fn checkpoint_forgets_deleted_log_before_its_name_returns() {
+    let sim = disk();
+    let (mut manager, _) = open(&sim).expect("opens");
+    let handle = create(&mut manager, "a");
+    append(&handle, 3);
+    flush_log(&handle, NOW).expect("flushes");
+    manager.checkpoint_recovery_points().expect("writes");
+    sim.reset_counters();
+    let remove = RemoveLog { kind: LogKind::Current, unique: 1, now: NOW };
+    manager.delete_log(&partition("a", 0), &remove).expect("deletes");
+    assert_eq!(sim.counters().written_bytes, 0);
+    create(&mut manager, "a");
+    assert_eq!(read(&sim, "recovery-point-offset-checkpoint"), "0\n0\n");
+}
+
+#[test]
+fn truncations_share_one_checkpoint() {
+    let sim = disk();
+    let (mut manager, _) = open(&sim).expect("opens");
+    for topic in ["a", "b"] {
+        let handle = create(&mut manager, topic);
+        append(&handle, 3);
+        flush_log(&handle, NOW).expect("flushes");
+    }
+    manager.checkpoint_recovery_points().expect("writes");
+    for topic in ["a", "b"] {
+        manager
+            .truncate_before_checkpoint(LogKind::Current, &partition(topic, 0), Offset(1), NOW)
+            .expect("truncates");
+    }
+    assert_eq!(read(&sim, "recovery-point-offset-checkpoint"), "0\n2\na 0 3\nb 0 3\n");
+    manager.checkpoint_truncations().expect("writes");
+    assert_eq!(read(&sim, "recovery-point-offset-checkpoint"), "0\n2\na 0 1\nb 0 1\n");
+    sim.reset_counters();
+    manager.checkpoint_truncations().expect("has nothing to write");
+    assert_eq!(sim.counters().operations(), 0);
 }
