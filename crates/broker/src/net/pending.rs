@@ -11,6 +11,7 @@ use ottla_wire::api::ApiKey;
 use tokio::time::Instant;
 
 use super::memory::Lease;
+use super::signal::signalled;
 use crate::api::{Connection, Reply, ReplyFuture};
 use crate::broker::Broker;
 use crate::metrics::{HandledRequest, RequestTimes};
@@ -41,8 +42,6 @@ impl ReceivedRequest {
 #[derive(Default)]
 pub(super) struct PendingRequests {
     requests: VecDeque<PendingRequest>,
-    /// How many of them have had their first step.
-    begun: usize,
     /// Whether all are produce requests, during which other produce requests may start.
     pub(super) only_produce: bool,
 }
@@ -59,26 +58,23 @@ impl PendingRequests {
     /// Adds a request with its future response.
     pub(super) fn push(&mut self, request: ReceivedRequest, reply: ReplyFuture) {
         self.only_produce = request.api_key == ApiKey::Produce;
+        // All are polled at each step of the connection, so those that join others only work when they were woken.
+        let reply = if self.requests.is_empty() { reply } else { Box::pin(signalled(reply)) };
         self.requests.push_back(PendingRequest { request, step: Step::Waiting(reply) });
     }
 
     /// Waits for the response to the oldest request; none if there is no request. Nothing is lost if the future is dropped.
-    ///
-    /// Later requests only take their first step, in which they start their timers and flushes. Their responses must wait anyway.
     pub(super) async fn next(&mut self) -> Option<(ReceivedRequest, Reply)> {
         future::poll_fn(|context| self.poll_next(context)).await
     }
 
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<(ReceivedRequest, Reply)>> {
-        let Some(oldest) = self.requests.front_mut() else { return Poll::Ready(None) };
-        oldest.advance(context);
-        self.requests.iter_mut().skip(self.begun.max(1)).for_each(|pending| pending.advance(context));
-        self.begun = self.requests.len();
+        if self.requests.is_empty() {
+            return Poll::Ready(None);
+        }
+        self.requests.iter_mut().for_each(|pending| pending.advance(context));
         match self.requests.pop_front_if(|oldest| matches!(oldest.step, Step::Done(_))) {
-            Some(PendingRequest { request, step: Step::Done(reply) }) => {
-                self.begun -= 1;
-                Poll::Ready(Some((request, reply)))
-            }
+            Some(PendingRequest { request, step: Step::Done(reply) }) => Poll::Ready(Some((request, reply))),
             _ => Poll::Pending,
         }
     }
@@ -153,4 +149,39 @@ pub(super) fn timed(
         broker.quotas.pause(&account);
         polled
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    fn produce(correlation_id: i32) -> ReceivedRequest {
+        let times = RequestTimes::default();
+        ReceivedRequest {
+            times,
+            bytes: 0,
+            api_key: ApiKey::Produce,
+            version: 9,
+            correlation_id,
+            account: None,
+        }
+    }
+
+    /// As when the flush of a later request raises the high watermark for an earlier one.
+    #[test]
+    fn later_request_completes_earlier_one() {
+        let ((flushed, flush), (replicated, replication)) = (oneshot::channel(), oneshot::channel());
+        let mut pending = PendingRequests::default();
+        pending.push(produce(1), Box::pin(replication.map(|_: Result<(), _>| Reply::Nothing)));
+        pending.push(
+            produce(2),
+            Box::pin(flush.map(|_: Result<(), _>| replicated.send(())).map(|_| Reply::Nothing)),
+        );
+        let mut next = || pending.next().now_or_never().flatten().map(|(request, _)| request.correlation_id);
+        assert_eq!(next(), None);
+        flushed.send(()).unwrap();
+        assert_eq!([next(), next(), next()], [None, Some(1), Some(2)]);
+    }
 }
