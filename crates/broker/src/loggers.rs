@@ -20,6 +20,7 @@ const NAMES: &[&str] = &[
     "ottla_broker.auto_create",
     "ottla_broker.coordinator",
     "ottla_broker.internode",
+    "ottla_broker.io_pool",
     "ottla_broker.mirror",
     "ottla_broker.net",
     "ottla_broker.node",

@@ -1,7 +1,9 @@
 //! Tasks that block, and the other tasks of their pool.
 
+use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use ottla_io::{Disk, MemoryDisk, OpenMode, SystemClock};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
@@ -48,6 +50,21 @@ fn many_tasks_wait_for_one_lock() {
     let waiter = |_| {
         let mutex = Arc::clone(&mutex);
         block(&pool, move || drop(lock(&mutex)))
+    };
+    let _blocked: Vec<_> = (0..50).map(waiter).collect();
+    assert_eq!(echo(&pool).recv_timeout(PATIENCE), Ok(7));
+}
+
+/// More tasks than would be replaced without an announcement.
+#[test]
+fn many_tasks_wait_after_a_sync() {
+    let pool = IoPool::start(1).unwrap();
+    let clock = Arc::new(SystemClock::new());
+    let disk = WatchedDisk::new(Arc::new(MemoryDisk::new(Arc::<SystemClock>::clone(&clock))), clock);
+    let file = disk.open(Path::new("/file"), OpenMode::Create).unwrap();
+    let waiter = |_| {
+        let file = Arc::clone(&file);
+        block(&pool, move || file.sync().unwrap())
     };
     let _blocked: Vec<_> = (0..50).map(waiter).collect();
     assert_eq!(echo(&pool).recv_timeout(PATIENCE), Ok(7));

@@ -17,8 +17,8 @@ use tokio::runtime::Runtime;
 use super::naps::Naps;
 use super::roster::{Roster, Seat};
 
-/// How often a spare thread inspects the turns while the pool has work.
-const INSPECTION_INTERVAL: Duration = Duration::from_millis(10);
+/// How often a spare thread inspects the turns while the pool has work. Its wake-up costs half as much as a request.
+const INSPECTION_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The most threads of a pool, including those that wait for a disk. With more waits than these, all its tasks wait.
 const THREADS_MAX: usize = 512;

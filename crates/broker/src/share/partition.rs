@@ -377,8 +377,8 @@ impl LedSharePartition {
             inner.wake_fetches();
         }
         // Without a runtime the node is stopping, and the next leader takes over.
-        if let (Some(write), Ok(runtime)) = (outcome.write, tokio::runtime::Handle::try_current()) {
-            runtime.spawn(Arc::clone(self).store(write));
+        if let (Some(write), Ok(_)) = (outcome.write, tokio::runtime::Handle::try_current()) {
+            crate::io_pool::spawn(Arc::clone(self).store(write));
         }
     }
 
