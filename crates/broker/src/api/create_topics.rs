@@ -1,6 +1,7 @@
 //! CreateTopics, versions 2 to 7: has the controller create topics.
 //!
-//! The response waits until this node leads its partitions of the new topics.
+//! On the active controller's node, the response waits until the node leads its partitions of the new topics. Other brokers may learn
+//! of them a moment later, as in Kafka.
 
 use std::sync::Arc;
 

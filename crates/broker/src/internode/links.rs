@@ -270,6 +270,11 @@ const fn controller_channel(api: ApiKey) -> u32 {
         ApiKey::BrokerRegistration | ApiKey::BrokerHeartbeat => REGISTRATION_CHANNEL,
         ApiKey::AlterPartition => 3,
         ApiKey::Envelope => 4,
+        // Their responses wait until the controller's node has applied them.
+        ApiKey::CreateTopics
+        | ApiKey::CreatePartitions
+        | ApiKey::DeleteTopics
+        | ApiKey::IncrementalAlterConfigs => 5,
         _ => 0,
     }
 }

@@ -113,6 +113,8 @@ fn failed_directory_loses_its_leaders_after_an_upgrade() {
         assert_eq!(updated.error_code, 0);
         let lost = node.partitions.partition("a", 1).unwrap().directory().id();
         node.controller.fail_directories(vec![lost]).await.unwrap();
+        // The response to a heartbeat does not wait for the node's image, but that to a client does.
+        node.controller.create_topics(create_topics("b")).await.unwrap();
     });
     let image = node.metadata.cache().image();
     let partitions = &image.topics().topic_by_name("a").unwrap().partitions;
