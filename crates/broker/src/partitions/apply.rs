@@ -41,7 +41,7 @@ impl Partitions {
         if !deleted.is_empty() {
             self.remove_topics(&deleted);
         }
-        let mut changed: BTreeMap<Uuid, (&Arc<TopicImage>, Vec<(i32, Assignment)>)> =
+        let mut changed: BTreeMap<Uuid, (&Arc<TopicImage>, Vec<_>)> =
             delta.created_topics().map(|topic| (topic.id, (topic, Vec::new()))).collect();
         let is_start = delta.previous.provenance == Provenance::NONE;
         let assignment = if is_start { Assignment::at_start } else { Assignment::of };
@@ -211,7 +211,7 @@ impl Partitions {
         let is_here = assignment.replicas.contains(&self.node_id);
         match former {
             Some(Replica::Here(partition)) if is_here => {
-                partition.assign(assignment);
+                self.assign_or_defer(partition, assignment);
                 Replica::Here(Arc::clone(partition))
             }
             Some(Replica::Here(partition)) => {

@@ -233,7 +233,11 @@ impl Partitions {
 
     fn flush_due(&self, directory: &Directory) -> Result<(), ManagerError> {
         let now = self.now();
-        let due = directory.manager().as_ref().map(|manager| manager.due_flushes(now)).unwrap_or_default();
+        let due = directory
+            .manager_for_all_logs()
+            .as_ref()
+            .map(|manager| manager.due_flushes(now))
+            .unwrap_or_default();
         for_each_log(&due, |handle| self.flush(handle))
     }
 
@@ -252,7 +256,8 @@ impl Partitions {
     fn delete_old_segments(&self, directory: &Directory) -> Result<(), ManagerError> {
         directory.forget_lack_of_files();
         with_manager(directory, |manager| manager.release_old_segments())?;
-        let logs = directory.manager().as_ref().map(LogManager::uncompacted_logs).unwrap_or_default();
+        let logs =
+            directory.manager_for_all_logs().as_ref().map(LogManager::uncompacted_logs).unwrap_or_default();
         for_each_log(&logs, |handle| delete_old_segments(handle, self.now()))
     }
 
@@ -275,7 +280,8 @@ impl Partitions {
         if !directory.is_full() {
             return Ok(());
         }
-        let logs = directory.manager().as_ref().map(LogManager::logs_to_free_room).unwrap_or_default();
+        let logs =
+            directory.manager_for_all_logs().as_ref().map(LogManager::logs_to_free_room).unwrap_or_default();
         for_each_log(&logs, |handle| free_room(handle, self.now()))?;
         self.remove_due_files(directory)?;
         directory.measure_room();
@@ -286,7 +292,7 @@ impl Partitions {
     /// open.
     fn remove_due_files(&self, directory: &Directory) -> Result<(), ManagerError> {
         let now = || if directory.is_full() { Timestamp(i64::MAX) } else { self.now() };
-        let jobs = directory.manager().as_ref().map(|manager| manager.due_file_deletions(now()));
+        let jobs = directory.manager_for_all_logs().as_ref().map(|manager| manager.due_file_deletions(now()));
         for job in jobs.unwrap_or_default() {
             job.run()?;
         }
@@ -403,7 +409,7 @@ fn with_manager(
     directory: &Directory,
     work: impl FnOnce(&mut LogManager) -> Result<(), ManagerError>,
 ) -> Result<(), ManagerError> {
-    directory.manager().as_mut().map_or(Ok(()), work)
+    directory.manager_for_all_logs().as_mut().map_or(Ok(()), work)
 }
 
 #[cfg(test)]

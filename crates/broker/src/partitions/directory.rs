@@ -1,14 +1,14 @@
 //! One log directory of the node.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
+use std::sync::{Arc, TryLockError};
 
 use ottla_io::Disk;
 use ottla_log::error::SegmentError;
 use ottla_log::log::StorageError;
-use ottla_log::manager::{LogHandle, LogManager, ManagerError};
+use ottla_log::manager::{LogHandle, LogKind, LogManager, ManagerError, lock};
 use ottla_log::producer_state::AppendOrigin;
 use ottla_record::Timestamp;
 use ottla_wire::Uuid;
@@ -123,6 +123,19 @@ impl Directory {
             announce_wait();
             self.manager.lock()
         })
+    }
+
+    /// Its logs, for work that locks each of them. Waits first for logs that are held by a slow call, so that new logs can be
+    /// created meanwhile.
+    pub(super) fn manager_for_all_logs(&self) -> parking_lot::MutexGuard<'_, Option<LogManager>> {
+        let mut manager = self.manager();
+        let logs = manager.iter().flat_map(|manager| manager.logs(LogKind::Current));
+        let is_held = |log: &&LogHandle| matches!(log.try_lock(), Err(TryLockError::WouldBlock));
+        let held: Vec<LogHandle> = logs.map(|(_, log)| log).filter(is_held).cloned().collect();
+        if !held.is_empty() {
+            parking_lot::MutexGuard::unlocked(&mut manager, || held.iter().for_each(|log| drop(lock(log))));
+        }
+        manager
     }
 
     /// Whether there is space for an append of this many bytes. Clients are refused while some is left for the node

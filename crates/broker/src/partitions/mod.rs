@@ -13,6 +13,7 @@ mod assignment;
 mod background;
 mod changes;
 mod cleaner;
+mod deferred;
 mod describe;
 mod directory;
 mod eligibility;

@@ -19,6 +19,7 @@ use ottla_record::{LeaderEpoch, MarkerSettings, Offset, Timestamp};
 use ottla_wire::Uuid;
 use parking_lot::Mutex;
 
+use super::assignment::Assignment;
 use super::directory::Directory;
 use super::eligibility::Eligibility;
 use super::error::{AppendFailure, DeleteFailure, PartitionError, ReadFailure};
@@ -51,6 +52,8 @@ pub(crate) struct Partition {
     pub(super) replication: Arc<Replication>,
     /// Leader, follower or neither.
     pub(super) role: Mutex<Role>,
+    /// The newest metadata, while they wait for the log.
+    pub(super) deferred: Mutex<Option<Arc<Assignment>>>,
     /// Held while a follower truncates the log. Locked before the log.
     pub(super) truncating: Mutex<()>,
     /// Whether the log was truncated, and the checkpoint may still have its old recovery point.
@@ -123,6 +126,7 @@ impl Partition {
             eligibility: Mutex::default(),
             replication,
             role: Mutex::new(Role::Idle),
+            deferred: Mutex::new(None),
             truncating: Mutex::new(()),
             awaits_checkpoint: AtomicBool::new(false),
             leader_epoch: AtomicI32::new(NOT_LEADING),

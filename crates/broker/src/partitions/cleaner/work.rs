@@ -48,7 +48,7 @@ impl Partitions {
         let mut dirtiest: Option<Dirtiest> = None;
         let (mut max_dirty_ratio, mut compaction_delay_ms) = (0.0_f64, 0);
         for directory in self.directories.iter().filter(|directory| directory.is_online()) {
-            let logs = directory.manager().as_ref().map(LogManager::compacted_logs);
+            let logs = directory.manager_for_all_logs().as_ref().map(LogManager::compacted_logs);
             for log in logs.unwrap_or_default() {
                 let cleanable = self.cleanable(&log, now);
                 let cleanable = match cleanable.map_err(CleanError::from) {
@@ -143,7 +143,8 @@ impl Partitions {
     pub(super) fn delete_old_segments_of_compacted(&self) {
         let now = self.now();
         for directory in self.directories.iter().filter(|directory| directory.is_online()) {
-            let logs = directory.manager().as_ref().map(LogManager::compacted_logs).unwrap_or_default();
+            let logs =
+                directory.manager_for_all_logs().as_ref().map(LogManager::compacted_logs).unwrap_or_default();
             let deleted =
                 logs.iter().try_for_each(|log| unless_retired(delete_old_segments(&log.handle, now)));
             if let Err(error) = deleted {

@@ -107,6 +107,8 @@ pub(super) struct Fetcher {
     /// Partitions whose fetch position may have changed since the last request.
     changed: Vec<TopicIdPartition>,
     resting: Resting,
+    /// Partitions that were truncated since the last request. They share a checkpoint.
+    truncated: Vec<Arc<Partition>>,
     /// When the positions of all partitions were last looked at.
     all_checked: Option<Timestamp>,
 }
@@ -119,6 +121,7 @@ impl Fetcher {
             session: FetchSession::default(),
             changed: Vec::new(),
             resting: Resting::default(),
+            truncated: Vec::new(),
             all_checked: None,
         }
     }
@@ -179,6 +182,11 @@ impl Fetcher {
                     self.changed.push(partition);
                     self.followed.remove(&partition);
                 }
+            }
+        }
+        for partition in self.truncated.drain(..) {
+            if let Err(error) = partition.checkpoint_truncation() {
+                partition.directory().report(&error);
             }
         }
         let request = self.request(now, keys.replica_fetch_max_bytes);
@@ -264,6 +272,8 @@ impl Fetcher {
                 {
                     followed.follower.handle_failure(now);
                 }
+                // With a backoff of 0 and a failure that comes at once, the task would never end its turn.
+                tokio::task::yield_now().await;
             }
         }
     }
@@ -280,7 +290,7 @@ impl Fetcher {
     }
 
     async fn handle(&mut self, partitions: &Partitions, response: FetchResponse, now: Timestamp) {
-        let (mut out_of_range, mut truncated) = (Vec::new(), Vec::new());
+        let mut out_of_range = Vec::new();
         for topic in response.responses {
             for data in topic.partitions {
                 let id = TopicIdPartition { topic: topic.topic_id, partition: data.partition_index };
@@ -289,16 +299,9 @@ impl Fetcher {
                 if self.makes_way(partitions, id, &data, now) {
                     continue;
                 }
-                match self.handle_partition(id, &position, data, now) {
-                    Some(Step::AskBounds) => out_of_range.push(id),
-                    Some(Step::Truncate(_)) => truncated.push(id),
-                    _ => {}
+                if self.handle_partition(id, &position, data, now) == Some(Step::AskBounds) {
+                    out_of_range.push(id);
                 }
-            }
-        }
-        for followed in truncated.iter().filter_map(|id| self.followed.get(id)) {
-            if let Err(error) = followed.partition.checkpoint_truncation() {
-                followed.partition.directory().report(&error);
             }
         }
         for id in out_of_range {
@@ -364,6 +367,7 @@ impl Fetcher {
         let Some(followed) = self.followed.get_mut(&id) else { return };
         let (epoch, partition) = (followed.epoch(), Arc::clone(&followed.partition));
         if let Step::Truncate(_) | Step::StartAt(_) = step {
+            self.truncated.push(Arc::clone(&partition));
             tracing::debug!(topic = %partition.topic().name, partition = id.partition, ?step, "truncating a log that diverges from its leader's");
         }
         let Some(partitions) = self.options.partitions.upgrade() else { return };
@@ -379,7 +383,10 @@ impl Fetcher {
             Err(FollowError::NoRoom) => drop(followed.follower.handle_failure(now)),
             Err(error) => {
                 let (topic, number) = (&partition.topic().name, id.partition);
-                tracing::error!(%topic, partition = number, %error, "cannot copy a partition from its leader");
+                // The directory logs a lack of descriptors once.
+                if !error.storage().is_some_and(|error| error.is_out_of_files()) {
+                    tracing::error!(%topic, partition = number, %error, "cannot copy a partition from its leader");
+                }
                 if let Some(error) = error.storage() {
                     partition.report_failure(error);
                 }

@@ -456,7 +456,9 @@ async fn new_partition_interrupts_idle_fetch() {
     tokio::join!(fetch_once(&mut fetcher), follow);
     assert_eq!(before.elapsed().as_millis(), 20);
     scene.leader.append(0, 1);
-    fetch_once(&mut fetcher).await;
+    let Next::Ask(request) = fetcher.next() else { panic!("nothing to ask") };
+    assert_eq!(request.session_epoch, 1, "the session goes on");
+    fetcher.ask(*request).await;
     assert_eq!(scene.offsets()[1].0, 1);
 }
 
