@@ -160,6 +160,7 @@ fn help_of_a_tool_with_operands() {
             group. Below the groups are connectors for which a database keeps its log.
             Without a committed offset, the lag counts from the first record. A partition
             has no lag if only markers of transactions and aborted records are left to read.
+            A lag is - while a leader or coordinator does not answer.
 
             Usage: ottla lag [GROUP] [OPTION]...
 

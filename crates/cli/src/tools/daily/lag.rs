@@ -135,11 +135,24 @@ pub(crate) async fn lags_of(
     admin: &Admin,
     groups: &[KafkaString],
 ) -> (Results<KafkaString, GroupRows>, EmptyTails) {
-    let found = offsets_of(admin, groups).await;
+    let mut found = offsets_of(admin, groups).await;
+    drop_unlisted_topics(admin, &mut found).await;
     let rows = found.values().flatten().flat_map(|(_, rows)| rows);
     let unread = rows.filter_map(|row| Some((&row.partition, unread_offsets(row)?))).collect();
     let tails = EmptyTails::find(admin, unread).await;
     (found, tails)
+}
+
+/// Leaves out the partitions of topics that were deleted, or that the user may not describe. They lack no leader.
+async fn drop_unlisted_topics(admin: &Admin, found: &mut Results<KafkaString, GroupRows>) {
+    if found.values().flatten().flat_map(|(_, rows)| rows).all(|row| row.unread().is_some()) {
+        return;
+    }
+    let Ok(listed) = admin.list_topics().await else { return };
+    let listed: BTreeSet<&str> = listed.iter().map(|listing| listing.name.as_str()).collect();
+    for (_, rows) in found.values_mut().flatten() {
+        rows.retain(|row| row.unread().is_some() || listed.contains(row.partition.topic.as_str()));
+    }
 }
 
 fn unread_offsets(row: &OffsetRow) -> Option<Range<i64>> {

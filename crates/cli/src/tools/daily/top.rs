@@ -76,6 +76,9 @@ async fn watch(
     let mut measured = Instant::now();
     loop {
         tokio::time::sleep(interval).await;
+        if is_live {
+            admin = cluster.survey(limit).await?;
+        }
         let (summary, lags) = tokio::join!(summary(&admin, &observer), lags(&admin));
         let summary = summary?;
         let now = ends(&admin, &summary).await;
@@ -87,7 +90,6 @@ async fn watch(
         if !is_live {
             return Ok(());
         }
-        admin = cluster.survey(limit).await?;
     }
 }
 

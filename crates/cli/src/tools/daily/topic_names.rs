@@ -8,9 +8,14 @@ use crate::frame::{Arguments, BOOTSTRAP_SERVER, Stop, most_similar};
 
 /// Fails unless the topic exists. The error suggests a similar name and how to create the topic.
 pub(crate) async fn ensure_exists(admin: &Admin, topic: &str, arguments: &Arguments) -> Result<(), Stop> {
-    let listed = admin.list_topics().await?;
-    if listed.iter().any(|listing| listing.name.as_str() == topic) {
-        return Ok(());
+    let mut listed = Vec::new();
+    // A broker may not know yet of a topic that was just created through another one.
+    for pause_ms in [0, 50, 250] {
+        tokio::time::sleep(std::time::Duration::from_millis(pause_ms)).await;
+        listed = admin.list_topics().await?;
+        if listed.iter().any(|listing| listing.name.as_str() == topic) {
+            return Ok(());
+        }
     }
     let known = listed.iter().map(|listing| listing.name.as_str());
     let servers = arguments.value(&BOOTSTRAP_SERVER)?;
