@@ -119,6 +119,8 @@ impl Run<'_> {
             ("ssl.keystore.location", &keys),
             ("ssl.truststore.type", "PEM"),
             ("ssl.truststore.location", &authority),
+            // The two products would choose ciphers of different cost.
+            ("ssl.cipher.suites", "TLS_AES_128_GCM_SHA256"),
             (METRICS_LISTENER, &metrics),
         ];
         settings.extend(QUICK_DELETION);

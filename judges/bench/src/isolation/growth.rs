@@ -4,7 +4,7 @@
 //! deleted. The work is that of all nodes, until the directories are in place and the nodes are quiet again.
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ottla_rival::{Cluster, Pair, Product};
 
@@ -26,6 +26,9 @@ const STEPS: [(&str, Option<usize>); 3] = [("create", Some(2)), ("move", Some(3)
 /// are limited.
 const LOOK: Duration = Duration::from_millis(250);
 const LOOKS_MAX: usize = 20;
+
+/// For how long the CPU time of idle nodes is measured.
+const IDLE: Duration = Duration::from_secs(2);
 const QUIET_CORES: f64 = 0.1;
 
 #[derive(Debug, Clone, Copy)]
@@ -92,14 +95,21 @@ fn measure_steps(
         Shape::Partitions => clients.with("topic", TOPIC).with("partitions", count),
         Shape::Topics => clients.with("topic", TOPIC).with("topics", count),
     };
-    let mut before = usage_when_quiet(&clients)?;
+    let idle = usage_when_quiet(&clients)?;
+    let mut since = Instant::now();
+    thread::sleep(IDLE);
+    let mut before = clients.run("usage")?;
+    // What the nodes do anyway would add the same to both counts, and lower the ratio.
+    let idle_cores = (before.number("cpu")? - idle.number("cpu")?) / since.elapsed().as_secs_f64();
+    since = Instant::now();
     for ((command, broker), work) in STEPS.into_iter().zip(works) {
         clients.with("broker", broker.unwrap_or(0)).run(command)?;
         for (id, node) in (1..).zip(cluster.nodes()) {
             until_stored(&[node.data()], TOPIC, if broker == Some(id) { count } else { 0 })?;
         }
         let after = usage_when_quiet(&clients)?;
-        work.cpu_millis.add((after.number("cpu")? - before.number("cpu")?) * 1e3);
+        let idle = idle_cores * std::mem::replace(&mut since, Instant::now()).elapsed().as_secs_f64();
+        work.cpu_millis.add((after.number("cpu")? - before.number("cpu")? - idle) * 1e3);
         work.written_kb.add((after.number("written")? - before.number("written")?) / 1e3);
         before = after;
     }

@@ -14,8 +14,8 @@ use crate::clients::LIFETIME;
 
 const DELAY: Duration = Duration::from_millis(500);
 
-/// `preadv2` is left out: with `RWF_NOWAIT` it returns at once from a slow disk too, and strace cannot select by flags.
-const CALLS: &str = "sendfile,read,readv,pread64,preadv,write,writev,pwrite64,pwritev,pwritev2";
+/// `preadv2` is delayed even with `RWF_NOWAIT`, which a real disk would not do. Otherwise Ottla would never meet the delay.
+const CALLS: &str = "sendfile,read,readv,pread64,preadv,preadv2,write,writev,pwrite64,pwritev,pwritev2";
 
 pub(super) fn require_strace() -> anyhow::Result<()> {
     let mut strace = Command::new("strace");

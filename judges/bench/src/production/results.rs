@@ -17,6 +17,9 @@ const CPU_PER_MESSAGE: &str = "nodes' CPU for a message";
 /// Groups have kept up if each has read this share of the records that were acknowledged in a round.
 const KEPT_UP: f64 = 0.95;
 
+/// The share of all cores from which the machine counts as full.
+const FULL: f64 = 0.9;
+
 #[derive(Debug, Default)]
 pub(super) struct Results {
     loads: BTreeMap<char, Outcome>,
@@ -39,6 +42,8 @@ struct Conditions {
     warm_up: String,
     rounds: u32,
     rounds_kept_up: u32,
+    /// Rounds in which nodes and clients left no CPU time.
+    rounds_full: u32,
     failed_records: f64,
 }
 
@@ -74,11 +79,12 @@ impl Results {
                     product.to_owned(),
                     conditions.warm_up.clone(),
                     format!("in {} of {} rounds", conditions.rounds_kept_up, conditions.rounds),
+                    format!("in {} of {} rounds", conditions.rounds_full, conditions.rounds),
                     conditions.failed_records.to_string(),
                 ]);
             }
         }
-        let header = ["load", "product", "warm-up", "groups kept up", "failed records"];
+        let header = ["load", "product", "warm-up", "groups kept up", "machine was full", "failed records"];
         print!("\n## Conditions\n\n{}", markdown(header, rows));
     }
 
@@ -127,8 +133,10 @@ impl Outcome {
             note("rate", "records/s", Better::More, records / seconds);
             note("rate before compression", "MB/s", Better::More, bytes / 1e6 / seconds);
         }
-        note("producer to consumer, p50", "ms", Better::Less, report.number("p50")?);
-        note("producer to consumer, p99", "ms", Better::Less, report.number("p99")?);
+        // At full speed the latency is the length of the clients' queues divided by the rate.
+        let latency = if load.rate.is_some() { Better::Less } else { Better::Neither };
+        note("producer to consumer, p50", "ms", latency, report.number("p50")?);
+        note("producer to consumer, p99", "ms", latency, report.number("p99")?);
         note("nodes' resident memory", "MiB", Better::Less, memory_kib as f64 / 1024.0);
         note("read by the slower group", "%", Better::Neither, report.number("read")? * 100.0 / records);
         note("clients' CPU", "cores", Better::Neither, report.number("clients_cpu")? / seconds);
@@ -141,6 +149,8 @@ impl Outcome {
         let conditions = self.conditions(product);
         conditions.rounds += 1;
         conditions.rounds_kept_up += u32::from(report.number("read")? >= records * KEPT_UP);
+        let cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;
+        conditions.rounds_full += u32::from(cpu + report.number("clients_cpu")? >= seconds * cores * FULL);
         conditions.failed_records += report.number("failed")?;
         Ok(())
     }

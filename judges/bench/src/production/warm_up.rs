@@ -39,10 +39,11 @@ impl WarmUp {
         is_warm || self.elapsed >= self.most
     }
 
-    /// Whether neither of the last two windows is cheaper than all before them.
+    /// Whether the last two windows together are no cheaper than the two before them. Earlier ones do not count: a JVM that
+    /// is overloaded at its start gets larger batches, and seems cheap.
     fn has_settled(&self) -> bool {
-        let [before @ .., one, other] = &self.costs[..] else { return false };
-        before.iter().any(|cost| one.min(*other) >= cost * CHEAPER)
+        let [.., first, second, third, fourth] = self.costs[..] else { return false };
+        third + fourth >= (first + second) * CHEAPER
     }
 }
 
@@ -74,7 +75,8 @@ mod tests {
 
     #[test]
     fn kafka_is_warmed_until_its_cost_stops_falling() {
-        assert_eq!(end(Product::Kafka, [900, 500, 520, 400, 395, 410, 400, 400]), "60 s, settled");
+        assert_eq!(end(Product::Kafka, [900, 500, 520, 400, 395, 410, 400, 400]), "70 s, settled");
+        assert_eq!(end(Product::Kafka, [300, 900, 500, 400, 300, 200, 100, 90]), "70 s, NOT settled");
     }
 
     #[test]
