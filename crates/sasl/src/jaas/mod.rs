@@ -84,7 +84,9 @@ impl LoginModule {
 
     /// The module in the format of `sasl.jaas.config`, including its secrets.
     pub fn to_text(&self) -> String {
-        let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        let quoted = |text: &str| {
+            text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r")
+        };
         let option = |(name, value): (&String, &Secret)| {
             format!(" \"{}\"=\"{}\"", quoted(name), quoted(value.expose()))
         };
