@@ -135,6 +135,9 @@ fn full_queue_delays_no_node_and_loses_no_record() {
         large.topics[0].num_partitions = 2000;
         assert_eq!(ask(running, large).topics[0].error_code, 0);
         let broker_epoch = register(running);
+        // The quorum's thread shows registrations right after it has answered, and so before it takes the next request.
+        let producer_ids = AllocateProducerIdsRequest { broker_id: 2, broker_epoch, ..Default::default() };
+        assert_eq!(ask(running, producer_ids).error_code, 0);
         assert!(running.cache.registrations().broker(2).is_some_and(|broker| broker.epoch == broker_epoch));
     });
     assert_eq!(names, ["large", "slow"]);

@@ -92,6 +92,8 @@ fn three_nodes_elect_a_controller_and_replicate_its_log() {
     let network: Arc<InMemoryNetwork> = Arc::default();
     let nodes = start(&rigs, &network);
     let leader = nodes[0].handle.active().unwrap();
+    // Other brokers serve once their unfencing is committed, which may be before the leader has published it.
+    nodes[leader as usize - 1].wait_for_registration();
     let brokers = |node: &Running| node.cache.image().cluster().unfenced().map(|broker| broker.id).collect();
     let leader_brokers: Vec<i32> = brokers(&nodes[leader as usize - 1]);
     assert_eq!(leader_brokers, [1, 2, 3]);
@@ -129,6 +131,7 @@ fn brokers_serve_under_older_controllers() {
     let network = Arc::new(InMemoryNetwork(Mutex::default(), Release::Kafka42));
     let nodes = start(&rigs, &network);
     let leader = nodes[0].handle.active().unwrap();
+    nodes[leader as usize - 1].wait_for_registration();
     let image = nodes[leader as usize - 1].cache.image();
     assert_eq!(image.cluster().unfenced().count(), 3);
     network.0.lock().unwrap().clear();
