@@ -10,6 +10,7 @@ mod data;
 mod difference;
 mod json;
 pub mod json_schema;
+pub mod members;
 pub mod protobuf;
 mod schema;
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Reads the members of a JSON object in one pass, without copies of names and values.
+//! Finds the members of a JSON object that belong to columns.
 
 use std::borrow::Cow;
 
-use serde_json::value::RawValue;
+pub(super) use ottla_schema::members::{is_plain, text_of};
 
 /// The member that belongs to a column or field.
 #[derive(Debug, Clone, Default)]
@@ -21,8 +21,7 @@ pub(super) fn find<'a, 'n>(
     names: impl ExactSizeIterator<Item = &'n str> + Clone,
 ) -> Option<Vec<Member<'a>>> {
     let mut found = vec![Member::default(); names.len()];
-    let mut reader = Reader { text, at: 0 };
-    reader.members(|name, value| {
+    ottla_schema::members::each(text, |name, value| {
         let is_ascii = name.is_ascii();
         for (wanted, member) in names.clone().zip(&mut found) {
             // Only other characters may have more or fewer bytes in upper case. Most columns are passed over here.
@@ -50,127 +49,11 @@ pub(super) fn is_upper_case_of(upper: &str, name: &str) -> bool {
     }
 }
 
-/// Reads the text of a JSON object from its start. All methods return `None` if the text is not valid.
-struct Reader<'a> {
-    text: &'a str,
-    at: usize,
-}
-
-impl<'a> Reader<'a> {
-    /// Calls `each` with the name and value of each member.
-    fn members(&mut self, mut each: impl FnMut(Cow<'a, str>, &'a str)) -> Option<()> {
-        if self.next_token()? != b'{' {
-            return None;
-        }
-        let mut token = self.next_token()?;
-        while token != b'}' {
-            if token != b'"' {
-                return None;
-            }
-            self.at -= 1;
-            let name = text_of(self.string()?)?;
-            if self.next_token()? != b':' {
-                return None;
-            }
-            each(name, self.value()?);
-            token = self.next_token()?;
-            if token == b',' {
-                token = self.next_token().filter(|token| *token == b'"')?;
-            } else if token != b'}' {
-                return None;
-            }
-        }
-        // Nothing may follow the object.
-        self.next_token().is_none().then_some(())
-    }
-
-    /// The next byte that is not white space.
-    fn next_token(&mut self) -> Option<u8> {
-        loop {
-            let byte = *self.text.as_bytes().get(self.at)?;
-            self.at += 1;
-            if !matches!(byte, b' ' | b'\n' | b'\t' | b'\r') {
-                return Some(byte);
-            }
-        }
-    }
-
-    /// The next `length` bytes.
-    fn take(&mut self, length: usize) -> Option<&'a str> {
-        let taken = self.text.get(self.at..self.at + length)?;
-        self.at += length;
-        Some(taken)
-    }
-
-    fn value(&mut self) -> Option<&'a str> {
-        let first = self.next_token()?;
-        self.at -= 1;
-        match first {
-            b'"' => self.string(),
-            b'-' | b'0'..=b'9' => {
-                let rest = &self.text.as_bytes()[self.at..];
-                self.take(number_length(rest)?)
-            }
-            b't' => self.take(4).filter(|word| *word == "true"),
-            b'f' => self.take(5).filter(|word| *word == "false"),
-            b'n' => self.take(4).filter(|word| *word == "null"),
-            _ => self.any_value(),
-        }
-    }
-
-    /// A text with its quotes.
-    fn string(&mut self) -> Option<&'a str> {
-        let rest = &self.text.as_bytes()[self.at + 1..];
-        let content = &rest[..memchr::memchr(b'"', rest)?];
-        if is_plain(content) { self.take(content.len() + 2) } else { self.any_value() }
-    }
-
-    /// A value that may have other values or escapes in it.
-    fn any_value(&mut self) -> Option<&'a str> {
-        let rest = &self.text[self.at..];
-        let value = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>().next()?.ok()?;
-        self.take(value.get().len())
-    }
-}
-
-/// Whether a JSON text can have these bytes as they are, without escapes.
-pub(super) fn is_plain(bytes: &[u8]) -> bool {
-    // Without an early end, the compiler checks many bytes at once.
-    bytes.iter().fold(true, |is_plain, byte| is_plain & (*byte >= b' ') & (*byte != b'"') & (*byte != b'\\'))
-}
-
-/// The length of the number at the start of the bytes.
-fn number_length(bytes: &[u8]) -> Option<usize> {
-    let digits = |from: usize| bytes[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-    let start = usize::from(bytes.first() == Some(&b'-'));
-    let whole = digits(start);
-    if whole == 0 || whole > 1 && bytes[start] == b'0' {
-        return None;
-    }
-    let mut end = start + whole;
-    if bytes.get(end) == Some(&b'.') {
-        let fraction = digits(end + 1);
-        end = (fraction > 0).then_some(end + 1 + fraction)?;
-    }
-    if let Some(b'e' | b'E') = bytes.get(end) {
-        let sign = usize::from(matches!(bytes.get(end + 1), Some(b'+' | b'-')));
-        let exponent = digits(end + 1 + sign);
-        end = (exponent > 0).then_some(end + 1 + sign + exponent)?;
-    }
-    Some(end)
-}
-
-/// The content of a JSON text in quotes; `None` if it is not valid.
-pub(super) fn text_of(quoted: &str) -> Option<Cow<'_, str>> {
-    match quoted.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
-        Some(content) if is_plain(content.as_bytes()) => Some(Cow::Borrowed(content)),
-        _ => serde_json::from_str(quoted).ok().map(Cow::Owned),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+
+    use serde_json::value::RawValue;
 
     use super::*;
 
