@@ -372,6 +372,16 @@ impl Consumer {
         paused.map(|(partition, _)| partition.clone()).collect()
     }
 
+    /// Whether polls have passed offsets whose records compaction has removed. Markers and aborted records are no such gap.
+    pub fn has_met_gap(&self) -> bool {
+        self.fetcher.has_met_gap
+    }
+
+    /// The position of a partition, if it is known without a request.
+    pub fn known_position(&self, partition: &TopicPartition) -> Option<Offset> {
+        Some(self.subscription.state(partition)?.position()?.offset)
+    }
+
     /// The lag of a partition, as of the last fetch.
     pub fn current_lag(&self, partition: &TopicPartition) -> Option<i64> {
         self.subscription.lag(partition, self.fetcher.is_read_committed())

@@ -31,6 +31,8 @@ pub(super) struct Fetched {
     aborted_producers: HashSet<i64>,
     /// The batch that records are currently returned from.
     open: Option<OpenBatch>,
+    /// Whether compaction has removed records between those that were read.
+    pub(super) has_gap: bool,
 }
 
 /// A decoded batch.
@@ -85,6 +87,7 @@ impl Fetched {
             aborted: aborted.map(|aborted| Reverse((aborted.first_offset, aborted.producer_id))).collect(),
             aborted_producers: HashSet::new(),
             open: None,
+            has_gap: false,
         }
     }
 
@@ -155,6 +158,8 @@ impl Fetched {
             if reading.check_crcs {
                 batch.verify().map_err(|error| self.corrupt(offset, error))?;
             }
+            self.has_gap |= batch.base_offset > self.next_offset
+                || i64::from(batch.records_count) < batch.next_offset().0 - batch.base_offset.0;
             let skip = self.is_skipped(&batch, reading)?;
             let open = if skip { None } else { Some(self.open(&batch, &bytes, reading)?) };
             self.at += batch.size_in_bytes();

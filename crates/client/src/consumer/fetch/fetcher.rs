@@ -66,6 +66,8 @@ pub(crate) struct Fetcher {
     /// The offsets after the buffered batches, if the buffer continues from the current position.
     ahead: BTreeMap<TopicPartition, Offset>,
     decompressor: Decompressor,
+    /// Whether compaction has removed records between those that were collected.
+    pub(crate) has_met_gap: bool,
 }
 
 impl Fetcher {
@@ -79,6 +81,7 @@ impl Fetcher {
             buffer: VecDeque::new(),
             ahead: BTreeMap::new(),
             decompressor: Decompressor::with_limit(DECOMPRESSED_BYTES_MAX),
+            has_met_gap: false,
         }
     }
 
@@ -336,6 +339,7 @@ impl Fetcher {
                 decompressor: &mut self.decompressor,
             };
             let outcome = fetched.take(left, &mut reading, &mut taken);
+            self.has_met_gap |= fetched.has_gap;
             if fetched.next_offset() > position.offset {
                 let offset_epoch = fetched.last_epoch().or(position.offset_epoch);
                 state.seek_validated(Position { offset: fetched.next_offset(), offset_epoch, ..position });
