@@ -1,0 +1,146 @@
+//! The answer to a question, while its rows arrive.
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::{DataType, Field};
+use pgwire::api::Type;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
+
+use crate::cells::{Cell, Cells, plain_type, postgres_type};
+use crate::dialect::shown_name;
+use crate::error::{QueryError, Result, code};
+use crate::notices::Notices;
+
+/// A column of an answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AnswerColumn {
+    /// Its name, which other columns may have, too.
+    pub name: String,
+    pub(crate) postgres_type: Type,
+    /// The digits after the point, if its values are decimals.
+    pub scale: Option<u8>,
+}
+
+/// Some rows of an answer.
+#[derive(Debug)]
+pub struct Rows {
+    columns: Vec<Cells>,
+    count: usize,
+}
+
+/// The answer to a question. Dropping it cancels the question.
+#[derive(Debug)]
+pub struct Answer {
+    pub(crate) columns: Vec<AnswerColumn>,
+    pub(crate) rows: mpsc::Receiver<Rows>,
+    /// `None` once its result is taken.
+    pub(crate) work: Option<Work<()>>,
+    pub(crate) notices: Notices,
+}
+
+/// A task on the engine's threads. Dropping it ends the task.
+#[derive(Debug)]
+pub(crate) struct Work<T> {
+    pub(crate) task: JoinHandle<Result<T>>,
+    pub(crate) deadline: Instant,
+}
+
+impl AnswerColumn {
+    pub(crate) fn new(field: &Field) -> Self {
+        let scale = match plain_type(field.data_type()) {
+            DataType::Decimal128(_, scale) => Some(scale.unsigned_abs()),
+            _ => None,
+        };
+        // Drivers read the columns of `pg_catalog` by their exact types.
+        let postgres_type = match field.data_type() {
+            DataType::Int32 if field.metadata().contains_key(arrow_pg::datatypes::PG_OID_ALIAS_KEY) => {
+                Type::OID
+            }
+            DataType::Utf8 if arrow_pg::datatypes::is_pg_char_field(field) => Type::CHAR,
+            other => postgres_type(other),
+        };
+        Self { name: shown_name(field.name()).to_owned(), postgres_type, scale }
+    }
+
+    /// PostgreSQL's short name of its type, such as `int8`, `timestamptz`, or `_text` for an array.
+    pub fn type_name(&self) -> &str {
+        self.postgres_type.name()
+    }
+}
+
+impl Rows {
+    pub(crate) fn new(batch: &RecordBatch) -> Result<Self> {
+        let columns = batch.columns().iter().map(Cells::new).collect::<Result<_, _>>()?;
+        Ok(Self { columns, count: batch.num_rows() })
+    }
+
+    /// The number of rows.
+    pub const fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The cells of one row.
+    pub fn row(&self, index: usize) -> impl Iterator<Item = Cell<'_>> {
+        self.columns.iter().map(move |column| column.get(index))
+    }
+}
+
+impl Answer {
+    /// An answer that is known already.
+    pub(crate) fn of_batch(batch: &RecordBatch) -> Result<Self> {
+        let (sender, rows) = mpsc::channel(1);
+        let _ = sender.try_send(Rows::new(batch)?);
+        let columns = batch.schema().fields().iter().map(|field| AnswerColumn::new(field)).collect();
+        Ok(Self { columns, rows, work: None, notices: Notices::default() })
+    }
+
+    /// Its columns.
+    pub fn columns(&self) -> &[AnswerColumn] {
+        &self.columns
+    }
+
+    /// The next rows; `None` at the end.
+    ///
+    /// # Errors
+    ///
+    /// The question has failed, and the rows so far are not the whole answer.
+    pub async fn next(&mut self) -> Result<Option<Rows>> {
+        let Some(work) = &mut self.work else { return Ok(self.rows.recv().await) };
+        if let Some(rows) = timeout_at(work.deadline, self.rows.recv()).await.map_err(|_| timed_out())? {
+            return Ok(Some(rows));
+        }
+        let ended = work.finish().await;
+        self.work = None;
+        ended.map(|()| None)
+    }
+
+    /// What the user must know about the rows so far. Each notice is returned once.
+    pub fn take_notices(&self) -> Vec<String> {
+        self.notices.take()
+    }
+}
+
+impl<T> Work<T> {
+    /// Waits for the result. The caller's own timer ends the wait, since the engine's threads may all be busy.
+    pub(crate) async fn finish(&mut self) -> Result<T> {
+        let ended = timeout_at(self.deadline, &mut self.task).await.map_err(|_| timed_out())?;
+        ended.map_err(|error| {
+            QueryError::new(code::INTERNAL, format!("the question has met a bug: {error}"))
+        })?
+    }
+}
+
+impl<T> Drop for Work<T> {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+pub(crate) fn timed_out() -> QueryError {
+    QueryError::new(
+        code::CANCELLED,
+        "canceling statement due to statement timeout; a condition on _time makes a question read less, and \
+         statement_timeout and ottla.query.timeout.ms set the limit",
+    )
+}

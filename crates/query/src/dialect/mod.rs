@@ -1,0 +1,46 @@
+//! Makes DataFusion read a question as PostgreSQL does.
+//!
+//! Where DataFusion would refuse a usual spelling or give another result, [`translate`] changes the syntax tree, and [`operators`] the
+//! plan of an operator. Both call [`functions`] of our own. [`names`] matches tables and columns.
+
+mod format;
+mod functions;
+mod json;
+mod names;
+mod operators;
+mod parameters;
+mod syntax;
+mod translate;
+
+use datafusion::sql::sqlparser::ast::{Expr, Statement};
+
+pub(crate) use self::functions::functions;
+pub(crate) use self::names::{
+    TableCall, is_table_function, match_case, name_columns, name_tables, shown_name,
+};
+pub(crate) use self::operators::{operators, types};
+pub(crate) use self::parameters::{Parameter, bind};
+pub(crate) use self::translate::translate;
+use crate::catalog::Library;
+use crate::error::Result;
+use crate::statement::{Question, refusal};
+
+pub(crate) fn parse(question: &Question, library: &Library) -> Result<Statement> {
+    // That parser replaces subqueries which DataFusion cannot run by null. That serves tools, but would falsify an answer.
+    let mut statements = if question.is_about_catalog() {
+        library.parser.parse(&question.text)?
+    } else {
+        syntax::statements(&question.text)?
+    };
+    let statement = statements.pop().ok_or_else(|| refusal(""))?;
+    let inner = if let Statement::Explain { statement, .. } = &statement { statement } else { &statement };
+    match inner {
+        Statement::Query(_) => Ok(statement),
+        other => Err(refusal(other.to_string().split(' ').next().unwrap_or_default())),
+    }
+}
+
+/// A question for the value of an expression, as a timestamp with time zone.
+pub(crate) fn select_instant(time: &Expr) -> Result<Statement> {
+    syntax::statements(&format!("SELECT {}({time})", functions::TO_INSTANT))?.pop().ok_or_else(|| refusal(""))
+}

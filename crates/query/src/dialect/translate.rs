@@ -1,0 +1,344 @@
+//! Rewrites PostgreSQL's expressions into those that have the same meaning in DataFusion.
+
+use std::mem::replace;
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    Array, BinaryOperator as Op, DataType, DateTimeField, Expr, FunctionArguments, Ident, JoinConstraint,
+    JoinOperator, LimitClause, ObjectName, Query, Select, SetExpr, Statement, TableFactor, TableWithJoins,
+    TimezoneInfo, UnaryOperator, Value, VisitMut, VisitorMut,
+};
+
+use super::functions::{self as own};
+use super::syntax::{
+    self, array_items, binary, call, cast, expressions, folded, last_name, null, number, text, text_of,
+};
+use super::{format, json};
+use crate::error::{QueryError, Result, code};
+use crate::settings::{SERVER_VERSION, Settings};
+use crate::statement::refusal;
+
+/// Operators within each other. DataFusion's time for a plan grows faster than that.
+const DEPTH_MAX: usize = 1000;
+
+/// Functions that DataFusion has under another name.
+const RENAMED: [(&str, &str); 6] = [
+    ("ceiling", "ceil"),
+    ("every", "bool_and"),
+    ("sign", "signum"),
+    ("variance", "var_samp"),
+    ("json_array_length", json::LENGTH),
+    ("jsonb_array_length", json::LENGTH),
+];
+
+struct Translator<'a> {
+    settings: &'a Settings,
+    depth: usize,
+}
+
+pub(crate) fn translate(statement: &mut Statement, settings: &Settings) -> Result<()> {
+    statement.visit(&mut Translator { settings, depth: 0 }).break_value().map_or(Ok(()), Err)
+}
+
+fn flow(result: Result<()>) -> ControlFlow<QueryError> {
+    result.map_or_else(ControlFlow::Break, ControlFlow::Continue)
+}
+
+impl VisitorMut for Translator<'_> {
+    type Break = QueryError;
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<QueryError> {
+        if matches!(
+            *query.body,
+            SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_)
+        ) {
+            return ControlFlow::Break(refusal(query.body.to_string().split(' ').next().unwrap_or_default()));
+        }
+        if let Some(fetch) = query.fetch.take_if(|fetch| !fetch.with_ties && !fetch.percent) {
+            let offset = if let Some(LimitClause::LimitOffset { offset, .. }) = query.limit_clause.take() {
+                offset
+            } else {
+                None
+            };
+            let limit = Some(fetch.quantity.unwrap_or_else(|| number("1")));
+            query.limit_clause = Some(LimitClause::LimitOffset { limit, offset, limit_by: Vec::new() });
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<QueryError> {
+        if select.into.is_some() {
+            return ControlFlow::Break(refusal("into"));
+        }
+        super::names::name_after_expression(select);
+        flow(unnest_in_from(&mut select.from))
+    }
+
+    fn pre_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<QueryError> {
+        self.depth += 1;
+        if self.depth > DEPTH_MAX {
+            let message =
+                format!("an expression may have {DEPTH_MAX} operators in a row; IN takes longer lists");
+            return ControlFlow::Break(QueryError::new(code::LIMIT, message));
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<QueryError> {
+        self.depth -= 1;
+        flow(self.expression(replace(expr, null())).map(|translated| *expr = translated))
+    }
+}
+
+impl Translator<'_> {
+    /// The parts of the expression are translated already.
+    fn expression(&self, expr: Expr) -> Result<Expr> {
+        Ok(match expr {
+            Expr::Function(_) => self.function(expr)?,
+            Expr::Cast { .. } => conversion(expr),
+            Expr::TypedString(typed) => {
+                conversion(cast(Expr::Value(typed.value), &typed.data_type.to_string())?)
+            }
+            Expr::Identifier(name) if name.quote_style.is_none() && folded(&name) == "current_schema" => {
+                text("public")
+            }
+            Expr::AtTimeZone { timestamp, time_zone } => call(own::TIMEZONE, [*time_zone, *timestamp]),
+            // DataFusion leaves out the fraction.
+            Expr::Extract { field: DateTimeField::Second | DateTimeField::Seconds, expr, .. } => {
+                binary(call("date_part", [text("microsecond"), *expr]), Op::Divide, number("1000000.0"))
+            }
+            Expr::Value(value) => match value.value {
+                Value::Number(digits, _) if digits.contains(['e', 'E']) => {
+                    cast(text(digits), "double precision")?
+                }
+                Value::DollarQuotedString(quoted) => text(quoted.value),
+                _ => Expr::Value(value),
+            },
+            Expr::BinaryOp { left, op, right } => match (op, text_of(&right).and_then(array_items)) {
+                (Op::Arrow, _) => call(json::MEMBER, [*left, *right]),
+                (Op::LongArrow, _) => call(json::MEMBER_TEXT, [*left, *right]),
+                (Op::HashArrow, Some(path)) => {
+                    path.into_iter().fold(*left, |json, step| call(json::MEMBER, [json, literal(step)]))
+                }
+                (Op::HashLongArrow, Some(mut path)) if !path.is_empty() => {
+                    let last = literal(path.pop().flatten());
+                    call(
+                        json::MEMBER_TEXT,
+                        [
+                            path.into_iter()
+                                .fold(*left, |json, step| call(json::MEMBER, [json, literal(step)])),
+                            last,
+                        ],
+                    )
+                }
+                (Op::PGExp, _) => {
+                    call("power", [cast(*left, "double precision")?, cast(*right, "double precision")?])
+                }
+                (op, _) => Expr::BinaryOp { left, op, right },
+            },
+            // The planner of operators sees only comparisons.
+            Expr::Between { expr, negated, low, high } if !is_long(&expr) => negation(
+                negated,
+                binary(binary(*expr.clone(), Op::GtEq, *low), Op::And, binary(*expr, Op::LtEq, *high)),
+            ),
+            Expr::AnyOp { left, compare_op: Op::Eq, right, .. } if items(&right).is_some() => {
+                in_list(*left, &right, false)
+            }
+            Expr::AllOp { left, compare_op: Op::NotEq, right } if items(&right).is_some() => {
+                in_list(*left, &right, true)
+            }
+            // Grafana asks so whether a schema is in the search path. The parser for catalogs leaves an empty text of the subquery.
+            Expr::InSubquery { expr, subquery, .. } if subquery.to_string().contains(&self.search_path()) => {
+                binary(*expr, Op::Eq, text("public"))
+            }
+            Expr::InList { expr, list, .. }
+                if list == [text("")] && expr.to_string().contains("table_schema") =>
+            {
+                binary(*expr, Op::Eq, text("public"))
+            }
+            other => other,
+        })
+    }
+
+    /// What has become of Grafana's `string_to_array(current_setting('search_path'), ',')`.
+    fn search_path(&self) -> String {
+        format!("string_to_array({}, ',')", text(self.settings.get("search_path").unwrap_or_default()))
+    }
+
+    fn function(&self, mut expr: Expr) -> Result<Expr> {
+        let Expr::Function(function) = &mut expr else { return Ok(expr) };
+        let name = last_name(&function.name);
+        let known =
+            RENAMED.iter().find(|(of_postgres, _)| *of_postgres == name).map_or(&*name, |(_, known)| known);
+        if function.name.0.len() > 1 || known != name {
+            function.name = ObjectName::from(vec![Ident::new(known)]);
+        }
+        let arguments = if let FunctionArguments::List(list) = &function.args {
+            expressions(&list.args)
+        } else {
+            Vec::new()
+        };
+        let copy = |argument: &Expr| argument.clone();
+        Ok(match (&*name, &arguments[..]) {
+            ("current_user" | "session_user" | "user", []) => text(&self.settings.user),
+            ("current_database" | "current_catalog", []) => text(&self.settings.database),
+            ("current_schema", []) => text("public"),
+            ("version", []) => {
+                text(format!("PostgreSQL {SERVER_VERSION} (Ottla {})", env!("CARGO_PKG_VERSION")))
+            }
+            ("current_setting", [setting, optional @ ..]) if text_of(setting).is_some() => {
+                match self.settings.get(text_of(setting).unwrap_or_default()) {
+                    Err(_) if !optional.is_empty() => null(),
+                    value => text(value?),
+                }
+            }
+            ("pg_is_in_recovery", []) => Expr::value(Value::Boolean(false)),
+            ("obj_description" | "col_description" | "shobj_description" | "pg_get_viewdef", _) => {
+                cast(null(), "text")?
+            }
+            ("localtimestamp", []) => call(own::TO_TIMESTAMP, [call("now", [])]),
+            ("clock_timestamp" | "statement_timestamp" | "transaction_timestamp", []) => call("now", []),
+            ("date", [value]) => conversion(cast(copy(value), "date")?),
+            ("mod", [left, right]) => binary(copy(left), Op::Modulo, copy(right)),
+            ("power" | "pow", [left, right]) => {
+                call("power", [cast(copy(left), "double precision")?, cast(copy(right), "double precision")?])
+            }
+            ("to_date" | "to_timestamp", [value, pattern]) => {
+                let unsupported =
+                    || QueryError::new(code::UNSUPPORTED, format!("the format of {name} must be a literal"));
+                call(
+                    &name,
+                    [copy(value), text(format::for_parsing(text_of(pattern).ok_or_else(unsupported)?)?)],
+                )
+            }
+            ("repeat" | "lpad" | "rpad", [value, count, fill @ ..]) => {
+                let unit = if name == "repeat" { copy(value) } else { text(" ") };
+                let arguments = [copy(value), call(own::CHECKED_COUNT, [copy(count), unit])];
+                call(&name, arguments.into_iter().chain(fill.iter().copied().cloned()))
+            }
+            (_, [array]) if json::list_function(&name).is_some() => {
+                call("unnest", [call(json::list_function(&name).unwrap_or_default(), [copy(array)])])
+            }
+            _ => expr,
+        })
+    }
+}
+
+fn is_long(expr: &Expr) -> bool {
+    // Each copy of such an expression would double its size.
+    expr.to_string().len() > 1000
+}
+
+fn literal(item: Option<String>) -> Expr {
+    item.map_or_else(null, text)
+}
+
+fn negation(is_negated: bool, expr: Expr) -> Expr {
+    if is_negated {
+        Expr::Nested(Box::new(Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(expr) }))
+    } else {
+        expr
+    }
+}
+
+/// The items of an array that is written out.
+fn items(array: &Expr) -> Option<Vec<Expr>> {
+    match array {
+        Expr::Array(Array { elem, .. }) => Some(elem.clone()),
+        Expr::Nested(inner) => items(inner),
+        Expr::Cast { expr, data_type: DataType::Array(_), .. } => items(expr),
+        other => Some(array_items(text_of(other)?)?.into_iter().map(literal).collect()),
+    }
+}
+
+fn in_list(expr: Expr, array: &Expr, negated: bool) -> Expr {
+    match items(array).filter(|list| !list.is_empty()) {
+        Some(list) => Expr::Nested(Box::new(Expr::InList { expr: Box::new(expr), list, negated })),
+        None => Expr::value(Value::Boolean(negated)),
+    }
+}
+
+/// Arrow's casts cut off fractions, ignore the session's time zone, and print otherwise. A function goes before them.
+fn conversion(mut cast: Expr) -> Expr {
+    let Expr::Cast { expr, data_type, .. } = &mut cast else { return cast };
+    if matches!(syntax::value(expr), Some(Value::Placeholder(_) | Value::Null)) {
+        return cast;
+    }
+    let function = match data_type {
+        DataType::Timestamp(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => own::TO_INSTANT,
+        DataType::Timestamp(..) | DataType::Date => own::TO_TIMESTAMP,
+        DataType::SmallInt(_)
+        | DataType::Int2(_)
+        | DataType::Int(_)
+        | DataType::Integer(_)
+        | DataType::Int4(_) => own::ROUNDED,
+        DataType::BigInt(_) | DataType::Int8(_) => own::ROUNDED,
+        DataType::Text | DataType::Varchar(None) | DataType::CharacterVarying(None) => own::TO_TEXT,
+        DataType::Bytea => own::TO_BYTES,
+        DataType::Array(_) => {
+            if let Some(elem) = items(expr) {
+                **expr = Expr::Array(Array { elem, named: true });
+            }
+            return cast;
+        }
+        _ => return cast,
+    };
+    if function != own::ROUNDED || text_of(expr).is_none() {
+        **expr = call(function, [replace(expr, null())]);
+    }
+    cast
+}
+
+/// DataFusion has no functions of a row in `FROM`. So `orders o, jsonb_array_elements(o.items) item` becomes a subquery of `orders`
+/// with one more column.
+fn unnest_in_from(from: &mut Vec<TableWithJoins>) -> Result<()> {
+    let mut index = 0;
+    while index < from.len() {
+        let is_cross =
+            |operator: &JoinOperator| matches!(operator, JoinOperator::CrossJoin(JoinConstraint::None));
+        let joined =
+            from[index].joins.first().filter(|join| is_cross(&join.join_operator)).map(|join| &join.relation);
+        let next = from.get(index + 1).filter(|_| from[index].joins.is_empty()).map(|next| &next.relation);
+        let Some(merged) = joined.or(next).and_then(|function| with_items(&from[index].relation, function))
+        else {
+            index += 1;
+            continue;
+        };
+        if joined.is_some() {
+            from[index].joins.remove(0);
+        } else {
+            from[index].joins = from.remove(index + 1).joins;
+        }
+        if let Some(Statement::Query(query)) = syntax::statements(&merged)?.pop()
+            && let SetExpr::Select(mut select) = *query.body
+        {
+            from[index].relation = select.from.remove(0).relation;
+        }
+    }
+    Ok(())
+}
+
+/// A question whose one table is `table` with the items that `function` gives; `None` if that is no function of arrays.
+fn with_items(table: &TableFactor, function: &TableFactor) -> Option<String> {
+    let (name, arguments, alias) = match function {
+        TableFactor::Table { name, args: Some(arguments), alias, with_ordinality: false, .. } => {
+            (name, &arguments.args, alias)
+        }
+        TableFactor::Function { name, args, alias, .. } => (name, args, alias),
+        _ => return None,
+    };
+    json::list_function(&last_name(name))?;
+    let array = *expressions(arguments).first()?;
+    let column = alias.as_ref().map_or_else(
+        || Ident::new("value"),
+        |alias| alias.columns.first().map_or(&alias.name, |column| &column.name).clone(),
+    );
+    let table_alias = match table {
+        TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
+            alias.name.to_string()
+        }
+        TableFactor::Table { name, args: None, .. } => name.0.last()?.to_string(),
+        _ => "items".to_owned(),
+    };
+    Some(format!("SELECT 1 FROM (SELECT *, {name}({array}) AS {column} FROM {table}) AS {table_alias}"))
+}

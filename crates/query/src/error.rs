@@ -1,0 +1,109 @@
+//! Why a question has no answer.
+
+use datafusion::arrow::error::ArrowError;
+use datafusion::common::SchemaError;
+use datafusion::error::DataFusionError;
+use datafusion::sql::sqlparser::parser::ParserError;
+
+/// PostgreSQL's codes of errors (SQLSTATE).
+pub(crate) mod code {
+    pub(crate) const CONNECTION: &str = "08006";
+    pub(crate) const PROTOCOL: &str = "08P01";
+    pub(crate) const UNSUPPORTED: &str = "0A000";
+    pub(crate) const DATA: &str = "22000";
+    pub(crate) const DIVISION_BY_ZERO: &str = "22012";
+    pub(crate) const INVALID_SETTING: &str = "22023";
+    pub(crate) const READ_ONLY: &str = "25006";
+    pub(crate) const NO_STATEMENT: &str = "26000";
+    pub(crate) const LOGIN: &str = "28P01";
+    pub(crate) const NO_CURSOR: &str = "34000";
+    pub(crate) const INVALID: &str = "42000";
+    pub(crate) const DENIED: &str = "42501";
+    pub(crate) const SYNTAX: &str = "42601";
+    pub(crate) const NO_COLUMN: &str = "42703";
+    pub(crate) const NO_SETTING: &str = "42704";
+    pub(crate) const NO_TABLE: &str = "42P01";
+    pub(crate) const MEMORY: &str = "53200";
+    pub(crate) const LIMIT: &str = "54000";
+    pub(crate) const CANCELLED: &str = "57014";
+    pub(crate) const REMOVED: &str = "72000";
+    pub(crate) const INTERNAL: &str = "XX000";
+}
+
+/// Why a question has no answer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct QueryError {
+    /// PostgreSQL's code of five characters.
+    pub code: &'static str,
+    /// The cause, and the remedy if there is one.
+    pub message: String,
+}
+
+pub(crate) type Result<T, E = QueryError> = std::result::Result<T, E>;
+
+impl QueryError {
+    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+}
+
+impl From<QueryError> for DataFusionError {
+    fn from(error: QueryError) -> Self {
+        Self::External(Box::new(error))
+    }
+}
+
+impl From<ParserError> for QueryError {
+    fn from(error: ParserError) -> Self {
+        match error {
+            ParserError::TokenizerError(text) | ParserError::ParserError(text) => {
+                Self::new(code::SYNTAX, format!("syntax error: {text}"))
+            }
+            ParserError::RecursionLimitExceeded => {
+                Self::new(code::LIMIT, "the statement is nested too deeply")
+            }
+        }
+    }
+}
+
+impl From<ArrowError> for QueryError {
+    fn from(error: ArrowError) -> Self {
+        DataFusionError::from(error).into()
+    }
+}
+
+impl From<DataFusionError> for QueryError {
+    fn from(error: DataFusionError) -> Self {
+        let root = error.find_root();
+        match root {
+            DataFusionError::External(cause) => {
+                cause.downcast_ref().cloned().unwrap_or_else(|| Self::new(code::DATA, cause.to_string()))
+            }
+            DataFusionError::ArrowError(cause, _) if matches!(**cause, ArrowError::DivideByZero) => {
+                Self::new(code::DIVISION_BY_ZERO, "division by zero")
+            }
+            DataFusionError::ResourcesExhausted(cause) => Self::new(
+                code::MEMORY,
+                format!(
+                    "the question needs more memory or temporary files than it may have; ask for fewer rows or columns, or raise \
+                     ottla.query.memory or ottla.query.spill.bytes ({})",
+                    cause.lines().next().unwrap_or_default()
+                ),
+            ),
+            DataFusionError::SchemaError(cause, _)
+                if matches!(**cause, SchemaError::FieldNotFound { .. }) =>
+            {
+                Self::new(code::NO_COLUMN, root.message())
+            }
+            DataFusionError::NotImplemented(text) => {
+                Self::new(code::UNSUPPORTED, format!("not supported: {text}"))
+            }
+            DataFusionError::Plan(_) | DataFusionError::SchemaError(..) | DataFusionError::SQL(..) => {
+                Self::new(code::INVALID, root.message())
+            }
+            DataFusionError::Internal(text) => Self::new(code::INTERNAL, text),
+            _ => Self::new(code::DATA, root.message()),
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! What the user must know about an answer, such as values that did not fit their columns.
+
+use std::sync::Arc;
+
+use indexmap::IndexMap;
+use parking_lot::Mutex;
+
+/// The notices of one question. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Notices(Arc<Mutex<IndexMap<String, Option<Tally>>>>);
+
+/// How many records a notice is about.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Tally {
+    count: u64,
+    example: String,
+}
+
+impl Tally {
+    pub(crate) fn add(&mut self, example: impl FnOnce() -> String) {
+        if self.count == 0 {
+            self.example = example();
+        }
+        self.count += 1;
+    }
+}
+
+impl Notices {
+    pub(crate) fn add(&self, text: impl Into<String>) {
+        self.0.lock().entry(text.into()).or_default();
+    }
+
+    /// Moves the counted records to the notice with this text.
+    pub(crate) fn count(&self, tally: &mut Tally, text: impl FnOnce() -> String) {
+        if tally.count == 0 {
+            return;
+        }
+        let Tally { count, example } = std::mem::take(tally);
+        let mut notices = self.0.lock();
+        notices.entry(text()).or_default().get_or_insert(Tally { count: 0, example }).count += count;
+    }
+
+    /// For a question that reads its records again.
+    pub(crate) fn forget_counts(&self) {
+        self.0.lock().retain(|_, tally| tally.is_none());
+    }
+
+    pub(crate) fn take(&self) -> Vec<String> {
+        let notice = |(text, tally)| match tally {
+            Some(Tally { count: 1, example }) => format!("{text}: 1 record, {example}"),
+            Some(Tally { count, example }) => format!("{text}: {count} records, such as {example}"),
+            None => text,
+        };
+        self.0.lock().drain(..).map(notice).collect()
+    }
+}

@@ -1,0 +1,81 @@
+//! The statements that change only the session.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
+
+use super::connection::{Connection, Portal};
+use crate::answer::Answer;
+use crate::dialect::Parameter;
+use crate::error::Result;
+use crate::statement::Statement;
+
+impl Connection<'_> {
+    /// Runs a statement without rows, and returns the tag that confirms it.
+    pub(super) async fn command(
+        &mut self,
+        command: Statement,
+        parameters: Vec<Parameter>,
+    ) -> Result<&'static str> {
+        Ok(match command {
+            Statement::Set(name, Some(value)) => self.session.set(&name, &value).map(|()| "SET")?,
+            Statement::Set(name, None) => {
+                self.session.settings.reset(&name, &self.first_settings).map(|()| "RESET")?
+            }
+            Statement::ResetAll => {
+                self.session.settings = self.first_settings.clone();
+                "RESET"
+            }
+            Statement::Begin { wants_snapshot } => {
+                if wants_snapshot {
+                    self.socket.send_notice(
+                        "each question sees the records of its own start, as with READ COMMITTED",
+                    );
+                }
+                self.is_in_transaction = true;
+                "BEGIN"
+            }
+            Statement::End(tag) => {
+                self.is_in_transaction = false;
+                self.portals.retain(|_, portal| portal.is_held);
+                tag
+            }
+            Statement::Declare { cursor, question, is_held } => {
+                let mut portal = Portal::of(Statement::Question(question), parameters);
+                portal.is_held = is_held;
+                self.start(&mut portal).await?;
+                self.keep_portal(cursor, portal).map(|()| "DECLARE CURSOR")?
+            }
+            Statement::Close(closed) => {
+                self.portals.retain(|name, _| closed.as_ref().is_some_and(|closed| closed != name));
+                "CLOSE CURSOR"
+            }
+            Statement::Deallocate(removed) => {
+                self.statements.retain(|name, _| removed.as_ref().is_some_and(|removed| removed != name));
+                if removed.is_some() { "DEALLOCATE" } else { "DEALLOCATE ALL" }
+            }
+            Statement::DiscardAll => {
+                self.session.settings = self.first_settings.clone();
+                self.statements.clear();
+                self.portals.clear();
+                "DISCARD ALL"
+            }
+            Statement::Ignored(tag) => tag,
+            Statement::Question(_) | Statement::Show(_) | Statement::Fetch(..) => {
+                unreachable!("these have rows")
+            }
+        })
+    }
+
+    pub(super) fn show(&self, name: &str) -> Result<Answer> {
+        let column = |texts: Vec<&str>| Arc::new(StringArray::from(texts)) as ArrayRef;
+        let settings = &self.session.settings;
+        let columns = if name == "all" {
+            let (names, values) = settings.all().unzip();
+            vec![("name", column(names)), ("setting", column(values))]
+        } else {
+            vec![(name, column(vec![settings.get(name)?]))]
+        };
+        Answer::of_batch(&RecordBatch::try_from_iter(columns)?)
+    }
+}

@@ -1,0 +1,466 @@
+//! The simple and the extended protocol of a client that has logged in.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+
+use bytes::BufMut;
+use pgwire::api::Type;
+use pgwire::messages::data::{FieldDescription, NoData, ParameterDescription, RowDescription};
+use pgwire::messages::extendedquery::{
+    Bind, BindComplete, CloseComplete, Parse, ParseComplete, PortalSuspended,
+};
+use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
+use pgwire::messages::startup::{BackendKeyData, ParameterStatus, SecretKey};
+use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
+use tokio::sync::Notify;
+
+use super::login::Admitted;
+use super::socket::{MESSAGE_BYTES_MAX, Socket};
+use super::{QueryService, binary};
+use crate::answer::{Answer, AnswerColumn, Rows};
+use crate::cells::Cell;
+use crate::dialect::Parameter;
+use crate::engine::Session;
+use crate::error::{QueryError, Result, code};
+use crate::settings::Settings;
+use crate::statement::Statement;
+
+/// PostgreSQL's words, which drivers look for.
+pub(super) const STALE_PLAN: &str = "cached plan must not change result type";
+
+const STATEMENTS_MAX: usize = 1000;
+const PORTALS_MAX: usize = 16;
+
+pub(super) struct Connection<'a> {
+    service: &'a QueryService,
+    pub(super) socket: Socket,
+    pub(super) session: Session,
+    /// The settings after the login.
+    pub(super) first_settings: Settings,
+    /// The values that the client was last told.
+    reported: HashMap<&'static str, String>,
+    pub(super) statements: HashMap<String, Prepared>,
+    pub(super) portals: HashMap<String, Portal>,
+    pub(super) is_in_transaction: bool,
+    key: (i32, i32),
+    cancel: Arc<Notify>,
+}
+
+pub(super) struct Prepared {
+    /// `None` if the text was empty.
+    statement: Option<Statement>,
+    types: Vec<Option<Type>>,
+    /// The columns that the client was last told.
+    columns: Option<Vec<AnswerColumn>>,
+}
+
+/// A statement with its parameters, or a cursor.
+#[derive(Default)]
+pub(super) struct Portal {
+    pub(super) statement: Option<Statement>,
+    pub(super) parameters: Vec<Parameter>,
+    /// The name of the prepared statement.
+    prepared: Option<String>,
+    formats: Vec<i16>,
+    pub(super) answer: Option<Answer>,
+    /// Rows of which some are sent, and the index of the next one.
+    rest: Option<(Rows, usize)>,
+    /// Whether it outlives its transaction.
+    pub(super) is_held: bool,
+}
+
+impl<'a> Connection<'a> {
+    pub(super) fn new(service: &'a QueryService, Admitted { socket, session }: Admitted) -> Self {
+        let random = || i32::from_str_radix(&ottla_service::random_text::<4>()[1..], 16).unwrap_or_default();
+        let (key, cancel) = ((random(), random()), Arc::new(Notify::new()));
+        service.0.cancels.lock().insert(key, Arc::clone(&cancel));
+        Self {
+            service,
+            socket,
+            first_settings: session.settings.clone(),
+            session,
+            reported: HashMap::new(),
+            statements: HashMap::new(),
+            portals: HashMap::new(),
+            is_in_transaction: false,
+            key,
+            cancel,
+        }
+    }
+
+    pub(super) async fn run(mut self) -> io::Result<()> {
+        self.socket
+            .send(Backend::BackendKeyData(BackendKeyData::new(self.key.0, SecretKey::I32(self.key.1))));
+        self.ready().await?;
+        // After an error of the extended protocol, messages are dropped up to the next Sync.
+        let mut has_failed = false;
+        loop {
+            let message = match self.socket.read(MESSAGE_BYTES_MAX).await {
+                Ok(Some(Frontend::Terminate(_)) | None) => return Ok(()),
+                Ok(Some(message)) => message,
+                Err(error) => {
+                    self.socket.send_error("FATAL", &QueryError::new(code::PROTOCOL, error.to_string()));
+                    return self.socket.flush().await;
+                }
+            };
+            match message {
+                Frontend::Sync(_) => {
+                    has_failed = false;
+                    self.ready().await?;
+                }
+                _ if has_failed => {}
+                Frontend::Flush(_) => self.socket.flush().await?,
+                Frontend::Query(query) => {
+                    if let Err(error) = self.query(&query.query).await {
+                        self.socket.send_error("ERROR", &error);
+                    }
+                    self.ready().await?;
+                }
+                extended => {
+                    if let Err(error) = self.extended(extended).await {
+                        has_failed = true;
+                        self.socket.send_error("ERROR", &error);
+                    }
+                    if has_failed || self.socket.is_full() {
+                        self.socket.flush().await?;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn ready(&mut self) -> io::Result<()> {
+        if !self.is_in_transaction {
+            self.portals.retain(|_, portal| portal.is_held);
+        }
+        for (name, value) in self.session.settings.reported() {
+            if self.reported.insert(name, value.to_owned()).is_none_or(|before| before != value) {
+                self.socket
+                    .send(Backend::ParameterStatus(ParameterStatus::new(name.to_owned(), value.to_owned())));
+            }
+        }
+        let status =
+            if self.is_in_transaction { TransactionStatus::Transaction } else { TransactionStatus::Idle };
+        self.socket.send(Backend::ReadyForQuery(ReadyForQuery::new(status)));
+        self.socket.flush().await
+    }
+
+    async fn query(&mut self, text: &str) -> Result<()> {
+        let statements = Statement::split(text)?;
+        if statements.is_empty() {
+            self.socket.send(Backend::EmptyQueryResponse(EmptyQueryResponse::new()));
+        }
+        for statement in statements {
+            let mut portal = Portal::of(statement, Vec::new());
+            if let Some(columns) = self.start(&mut portal).await? {
+                self.send_columns(Some(&columns), &[]);
+            }
+            self.execute(&mut portal, None).await?;
+        }
+        Ok(())
+    }
+
+    async fn extended(&mut self, message: Frontend) -> Result<()> {
+        match message {
+            Frontend::Parse(parse) => self.parse(parse),
+            Frontend::Bind(bind) => self.bind(bind),
+            Frontend::Describe(describe) if describe.target_type == b'S' => {
+                self.describe_statement(&describe.name.unwrap_or_default()).await
+            }
+            Frontend::Describe(describe) => {
+                let (name, mut portal) = self.take_portal(&describe.name.unwrap_or_default())?;
+                let columns = self.start(&mut portal).await?;
+                self.send_columns(columns.as_deref(), &portal.formats);
+                if let Some(prepared) = portal.prepared.take().and_then(|name| self.statements.get_mut(&name))
+                {
+                    prepared.columns = columns;
+                }
+                self.keep_portal(name, portal)
+            }
+            Frontend::Execute(execute) => {
+                let (name, mut portal) = self.take_portal(&execute.name.unwrap_or_default())?;
+                let columns = self.start(&mut portal).await?;
+                // The fields of a topic may have changed since the client has learnt the columns.
+                let told =
+                    portal.prepared.take().and_then(|name| self.statements.get(&name)?.columns.as_deref());
+                let shape = |columns: &[AnswerColumn]| {
+                    columns
+                        .iter()
+                        .map(|column| (column.name.clone(), column.postgres_type.oid()))
+                        .collect::<Vec<_>>()
+                };
+                if told.is_some_and(|told| shape(told) != shape(columns.as_deref().unwrap_or_default())) {
+                    return Err(QueryError::new(code::UNSUPPORTED, STALE_PLAN));
+                }
+                self.execute(&mut portal, usize::try_from(execute.max_rows).ok().filter(|count| *count > 0))
+                    .await?;
+                self.keep_portal(name, portal)
+            }
+            Frontend::Close(close) => {
+                let name = close.name.unwrap_or_default();
+                if close.target_type == b'S' {
+                    drop(self.statements.remove(&name))
+                } else {
+                    drop(self.portals.remove(&name))
+                }
+                self.socket.send(Backend::CloseComplete(CloseComplete::new()));
+                Ok(())
+            }
+            _ => Err(QueryError::new(code::PROTOCOL, "the client has sent a message out of turn")),
+        }
+    }
+
+    fn parse(&mut self, parse: Parse) -> Result<()> {
+        let mut statements = Statement::split(&parse.query)?;
+        if statements.len() > 1 {
+            return Err(QueryError::new(
+                code::SYNTAX,
+                "cannot insert multiple commands into a prepared statement",
+            ));
+        }
+        let name = parse.name.unwrap_or_default();
+        if self.statements.len() >= STATEMENTS_MAX && !self.statements.contains_key(&name) {
+            return Err(QueryError::new(
+                code::LIMIT,
+                format!("a session may have {STATEMENTS_MAX} prepared statements"),
+            ));
+        }
+        let types = parse
+            .type_oids
+            .into_iter()
+            .map(|oid| Type::from_oid(oid).filter(|known| *known != Type::UNKNOWN))
+            .collect();
+        self.statements.insert(name, Prepared { statement: statements.pop(), types, columns: None });
+        self.socket.send(Backend::ParseComplete(ParseComplete::new()));
+        Ok(())
+    }
+
+    fn bind(&mut self, bind: Bind) -> Result<()> {
+        let name = bind.statement_name.unwrap_or_default();
+        let prepared = self.prepared(&name)?;
+        let mut parameters = Vec::new();
+        for (index, value) in bind.parameters.iter().enumerate() {
+            let postgres_type = prepared.types.get(index).cloned().flatten().unwrap_or(Type::TEXT);
+            let read = |bytes: &[u8]| match is_binary(&bind.parameter_format_codes, index) {
+                true => binary::read(bytes, &postgres_type),
+                false => String::from_utf8(bytes.to_vec()).ok(),
+            };
+            let wrong = || {
+                QueryError::new(
+                    code::DATA,
+                    format!("the parameter ${} is no {postgres_type} that can be read", index + 1),
+                )
+            };
+            let text = value.as_deref().map(|bytes| read(bytes).ok_or_else(wrong)).transpose()?;
+            parameters.push(Parameter { postgres_type, text, is_absent: false });
+        }
+        let (statement, formats) = (prepared.statement.clone(), bind.result_column_format_codes);
+        let portal = Portal { statement, parameters, prepared: Some(name), formats, ..Portal::default() };
+        self.keep_portal(bind.portal_name.unwrap_or_default(), portal)?;
+        self.socket.send(Backend::BindComplete(BindComplete::new()));
+        Ok(())
+    }
+
+    async fn describe_statement(&mut self, name: &str) -> Result<()> {
+        let Prepared { statement, types, .. } = self.prepared(name)?;
+        let (statement, types) = (statement.clone(), types.clone());
+        let (types, columns) = match statement {
+            Some(Statement::Question(question)) => {
+                let description = self.wait(self.session.describe(&question, types)).await?;
+                (description.parameters, Some(description.columns))
+            }
+            Some(Statement::Declare { question, .. }) => {
+                (self.wait(self.session.describe(&question, types)).await?.parameters, None)
+            }
+            statement => (Vec::new(), self.start(&mut Portal { statement, ..Portal::default() }).await?),
+        };
+        self.socket.send(Backend::ParameterDescription(ParameterDescription::new(
+            types.iter().map(Type::oid).collect(),
+        )));
+        self.send_columns(columns.as_deref(), &[]);
+        let prepared = self.prepared(name)?;
+        (prepared.types, prepared.columns) = (types.into_iter().map(Some).collect(), columns);
+        Ok(())
+    }
+
+    /// Starts a statement that has rows, unless it runs already, and returns its columns.
+    pub(super) async fn start(&mut self, portal: &mut Portal) -> Result<Option<Vec<AnswerColumn>>> {
+        match &portal.statement {
+            _ if portal.answer.is_some() => {}
+            Some(Statement::Question(question)) => {
+                portal.answer =
+                    Some(self.wait(self.session.ask_with(question, portal.parameters.clone())).await?);
+            }
+            Some(Statement::Show(name)) => portal.answer = Some(self.show(name)?),
+            Some(Statement::Fetch(cursor, _)) => {
+                let answer = self.portals.get(cursor).and_then(|cursor| cursor.answer.as_ref());
+                return Ok(Some(answer.ok_or_else(|| no_portal(cursor))?.columns.clone()));
+            }
+            _ => {}
+        }
+        Ok(portal.answer.as_ref().map(|answer| answer.columns.clone()))
+    }
+
+    /// Runs a started statement, up to `rows_max` rows.
+    async fn execute(&mut self, portal: &mut Portal, rows_max: Option<usize>) -> Result<()> {
+        let tag = match portal.statement.clone() {
+            None => {
+                self.socket.send(Backend::EmptyQueryResponse(EmptyQueryResponse::new()));
+                return Ok(());
+            }
+            Some(Statement::Question(_)) => {
+                let count = self.send_rows(portal, rows_max).await?;
+                if Some(count) == rows_max {
+                    self.socket.send(Backend::PortalSuspended(PortalSuspended::new()));
+                    return Ok(());
+                }
+                format!("SELECT {count}")
+            }
+            Some(Statement::Show(_)) => self.send_rows(portal, None).await.map(|_| "SHOW".to_owned())?,
+            Some(Statement::Fetch(name, count)) => {
+                let (name, mut cursor) = self.take_portal(&name)?;
+                cursor.formats.clone_from(&portal.formats);
+                let count = self.send_rows(&mut cursor, count).await?;
+                self.keep_portal(name, cursor)?;
+                format!("FETCH {count}")
+            }
+            Some(command) => Box::pin(self.command(command, portal.parameters.clone())).await?.to_owned(),
+        };
+        self.socket.send(Backend::CommandComplete(CommandComplete::new(tag)));
+        Ok(())
+    }
+
+    async fn send_rows(&mut self, portal: &mut Portal, rows_max: Option<usize>) -> Result<usize> {
+        let Portal { answer: Some(answer), rest, formats, .. } = portal else { return Ok(0) };
+        let cancel = Arc::clone(&self.cancel);
+        let mut cancelled = std::pin::pin!(cancel.notified());
+        let mut count = 0;
+        while Some(count) != rows_max {
+            let Some((rows, next)) = rest.as_mut().filter(|(rows, next)| *next < rows.count()) else {
+                let rows = tokio::select! {
+                    biased;
+                    () = &mut cancelled => Err(cancellation()),
+                    rows = answer.next() => rows,
+                    () = self.socket.closed() => Err(cancellation()),
+                };
+                *rest = rows?.map(|rows| (rows, 0));
+                if rest.is_some() { continue } else { break }
+            };
+            self.send_row(rows.row(*next), &answer.columns, formats);
+            (*next, count) = (*next + 1, count + 1);
+            if self.socket.is_full() {
+                self.socket
+                    .flush()
+                    .await
+                    .map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?;
+            }
+        }
+        answer.take_notices().iter().for_each(|notice| self.socket.send_notice(notice));
+        Ok(count)
+    }
+
+    fn send_row<'c>(
+        &mut self,
+        cells: impl Iterator<Item = Cell<'c>>,
+        columns: &[AnswerColumn],
+        formats: &[i16],
+    ) {
+        let (output, zone, mut text) = (&mut self.socket.output, self.session.zone(), String::new());
+        output.put_u8(b'D');
+        Socket::with_length(output, 4, |output| {
+            output.put_u16(columns.len() as u16);
+            for (index, (cell, column)) in cells.zip(columns).enumerate() {
+                if cell == Cell::Null {
+                    output.put_i32(-1);
+                } else if is_binary(formats, index) {
+                    Socket::with_length(output, 0, |output| {
+                        binary::write(output, &cell, &column.postgres_type)
+                    });
+                } else {
+                    text.clear();
+                    cell.write(&mut text, zone);
+                    Socket::with_length(output, 0, |output| output.put_slice(text.as_bytes()));
+                }
+            }
+        });
+    }
+
+    fn send_columns(&mut self, columns: Option<&[AnswerColumn]>, formats: &[i16]) {
+        let field = |(index, column): (usize, &AnswerColumn)| {
+            FieldDescription::new(
+                column.name.replace('\0', ""),
+                0,
+                0,
+                column.postgres_type.oid(),
+                -1,
+                -1,
+                is_binary(formats, index).into(),
+            )
+        };
+        self.socket.send(match columns {
+            Some(columns) => {
+                Backend::RowDescription(RowDescription::new(columns.iter().enumerate().map(field).collect()))
+            }
+            None => Backend::NoData(NoData::new()),
+        });
+    }
+
+    /// Gives up the work if the client cancels it, or goes away.
+    async fn wait<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            result = work => result,
+            () = self.cancel.notified() => Err(cancellation()),
+            () = self.socket.closed() => Err(cancellation()),
+        }
+    }
+
+    fn prepared(&mut self, name: &str) -> Result<&mut Prepared> {
+        self.statements.get_mut(name).ok_or_else(|| {
+            QueryError::new(code::NO_STATEMENT, format!("prepared statement \"{name}\" does not exist"))
+        })
+    }
+
+    /// A portal that fails is not put back, which ends its question.
+    fn take_portal(&mut self, name: &str) -> Result<(String, Portal)> {
+        self.portals.remove_entry(name).ok_or_else(|| no_portal(name))
+    }
+
+    pub(super) fn keep_portal(&mut self, name: String, portal: Portal) -> Result<()> {
+        let is_open = |portal: &&Portal| portal.answer.as_ref().is_none_or(|answer| answer.work.is_some());
+        if self.portals.len() >= STATEMENTS_MAX || self.portals.values().filter(is_open).count() > PORTALS_MAX
+        {
+            return Err(QueryError::new(
+                code::LIMIT,
+                format!("a session may have {PORTALS_MAX} open cursors; close some"),
+            ));
+        }
+        self.portals.insert(name, portal);
+        Ok(())
+    }
+}
+
+impl Drop for Connection<'_> {
+    fn drop(&mut self) {
+        self.service.0.cancels.lock().remove(&self.key);
+    }
+}
+
+impl Portal {
+    pub(super) fn of(statement: Statement, parameters: Vec<Parameter>) -> Self {
+        Self { statement: Some(statement), parameters, ..Self::default() }
+    }
+}
+
+/// One code stands for all values.
+fn is_binary(formats: &[i16], index: usize) -> bool {
+    formats.get(if formats.len() == 1 { 0 } else { index }) == Some(&1)
+}
+
+fn no_portal(name: &str) -> QueryError {
+    QueryError::new(code::NO_CURSOR, format!("cursor \"{name}\" does not exist"))
+}
+
+fn cancellation() -> QueryError {
+    QueryError::new(code::CANCELLED, "canceling statement due to user request")
+}

@@ -1,0 +1,153 @@
+//! The settings of a session, as `SET` and `SHOW` know them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::error::{QueryError, Result, code};
+use crate::times::Zone;
+
+/// The release of PostgreSQL whose catalogs and protocol clients may expect.
+pub(crate) const SERVER_VERSION: &str = "16.6";
+
+/// Settings with their first values. The client is told of the first [`REPORTED`] ones without asking.
+const DEFAULTS: [(&str, &str); 24] = [
+    ("server_version", SERVER_VERSION),
+    ("server_encoding", "UTF8"),
+    ("client_encoding", "UTF8"),
+    ("DateStyle", "ISO, MDY"),
+    ("IntervalStyle", "postgres"),
+    ("TimeZone", "UTC"),
+    ("integer_datetimes", "on"),
+    ("standard_conforming_strings", "on"),
+    ("is_superuser", "off"),
+    ("application_name", ""),
+    ("server_version_num", "160006"),
+    ("search_path", "\"$user\", public"),
+    ("statement_timeout", "0"),
+    ("transaction_isolation", "read committed"),
+    ("default_transaction_isolation", "read committed"),
+    ("transaction_read_only", "on"),
+    ("default_transaction_read_only", "on"),
+    ("max_identifier_length", "63"),
+    ("max_index_keys", "32"),
+    ("extra_float_digits", "1"),
+    ("bytea_output", "hex"),
+    ("client_min_messages", "notice"),
+    ("lc_collate", "C"),
+    ("lc_ctype", "C.UTF-8"),
+];
+const REPORTED: usize = 10;
+
+/// Settings that clients make up for themselves.
+const OTHERS_MAX: usize = 200;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Settings {
+    pub(crate) user: String,
+    /// Any name is accepted, since there is only one database.
+    pub(crate) database: String,
+    pub(crate) zone: Zone,
+    pub(crate) timeout: Option<Duration>,
+    /// Values that were set, by their names in lower case.
+    values: BTreeMap<String, String>,
+}
+
+impl Settings {
+    pub(crate) fn new(user: &str) -> Self {
+        let (user, database) = (user.to_owned(), "ottla".to_owned());
+        Self { user, database, zone: Zone::default(), timeout: None, values: BTreeMap::new() }
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Result<&str> {
+        let value = self.values.get(&name.to_ascii_lowercase()).map(String::as_str).or_else(|| default(name));
+        value.ok_or_else(|| {
+            QueryError::new(code::NO_SETTING, format!("unrecognized configuration parameter \"{name}\""))
+        })
+    }
+
+    /// All names and values.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        DEFAULTS.iter().map(|(name, value)| (*name, self.get(name).unwrap_or(value)))
+    }
+
+    pub(crate) fn reported(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.all().take(REPORTED)
+    }
+
+    /// A setting that would change results is followed or refused. Others are only remembered.
+    pub(crate) fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        let invalid = |right: &str| {
+            QueryError::new(code::INVALID_SETTING, format!("{name} cannot be \"{value}\"; {right}"))
+        };
+        let (name, lower) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
+        let only = |is_right: bool| {
+            is_right
+                .then_some(())
+                .ok_or_else(|| invalid(&format!("it is always {}", default(&name).unwrap_or_default())))
+        };
+        match &*name {
+            "timezone" => {
+                self.zone = Zone::named(value)
+                    .ok_or_else(|| invalid("a name such as Europe/Berlin would be right"))?
+            }
+            "statement_timeout" => {
+                let limit = duration(&lower).ok_or_else(|| invalid("a time such as 30s would be right"))?;
+                self.timeout = (!limit.is_zero()).then_some(limit);
+            }
+            "client_encoding" => {
+                return only(["utf8", "utf-8", "unicode", "sql_ascii"].contains(&lower.trim_matches('\'')));
+            }
+            "datestyle" => {
+                return only(!["german", "sql", "postgres"].iter().any(|style| lower.contains(style)));
+            }
+            "intervalstyle" | "bytea_output" | "standard_conforming_strings" => {
+                return only(Some(&*lower) == default(&name));
+            }
+            "role" | "session_authorization" if lower != "none" && value != self.user => {
+                return Err(invalid("log in as that user"));
+            }
+            _ if self.values.len() >= OTHERS_MAX && !self.values.contains_key(&name) => {
+                return Err(invalid("the session has too many settings"));
+            }
+            _ => {}
+        }
+        self.values.insert(name, value.to_owned());
+        Ok(())
+    }
+
+    /// Gives a setting the value that it has in `first`.
+    pub(crate) fn reset(&mut self, name: &str, first: &Self) -> Result<()> {
+        self.values.remove(&name.to_ascii_lowercase());
+        first.get(name).map_or(Ok(()), |value| self.set(name, value))
+    }
+}
+
+fn default(name: &str) -> Option<&'static str> {
+    DEFAULTS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| *value)
+}
+
+fn duration(text: &str) -> Option<Duration> {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let units = [("", 0.001), ("ms", 0.001), ("s", 1.0), ("min", 60.0), ("h", 3600.0), ("d", 86_400.0)];
+    let (_, seconds) = units.iter().find(|(name, _)| *name == unit)?;
+    Duration::try_from_secs_f64(number.trim().parse::<f64>().ok()? * seconds).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_that_change_results_are_followed_or_refused() {
+        let mut settings = Settings::new("ann");
+        for (name, value) in
+            [("DateStyle", "German"), ("client_encoding", "LATIN1"), ("role", "bob"), ("timezone", "x")]
+        {
+            assert_eq!(settings.set(name, value).unwrap_err().code, code::INVALID_SETTING, "{name}");
+        }
+        settings.set("Statement_Timeout", "1.5s").unwrap();
+        assert_eq!(settings.timeout, Some(Duration::from_millis(1500)));
+        settings.reset("statement_timeout", &Settings::new("ann")).unwrap();
+        assert_eq!(settings.timeout, None);
+    }
+}

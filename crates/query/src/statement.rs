@@ -1,0 +1,291 @@
+//! Splits a text into statements, and tells questions from the commands of a session.
+
+use std::sync::Arc;
+
+use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
+use datafusion::sql::sqlparser::parser::ParserError;
+use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use datafusion_pg_catalog::pg_catalog::PG_CATALOG_TABLES;
+
+use crate::error::{QueryError, Result, code};
+
+pub(crate) const TEXT_BYTES_MAX: usize = 1 << 20;
+
+/// Names, keywords and operators of one statement. Each can add a level to its syntax tree.
+const WORDS_MAX: usize = 20_000;
+
+/// Joins and set operations of one statement.
+const TABLES_MAX: usize = 250;
+
+/// A statement that reads: `SELECT`, `WITH`, `VALUES`, or `EXPLAIN` of these.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Question {
+    pub(crate) text: Arc<str>,
+    /// Its names and keywords, in lower case.
+    words: Arc<[String]>,
+    /// The highest `$n` in it.
+    pub(crate) parameter_count: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Statement {
+    Question(Question),
+    /// Without a value, it resets the setting.
+    Set(String, Option<String>),
+    ResetAll,
+    Show(String),
+    /// Whether the client expects all questions of the transaction to see the same moment.
+    Begin {
+        wants_snapshot: bool,
+    },
+    /// `COMMIT` or `ROLLBACK`.
+    End(&'static str),
+    Declare {
+        cursor: String,
+        question: Question,
+        is_held: bool,
+    },
+    /// Without a count, all rows.
+    Fetch(String, Option<usize>),
+    /// Without a name, all cursors.
+    Close(Option<String>),
+    /// Without a name, all prepared statements.
+    Deallocate(Option<String>),
+    DiscardAll,
+    /// A command without effect, since nothing is written, with the tag that confirms it.
+    Ignored(&'static str),
+}
+
+impl Question {
+    /// Reads a text that has one question.
+    ///
+    /// # Errors
+    ///
+    /// It has none, or several statements.
+    pub fn new(text: &str) -> Result<Self, QueryError> {
+        match <[Statement; 1]>::try_from(Statement::split(text)?) {
+            Ok([Statement::Question(question)]) => Ok(question),
+            _ => Err(QueryError::new(
+                code::SYNTAX,
+                "one question is expected, such as SELECT * FROM orders LIMIT 10",
+            )),
+        }
+    }
+
+    fn of(tokens: &[Token]) -> Result<Self> {
+        let is_value = |token: &&Token| {
+            matches!(
+                token,
+                Token::Whitespace(_)
+                    | Token::Comma
+                    | Token::Number(..)
+                    | Token::SingleQuotedString(_)
+                    | Token::Placeholder(_)
+            )
+        };
+        let words: Vec<String> = tokens.iter().filter_map(word).map(|word| word.to_lowercase()).collect();
+        let tables = words
+            .iter()
+            .filter(|word| ["join", "union", "except", "intersect", "from"].contains(&word.as_str()));
+        if tables.count() > TABLES_MAX || tokens.iter().filter(|token| !is_value(token)).count() > WORDS_MAX {
+            let limits =
+                format!("a statement may have {WORDS_MAX} names and operators, and {TABLES_MAX} tables");
+            return Err(QueryError::new(code::LIMIT, limits));
+        }
+        let number = |token: &Token| match token {
+            Token::Placeholder(name) => name.strip_prefix('$')?.parse::<u16>().ok(),
+            _ => None,
+        };
+        let parameter_count = tokens.iter().filter_map(number).max().unwrap_or(0).into();
+        Ok(Self {
+            text: tokens.iter().map(written).collect::<String>().into(),
+            words: words.into(),
+            parameter_count,
+        })
+    }
+
+    /// Whether it has this name, which is in lower case.
+    pub(crate) fn mentions(&self, name: &str) -> bool {
+        self.words.iter().any(|word| word == name)
+    }
+
+    /// Whether it reads `pg_catalog` or `information_schema`.
+    pub(crate) fn is_about_catalog(&self) -> bool {
+        let is_of_catalog =
+            |word: &String| word.starts_with("pg_") && PG_CATALOG_TABLES.contains(&word.as_str());
+        self.words.iter().any(is_of_catalog)
+            || ["information_schema", "regclass", "regtype"].iter().any(|name| self.mentions(name))
+    }
+}
+
+impl Statement {
+    pub(crate) fn split(text: &str) -> Result<Vec<Self>> {
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(QueryError::new(code::LIMIT, format!("a statement may have {TEXT_BYTES_MAX} bytes")));
+        }
+        // Without unescaping, the tokens give the text of each statement again.
+        let tokens = Tokenizer::new(&PostgreSqlDialect {}, text)
+            .with_unescape(false)
+            .tokenize()
+            .map_err(ParserError::from)?;
+        let statements = tokens.split(|token| *token == Token::SemiColon);
+        statements.filter(|tokens| !tokens.iter().all(is_space)).map(Self::of).collect()
+    }
+
+    fn of(tokens: &[Token]) -> Result<Self> {
+        let texts: Vec<String> = tokens.iter().filter(|token| !is_space(token)).map(plain).collect();
+        let words: Vec<&str> = texts.iter().map(String::as_str).collect();
+        let named = |name: &str| (name != "all").then(|| name.to_owned());
+        Ok(match words[..] {
+            ["select" | "with" | "values" | "explain" | "(", ..] => Self::Question(Question::of(tokens)?),
+            ["begin" | "start", ..] => Self::Begin {
+                wants_snapshot: words.contains(&"repeatable") || words.contains(&"serializable"),
+            },
+            ["rollback", .., "to", _] | ["rollback", .., "to", "savepoint", _] => Self::Ignored("ROLLBACK"),
+            ["commit" | "end", ..] => Self::End("COMMIT"),
+            ["rollback" | "abort", ..] => Self::End("ROLLBACK"),
+            ["savepoint", _] => Self::Ignored("SAVEPOINT"),
+            ["release", ..] => Self::Ignored("RELEASE"),
+            ["unlisten", _] => Self::Ignored("UNLISTEN"),
+            ["set", "transaction", ..] | ["set", "session", "characteristics", ..] => Self::Ignored("SET"),
+            ["set", "session", "authorization", user] => set(&["role", user])?,
+            ["set", "session" | "local", ref rest @ ..] | ["set", ref rest @ ..] => set(rest)?,
+            ["reset", "all"] => Self::ResetAll,
+            ["reset", ref name @ ..] => Self::Set(name.concat(), None),
+            ["show", "transaction", "isolation", "level"] => Self::Show("transaction_isolation".to_owned()),
+            ["show", "tables" | "topics"] => Self::Question(Question::new(
+                "SELECT table_name FROM information_schema.tables WHERE table_schema = 'public' ORDER BY 1",
+            )?),
+            ["show", ref name @ ..] => Self::Show(name.concat()),
+            ["discard", "all"] => Self::DiscardAll,
+            ["discard", _] => Self::Ignored("DISCARD"),
+            ["deallocate", .., name] => Self::Deallocate(named(name)),
+            ["close", name] => Self::Close(named(name)),
+            ["declare", cursor, ref rest @ ..] => declare(cursor, rest, tokens)?,
+            ["fetch", ref direction @ .., cursor] => Self::Fetch(cursor.to_owned(), fetch_count(direction)?),
+            _ => return Err(refusal(words.first().unwrap_or(&""))),
+        })
+    }
+}
+
+/// The error for a statement that begins with this word, and is no question.
+pub(crate) fn refusal(first_word: &str) -> QueryError {
+    let word = first_word.to_uppercase();
+    let writes =
+        "INSERT UPDATE DELETE MERGE CREATE DROP ALTER TRUNCATE COPY GRANT REVOKE VACUUM ANALYZE COMMENT INTO";
+    if writes.split(' ').any(|known| known == word) {
+        let remedy = "ottla produce writes records, ottla sql creates streams and tables, and ottla query --output writes files";
+        return QueryError::new(
+            code::READ_ONLY,
+            format!("cannot execute {word}: questions only read; {remedy}"),
+        );
+    }
+    QueryError::new(
+        code::SYNTAX,
+        format!("a question begins with SELECT, WITH, VALUES or EXPLAIN, not with {word}"),
+    )
+}
+
+fn set(words: &[&str]) -> Result<Statement> {
+    let (name, value) = match words {
+        ["time", "zone", value @ ..] => ("timezone".to_owned(), value),
+        ["names", value @ ..] => ("client_encoding".to_owned(), value),
+        ["role", value @ ..] if value.len() == 1 => ("role".to_owned(), value),
+        _ => {
+            let sign = words.iter().position(|word| ["=", "to"].contains(word));
+            let sign =
+                sign.ok_or_else(|| QueryError::new(code::SYNTAX, "SET name = value would be right"))?;
+            (words[..sign].concat(), &words[sign + 1..])
+        }
+    };
+    Ok(Statement::Set(name, (!matches!(value, ["default" | "local"])).then(|| value.concat())))
+}
+
+fn declare(cursor: &str, words: &[&str], tokens: &[Token]) -> Result<Statement> {
+    let start = tokens.iter().position(|token| matches!(token, Token::Word(_)) && plain(token) == "for");
+    let start = start
+        .ok_or_else(|| QueryError::new(code::SYNTAX, "DECLARE name CURSOR FOR question would be right"))?;
+    let has = |option: &str| words.iter().take_while(|word| **word != "for").any(|word| *word == option);
+    if has("binary") {
+        return Err(QueryError::new(code::UNSUPPORTED, "binary cursors are not supported"));
+    }
+    Ok(Statement::Declare {
+        cursor: cursor.to_owned(),
+        question: Question::of(&tokens[start + 1..])?,
+        is_held: has("with"),
+    })
+}
+
+fn fetch_count(direction: &[&str]) -> Result<Option<usize>> {
+    let counts: Vec<&str> =
+        direction.iter().copied().filter(|word| !["forward", "next", "from", "in"].contains(word)).collect();
+    match counts[..] {
+        [] => Ok(Some(1)),
+        ["all"] => Ok(None),
+        [count] if count.parse().is_ok_and(|count: usize| count > 0) => Ok(count.parse().ok()),
+        _ => Err(QueryError::new(code::UNSUPPORTED, "a cursor can only fetch forward")),
+    }
+}
+
+fn is_space(token: &Token) -> bool {
+    matches!(token, Token::Whitespace(_))
+}
+
+fn word(token: &Token) -> Option<&str> {
+    if let Token::Word(word) = token { Some(&word.value) } else { None }
+}
+
+/// The token without its quotes, or in lower case if it has none.
+fn plain(token: &Token) -> String {
+    match token {
+        Token::Word(word) if word.quote_style.is_some() => word.value.replace("\"\"", "\""),
+        Token::SingleQuotedString(text) => text.replace("''", "'"),
+        other => other.to_string().to_lowercase(),
+    }
+}
+
+/// The token as a text that reads as the same token.
+fn written(token: &Token) -> String {
+    match token {
+        Token::Whitespace(_) if !token.to_string().trim().is_empty() => " ".to_owned(),
+        // The tokenizer unescapes these two in any case.
+        Token::EscapedStringLiteral(text) | Token::UnicodeStringLiteral(text) => {
+            format!("'{}'", text.replace('\'', "''"))
+        }
+        other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn semicolons_in_texts_and_comments_split_nothing() {
+        let statements =
+            Statement::split("select 'a;''b', \"c;\"\"\", E'\\';' -- ;\n/* ; */;; SET TIME ZONE -8").unwrap();
+        let [Statement::Question(question), set] = &statements[..] else { panic!("{statements:?}") };
+        assert_eq!(question.text.trim(), "select 'a;''b', \"c;\"\"\", ''';'");
+        assert_eq!(*set, Statement::Set("timezone".to_owned(), Some("-8".to_owned())));
+    }
+
+    #[test]
+    fn statements_that_write_or_name_files_are_refused() {
+        for text in [
+            "copy t to '/tmp/x'",
+            "create external table t stored as csv location '/etc/passwd'",
+            "insert into t values (1)",
+        ] {
+            assert_eq!(Statement::split(text).unwrap_err().code, code::READ_ONLY);
+        }
+    }
+
+    #[test]
+    fn long_lists_pass_and_long_chains_do_not() {
+        assert!(Question::new(&format!("select 1 in ({}1)", "1,".repeat(100_000))).is_ok());
+        assert_eq!(
+            Question::new(&format!("select 1{}", "+1".repeat(100_000))).unwrap_err().code,
+            code::LIMIT
+        );
+    }
+}

@@ -1,0 +1,180 @@
+//! Asks the Kafka cluster for its topics and their ends.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::OnceLock;
+
+use ottla_client::admin::{
+    ConfigResource, ConfigResourceType, DescribeConfigsOptions, DescribeTopicsOptions, IsolationLevel,
+    OffsetSpec, TopicSelector,
+};
+use ottla_client::{Admin, ClientError, TopicPartition};
+use ottla_record::Timestamp;
+use ottla_service::{KafkaLogin, ServiceClient};
+use ottla_wire::{ErrorCode, Uuid};
+
+use crate::error::{QueryError, Result, code};
+
+pub(super) const CLIENT_ID: (&str, &str) = ("client.id", "ottla-query");
+
+/// Where a session reads, and as which user.
+#[derive(Debug, Clone)]
+pub struct Source {
+    /// The name of the user.
+    pub user: String,
+    /// The login at Kafka, whose rights count.
+    pub login: KafkaLogin,
+    /// The schema registry.
+    pub registry: Option<ServiceClient>,
+    /// The server of streaming SQL.
+    pub sql: Option<ServiceClient>,
+    /// A login that sees all topics. It only tells whether streaming SQL is in use, since a request would start its server.
+    pub own_login: Option<KafkaLogin>,
+}
+
+/// The clients of one session. They start on the engine's threads, with the first question.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    pub(super) source: Source,
+    admin: OnceLock<Admin>,
+    own_admin: OnceLock<Admin>,
+}
+
+/// A topic at one moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Topic {
+    pub(super) name: String,
+    pub(super) id: Uuid,
+    /// From the log's start to the last stable offset, by partition.
+    pub(super) offsets: Offsets,
+}
+
+pub(super) type Offsets = BTreeMap<i32, Range<i64>>;
+
+/// What removes records from a topic.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Cleanup {
+    pub(super) only_compacts: bool,
+    pub(super) compaction_lag_ms: i64,
+}
+
+impl Cluster {
+    pub(crate) const fn new(source: Source) -> Self {
+        Self { source, admin: OnceLock::new(), own_admin: OnceLock::new() }
+    }
+
+    pub(super) async fn topic_names(&self) -> Result<BTreeSet<String>> {
+        let names = names(admin(&self.admin, &self.source.login)?).await?;
+        Ok(names.into_iter().collect())
+    }
+
+    /// All topics, also those that the user does not see; `None` if the session cannot know them.
+    pub(super) async fn all_topic_names(&self) -> Result<Option<Vec<String>>> {
+        let Some(login) = &self.source.own_login else { return Ok(None) };
+        names(admin(&self.own_admin, login)?).await.map(Some)
+    }
+
+    pub(super) async fn topic(&self, name: &str) -> Result<Topic> {
+        let (id, count) = self.describe(name).await?;
+        let starts = self.list(name, 0..count, OffsetSpec::Earliest).await?;
+        let ends = self.list(name, 0..count, OffsetSpec::Latest).await?;
+        let range = |(partition, end): (i32, i64)| {
+            (partition, starts.get(&partition).map_or(0, |start| end.min(*start))..end)
+        };
+        Ok(Topic { name: name.to_owned(), id, offsets: ends.into_iter().map(range).collect() })
+    }
+
+    /// Checks that the topic has not been deleted, or replaced by another one with its name.
+    pub(super) async fn check_is_same(&self, topic: &Topic) -> Result<()> {
+        if self.describe(&topic.name).await?.0 == topic.id {
+            return Ok(());
+        }
+        Err(QueryError::new(
+            code::REMOVED,
+            format!("the topic {} was replaced while it was read; ask again", topic.name),
+        ))
+    }
+
+    /// Leaves out the first offsets of each partition, whose records are all older than `time_ms`.
+    pub(super) async fn seek(&self, topic: &str, offsets: &mut Offsets, time_ms: i64) -> Result<()> {
+        let found =
+            self.list(topic, offsets.keys().copied(), OffsetSpec::AtTimestamp(Timestamp(time_ms))).await?;
+        for (partition, range) in offsets {
+            let first = found.get(partition).filter(|offset| **offset >= 0);
+            range.start = first.map_or(range.end, |first| range.start.max(*first));
+        }
+        Ok(())
+    }
+
+    /// Assumes the worst if the user may not see the topic's configuration.
+    pub(super) async fn cleanup(&self, topic: &str) -> Result<Cleanup> {
+        let resources = [ConfigResource::new(ConfigResourceType::Topic, topic.to_owned())];
+        let options = DescribeConfigsOptions::default();
+        let described = admin(&self.admin, &self.source.login)?.describe_configs(&resources, &options).await;
+        let Some(Ok(entries)) = described.into_values().next() else { return Ok(Cleanup::default()) };
+        let value = |name: &str| entries.iter().find(|entry| &*entry.name == name)?.value.as_deref();
+        Ok(Cleanup {
+            only_compacts: value("cleanup.policy").is_some_and(|policy| policy.trim() == "compact"),
+            compaction_lag_ms: value("min.compaction.lag.ms").and_then(|lag| lag.parse().ok()).unwrap_or(0),
+        })
+    }
+
+    /// The id of a topic, and the number of its partitions.
+    async fn describe(&self, name: &str) -> Result<(Uuid, i32)> {
+        let selectors = [TopicSelector::Name(name.to_owned().into())];
+        let described = admin(&self.admin, &self.source.login)?
+            .describe_topics(&selectors, DescribeTopicsOptions::default())
+            .await;
+        let missing = || Err(ottla_client::ApiError::new(ErrorCode::UnknownTopicOrPartition).into());
+        let topic = described.and_then(|topics| topics.into_values().next().unwrap_or_else(missing));
+        topic.map(|topic| (topic.id, topic.partitions.len() as i32)).map_err(|error| failure(name, &error))
+    }
+
+    async fn list(
+        &self,
+        topic: &str,
+        partitions: impl Iterator<Item = i32>,
+        spec: OffsetSpec,
+    ) -> Result<BTreeMap<i32, i64>> {
+        let asked =
+            partitions.map(|partition| (TopicPartition::new(topic.to_owned(), partition), spec)).collect();
+        let found =
+            admin(&self.admin, &self.source.login)?.list_offsets(asked, IsolationLevel::ReadCommitted).await;
+        let offsets = found.into_iter().map(|(partition, found)| Ok((partition.partition, found?.offset.0)));
+        offsets.collect::<Result<_, ClientError>>().map_err(|error| failure(topic, &error))
+    }
+}
+
+impl Topic {
+    /// The number of its offsets. It has that many records at most.
+    pub(super) fn size(&self) -> i64 {
+        self.offsets.values().map(|range| range.end - range.start).sum()
+    }
+}
+
+fn admin<'a>(place: &'a OnceLock<Admin>, login: &KafkaLogin) -> Result<&'a Admin> {
+    let config = login
+        .admin_config(&[CLIENT_ID])
+        .map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?;
+    Ok(place.get_or_init(|| Admin::new(config)))
+}
+
+async fn names(admin: &Admin) -> Result<Vec<String>> {
+    let topics = admin.list_topics().await;
+    let topics = topics
+        .map_err(|error| QueryError::new(code::CONNECTION, format!("cannot list the topics: {error}")))?;
+    Ok(topics.into_iter().map(|topic| topic.name.to_string()).collect())
+}
+
+pub(super) fn failure(topic: &str, error: &ClientError) -> QueryError {
+    match error.code() {
+        ErrorCode::TopicAuthorizationFailed => QueryError::new(
+            code::DENIED,
+            format!("permission denied for the topic {topic}: the user lacks the right READ on it"),
+        ),
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+            QueryError::new(code::NO_TABLE, format!("the topic {topic} does not exist"))
+        }
+        _ => QueryError::new(code::CONNECTION, format!("cannot read the topic {topic}: {error}")),
+    }
+}

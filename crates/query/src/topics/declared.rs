@@ -1,0 +1,143 @@
+//! Asks the server of streaming SQL for its streams and tables.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::cluster::Cluster;
+use super::values::{Kind, MILLIS};
+use crate::error::{QueryError, Result, code};
+
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A stream or table.
+#[derive(Debug)]
+pub(super) struct Declaration {
+    /// In lower case, as PostgreSQL folds names.
+    pub(super) name: String,
+    own_name: String,
+    pub(super) topic: String,
+    pub(super) is_table: bool,
+}
+
+/// The columns of a stream or table.
+#[derive(Debug)]
+pub(super) struct DeclaredColumns {
+    pub(super) keys: Vec<(String, Kind)>,
+    pub(super) values: Vec<(String, Kind)>,
+    pub(super) key_format: String,
+    pub(super) value_format: String,
+    pub(super) window: Option<Window>,
+}
+
+/// What follows the columns in a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Window {
+    /// Its start.
+    Time,
+    /// Its end and its start.
+    Session,
+}
+
+/// The streams and tables that the user may see. `topics` are the topics that it sees.
+pub(super) async fn list(cluster: &Cluster, topics: &BTreeSet<String>) -> Result<Vec<Declaration>> {
+    let has_statements =
+        |topic: &String| topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic");
+    if cluster.source.sql.is_none() {
+        return Ok(Vec::new());
+    }
+    let is_in_use = topics.iter().any(has_statements)
+        || match cluster.all_topic_names().await? {
+            Some(all) => all.iter().any(has_statements),
+            None => cluster.source.login.security().has_login(),
+        };
+    if !is_in_use {
+        return Ok(Vec::new());
+    }
+    let lists = run(cluster, "SHOW TABLES; SHOW STREAMS;").await?;
+    let declaration = |source: &Value| {
+        let (name, topic) = (source["name"].as_str()?, source["topic"].as_str()?.to_owned());
+        Some(Declaration {
+            name: name.to_lowercase(),
+            own_name: name.to_owned(),
+            topic,
+            is_table: source["type"] == "TABLE",
+        })
+    };
+    Ok([&lists[0]["tables"], &lists[1]["streams"]]
+        .into_iter()
+        .filter_map(Value::as_array)
+        .flatten()
+        .filter_map(declaration)
+        .collect())
+}
+
+impl Declaration {
+    pub(super) fn is_named(&self, name: &str) -> bool {
+        self.name == name.to_lowercase()
+    }
+
+    pub(super) async fn columns(&self, cluster: &Cluster) -> Result<DeclaredColumns> {
+        let described = run(cluster, &format!("DESCRIBE `{}`;", self.own_name.replace('`', "``"))).await?;
+        let description = &described[0]["sourceDescription"];
+        let columns = |role: Option<&str>| {
+            let fields = description["fields"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(|field| field["type"].as_str() == role);
+            fields
+                .filter_map(|field| Some((field["name"].as_str()?.to_owned(), kind(&field["schema"]))))
+                .collect()
+        };
+        let text = |name: &str| description[name].as_str().unwrap_or_default().to_owned();
+        let window = description["windowType"]
+            .as_str()
+            .map(|name| if name == "SESSION" { Window::Session } else { Window::Time });
+        Ok(DeclaredColumns {
+            keys: columns(Some("KEY")),
+            values: columns(None),
+            key_format: text("keyFormat"),
+            value_format: text("valueFormat"),
+            window,
+        })
+    }
+}
+
+fn kind(schema: &Value) -> Kind {
+    let parameter =
+        |name: &str| schema["parameters"][name].as_u64().and_then(|number| number.try_into().ok());
+    match schema["type"].as_str().unwrap_or_default() {
+        "BOOLEAN" => Kind::Bool,
+        "INTEGER" => Kind::Int,
+        "BIGINT" => Kind::Long,
+        "DOUBLE" => Kind::Double,
+        "DECIMAL" => {
+            Kind::decimal(parameter("precision").unwrap_or(38), parameter("scale").unwrap_or(0), false)
+        }
+        "BYTES" => Kind::Bytes,
+        "DATE" => Kind::Date,
+        "TIME" => Kind::Time { unit: MILLIS },
+        "TIMESTAMP" => Kind::Instant,
+        "ARRAY" | "MAP" | "STRUCT" => Kind::Json,
+        _ => Kind::Text,
+    }
+}
+
+async fn run(cluster: &Cluster, statements: &str) -> Result<Value> {
+    let failed = |cause: &dyn std::fmt::Display| {
+        QueryError::new(code::CONNECTION, format!("the SQL server cannot be asked: {cause}"))
+    };
+    let server = cluster.source.sql.as_ref().ok_or_else(|| failed(&"there is none"))?;
+    let body = json!({"ksql": statements}).to_string();
+    let asked = async {
+        let mut response = server.post("/ksql", &body).await?;
+        Ok::<_, std::io::Error>(serde_json::from_str::<Value>(&response.text().await?)?)
+    };
+    let answer = tokio::time::timeout(TIMEOUT, Box::pin(asked))
+        .await
+        .map_err(|error| failed(&error))?
+        .map_err(|error| failed(&error))?;
+    if answer.is_array() { Ok(answer) } else { Err(failed(&answer["message"])) }
+}

@@ -1,0 +1,286 @@
+//! Decodes the columns in use of records into batches.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
+use datafusion::arrow::datatypes::SchemaRef;
+use ottla_client::consumer::ConsumerRecord;
+use ottla_schema::members::{self, member};
+use serde_json::Value;
+
+use super::declared::Window;
+use super::layout::{Column, KeyFormat, Layout, Origin};
+use super::sample::open_envelope;
+use super::schemas::{Part, WriterSchemas};
+use super::values::ColumnBuilder;
+use crate::cells::{postgres_type, write_hex};
+use crate::error::{QueryError, Result, code};
+use crate::notices::{Notices, Tally};
+
+pub(super) struct Decoder {
+    layout: Arc<Layout>,
+    schema: SchemaRef,
+    outputs: Vec<Output>,
+    /// The names of the members in use, each with the index of its output.
+    members: Vec<(String, usize)>,
+    needs_key: bool,
+    needs_value: bool,
+    pub(super) schemas: WriterSchemas,
+    /// The highest timestamp so far, by partition.
+    progress: HashMap<i32, i64>,
+    rows: usize,
+    unreadable: Tally,
+}
+
+struct Output {
+    column: Column,
+    values: ColumnBuilder,
+    misfits: Tally,
+}
+
+/// The key of a record, without its window.
+#[derive(Default)]
+struct Key<'a> {
+    text: Option<Cow<'a, str>>,
+    window_start: Option<i64>,
+    window_end: Option<i64>,
+}
+
+impl Decoder {
+    pub(super) fn new(
+        layout: Arc<Layout>,
+        columns: &[Column],
+        schema: SchemaRef,
+        schemas: WriterSchemas,
+    ) -> Self {
+        let member = |(index, column): (usize, &Column)| match &column.origin {
+            Origin::Field(name) => Some((name.clone(), index)),
+            _ => None,
+        };
+        let uses = |wanted: fn(&Origin) -> bool| columns.iter().any(|column| wanted(&column.origin));
+        let output = |column: &Column| Output {
+            column: column.clone(),
+            values: ColumnBuilder::new(column.kind),
+            misfits: Tally::default(),
+        };
+        Self {
+            layout,
+            schema,
+            outputs: columns.iter().map(output).collect(),
+            members: columns.iter().enumerate().filter_map(member).collect(),
+            needs_key: uses(|origin| {
+                matches!(
+                    origin,
+                    Origin::Key
+                        | Origin::KeyColumn
+                        | Origin::KeyField(_)
+                        | Origin::WindowStart
+                        | Origin::WindowEnd
+                )
+            }),
+            needs_value: uses(|origin| {
+                matches!(origin, Origin::Field(_) | Origin::Value | Origin::IsDeleted)
+            }),
+            schemas,
+            progress: HashMap::new(),
+            rows: 0,
+            unreadable: Tally::default(),
+        }
+    }
+
+    /// The parts of records whose schemas must be fetched before they are decoded.
+    pub(super) fn registered_parts(&self) -> impl Iterator<Item = Part> + use<> {
+        let key = self.needs_key && self.layout.key_format == KeyFormat::Registered;
+        let value = self.needs_value && self.layout.has_value_schemas;
+        [key.then_some(Part::Key), value.then_some(Part::Value)].into_iter().flatten()
+    }
+
+    pub(super) fn add(&mut self, record: &ConsumerRecord<'_>) {
+        let key = if self.needs_key { self.key(record) } else { Key::default() };
+        let value = record.value().filter(|_| self.needs_value).map(|bytes| {
+            let decoded =
+                self.layout.has_value_schemas.then(|| self.schemas.json(record, Part::Value)).flatten();
+            decoded.map_or_else(|| text(bytes), Cow::Owned)
+        });
+        let row = value.as_deref().and_then(|value| self.row(value));
+        let place = || format!("partition {} at offset {}", record.partition(), record.offset().0);
+
+        // Most questions use a few columns, which need no allocation.
+        let (mut few, mut many) = ([None; 16], Vec::new());
+        let found = few.get_mut(..self.outputs.len()).unwrap_or_else(|| {
+            many.resize(self.outputs.len(), None);
+            &mut many[..]
+        });
+        if let Some(row) = row.filter(|_| !self.members.is_empty())
+            && self.find_members(row, found).is_none()
+        {
+            found.fill(None);
+            self.unreadable.add(place);
+        }
+
+        let time = (record.timestamp().0 >= 0).then(|| record.timestamp().0.saturating_mul(1000));
+        for (Output { column, values, misfits }, found) in self.outputs.iter_mut().zip(found) {
+            let json = match &column.origin {
+                Origin::Field(_) => *found,
+                Origin::KeyField(name) => key.text.as_deref().and_then(|key| member_of_any_case(key, name)),
+                Origin::KeyColumn if self.layout.key_format != KeyFormat::Plain => key.text.as_deref(),
+                Origin::KeyColumn | Origin::Key | Origin::Value => {
+                    match if column.origin == Origin::Value { &value } else { &key.text } {
+                        Some(text) if !values.push_text(text) => misfits.add(place),
+                        Some(_) => {}
+                        None => values.push_null(),
+                    }
+                    continue;
+                }
+                Origin::Headers => {
+                    values.push_text(&headers(record));
+                    continue;
+                }
+                number => {
+                    let number = match number {
+                        Origin::WindowStart => key.window_start,
+                        Origin::WindowEnd => key.window_end,
+                        Origin::Partition => Some(record.partition().into()),
+                        Origin::Offset => Some(record.offset().0),
+                        Origin::IsDeleted => Some(row.is_none().into()),
+                        Origin::Progress => {
+                            let highest = self.progress.entry(record.partition()).or_default();
+                            *highest = time.unwrap_or(0).max(*highest);
+                            Some(*highest)
+                        }
+                        _ => time,
+                    };
+                    match number {
+                        Some(number) => values.push_number(number),
+                        None => values.push_null(),
+                    }
+                    continue;
+                }
+            };
+            match json {
+                Some(json) if !values.push_json(json) => {
+                    misfits.add(|| format!("{} in {}", json.chars().take(40).collect::<String>(), place()));
+                }
+                Some(_) => {}
+                None => values.push_null(),
+            }
+        }
+        self.rows += 1;
+    }
+
+    /// Refuses a change event that has no key since it is about all rows.
+    pub(super) fn check_keyless(&self, record: &ConsumerRecord<'_>) -> Result<()> {
+        let Some(bytes) = record.value().filter(|_| self.layout.unwraps_changes) else { return Ok(()) };
+        let value = self.schemas.json(record, Part::Value).map_or_else(|| text(bytes), Cow::Owned);
+        if member(open_envelope(&value).map_or(&*value, |(_, payload)| payload), "op") != Some("\"t\"") {
+            return Ok(());
+        }
+        let (topic, offset) = (record.topic(), record.offset().0);
+        Err(QueryError::new(
+            code::UNSUPPORTED,
+            format!("the table of {topic} was truncated at offset {offset}, which latest() cannot follow"),
+        ))
+    }
+
+    /// Takes the rows so far.
+    pub(super) fn finish(&mut self, topic: &str, notices: &Notices) -> Result<RecordBatch> {
+        notices.count(&mut self.unreadable, || {
+            format!("values of {topic} are no JSON objects, so their fields are null")
+        });
+        let mut arrays = Vec::new();
+        for (Output { column, values, misfits }, field) in self.outputs.iter_mut().zip(self.schema.fields()) {
+            arrays.push(values.finish(field.data_type())?);
+            notices.count(misfits, || {
+                let (name, data_type) = (&column.name, postgres_type(field.data_type()));
+                format!("values of {topic}.{name} are no {data_type} and count as null; _value ->> '{name}' has their text")
+            });
+        }
+        let options = RecordBatchOptions::new().with_row_count(Some(std::mem::take(&mut self.rows)));
+        Ok(RecordBatch::try_new_with_options(Arc::clone(&self.schema), arrays, &options)?)
+    }
+
+    /// The object that has the fields; `None` if the value says that its row is deleted.
+    fn row<'a>(&self, mut value: &'a str) -> Option<&'a str> {
+        if self.layout.is_enveloped {
+            value = open_envelope(value).map_or(value, |(_, payload)| payload);
+        }
+        if self.layout.unwraps_changes {
+            value = member(value, "after").unwrap_or(value);
+        }
+        (value != "null").then_some(value)
+    }
+
+    fn find_members<'a>(&self, row: &'a str, found: &mut [Option<&'a str>]) -> Option<()> {
+        let ignores_case = self.layout.ignores_case;
+        // Members mostly come in the order of the columns.
+        let mut next = 0;
+        members::each(row, |name, value| {
+            let is_named = |(wanted, _): &(String, usize)| {
+                *wanted == *name || ignores_case && wanted.eq_ignore_ascii_case(&name)
+            };
+            let (before, rest) = self.members.split_at(next);
+            if let Some(index) = rest
+                .iter()
+                .position(is_named)
+                .map(|index| next + index)
+                .or_else(|| before.iter().position(is_named))
+            {
+                found[self.members[index].1] = Some(value);
+                next = index + 1;
+            }
+        })
+    }
+
+    fn key<'a>(&self, record: &ConsumerRecord<'a>) -> Key<'a> {
+        let Some(mut bytes) = record.key() else { return Key::default() };
+        let mut take_time = |is_there: bool| {
+            let (rest, time) = bytes.split_last_chunk().filter(|_| is_there)?;
+            bytes = rest;
+            Some(i64::from_be_bytes(*time).saturating_mul(1000))
+        };
+        let window_start = take_time(self.layout.window.is_some());
+        let window_end = take_time(self.layout.window == Some(Window::Session));
+        let decoded = match self.layout.key_format {
+            KeyFormat::Int => bytes.try_into().ok().map(|bytes| i32::from_be_bytes(bytes).to_string()),
+            KeyFormat::Long => bytes.try_into().ok().map(|bytes| i64::from_be_bytes(bytes).to_string()),
+            KeyFormat::Double => bytes.try_into().ok().map(|bytes| f64::from_be_bytes(bytes).to_string()),
+            KeyFormat::Registered => self.schemas.json_of_start(record, Part::Key, bytes.len()),
+            // The schema in a key may change while the key stays.
+            KeyFormat::Plain | KeyFormat::Json if self.layout.is_enveloped => {
+                open_envelope(&text(bytes)).map(|(_, payload)| payload.to_owned())
+            }
+            KeyFormat::Plain | KeyFormat::Json => None,
+        };
+        Key { text: Some(decoded.map_or_else(|| text(bytes), Cow::Owned)), window_start, window_end }
+    }
+}
+
+/// Bytes that are no text of PostgreSQL are written as it writes bytes.
+fn text(bytes: &[u8]) -> Cow<'_, str> {
+    if let Ok(text) = std::str::from_utf8(bytes)
+        && !bytes.contains(&0)
+    {
+        return Cow::Borrowed(text);
+    }
+    let mut hex = String::new();
+    write_hex(&mut hex, bytes);
+    Cow::Owned(hex)
+}
+
+fn member_of_any_case<'a>(json: &'a str, wanted: &str) -> Option<&'a str> {
+    let mut found = None;
+    members::each(json, |name, value| {
+        found = if name.eq_ignore_ascii_case(wanted) { Some(value) } else { found }
+    })?;
+    found
+}
+
+/// A JSON object. A name that is repeated stays so.
+fn headers(record: &ConsumerRecord<'_>) -> String {
+    let json = |bytes: Option<&[u8]>| Value::from(bytes.map(text));
+    let members: Vec<String> =
+        record.headers().map(|(name, value)| format!("{}:{}", json(Some(name)), json(value))).collect();
+    format!("{{{}}}", members.join(","))
+}

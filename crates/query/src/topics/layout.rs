@@ -1,0 +1,205 @@
+//! The columns of a topic, and where a record has their values.
+
+use super::declared::{DeclaredColumns, Window};
+use super::sample::{FIELDS_MAX, Sample};
+use super::values::Kind;
+
+/// The columns that a table has only for questions that name them, so that `SELECT *` leaves them out.
+const EXTRAS: [(&str, Kind, Origin); 4] = [
+    ("_value", Kind::Text, Origin::Value),
+    ("_partition", Kind::Int, Origin::Partition),
+    ("_offset", Kind::Long, Origin::Offset),
+    ("_headers", Kind::Json, Origin::Headers),
+];
+
+pub(super) const KEY: &str = "_key";
+pub(super) const TIME: &str = "_time";
+
+/// Which of the [`EXTRAS`] a table has.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Extras([bool; EXTRAS.len()]);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Column {
+    pub(super) name: String,
+    pub(super) kind: Kind,
+    pub(super) origin: Origin,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The member of the value with this name.
+    Field(String),
+    /// The member of the key with this name.
+    KeyField(String),
+    /// The key, as the one column that a stream or table declares for it.
+    KeyColumn,
+    WindowStart,
+    WindowEnd,
+    Key,
+    Value,
+    Time,
+    Partition,
+    Offset,
+    Headers,
+    /// The highest timestamp of its partition up to the record. It orders the records of a key, also across partitions.
+    Progress,
+    IsDeleted,
+}
+
+/// How keys are written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum KeyFormat {
+    /// Text, or else bytes.
+    Plain,
+    Json,
+    Registered,
+    Int,
+    Long,
+    Double,
+}
+
+#[derive(Debug)]
+pub(super) struct Layout {
+    /// The columns before those that all topics have.
+    pub(super) fields: Vec<Column>,
+    pub(super) key_format: KeyFormat,
+    pub(super) window: Option<Window>,
+    pub(super) has_value_schemas: bool,
+    pub(super) is_enveloped: bool,
+    /// Whether values are Debezium's change events, and the fields are those of the changed row.
+    pub(super) unwraps_changes: bool,
+    /// Streaming SQL reads and writes names in upper case, whatever case their members have.
+    pub(super) ignores_case: bool,
+    pub(super) lacks_keys: bool,
+    /// Why columns may be missing.
+    pub(super) problems: Vec<String>,
+}
+
+impl Extras {
+    pub(crate) const ALL: Self = Self([true; EXTRAS.len()]);
+
+    pub(crate) fn mentioned(is_mentioned: impl Fn(&str) -> bool) -> Self {
+        Self(EXTRAS.map(|(name, ..)| is_mentioned(name)))
+    }
+}
+
+impl Layout {
+    /// `is_state` is for the last record of each key, rather than for all records.
+    pub(super) fn new(sample: &Sample, declared: Option<&DeclaredColumns>, is_state: bool) -> Self {
+        let is_of_changes = declared.is_some_and(|declared| declared.value_format == "DEBEZIUM");
+        let changed = sample.changed_fields.as_ref().filter(|_| is_state || is_of_changes);
+        let mut layout = Self {
+            fields: Vec::new(),
+            key_format: if sample.has_key_schemas { KeyFormat::Registered } else { KeyFormat::Plain },
+            window: None,
+            has_value_schemas: sample.has_value_schemas,
+            is_enveloped: sample.is_enveloped,
+            unwraps_changes: changed.is_some(),
+            ignores_case: declared.is_some(),
+            lacks_keys: sample.lacks_keys,
+            problems: sample.problem.iter().cloned().collect(),
+        };
+        let fields = changed.unwrap_or(&sample.fields);
+        if let Some(declared) = declared {
+            layout.add_keys(declared);
+        }
+        for (name, kind) in &fields.stated {
+            layout.add(name, *kind, Origin::Field(name.clone()));
+        }
+        match declared {
+            // These describe other fields than those of the changed row.
+            Some(_) if layout.unwraps_changes && !is_of_changes => {}
+            Some(declared) if ["DELIMITED", "KAFKA", "PROTOBUF_NOSR"].contains(&&*declared.value_format) => {
+                layout.problems.push(format!(
+                    "values in the format {} are only in the column _value",
+                    declared.value_format
+                ));
+            }
+            Some(declared) => declared
+                .values
+                .iter()
+                .for_each(|(name, kind)| layout.add(name, *kind, Origin::Field(name.clone()))),
+            None => {}
+        }
+        for (name, kind) in &fields.seen {
+            layout.add(name, kind.unwrap_or(Kind::Text), Origin::Field(name.clone()));
+        }
+        if layout.fields.len() > FIELDS_MAX {
+            layout.fields.truncate(FIELDS_MAX);
+            layout
+                .problems
+                .push(format!("only {FIELDS_MAX} fields are columns; _value ->> 'name' reads the others"));
+        }
+        layout
+    }
+
+    /// All columns of a table.
+    pub(super) fn columns(&self, extras: Extras) -> Vec<Column> {
+        let has_fields = self.fields.iter().any(|column| matches!(column.origin, Origin::Field(_)));
+        let wanted = EXTRAS
+            .into_iter()
+            .zip(extras.0)
+            .filter(|((_, _, origin), is_named)| *is_named || *origin == Origin::Value && !has_fields);
+        let own = [(KEY, Kind::Text, Origin::Key), (TIME, Kind::Instant, Origin::Time)]
+            .into_iter()
+            .chain(wanted.map(|(extra, _)| extra));
+        self.fields
+            .iter()
+            .cloned()
+            .chain(own.map(|(name, kind, origin)| Column { name: name.to_owned(), kind, origin }))
+            .collect()
+    }
+
+    fn add_keys(&mut self, declared: &DeclaredColumns) {
+        self.window = declared.window;
+        self.key_format = match (&*declared.key_format, declared.keys.first()) {
+            ("KAFKA", Some((_, Kind::Int))) => KeyFormat::Int,
+            ("KAFKA", Some((_, Kind::Long))) => KeyFormat::Long,
+            ("KAFKA", Some((_, Kind::Double))) => KeyFormat::Double,
+            ("JSON" | "DEBEZIUM", _) => KeyFormat::Json,
+            ("AVRO" | "PROTOBUF" | "JSON_SR", _) => KeyFormat::Registered,
+            ("KAFKA", _) => KeyFormat::Plain,
+            _ => self.key_format,
+        };
+        let has_members = matches!(self.key_format, KeyFormat::Json | KeyFormat::Registered);
+        match &declared.keys[..] {
+            [] => {}
+            [(name, kind)]
+                if declared.key_format == "KAFKA"
+                    || has_members && !["PROTOBUF", "DEBEZIUM"].contains(&&*declared.key_format) =>
+            {
+                self.add(name, *kind, Origin::KeyColumn);
+            }
+            keys if has_members => {
+                keys.iter().for_each(|(name, kind)| self.add(name, *kind, Origin::KeyField(name.clone())))
+            }
+            _ => self
+                .problems
+                .push(format!("keys in the format {} are only in the column _key", declared.key_format)),
+        }
+        if self.window.is_some() {
+            self.add("windowstart", Kind::Instant, Origin::WindowStart);
+        }
+        if self.window == Some(Window::Session) {
+            self.add("windowend", Kind::Instant, Origin::WindowEnd);
+        }
+    }
+
+    /// The first column with a name counts.
+    fn add(&mut self, name: &str, kind: Kind, origin: Origin) {
+        let is_folded = self.ignores_case && name == name.to_uppercase();
+        let mut name = if is_folded { name.to_lowercase() } else { name.to_owned() };
+        if name.is_empty() || [KEY, TIME].contains(&&*name) || EXTRAS.iter().any(|(extra, ..)| *extra == name)
+        {
+            name.push_str("_field");
+        }
+        if !self
+            .fields
+            .iter()
+            .any(|column| column.name == name || self.ignores_case && column.name.eq_ignore_ascii_case(&name))
+        {
+            self.fields.push(Column { name, kind, origin });
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Topics as tables.
+//!
+//! A [`Moment`] resolves the names of one question. It finds a topic's [`Layout`] in a [`sample`], and makes a [`table`] of it, whose
+//! scans [`read`] records and [`decode`] the columns in use.
+
+mod cluster;
+mod declared;
+mod decode;
+mod layout;
+mod read;
+mod sample;
+mod schemas;
+mod seek;
+mod table;
+mod values;
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use datafusion::catalog::TableProvider;
+use parking_lot::Mutex;
+use tokio::sync::OnceCell;
+
+pub(crate) use self::cluster::Cluster;
+pub use self::cluster::Source;
+use self::cluster::Topic;
+use self::declared::Declaration;
+pub(crate) use self::layout::Extras;
+use self::layout::Layout;
+pub(crate) use self::sample::SampleCache;
+use self::table::TopicTable;
+use crate::engine::Shared;
+use crate::error::{QueryError, Result, code};
+use crate::notices::Notices;
+use crate::times::Zone;
+
+/// Which records of a topic a table has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum View {
+    /// The latest ones if the name is that of a table of streaming SQL, else all.
+    Named,
+    /// All.
+    History,
+    /// The last one of each key.
+    Latest,
+    /// The last one of each key up to this instant.
+    LatestAt(i64),
+}
+
+/// The cluster as one question sees it. Each topic ends where it ended when the question first asked for it.
+#[derive(Debug)]
+pub(crate) struct Moment {
+    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
+    pub(crate) zone: Zone,
+    pub(crate) notices: Notices,
+    names: OnceCell<Names>,
+    topics: Mutex<HashMap<String, (Arc<Topic>, Arc<Layout>, Arc<Layout>)>>,
+}
+
+#[derive(Debug)]
+struct Names {
+    topics: BTreeSet<String>,
+    /// `None` if the SQL server has not answered.
+    declarations: Option<Vec<Declaration>>,
+}
+
+impl Moment {
+    pub(crate) fn new(shared: Arc<Shared>, cluster: Arc<Cluster>, zone: Zone, notices: Notices) -> Self {
+        Self { shared, cluster, zone, notices, names: OnceCell::new(), topics: Mutex::default() }
+    }
+
+    /// The tables that catalogs list. The topics of services are left out.
+    pub(crate) async fn table_names(&self) -> Result<BTreeSet<String>> {
+        let Names { topics, declarations } = self.names().await?;
+        let declarations = declarations.as_deref().unwrap_or_default();
+        let is_listed = |topic: &&String| {
+            !topic.starts_with('_')
+                && !declarations.iter().any(|declared| declared.topic == **topic && declared.is_named(topic))
+        };
+        Ok(topics
+            .iter()
+            .filter(is_listed)
+            .chain(declarations.iter().map(|declared| &declared.name))
+            .cloned()
+            .collect())
+    }
+
+    pub(crate) async fn table(
+        &self,
+        name: &str,
+        view: View,
+        extras: Extras,
+    ) -> Result<Arc<dyn TableProvider>> {
+        let (topic, declaration) = self.names().await?.resolve(name)?;
+        let is_table =
+            declaration.is_some_and(|declared| declared.is_table && declared.name == name.to_lowercase());
+        let (topic, records, state) = self.topic(topic, declaration).await?;
+        let table = |layout, view| {
+            let (cluster, zone, notices) =
+                (Arc::clone(&self.cluster), self.zone.clone(), self.notices.clone());
+            TopicTable::new(cluster, Arc::clone(&topic), layout, extras, view, zone, notices)
+        };
+        match view {
+            View::Named if is_table => table(state, View::Latest).latest(),
+            View::Named | View::History => Ok(Arc::new(table(records, View::History))),
+            View::Latest | View::LatestAt(_) => table(state, view).latest(),
+        }
+    }
+
+    /// The topic with the layouts of its records and of its state.
+    async fn topic(
+        &self,
+        name: &str,
+        declaration: Option<&Declaration>,
+    ) -> Result<(Arc<Topic>, Arc<Layout>, Arc<Layout>)> {
+        let key = format!("{name} {}", declaration.map_or("", |declared| &declared.name));
+        if let Some(known) = self.topics.lock().get(&key) {
+            return Ok(known.clone());
+        }
+        let seen = self
+            .topics
+            .lock()
+            .values()
+            .find(|(topic, ..)| topic.name == name)
+            .map(|(topic, ..)| Arc::clone(topic));
+        let topic = match seen {
+            Some(topic) => topic,
+            None => Arc::new(self.cluster.topic(name).await?),
+        };
+        let sample = self.shared.samples.get(&self.cluster, &topic).await?;
+        let columns = match declaration {
+            Some(declaration) => Some(declaration.columns(&self.cluster).await?),
+            None => None,
+        };
+        let [records, state] =
+            [false, true].map(|is_state| Arc::new(Layout::new(&sample, columns.as_ref(), is_state)));
+        Ok(self.topics.lock().entry(key).or_insert((topic, records, state)).clone())
+    }
+
+    async fn names(&self) -> Result<&Names> {
+        let list = || async {
+            let topics = self.cluster.topic_names().await?;
+            let declarations = declared::list(&self.cluster, &topics).await;
+            if let Err(error) = &declarations {
+                self.notices.add(format!("streams and tables of streaming SQL are unknown: {error}"));
+            }
+            Ok(Names { topics, declarations: declarations.ok() })
+        };
+        self.names.get_or_try_init(list).await
+    }
+}
+
+impl Names {
+    /// The topic that a name stands for, and the stream or table that declares its columns.
+    fn resolve(&self, name: &str) -> Result<(&str, Option<&Declaration>)> {
+        let declarations = self.declarations.as_deref().unwrap_or_default();
+        let topic = self.topics.get(name);
+        let named = declarations.iter().find(|declared| declared.is_named(name));
+        if let Some(declared) = named.filter(|declared| topic.is_none_or(|topic| *topic == declared.topic)) {
+            return Ok((&declared.topic, Some(declared)));
+        }
+        // The name may be that of an unknown table, whose topic has all its changes.
+        let mut alike = self
+            .topics
+            .iter()
+            .filter(|topic| topic.eq_ignore_ascii_case(name) && self.declarations.is_some());
+        let Some(topic) = topic.or_else(|| alike.next().filter(|_| alike.next().is_none())) else {
+            let hint =
+                "SHOW TABLES lists the topics that you may see; write a name with a hyphen in double quotes";
+            return Err(QueryError::new(
+                code::NO_TABLE,
+                format!("relation \"{name}\" does not exist; {hint}"),
+            ));
+        };
+        Ok((topic, declarations.iter().find(|declared| declared.topic == *topic)))
+    }
+}
