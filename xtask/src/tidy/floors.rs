@@ -191,6 +191,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
     ("ottla-http", &["ottla-java", "ottla-tls"]),
     ("ottla-schema", &["ottla-java"]),
+    ("ottla-table-files", &["ottla-java", "ottla-schema"]),
     (
         "ottla-connect-formats",
         &[
@@ -257,6 +258,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-schema",
             "ottla-connect-formats",
             "ottla-service",
+            "ottla-table-files",
         ],
     ),
     (

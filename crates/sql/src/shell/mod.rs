@@ -2,17 +2,20 @@
 
 mod answers;
 mod completion;
+mod query_table;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::time::Duration;
 
+use ottla_http::HttpStream;
 use ottla_schema::{Comments, Json};
 use ottla_service::ServiceClient;
 use serde_json::{Value, json};
 
 pub use self::completion::completions;
+pub use self::query_table::QueryTable;
 use crate::parser::ast::Statement;
 use crate::parser::{Parsed, StatementError, Variables, expand, parse_all};
 
@@ -78,9 +81,21 @@ impl Session {
     ///
     /// A statement has failed. The statements after it are not run.
     pub async fn run(&mut self, text: &str, out: &mut dyn Write) -> Result<(), ShellError> {
+        let statements = self.parse(text)?;
+        self.run_statements(statements, out).await
+    }
+
+    fn parse(&self, text: &str) -> Result<Vec<Parsed>, ShellError> {
         let refused = |error: StatementError, text: &str| ShellError::Refused(error.with_place(text));
         let expanded = expand(text, &mut self.variables.clone()).map_err(|error| refused(error, text))?;
-        let statements = parse_all(&expanded).map_err(|error| refused(error, &expanded))?;
+        parse_all(&expanded).map_err(|error| refused(error, &expanded))
+    }
+
+    async fn run_statements(
+        &mut self,
+        statements: Vec<Parsed>,
+        out: &mut dyn Write,
+    ) -> Result<(), ShellError> {
         for Parsed { statement, text, .. } in statements {
             match statement {
                 Statement::Set { name, value } => {
@@ -142,8 +157,7 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a query, and writes each row as soon as it arrives.
-    async fn query(&self, text: &str, out: &mut dyn Write) -> Result<(), ShellError> {
+    async fn post_query(&self, text: &str) -> Result<HttpStream, ShellError> {
         let body = json!({ "sql": text, "properties": self.properties }).to_string();
         let posted = self.server.post("/query-stream", &body).await;
         let mut answer = posted.map_err(|error| self.unreachable(error))?;
@@ -151,6 +165,12 @@ impl Session {
             let text = answer.text().await.map_err(|error| self.unreachable(error))?;
             return Err(refused(answer.status, &text));
         }
+        Ok(answer)
+    }
+
+    /// Runs a query, and writes each row as soon as it arrives.
+    async fn query(&self, text: &str, out: &mut dyn Write) -> Result<(), ShellError> {
+        let mut answer = self.post_query(text).await?;
         let mut rows = answers::Rows::new(self.width);
         while let Some(line) = answer.line().await.map_err(|error| self.unreachable(error))? {
             let Ok(value) = Json::parse(&line, Comments::Refused) else {

@@ -6,5 +6,6 @@ pub(crate) mod lag;
 pub(crate) mod man;
 pub(crate) mod produce;
 pub(crate) mod record_json;
+pub(crate) mod table_output;
 pub(crate) mod top;
 pub(crate) mod topic_names;

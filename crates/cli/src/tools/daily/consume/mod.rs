@@ -2,6 +2,7 @@
 
 mod printer;
 mod start;
+mod table;
 
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError};
 use ottla_client::{Address, Admin, TopicPartition};
 use ottla_record::Offset;
 
+use super::table_output::{FORMAT, OUTPUT};
 use super::topic_names::partitions_of;
 use crate::frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run,
@@ -29,6 +31,7 @@ pub(crate) const TOOL: Tool = Tool {
         operands: &[Operand::required("TOPIC")],
         options: &[
             FROM,
+            UNTIL,
             FOLLOW,
             COUNT,
             PARTITION,
@@ -36,6 +39,9 @@ pub(crate) const TOOL: Tool = Tool {
             GREP,
             JSON,
             KEY_SEPARATOR,
+            OUTPUT,
+            FORMAT,
+            METADATA,
             ISOLATION_LEVEL,
             REGISTRY,
             RAW,
@@ -55,6 +61,10 @@ pub(crate) const TOOL: Tool = Tool {
                 "With keys, headers, timestamps and offsets.",
             ),
             ("ottla consume orders --from -10", "The last ten of each partition."),
+            (
+                "ottla consume orders --from yesterday --until today -o orders.csv",
+                "A day's records as a table.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -66,6 +76,15 @@ const FROM: OptionSpec = OptionSpec::value(
     "Where to start: an age such as 30m, 2h or 7d; a date such as 2026-11-21 or \"2026-11-21 10:00\", in local time unless Z or an offset such as +02:00 follows; today or yesterday; milliseconds since 1970; an offset, or -10 for ten before the end; beginning or end.",
 )
 .with_default("beginning");
+const UNTIL: OptionSpec = OptionSpec::value(
+    "until",
+    "TIME",
+    "Only records with a timestamp before this time, written as for --from. Since timestamps may be out of order, the topic is still read to its end.",
+);
+const METADATA: OptionSpec = OptionSpec::flag(
+    "metadata",
+    "With --output or --format: add the columns _key, _time, _partition and _offset to the fields of the values.",
+);
 const FOLLOW: OptionSpec =
     OptionSpec::flag("follow", "Wait for new records at the end, until Ctrl-C.").short('f');
 const COUNT: OptionSpec =
@@ -110,7 +129,23 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let start = arguments.value(&FROM)?.unwrap_or_default();
     let start = Start::parse(start, &Zoned::now()).map_err(Stop::Usage)?;
-    let mut printer = Printer::new(arguments)?;
+    // After the end come only new records.
+    let follows = arguments.has(&FOLLOW) || start == Start::End;
+    let mut printer = Printer::new(arguments, follows, console)?;
+    if let Some(until) = arguments.value(&UNTIL)? {
+        if follows {
+            return Err(Stop::Usage(
+                "--until is for records that are there; it excludes --follow and --from end.".to_owned(),
+            ));
+        }
+        let now = Zoned::now();
+        let until_ms = start::parse_until(until, start, &now).map_err(Stop::Usage)?;
+        if let Some(remark) = start::remark("Until", until_ms, until, &now) {
+            writeln!(console.err()?, "{remark}")?;
+        }
+        printer.times = Some(i64::MIN..until_ms);
+    }
+    let is_table = printer.is_table();
     let properties = arguments.client_properties()?;
     let mut consumer = consumer(arguments, properties.clone())?;
     let mut signals = StopSignals::listen()?;
@@ -119,12 +154,13 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         if let Some(decoder) = decoder(arguments, properties, node.as_ref())? {
             printer.decode_by(decoder);
         }
-        read(arguments, start, &mut consumer, &mut printer, console).await
+        read(arguments, start, follows, &mut consumer, &mut printer, console).await
     };
     let ended = tokio::select! {
         ended = work => ended,
         signal = signals.next() => match signal {
-            StopSignal::Interrupt => Ok(()),
+            // A table that lacks records must not pass for the topic, unless Ctrl-C is its only end.
+            StopSignal::Interrupt if follows || !is_table => Ok(()),
             signal => Err(Stop::Status(signal.exit_status())),
         },
         gone = reader_gone() => Err(Stop::Output(gone)),
@@ -132,7 +168,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     console.flush()?;
     // The consumer has no group to leave, so a failed close does no harm.
     let _ = consumer.close(CLOSE_TIMEOUT).await;
-    ended
+    ended?;
+    printer.finish(console)
 }
 
 /// Decodes keys and values by their schemas. The registry comes from the command line, else from the properties file,
@@ -180,6 +217,7 @@ fn consumer(arguments: &Arguments, mut properties: ClientProperties) -> Result<C
 async fn read(
     arguments: &Arguments,
     start: Start,
+    follows: bool,
     consumer: &mut Consumer,
     printer: &mut Printer,
     console: &mut Console<'_>,
@@ -195,9 +233,10 @@ async fn read(
     if let Some(remark) = start.remark(arguments.value(&FROM)?.unwrap_or_default(), &Zoned::now()) {
         writeln!(console.err()?, "{remark}")?;
     }
+    if let (Some(times), Start::Time(from_ms)) = (&mut printer.times, start) {
+        times.start = from_ms;
+    }
     let starts = start.offsets(consumer, &beginnings, &ends).await?;
-    // After the end come only new records.
-    let follows = arguments.has(&FOLLOW) || start == Start::End;
     let unread: Vec<TopicPartition> = partitions
         .into_iter()
         .filter(|partition| follows || starts.get(partition) < ends.get(partition))
@@ -208,13 +247,44 @@ async fn read(
             consumer.seek(partition, starts[partition])?;
         }
         if follows {
-            printer.follow(consumer, console).await?;
+            follow(arguments, consumer, printer, console).await?;
         } else {
             printer.print_until(&ends, &unread, consumer, console).await?;
         }
     }
     let open = ends.iter().find(|(partition, end)| open_ends.get(*partition) > Some(*end));
     write_summary(topic, printer, open, console)
+}
+
+/// Prints records as they come. If the topic is deleted and created again, the old offsets would skip the first records
+/// of the new one. So it is then read from its beginning.
+async fn follow(
+    arguments: &Arguments,
+    consumer: &mut Consumer,
+    printer: &mut Printer,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let topic = &arguments.words()[0];
+    let topic_id = |consumer: &Consumer| {
+        consumer.client().metadata().cluster().topic(topic).map(|topic| topic.id).filter(|id| !id.is_zero())
+    };
+    let mut known_id = topic_id(consumer);
+    while !printer.is_enough() {
+        let records = consumer.poll(POLL_TIMEOUT).await?;
+        let id = topic_id(consumer).or(known_id);
+        if std::mem::replace(&mut known_id, id).is_none_or(|old| Some(old) == id) {
+            printer.print(&records, None, console).await?;
+            continue;
+        }
+        writeln!(
+            console.err()?,
+            "{topic} was deleted and created again; its records follow from the beginning."
+        )?;
+        let partitions = selected_partitions(&Admin::of(consumer.client().clone()), topic, arguments).await?;
+        consumer.assign(partitions).await?;
+        consumer.seek_to_beginning(&[])?;
+    }
+    Ok(())
 }
 
 /// The topic's partitions, or the one that `--partition` selects.

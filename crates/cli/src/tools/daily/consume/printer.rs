@@ -1,17 +1,20 @@
 //! Selects and prints records for `consume`.
 
 use std::io::{self, Write};
+use std::ops::Range;
 
 use ottla_client::TopicPartition;
-use ottla_client::consumer::{Consumer, ConsumerRecord};
+use ottla_client::consumer::{Consumer, ConsumerRecord, ConsumerRecords};
 use regex::bytes::Regex;
 
 use super::start::Offsets;
-use super::{COUNT, GREP, JSON, KEY, KEY_SEPARATOR, POLL_TIMEOUT};
+use super::table::RecordTable;
+use super::{COUNT, GREP, JSON, KEY, KEY_SEPARATOR, METADATA, POLL_TIMEOUT};
 use crate::frame::{Arguments, Console, Stop};
 use crate::schemas::Decoder;
 use crate::tools::daily::record_json;
 use crate::tools::daily::record_json::Decoded;
+use crate::tools::daily::table_output::TableOutput;
 
 /// Printed for a key or value that is null, as in Kafka's console consumer.
 const NULL: &[u8] = b"null";
@@ -20,7 +23,11 @@ const NULL: &[u8] = b"null";
 pub(super) struct Printer {
     key: Option<Vec<u8>>,
     text: Option<Regex>,
+    /// The timestamps that are wanted, if not all.
+    pub(super) times: Option<Range<i64>>,
     format: Format,
+    /// Takes the records instead of standard output.
+    table: Option<RecordTable>,
     decoder: Option<Decoder>,
     pub(super) printed: u64,
     count_max: Option<u64>,
@@ -34,7 +41,7 @@ enum Format {
 
 impl Printer {
     /// Prints raw keys and values until a decoder is set.
-    pub(super) fn new(arguments: &Arguments) -> Result<Self, Stop> {
+    pub(super) fn new(arguments: &Arguments, follows: bool, console: &Console<'_>) -> Result<Self, Stop> {
         let text = arguments.value(&GREP)?.map(|text| Regex::new(&regex::escape(text)));
         Ok(Self {
             key: arguments.value(&KEY)?.map(|key| key.as_bytes().to_vec()),
@@ -43,6 +50,8 @@ impl Printer {
                 true => Format::Json,
                 false => Format::Plain(arguments.value(&KEY_SEPARATOR)?.map(str::to_owned)),
             },
+            times: None,
+            table: table(arguments, follows, console)?,
             decoder: None,
             printed: 0,
             count_max: arguments.long(&COUNT)?.map(|count| u64::try_from(count).unwrap_or(0)),
@@ -58,15 +67,13 @@ impl Printer {
         self.count_max.is_some_and(|max| self.printed >= max)
     }
 
-    pub(super) async fn follow(
-        &mut self,
-        consumer: &mut Consumer,
-        console: &mut Console<'_>,
-    ) -> Result<(), Stop> {
-        while !self.is_enough() {
-            self.print_next(None, consumer, console).await?;
-        }
-        Ok(())
+    pub(super) const fn is_table(&self) -> bool {
+        self.table.is_some()
+    }
+
+    /// Ends the table, if there is one.
+    pub(super) fn finish(self, console: &mut Console<'_>) -> Result<(), Stop> {
+        self.table.map_or(Ok(()), |table| table.finish(console))
     }
 
     /// Prints the records up to the end offsets that were found at the start.
@@ -79,7 +86,8 @@ impl Printer {
     ) -> Result<(), Stop> {
         let mut left = partitions.to_vec();
         while !left.is_empty() && !self.is_enough() {
-            self.print_next(Some(ends), consumer, console).await?;
+            let records = consumer.poll(POLL_TIMEOUT).await?;
+            self.print(&records, Some(ends), console).await?;
             let mut unread = Vec::new();
             for partition in left {
                 if consumer.position(&partition).await? < ends[&partition] {
@@ -93,22 +101,28 @@ impl Printer {
         Ok(())
     }
 
-    async fn print_next(
+    /// Prints the wanted records, up to the end offsets if there are any.
+    pub(super) async fn print(
         &mut self,
+        records: &ConsumerRecords,
         ends: Option<&Offsets>,
-        consumer: &mut Consumer,
         console: &mut Console<'_>,
     ) -> Result<(), Stop> {
-        let records = consumer.poll(POLL_TIMEOUT).await?;
         for partition in records.partitions() {
             let end = ends.and_then(|ends| ends.get(partition.partition()));
             for record in partition.iter().take_while(|record| end.is_none_or(|end| record.offset() < *end)) {
                 if self.is_enough() {
                     break;
                 }
+                if self.times.as_ref().is_some_and(|times| !times.contains(&record.timestamp().0)) {
+                    continue;
+                }
                 let decoded = self.decoded(&record, console).await?;
                 if self.is_wanted(&record, &decoded) {
-                    self.format.write(&record, &decoded, console.out())?;
+                    match &mut self.table {
+                        Some(table) => table.add(&record, &decoded, console)?,
+                        None => self.format.write(&record, &decoded, console.out())?,
+                    }
                     self.printed += 1;
                 }
             }
@@ -152,6 +166,30 @@ impl Printer {
         });
         has_key && has_text
     }
+}
+
+/// The table that the options ask for.
+fn table(arguments: &Arguments, follows: bool, console: &Console<'_>) -> Result<Option<RecordTable>, Stop> {
+    let wrong = |message: &str| Err(Stop::Usage(message.to_owned()));
+    let Some(output) = TableOutput::of(arguments, console)? else {
+        return if arguments.has(&METADATA) {
+            wrong("--metadata needs --output or --format.")
+        } else {
+            Ok(None)
+        };
+    };
+    if arguments.has(&JSON) || arguments.has(&KEY_SEPARATOR) {
+        return wrong(
+            "--json and --key-separator are for lines; --metadata adds keys and timestamps to a table.",
+        );
+    }
+    let waits = output.format() != ottla_table_files::Format::JsonLines;
+    if waits && follows && output.path().is_none() && !arguments.has(&COUNT) {
+        return wrong(
+            "CSV and Parquet need all fields before their first row; follow with --format jsonl, or add --output.",
+        );
+    }
+    RecordTable::new(output, arguments.has(&METADATA), console).map(Some)
 }
 
 /// The printed form of a key or value: its decoded text, or else its bytes.

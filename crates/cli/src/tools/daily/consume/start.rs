@@ -1,4 +1,4 @@
-//! The option `--from` of `consume`.
+//! The options `--from` and `--until` of `consume`.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,9 @@ use ottla_client::consumer::{Consumer, ConsumerError};
 use ottla_record::Offset;
 
 use crate::times::{EXAMPLES, has_open_zone, in_both_zones, parse_time};
+
+/// The least number that is taken for a time in milliseconds: one of 2001.
+const MILLISECONDS_MIN: i64 = 1_000_000_000_000;
 
 /// Offsets by partition.
 pub(super) type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -51,15 +54,12 @@ impl Start {
     /// A hint if the text names no time zone, or if the time lies in the future.
     pub(super) fn remark(self, text: &str, now: &Zoned) -> Option<String> {
         let Self::Time(time_ms) = self else { return None };
-        let time = Timestamp::from_millisecond(time_ms).ok()?;
-        let says_more = has_open_zone(text) || time > now.timestamp();
-        says_more.then(|| format!("From {}.", in_both_zones(time, now.time_zone(), now)))
+        remark("From", time_ms, text, now)
     }
 
     /// Checks an offset against the topic's `end`. A number beyond that is a time in milliseconds, as Kafka's tools
     /// take it, if it has as many digits as such times have since 2001.
     pub(super) fn within(self, topic: &str, end: Offset) -> Result<Self, String> {
-        const MILLISECONDS_MIN: i64 = 1_000_000_000_000;
         match self {
             Self::At(number) if number <= end.0 => Ok(self),
             Self::At(number) if number >= MILLISECONDS_MIN && Timestamp::from_millisecond(number).is_ok() => {
@@ -105,6 +105,29 @@ impl Start {
     }
 }
 
+/// The time of `--until` in milliseconds since the epoch.
+pub(super) fn parse_until(text: &str, start: Start, now: &Zoned) -> Result<i64, String> {
+    let time = match text.parse::<i64>() {
+        Ok(number) => Timestamp::from_millisecond(number).ok().filter(|_| number >= MILLISECONDS_MIN),
+        Err(_) => parse_time(text, now),
+    };
+    let wrong =
+        || format!("--until \"{text}\" is no time: {EXAMPLES}, or milliseconds since 1970 would be right");
+    match (time.ok_or_else(wrong)?.as_millisecond(), start) {
+        (until_ms, Start::Time(from_ms)) if until_ms <= from_ms => Err(format!(
+            "--until \"{text}\" is not after --from; a date stands for the midnight at its start"
+        )),
+        (until_ms, _) => Ok(until_ms),
+    }
+}
+
+/// A hint that starts with a word, if the text of a time names no time zone, or if the time lies in the future.
+pub(super) fn remark(word: &str, time_ms: i64, text: &str, now: &Zoned) -> Option<String> {
+    let time = Timestamp::from_millisecond(time_ms).ok()?;
+    let says_more = has_open_zone(text) || time > now.timestamp();
+    says_more.then(|| format!("{word} {}.", in_both_zones(time, now.time_zone(), now)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -126,6 +149,16 @@ mod tests {
             "--from \"soon\" is no time and no offset: 30m, 2h, 7d, 2026-11-21, \"2026-11-21 10:00\" or today, 1200, -10, \
              beginning or end would be right"
         );
+    }
+
+    #[test]
+    fn until_is_a_time_after_the_start() {
+        let now = "2026-11-25T10:43:00+02:00[+02:00]".parse().unwrap();
+        let until = |text: &str| parse_until(text, parse("2026-11-21").unwrap(), &now);
+        assert_eq!(until("2h"), Ok(1_795_588_980_000));
+        assert_eq!(until("1795588980000"), Ok(1_795_588_980_000));
+        assert!(until("17").unwrap_err().contains("is no time"));
+        assert!(until("2026-11-21").unwrap_err().contains("is not after --from"));
     }
 
     #[test]

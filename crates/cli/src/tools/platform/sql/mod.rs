@@ -1,6 +1,7 @@
 //! `sql`: a shell for streaming SQL. `sql-server`: its server for any Kafka cluster, as a process of its own, like
 //! ksqlDB's `ksql-server-start`.
 
+mod export;
 mod prompt;
 mod script;
 
@@ -15,6 +16,7 @@ use super::standalone;
 use crate::frame::{
     Arguments, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool, read_text,
 };
+use crate::tools::daily::table_output::{FORMAT, OUTPUT, TableOutput};
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL};
 
 pub(crate) const SHELL: Tool = Tool {
@@ -24,8 +26,12 @@ pub(crate) const SHELL: Tool = Tool {
     description: "Runs ksqlDB statements. Without -e and -f they come from standard input; each ends with a semicolon.",
     syntax: Syntax::Operands {
         operands: &[],
-        options: &[EXECUTE, FILE, SERVER, COMMAND_CONFIG],
-        examples: &[("ottla sql", "A shell."), ("ottla sql -e 'SHOW TOPICS;'", "The topics of the cluster.")],
+        options: &[EXECUTE, FILE, OUTPUT, FORMAT, SERVER, COMMAND_CONFIG],
+        examples: &[
+            ("ottla sql", "A shell."),
+            ("ottla sql -e 'SHOW TOPICS;'", "The topics of the cluster."),
+            ("ottla sql -e 'SELECT * FROM orders;' -o orders.parquet", "The result of a query as a file."),
+        ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
@@ -56,14 +62,22 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let default = if console.terminals().out { WIDTH } else { usize::MAX };
     let width = console.variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(default);
     let mut session = Session::new(arguments.service(Service::SQL, &SERVER).await?, width);
+    let output = TableOutput::of(arguments, console)?;
     let text = match (arguments.value(&EXECUTE)?, arguments.value(&FILE)?) {
         (Some(_), Some(_)) => return Err(Stop::Usage("-e and -f exclude each other".to_owned())),
         (Some(text), None) => text.to_owned(),
         (None, Some(file)) => read_text(file).map_err(anyhow::Error::msg)?,
+        (None, None) if output.is_some() && console.terminals().input => {
+            return Err(Stop::Usage("--output and --format need a query in -e, -f or a pipe".to_owned()));
+        }
+        (None, None) if output.is_some() => export::read_input(console)?,
         (None, None) if console.terminals().input => return run_interactive(&mut session, console).await,
         (None, None) => return run_input(&mut session, console).await,
     };
-    run_text(&text, &mut session, console.out()).await
+    match output {
+        Some(output) => export::run(&text, &mut session, output, console).await,
+        None => run_text(&text, &mut session, console.out()).await,
+    }
 }
 
 fn failed(server: &ServiceClient, error: ShellError) -> Stop {

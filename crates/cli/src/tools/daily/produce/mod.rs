@@ -1,10 +1,18 @@
-//! `produce`: sends each line of its input to a topic.
+//! `produce`: sends each line of its input, or each row of a table, to a topic.
+
+mod file;
+mod options;
 
 use std::borrow::Cow;
 
 use ottla_client::Admin;
 use ottla_client::producer::{Producer, ProducerConfig};
 
+use self::file::Import;
+use self::options::{
+    COLUMNS, DATE_ORDER, DECIMAL_MARK, DELIMITER, ENCODING, FILE, HEADER_LINE, LAST_LINE, NULL, NUMBER,
+    OF_FILES, SHEET, TEXT, TIME, TIME_ZONE, read_options,
+};
 use super::record_json;
 use super::topic_names::ensure_exists;
 use crate::frame::{
@@ -16,11 +24,33 @@ use crate::tools::kafka::console_producer::{LineRecord, RecordReader, Session, T
 pub(crate) const TOOL: Tool = Tool {
     name: "produce",
     script: None,
-    summary: "Send each line of the input to a topic.",
-    description: "Sends each line of the input as a record to a topic, until the input ends. It prints only errors, and at a terminal the number of records.",
+    summary: "Send each line of the input, or each row of a file, to a topic.",
+    description: "Sends each line of the input as a record to a topic, until the input ends; with --file, each row of a table as JSON. It prints only errors and what it assumes about a file, and at a terminal the number of records.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("TOPIC")],
-        options: &[KEY, KEY_SEPARATOR, HEADER, JSON, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        options: &[
+            KEY,
+            KEY_SEPARATOR,
+            HEADER,
+            JSON,
+            FILE,
+            TIME,
+            TIME_ZONE,
+            SHEET,
+            ENCODING,
+            DELIMITER,
+            DECIMAL_MARK,
+            DATE_ORDER,
+            HEADER_LINE,
+            LAST_LINE,
+            COLUMNS,
+            NULL,
+            TEXT,
+            NUMBER,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
         examples: &[
             ("ottla produce orders", "Each line that you type, until Ctrl-D."),
             ("echo hello | ottla produce orders", "One record."),
@@ -32,12 +62,15 @@ pub(crate) const TOOL: Tool = Tool {
                 "ottla consume orders --json | ottla produce copy --json",
                 "Copies a topic with its keys, headers and timestamps.",
             ),
+            ("ottla produce orders --file orders.xlsx --key id", "A JSON record for each row of a table."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
-const KEY: OptionSpec = OptionSpec::value("key", "KEY", "The key of all records.").short('k');
+const KEY: OptionSpec =
+    OptionSpec::value("key", "KEY", "The key of all records. With --file: the column with the keys.")
+        .short('k');
 const KEY_SEPARATOR: OptionSpec = OptionSpec::value(
     "key-separator",
     "TEXT",
@@ -57,19 +90,54 @@ const JSON: OptionSpec = OptionSpec::flag(
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let topic = &arguments.words()[0];
     let reader = Lines::of(arguments)?;
+    let path = file_path(arguments)?;
+    let mut options = read_options(arguments)?;
     let mut properties = arguments.client_properties()?;
     properties.entry("client.id".to_owned()).or_insert_with(|| "ottla-produce".to_owned());
     let config = ProducerConfig::from_properties(&properties).map_err(|error| Stop::Failed(error.into()))?;
     arguments.find_node(&config.client).await?;
+    options.record_bytes_max = Some(reader.record_bytes_max(&config));
     let producer = Producer::with_own_thread(config).map_err(|error| Stop::Failed(error.into()))?;
     ensure_exists(&Admin::of(producer.client().clone()), topic, arguments).await?;
+    let arrived = match path {
+        Some(path) => {
+            Import { path, topic, headers: &reader.headers, producer }.run(options, console).await?
+        }
+        None => send_lines(reader, producer, topic, console).await?,
+    };
+    if console.terminals().err {
+        let ending = if arrived == 1 { "" } else { "s" };
+        writeln!(console.err()?, "{arrived} record{ending} sent to {topic}.")?;
+    }
+    Ok(())
+}
+
+/// The path of `--file`. Fails if options for files and options for lines are mixed up.
+fn file_path(arguments: &Arguments) -> Result<Option<&str>, Stop> {
+    let path = arguments.value(&FILE)?;
+    let (foreign, why): (&[&OptionSpec], _) = match path {
+        Some(_) => (&[&KEY_SEPARATOR, &JSON], "is for lines on standard input, not for --file"),
+        None => (&OF_FILES, "needs --file"),
+    };
+    match foreign.iter().find(|option| arguments.has(option)) {
+        Some(option) => Err(Stop::Usage(format!("--{} {why}.", option.name))),
+        None => Ok(path),
+    }
+}
+
+async fn send_lines(
+    reader: Lines,
+    producer: Producer,
+    topic: &str,
+    console: &mut Console<'_>,
+) -> Result<u64, Stop> {
     let terminals = console.terminals();
     if terminals.input && terminals.err {
         writeln!(console.err()?, "Each line is a record for {topic}. Ctrl-D ends.")?;
     }
     let session = Session {
         producer,
-        topic: topic.clone(),
+        topic: topic.to_owned(),
         reader: Box::new(reader),
         style: ToolStyle::Ottla,
         is_sync: false,
@@ -79,11 +147,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         // Ends the line of the last prompt.
         writeln!(console.out())?;
     }
-    if terminals.err {
-        let ending = if arrived == 1 { "" } else { "s" };
-        writeln!(console.err()?, "{arrived} record{ending} sent to {topic}.")?;
-    }
-    Ok(())
+    Ok(arrived)
 }
 
 /// Parses lines as the options say.
@@ -126,6 +190,16 @@ impl Lines {
             headers,
         })
     }
+
+    /// The most bytes that key and value may have beside the headers.
+    fn record_bytes_max(&self, config: &ProducerConfig) -> usize {
+        // At least what a batch and a record, or a header, take besides their data.
+        const BATCH_BYTES: usize = 100;
+        const HEADER_BYTES: usize = 10;
+        let headers: usize =
+            self.headers.iter().map(|(name, value)| name.len() + value.len() + HEADER_BYTES).sum();
+        config.max_request_size.saturating_sub(BATCH_BYTES + headers)
+    }
 }
 
 /// Whether a line is part of a binary file, which line breaks and the replacement of invalid UTF-8 would destroy. Control characters
@@ -157,7 +231,7 @@ impl RecordReader for Lines {
         let record = match &mut self.plain {
             _ if is_binary(line, number) => Err(format!(
                 "The input is not lines of text: line {number} is binary data, such as of a Parquet, Avro or compressed file. \
-                 Convert it to lines, or send bytes with --json as {{\"value_base64\": \"...\"}}."
+                 Send a table with --file, convert it to lines, or send bytes with --json as {{\"value_base64\": \"...\"}}."
             )),
             Some(reader) => reader.read(line),
             None => record_json::read(line).map_err(|why| format!("Line {number} is no record: {why}")),
@@ -237,7 +311,7 @@ mod tests {
 
     #[test]
     fn binary_input_is_refused() {
-        for line in ["PAR1\x15\x04\x15", "Obj\x01\x04", "\x1f\u{fffd}\x08", "a\0\u{fffd}"] {
+        for line in ["PAR1\x15\x04\x15", "Obj\x01\x04", "\x1f\u{fffd}\x08", "PK\x03\x04\x14", "a\0\u{fffd}"] {
             assert!(record(&[], line).unwrap_err().contains("value_base64"), "{line:?}");
         }
         for line in ["PAR1", "\0\0\0\x01", "Zo\u{fffd}\x01Berlin", "\x1b[1mbold"] {
