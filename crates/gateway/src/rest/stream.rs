@@ -3,6 +3,8 @@
 //! Each event's id is the position in all partitions after it. After a lost connection the browser sends the last id in the header
 //! `Last-Event-ID`, and so goes on where it was, at any node.
 
+use jiff::{Span, SpanRelativeTo};
+
 use super::error::RestError;
 use super::format::Format;
 use super::key::KeyType;
@@ -29,13 +31,21 @@ pub enum Start {
     Latest,
     /// With the first record.
     Earliest,
+    /// With the first record of each partition that is at most so old.
+    Ago {
+        /// The age in milliseconds.
+        ms: i64,
+    },
     /// Behind an event with this id.
     After(Positions),
 }
 
-/// The key of the wanted records.
+/// The keys of the wanted records. `*` stands for any text, and `\*` for a star.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeyFilter(String);
+pub struct KeyFilter {
+    /// The texts between the wildcards; at least one.
+    parts: Vec<String>,
+}
 
 impl StreamSettings {
     /// Reads the query and the header `Last-Event-ID`, which comes first.
@@ -48,7 +58,7 @@ impl StreamSettings {
         for (name, value) in form_fields(query.as_bytes()) {
             match name.as_str() {
                 "from" => settings.start = start(&value)?,
-                "key" => settings.key = Some(KeyFilter(value)),
+                "key" => settings.key = Some(KeyFilter::new(&value)),
                 "format" => {
                     let known = Format::of(&value);
                     let expected = "binary, json, avro, jsonschema or protobuf";
@@ -85,20 +95,54 @@ fn start(text: &str) -> Result<Start, RestError> {
     match text {
         "latest" => Ok(Start::Latest),
         "earliest" => Ok(Start::Earliest),
-        _ => text
-            .parse()
-            .map(Start::After)
-            .map_err(|_| wrong("from", text, "latest, earliest, or the id of an event such as 0:42,1:17")),
+        _ => text.parse().ok().map(Start::After).or_else(|| age(text)).ok_or_else(|| {
+            wrong(
+                "from",
+                text,
+                "latest, earliest, an age such as 90s, 1h or 7d, or the id of an event such as 0:42,1:17",
+            )
+        }),
     }
 }
 
+/// Months and years have no fixed length, and are refused.
+fn age(text: &str) -> Option<Start> {
+    let age = text.parse::<Span>().ok()?.abs().to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    Some(Start::Ago { ms: age.as_millis().try_into().ok()? })
+}
+
 impl KeyFilter {
+    fn new(pattern: &str) -> Self {
+        let mut parts: Vec<String> = Vec::new();
+        for part in pattern.split('*') {
+            match parts.last_mut().filter(|before| before.ends_with('\\')) {
+                Some(before) => {
+                    before.pop();
+                    before.extend(["*", part]);
+                }
+                None => parts.push(part.to_owned()),
+            }
+        }
+        Self { parts }
+    }
+
+    fn matches(&self, key: &str) -> bool {
+        let [first, middle @ .., last] = &self.parts[..] else { return self.parts == [key] };
+        let between = key.strip_prefix(first.as_str()).and_then(|rest| rest.strip_suffix(last.as_str()));
+        let Some(mut rest) = between else { return false };
+        for part in middle {
+            let Some((_, behind)) = rest.split_once(part.as_str()) else { return false };
+            rest = behind;
+        }
+        true
+    }
+
     /// Whether a record has this key, as bytes or as shown in JSON.
     pub fn allows(&self, key: Option<&[u8]>, shown: &str) -> bool {
         let Some(key) = key else { return false };
-        key == self.0.as_bytes()
-            || shown == self.0
-            || serde_json::from_str::<String>(shown).is_ok_and(|text| text == self.0)
+        str::from_utf8(key).is_ok_and(|key| self.matches(key))
+            || self.matches(shown)
+            || serde_json::from_str::<String>(shown).is_ok_and(|text| self.matches(&text))
     }
 }
 
@@ -144,7 +188,15 @@ mod tests {
 
     #[test]
     fn wrong_parameters_are_refused() {
-        for query in ["from=yesterday", "format=xml", "key_type=long", "form=latest", "from=0:-1"] {
+        for query in [
+            "from=yesterday",
+            "from=60",
+            "from=1mo",
+            "format=xml",
+            "key_type=long",
+            "form=latest",
+            "from=0:-1",
+        ] {
             assert_eq!(
                 StreamSettings::read(query, None).map_err(|error| error.status()),
                 Err(400),
@@ -160,6 +212,40 @@ mod tests {
         assert!(filter.allows(Some(b"\0\0\0\0\x01\x027"), "\"7\""));
         assert!(!filter.allows(Some(b"77"), "77"));
         assert!(!filter.allows(None, "null"));
+    }
+
+    #[test]
+    fn start_by_age() {
+        for (age, ms) in [("90s", 90_000), ("1h", 3_600_000), ("1h30m", 5_400_000), ("7d", 604_800_000)] {
+            assert_eq!(StreamSettings::read(&format!("from={age}"), None).unwrap().start, Start::Ago { ms });
+        }
+        let resumed = StreamSettings::read("from=1h", Some("0:4")).unwrap();
+        assert_eq!(resumed.start, Start::After("0:4".parse().unwrap()));
+    }
+
+    #[test]
+    fn star_in_a_key_stands_for_any_text() {
+        for (pattern, key, expected) in [
+            ("truck-*", "truck-7", true),
+            ("truck-*", "truck-", true),
+            ("truck-*", "a-truck-7", false),
+            ("*/heat", "hall/2/heat", true),
+            ("hall/*/*/heat", "hall/2/heat", false),
+            ("a*b*c", "a-c-b-c", true),
+            ("ab*ba", "aba", false),
+            (r"5\*3", "5*3", true),
+            (r"5\*3", "523", false),
+            (r"a\b", r"a\b", true),
+        ] {
+            let shown = serde_json::Value::from(key).to_string();
+            assert_eq!(
+                KeyFilter::new(pattern).allows(Some(key.as_bytes()), &shown),
+                expected,
+                "{pattern} {key}"
+            );
+        }
+        assert!(KeyFilter::new("4*").allows(Some(&42_i32.to_be_bytes()), "42"));
+        assert!(!KeyFilter::new("*").allows(None, "null"));
     }
 
     #[test]

@@ -17,6 +17,7 @@ use super::instances::{Instance, Name};
 use super::proxy::Proxy;
 use super::reader::{Held, HeldBytes};
 use super::{instance_calls, peers, produce, stream, tickets, topics};
+use crate::rest::pages::PageRequest;
 use crate::rest::{Accepted, Call, FORWARDED, RestError, accepted, route, written_format};
 use crate::shared::bodies::Taken;
 use crate::webhook::Refusal;
@@ -38,6 +39,9 @@ pub(super) struct Incoming<'a> {
 
 pub(super) async fn answer(State(proxy): State<Arc<Proxy>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
+    if let Some(Err(error)) = page_request(&head).map(|request| proxy.pages.check(&request)) {
+        return refused(&error, proxy.context.logins.rules());
+    }
     let mut response = if head.method == Method::OPTIONS {
         StatusCode::NO_CONTENT.into_response()
     } else {
@@ -48,6 +52,20 @@ pub(super) async fn answer(State(proxy): State<Arc<Proxy>>, request: Request) ->
         allow_reading(&mut response, page);
     }
     response
+}
+
+/// None unless the request names the page that sends it.
+fn page_request(head: &Parts) -> Option<PageRequest<'_>> {
+    // A header that is no text still counts as present, and matches nothing.
+    let text = |name: &str| head.headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    let asked = text("access-control-request-method").filter(|_| head.method == Method::OPTIONS);
+    Some(PageRequest {
+        origin: text("origin")?,
+        host: text("host").unwrap_or_default(),
+        is_same_origin: text("sec-fetch-site") == Some("same-origin"),
+        method: asked.unwrap_or_else(|| head.method.as_str()),
+        path: head.uri.path(),
+    })
 }
 
 /// Tells the browser that this page may read the answer, and which requests it may send.

@@ -17,12 +17,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use ottla_http::server::{AllowedOrigins, ConnectionOptions, Guard, Listener, Running, Service, Threads};
+use ottla_http::server::{ConnectionOptions, Guard, Listener, Running, Service, Threads};
 use ottla_service::ServiceContext;
 use tokio::sync::watch;
 
 use self::instances::Instances;
 use self::proxy::Proxy;
+use crate::rest::pages::Pages;
 use crate::shared::clients::Clients;
 use crate::shared::{CLOSE_TIMEOUT, NICENESS, add_metrics};
 
@@ -36,7 +37,8 @@ const EXCHANGE_MAX: Duration = Duration::from_secs(90);
 pub struct RestConfig {
     /// The cluster, and what the port takes.
     pub context: ServiceContext,
-    /// Origins of web pages that may call the proxy, separated by commas.
+    /// Origins of web pages that may call the proxy, separated by commas. With [`LOCAL_PAGES`](crate::rest::LOCAL_PAGES) among them,
+    /// all pages of this machine may read streams.
     pub allowed_origins: String,
 }
 
@@ -54,7 +56,7 @@ impl Service for RestConfig {
     }
 
     fn guard(&self) -> Option<Guard> {
-        let origins = AllowedOrigins { key: "ottla.rest.allow.origins", list: self.allowed_origins.clone() };
+        let origins = Pages::new(&self.allowed_origins).for_guard();
         // Reading the records of a consumer instance moves its position.
         Some(Guard { refuses_links: true, origins: Some(origins), ..self.context.guard() })
     }
@@ -62,7 +64,7 @@ impl Service for RestConfig {
     fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) -> Running {
         Box::pin(async move {
             let clients = Clients::new(&self.context.cluster, "rest-proxy");
-            let proxy = Arc::new(Proxy::new(self.context, clients));
+            let proxy = Arc::new(Proxy::new(self.context, clients, Pages::new(&self.allowed_origins)));
             add_metrics(&proxy.context.metrics, &proxy.instances, Instances::samples);
             let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&proxy));
             if let Err(error) = listener.answer(proxy.context.counted(routes), stopped.clone()).await {

@@ -14,6 +14,7 @@ use super::instances::Instances;
 use super::peers::Peers;
 use super::reader::HeldBytes;
 use super::topics::KnownTopics;
+use crate::rest::pages::Pages;
 use crate::rest::{RestError, Tickets};
 use crate::shared::bodies::Budget;
 use crate::shared::clients::Clients;
@@ -28,6 +29,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Proxy {
     pub(super) context: ServiceContext,
     pub(super) clients: Clients,
+    pub(super) pages: Pages,
     pub(super) codecs: Codecs,
     pub(super) bodies: Budget,
     pub(super) topics: KnownTopics,
@@ -40,10 +42,11 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    pub(super) fn new(context: ServiceContext, clients: Clients) -> Self {
+    pub(super) fn new(context: ServiceContext, clients: Clients, pages: Pages) -> Self {
         Self {
             codecs: Codecs::new(context.registry.clone()),
             clients,
+            pages,
             bodies: Budget::default(),
             topics: KnownTopics::default(),
             instances: Arc::default(),

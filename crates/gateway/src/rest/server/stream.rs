@@ -9,6 +9,8 @@ use axum::http::{HeaderName, header};
 use axum::response::{IntoResponse, Response};
 use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError};
+use ottla_io::now_ms;
+use ottla_record::Timestamp;
 use ottla_service::{AclOperation, Caller, QuotaKind};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{OwnedSemaphorePermit, broadcast, watch};
@@ -124,6 +126,14 @@ async fn begin(
     let positions = match &settings.start {
         Start::Latest => end.clone(),
         Start::Earliest => proxy.clients.edge(&topic, OffsetSpec::Earliest).await?,
+        Start::Ago { ms } => {
+            let time = Timestamp(now_ms().saturating_sub(*ms).max(0));
+            let found = proxy.clients.edge(&topic, OffsetSpec::AtTimestamp(time)).await?;
+            // The offset is -1 if all records of the partition are older.
+            let first =
+                |(partition, offset)| (partition, if offset < 0 { end.of(partition) } else { offset });
+            found.iter().map(first).collect()
+        }
         // Partitions that are newer than the event are read from their start.
         Start::After(positions) => {
             end.iter().map(|(partition, _)| (partition, positions.of(partition))).collect()
