@@ -23,6 +23,11 @@ export const session = {
   hasSchemas: false,
   hasSql: false,
   hasConnect: false,
+  hasQuestions: false,
+  /** @type {string | null} */
+  role: null,
+  /** @type {{name: string, host: string | null, port: number, isEncrypted: boolean}[]} the other ports of the node */
+  services: [],
   /** Whether a node runs the console, and so has values for its graphs. */
   hasNode: false,
   /** @type {string | null} the name of this cluster, unless it is the console's own */

@@ -15,7 +15,7 @@ const NAMESPACE = "http://www.w3.org/2000/svg";
  * @param {Record<string, string | number>} attributes
  * @param {...(Node | string)} children
  */
-function svg(name, attributes, ...children) {
+export function svg(name, attributes, ...children) {
   const element = document.createElementNS(NAMESPACE, name);
   for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, String(value));
   element.append(...children);

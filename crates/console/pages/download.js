@@ -1,4 +1,4 @@
-// Saves the messages of a list or search as a file, however many there are.
+// Saves the messages of a list or search as a file, however many there are, and the rows of a query.
 
 import { address, get, lines } from "./api.js";
 import { fieldOf, inForm } from "./columns.js";
@@ -60,13 +60,31 @@ export async function download(topic, query, format, view, report, signal) {
     report(found, null);
   }
   if (format === "csv") parts.unshift(BYTE_ORDER_MARK, titles(view, hasWindows));
+  save(topic, format, parts);
+  return { found, pending };
+}
+
+/**
+ * Saves the rows that the page has kept as CSV, with the text of each value.
+ * @param {string} name
+ * @param {import("./rows.js").Rows} rows
+ */
+export function downloadRows(name, rows) {
+  save(name, "csv", [BYTE_ORDER_MARK, row(rows.columns), ...rows.last().map(row)]);
+}
+
+/**
+ * @param {string} name
+ * @param {"jsonl" | "csv"} format
+ * @param {string[]} parts
+ */
+function save(name, format, parts) {
   const file = URL.createObjectURL(new Blob(parts, { type: format === "csv" ? "text/csv" : "application/x-ndjson" }));
   const link = document.createElement("a");
   link.href = file;
-  link.download = `${topic}.${format}`;
+  link.download = `${name}.${format}`;
   link.click();
   URL.revokeObjectURL(file);
-  return { found, pending };
 }
 
 /**

@@ -2,6 +2,7 @@
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const cents = new Intl.NumberFormat("en", { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 
 /** @param {number | null | undefined} value */
 export function number(value) {
@@ -34,6 +35,17 @@ export function duration(value) {
 /** @param {number} value a rate per second, or another number that may be small */
 export function rate(value) {
   return value >= 1000 ? whole.format(value) : short.format(value);
+}
+
+/**
+ * A value of a query. Given as text, it keeps all digits before the point.
+ * @param {string | number | null} value
+ */
+export function amount(value) {
+  if (value == null) return "–";
+  const size = Math.abs(Number(value));
+  const format = /^-?\d+$/.test(String(value)) ? whole : size >= 1 || size === 0 ? cents : short;
+  return format.format(/** @type {number} */ (value));
 }
 
 /** @param {number | null | undefined} value milliseconds since 1970; shown in the reader's time zone */

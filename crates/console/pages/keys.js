@@ -11,6 +11,7 @@ const PAGES = /** @type {[string, string, string][]} */ ([
   ["c", "connectors", "Connectors"],
   ["w", "webhooks", "Webhooks"],
   ["q", "sql", "SQL"],
+  ["b", "boards", "Boards"],
   ["a", "access", "Access"],
 ]);
 

@@ -2,6 +2,8 @@
 
 import { AccessPage } from "./access.js";
 import { change, folder, loadSession, session } from "./api.js";
+import { BoardPage } from "./board.js";
+import { BoardsPage } from "./boards.js";
 import { ConnectorsPage } from "./connectors.js";
 import { button, failure, fill, h, select } from "./dom.js";
 import { GroupPage } from "./group.js";
@@ -12,6 +14,7 @@ import { OverviewPage } from "./overview.js";
 import { SchemaPage, SchemasPage } from "./schemas.js";
 import { signIn } from "./sign-in.js";
 import { SqlPage } from "./sql.js";
+import { StartPage } from "./start.js";
 import { TopicPage } from "./topic.js";
 import { TopicsPage } from "./topics.js";
 import { WebhookPage, WebhooksPage } from "./webhooks.js";
@@ -63,7 +66,11 @@ function page() {
     case "access":
       return new AccessPage();
     case "sql":
-      return new SqlPage();
+      return new SqlPage(second === "question" ? "question" : "streaming", parameters.get("topic"));
+    case "boards":
+      return second ? new BoardPage(second) : new BoardsPage();
+    case "start":
+      return new StartPage();
     default:
       return h("p", null, "There is no such page. ", h("a", { href: "#/" }, "Go to the overview"));
   }

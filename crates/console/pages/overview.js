@@ -4,6 +4,7 @@ import { ApiError, get, session } from "./api.js";
 import { chart } from "./chart.js";
 import { concern, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
 import { bytes, duration, number, rate } from "./format.js";
+import { firstSteps } from "./start.js";
 import { Table } from "./table.js";
 
 /**
@@ -22,6 +23,7 @@ import { Table } from "./table.js";
 export class OverviewPage extends Part {
   start() {
     const state = h("div", { class: "state" });
+    const welcome = h("div", { class: "welcome" });
     const numbers = h("dl", { class: "numbers" });
     const traffic = h("div", { class: "charts" });
     const graphs = h("div", { class: "charts" });
@@ -74,8 +76,9 @@ export class OverviewPage extends Part {
     };
     fill(
       this,
-      heading("Overview"),
+      heading("Overview", h("a", { href: place(["start"]) }, "Ports and first steps")),
       state,
+      welcome,
       numbers,
       h("div", { class: "heading" }, h("h2", null, "Traffic"), period),
       traffic,
@@ -114,6 +117,8 @@ export class OverviewPage extends Part {
         concerns.map((/** @type {any} */ each) => concern(each, links(each))),
         failures.map(failure),
       );
+      if (seen.topics > 0) fill(welcome);
+      else if (!welcome.hasChildNodes()) fill(welcome, firstSteps(), h("h2", null, "The cluster"));
       refresh(
         numbers,
         fact("Topics", number(seen.topics)),

@@ -1,15 +1,40 @@
-// Runs SQL statements, and shows the rows of queries as they arrive.
+// Runs questions and statements of streaming SQL, and shows the rows of queries as they arrive.
 
 import { address, change, lines, session } from "./api.js";
-import { commandLine, ottla } from "./command.js";
-import { button, failure, fill, h, heading, Part, refresh } from "./dom.js";
+import { commandLine, ottla, quote } from "./command.js";
+import { button, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
+import { downloadRows } from "./download.js";
 import { number, plural } from "./format.js";
 import { isLost } from "./live.js";
+import { isNumber, Rows } from "./rows.js";
+import { askToPin } from "./tile-form.js";
+import { view, VIEWS } from "./views.js";
 
 /** The maximum number of rows on the page. */
 const ROWS_MAX = 500;
 
-const EXAMPLE = "SHOW STREAMS;";
+/** The rows that are kept for charts and files. A question has no more. */
+const KEPT_MAX = 10_000;
+
+/** @typedef {"streaming" | "question"} Language */
+
+/** For each language: its address, its name in the browser's storage, and what the page says. */
+const LANGUAGES = {
+  question: {
+    href: "#/sql/question",
+    key: "question",
+    title: "Question",
+    about: "PostgreSQL's SQL over any topic, as it is now. Each topic is a table.",
+    example: "select table_name from information_schema.tables",
+  },
+  streaming: {
+    href: "#/sql",
+    key: "sql",
+    title: "Streaming SQL",
+    about: "ksqlDB's SQL over declared streams and tables, whose results stay up to date.",
+    example: "SHOW STREAMS;",
+  },
+};
 
 /**
  * The settings of SET and DEFINE, which apply to later statements, as in the shell.
@@ -23,33 +48,47 @@ function savedSession() {
 }
 
 export class SqlPage extends Part {
+  /**
+   * @param {Language} language
+   * @param {string | null} topic the topic of a first question
+   */
+  constructor(language, topic) {
+    super();
+    this.language = language;
+    this.topic = language === "question" ? topic : null;
+  }
+
   start() {
+    const { key, about, example } = LANGUAGES[this.language];
+    const isQuestion = this.language === "question";
     this.running = new AbortController();
     const text = h("textarea", { rows: 6, spellcheck: "false", "aria-label": "Statement" });
-    text.value = sessionStorage.getItem("sql") ?? EXAMPLE;
+    text.value = this.topic ? `select * from "${this.topic.replaceAll('"', '""')}" limit 100` : (sessionStorage.getItem(key) ?? example);
     this.settings = h("div");
     const result = h("div");
     const status = h("p", { class: "status", role: "status" });
     const stop = button("Stop", () => this.running?.abort(), { hidden: true });
     const queries = h("div");
+    const views = select(VIEWS, "table", { "aria-label": "Show as" });
     const run = async () => {
       this.running?.abort();
       const running = new AbortController();
       this.running = running;
-      sessionStorage.setItem("sql", text.value);
+      sessionStorage.setItem(key, text.value);
+      const sql = text.value;
       stop.hidden = false;
       fill(status, "Running…");
       fill(result);
-      const output = new Output(result, status);
-      const command = asCommand(text.value);
+      const output = new Output(result, status, views, (rows, query) => this.tools(rows, query ?? sql, views));
+      const command = isQuestion ? `ottla query ${quote(sql)}` : asCommand(sql);
       try {
-        await this.run(text.value, output, running.signal);
+        await this.run(sql, output, running.signal);
         output.end("Done.");
       } catch (error) {
         if (this.running !== running) return;
         output.end(running.signal.aborted ? "Stopped." : "");
         const lost = "The connection to the node was lost. Run it again to see new rows.";
-        if (!running.signal.aborted) status.append(failure(isLost(error) ? lost : error));
+        if (!running.signal.aborted) output.fail(isLost(error) ? lost : error);
       }
       result.append(commandLine(command));
       stop.hidden = true;
@@ -59,10 +98,16 @@ export class SqlPage extends Part {
     };
     text.addEventListener("keydown", keydown);
     this.leaving.signal.addEventListener("abort", () => this.running?.abort());
-    fill(
-      this,
-      heading("SQL"),
-      session.hasSql ? null : failure("SQL is off on this node. ottla.sql.listener=HOST:PORT turns it on."),
+    const tabs = Object.entries(LANGUAGES).map(([language, { href, title }]) =>
+      h("a", { href, "aria-current": language === this.language ? "page" : null }, title),
+    );
+    fill(this, heading("SQL"), h("nav", { class: "tabs", "aria-label": "Languages" }, tabs), h("p", { class: "hint" }, about));
+    if (isQuestion && !session.hasQuestions) {
+      this.append(noEngine());
+      return;
+    }
+    if (!isQuestion && !session.hasSql) this.append(failure("SQL is off on this node. ottla.sql.listener=HOST:PORT turns it on."));
+    this.append(
       text,
       h(
         "div",
@@ -74,9 +119,10 @@ export class SqlPage extends Part {
       this.settings,
       status,
       result,
-      h("h2", null, "Running queries"),
-      queries,
     );
+    if (this.topic) run();
+    if (isQuestion) return;
+    this.append(h("h2", null, "Running queries"), queries);
     this.showSettings();
     if (session.hasSql) {
       this.every(10000, async () => {
@@ -101,6 +147,23 @@ export class SqlPage extends Part {
   }
 
   /**
+   * What a user can do with the rows of a query.
+   * @param {Rows} rows
+   * @param {string} sql
+   * @param {HTMLSelectElement} views
+   */
+  tools(rows, sql, views) {
+    const { language } = this;
+    const pinned = language === "question" ? sql : [...settings(savedSession()), sql].join("\n");
+    const pin = () =>
+      this.attempt(async () => {
+        const board = await askToPin({ language, sql: pinned, view: views.value });
+        if (board) location.hash = place(["boards", board]);
+      });
+    return [views, button("Pin to a board", pin), button("CSV", () => downloadRows(this.topic ?? "rows", rows))];
+  }
+
+  /**
    * @param {string} sql
    * @param {Output} output
    * @param {AbortSignal} signal
@@ -112,12 +175,13 @@ export class SqlPage extends Part {
       body: JSON.stringify({ sql, session: savedSession() }),
       signal,
     };
-    for await (const line of lines(address(["sql"]), options)) {
+    for await (const line of lines(address([this.language === "question" ? "questions" : "sql"]), options)) {
       if (line.session) {
         sessionStorage.setItem("sql-session", JSON.stringify(line.session));
         this.showSettings();
       } else if (line.answer) output.add(answer(line.answer));
-      else if (line.columns) output.begin(line.columns, line.types);
+      else if (line.columns) output.beginQuery(line);
+      else if (line.end) Object.assign(output.rows ?? {}, line.end);
       else output.row(line.cells ?? [line.text]);
     }
   }
@@ -147,6 +211,18 @@ export class SqlPage extends Part {
 }
 customElements.define("sql-page", SqlPage);
 
+function noEngine() {
+  const isOwn = session.hasNode;
+  return h(
+    "div",
+    { class: "concern" },
+    h("strong", null, isOwn ? "This build of Ottla lacks the feature full, which questions need." : "Only the console of a node answers questions."),
+    isOwn
+      ? [h("p", null, "Released binaries have it. To build it from the sources:"), commandLine("cargo build --release --features full")]
+      : h("p", null, "For any other cluster, use the command ottla query of a build with the feature full."),
+  );
+}
+
 /**
  * The statements that restore a session.
  * @param {SqlSession} session
@@ -172,8 +248,26 @@ class Output {
   /**
    * @param {HTMLElement} place
    * @param {HTMLElement} status
+   * @param {HTMLSelectElement} views chooses how the last query is shown
+   * @param {(rows: Rows, sql: string | undefined) => HTMLElement[]} tools the buttons of a query
    */
-  constructor(place, status) {
+  constructor(place, status, views, tools) {
+    this.views = views;
+    this.tools = tools;
+    /** @type {Rows | null} the rows of the last query */
+    this.rows = null;
+    this.bar = h("div", { class: "buttons start" });
+    this.chart = h("div", { class: "view result", hidden: true });
+    /** @type {HTMLElement | null} its table */
+    this.table = null;
+    /** How the script has ended, once it has. */
+    this.ending = "";
+    /** @type {HTMLElement | null} */
+    this.problem = null;
+    views.onchange = () => {
+      this.drawChart();
+      if (this.rows) this.say(this.ending);
+    };
     this.place = place;
     this.status = status;
     /** @type {HTMLElement | null} */
@@ -197,6 +291,26 @@ class Output {
     this.place.append(node);
   }
 
+  /** @param {{columns: string[], types: string[], isLive?: boolean, sql?: string}} head */
+  beginQuery(head) {
+    if (this.table) this.table.hidden = false;
+    this.place.append(this.bar, this.chart);
+    this.draw();
+    this.rows = new Rows(head, KEPT_MAX);
+    fill(this.bar, this.tools(this.rows, head.sql));
+    this.begin(head.columns, head.types);
+    this.table = this.box;
+    this.drawChart();
+  }
+
+  /** Shows a chart in place of the table, if the user has chosen one. */
+  drawChart() {
+    if (!this.rows || !this.table) return;
+    this.chart.hidden = this.views.value === "table";
+    this.table.hidden = !this.chart.hidden;
+    if (!this.chart.hidden) refresh(this.chart, view(this.views.value, this.rows));
+  }
+
   /**
    * Begins a table.
    * @param {string[]} columns
@@ -205,7 +319,7 @@ class Output {
   begin(columns, types) {
     this.draw();
     this.count = 0;
-    this.areNumbers = (types ?? []).map((type) => /^(INT|BIGINT|DOUBLE|DECIMAL)/i.test(type));
+    this.areNumbers = (types ?? []).map(isNumber);
     this.body = h("tbody");
     const titles = columns.map((name, index) =>
       h("th", { scope: "col", class: this.areNumbers[index] ? "number" : null }, name),
@@ -219,8 +333,9 @@ class Output {
   /** @param {(string | null)[]} cells */
   row(cells) {
     if (!this.body) this.begin([]);
+    if (this.box === this.table) this.rows?.add(cells);
     this.count += 1;
-    this.waiting.push(cells);
+    if (this.isFollowed() || this.count <= ROWS_MAX) this.waiting.push(cells);
     if (this.waiting.length > ROWS_MAX) this.waiting.shift();
     if (!this.isDrawn) return;
     this.isDrawn = false;
@@ -228,11 +343,17 @@ class Output {
     setTimeout(() => this.draw(), 150);
   }
 
+  /** Whether the table shows the last rows. Of a query that ends, the first ones count most. */
+  isFollowed() {
+    return this.box !== this.table || this.rows?.isLive === true;
+  }
+
   draw() {
     this.isDrawn = true;
     const { box, body, waiting } = this;
     if (!box || !body || waiting.length === 0) return;
-    const isAtEnd = box.scrollHeight - box.scrollTop - box.clientHeight < 40;
+    this.drawChart();
+    const isAtEnd = this.isFollowed() && box.scrollHeight - box.scrollTop - box.clientHeight < 40;
     const cell = (/** @type {string | null} */ text, /** @type {number} */ index) =>
       h("td", { class: this.areNumbers[index] ? "number" : null }, text ?? h("small", null, "null"));
     body.append(...waiting.map((cells) => h("tr", null, cells.map(cell))));
@@ -250,14 +371,27 @@ class Output {
   /** @param {string} text */
   end(text) {
     this.draw();
+    this.drawChart();
+    this.ending = text;
     this.say(text);
+  }
+
+  /** @param {unknown} error */
+  fail(error) {
+    this.problem = failure(error);
+    this.status.append(this.problem);
   }
 
   /** @param {string} text */
   say(text) {
-    const rest = this.count > ROWS_MAX ? `, the last ${number(ROWS_MAX)} are shown` : "";
+    const rest = this.count > ROWS_MAX && this.chart.hidden ? `, the ${this.isFollowed() ? "last" : "first"} ${number(ROWS_MAX)} are shown` : "";
+    const notes = [
+      this.rows?.hasMore && "The result has more rows: narrow the question, or save all with ottla query --output.",
+      this.count > KEPT_MAX && this.box === this.table && `Charts and CSV have the last ${number(KEPT_MAX)}.`,
+      ...(this.chart.hidden ? (this.rows?.notices ?? []) : []),
+    ];
     const rows = this.box ? `${plural(this.count, "row")}${rest}. ` : "";
-    fill(this.status, `${rows}${text}`);
+    fill(this.status, `${rows}${text}`, notes.map((note) => note && h("span", { class: "warn" }, ` ${note}`)), this.problem);
   }
 }
 

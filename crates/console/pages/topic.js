@@ -76,6 +76,7 @@ export class TopicPage extends Part {
       if (outcome) fill(produced, h("p", { class: "well", role: "status" }, outcome));
     };
     const actions = [
+      button("Ask a question", () => void (location.hash = place(["sql", "question"], { topic: name }))),
       button("Produce a message", produce),
       button("Copy to another topic", copy),
       button("Empty", () => this.empty(), { class: "danger" }),

@@ -5,19 +5,23 @@
 //! - `api` answers requests, one file for each part of the page. It asks the cluster with Kafka's clients and the credentials of the
 //!   signed-in user, so that the cluster's ACLs apply. Only searches read the logs of the surrounding node directly, after the cluster
 //!   has confirmed that the user may read the topic.
-//! - `core` decides without IO and clock: how records are shown and found, why a group lags, which warnings the overview shows, and which
-//!   values are kept for graphs.
+//! - `core` decides without IO and clock: how records are shown and found, why a group lags, which warnings the overview shows, which
+//!   values are kept for graphs, what a tile of a board may run, and what happens in the demo's shop.
 //!
 //! [`ClusterSummary`] is the overview for a terminal, and [`ClusterObserver`] repeats it. [`EmptyTails`] tells a lag from markers of
 //! transactions.
+//!
+//! An engine that the node hands in answers [`Questions`]; the console does not depend on it.
 //!
 //! The page itself is in `pages`: plain ES modules, embedded in the binary. It never creates HTML from a user's data.
 
 mod api;
 mod core;
 mod empty_tails;
+mod questions;
 pub mod server;
 mod summary;
 
 pub use empty_tails::EmptyTails;
+pub use questions::{QuestionAnswer, Questions};
 pub use summary::{ClusterObserver, ClusterSummary};

@@ -113,6 +113,7 @@ fn service_resources(keys: &PlatformConfig) -> Vec<ServiceResource> {
         (&keys.mqtt_listener, "_ottla_mqtt_"),
         (&keys.webhook_listener, "_ottla_webhooks"),
         (&keys.console_listener, "_ottla_console_changes"),
+        (&keys.console_listener, "_ottla_console_boards"),
     ];
     resources.extend(
         others

@@ -14,6 +14,7 @@ use crate::frame::Tool;
 /// All tools, in the order of the help.
 pub(crate) const TOOLS: &[Tool] = &[
     node::start::TOOL,
+    node::demo::TOOL,
     daily::produce::TOOL,
     daily::consume::TOOL,
     daily::lag::TOOL,

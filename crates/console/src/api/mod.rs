@@ -2,6 +2,9 @@
 //!
 //! `GET` requests change nothing; `POST` and `DELETE` requests do. Long responses are JSON lines, the last of which may be an `error`.
 
+mod board_rows;
+mod board_topic;
+mod boards;
 mod chosen_schema;
 mod connector_letters;
 mod connector_plugins;
@@ -10,6 +13,7 @@ mod connectors;
 mod copies;
 mod dead_letters;
 mod decoder;
+mod demo;
 mod group_offsets;
 mod groups;
 mod history;
@@ -20,6 +24,7 @@ mod overview;
 mod page;
 mod permissions;
 mod produce;
+mod questions;
 mod reader;
 mod rights;
 mod scan;
@@ -39,8 +44,10 @@ use futures_util::future::BoxFuture;
 use ottla_registry::api::{Method, Request};
 use serde_json::{Map, Value};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinHandle;
 
 pub(crate) use self::connector_secrets::PasswordSettings;
+use crate::Questions;
 use crate::core::masks::{Mask, Masks};
 use crate::core::secrets::is_secret_topic;
 use crate::server::HostNode;
@@ -51,10 +58,13 @@ use crate::server::error::ApiError;
 type Answer = Result<Response, ApiError>;
 
 /// The context of a request.
+#[derive(Clone)]
 pub(crate) struct Context {
     /// The clients of the user who asks.
     pub(crate) access: Arc<ClusterAccess>,
     pub(crate) services: Arc<Services>,
+    /// None if there is no sign-in.
+    pub(crate) user: Option<String>,
     /// Whether the user sees the hidden fields of messages, and topics with secrets.
     pub(crate) sees_all: bool,
 }
@@ -102,6 +112,14 @@ pub(crate) struct Services {
     pub(crate) masks: Masks,
     /// Limits searches and live views.
     pub(crate) readers: Arc<Semaphore>,
+    /// Limits open boards.
+    pub(crate) viewers: Arc<Semaphore>,
+    /// Held from reading a board until its change is written.
+    pub(crate) board_changes: tokio::sync::Mutex<()>,
+    /// The task that writes the demo's records. Locked while the demo starts, stops or is removed.
+    pub(crate) demo: tokio::sync::Mutex<Option<JoinHandle<()>>>,
+    /// The engine for questions.
+    pub(crate) questions: Option<Arc<dyn Questions>>,
     /// The surrounding node, unless the console is standalone.
     pub(crate) node: Option<Arc<dyn HostNode>>,
     /// Clients with the rights of that node itself.
@@ -174,6 +192,22 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
         (_, ["connectors", rest @ ..]) => Box::pin(connectors::answer(context, rest, request)),
         (Get, ["webhooks"]) => Box::pin(webhooks::list(context)),
         (Post, ["sql"]) => Box::pin(sql::run(context, request)),
+        (Post, ["questions"]) => return questions::run(context, request),
+        (Get, ["boards"]) => Box::pin(boards::list(context)),
+        (Post, ["boards"]) => Box::pin(boards::create(context, request)),
+        (Get, ["boards", board]) => Box::pin(boards::show(context, board)),
+        (Post, ["boards", board]) => Box::pin(boards::rename(context, board, request)),
+        (Delete, ["boards", board]) => Box::pin(boards::delete(context, board)),
+        (Get, ["boards", board, "rows"]) => Box::pin(board_rows::follow(context, board)),
+        (Post, ["boards", board, "tiles"]) => Box::pin(boards::pin(context, board, request)),
+        (Post, ["boards", board, "tiles", tile]) => {
+            Box::pin(boards::change_tile(context, board, tile, request))
+        }
+        (Delete, ["boards", board, "tiles", tile]) => Box::pin(boards::remove_tile(context, board, tile)),
+        (Get, ["demo"]) => Box::pin(demo::show(context)),
+        (Post, ["demo"]) => Box::pin(demo::change(context, demo::Action::Start)),
+        (Post, ["demo", "stop"]) => Box::pin(demo::change(context, demo::Action::Stop)),
+        (Delete, ["demo"]) => Box::pin(demo::change(context, demo::Action::Remove)),
         (method, _) => {
             let path = request.path.join("/");
             return Err(ApiError::not_found(format!("the console has nothing at {method:?} /{path}")));

@@ -113,6 +113,38 @@ pub(super) async fn any_record_at(
     }
 }
 
+/// Takes the key and the value of a record.
+pub(super) type Apply<'a> = dyn FnMut(&[u8], Option<&[u8]>) + Send + 'a;
+
+/// Reads all records of a topic that holds some state. A topic that does not exist has none.
+pub(super) async fn replay(
+    access: &ClusterAccess,
+    topic: &str,
+    apply: &mut Apply<'_>,
+) -> Result<(), ApiError> {
+    let partitions = match described(&access.admin, topic, None).await {
+        Err(error) if error.status == 404 => return Ok(()),
+        partitions => partitions?,
+    };
+    let all = Place::starting(Start::Beginning, IsolationLevel::ReadUncommitted);
+    let ranges = ranges(&access.admin, topic, &partitions, &all).await?;
+    if let Some(reason) = ranges.missing.values().next() {
+        return Err(ApiError::new(503, format!("{topic} cannot be read: {reason}")));
+    }
+    let mut reader = Reader::new(access, all.isolation)?;
+    reader.assign(ranges.units, false).await?;
+    while !reader.is_done() {
+        let round = reader.next().await?;
+        if !round.silent.is_empty() {
+            return Err(ApiError::new(504, format!("{topic} cannot be read: {SILENT}")));
+        }
+        for record in round.records.iter() {
+            apply(record.key().unwrap_or_default(), record.value());
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn no_record(place: &TopicPartition, offset: i64) -> ApiError {
     ApiError::not_found(format!(
         "{place} has no message at offset {offset}: it was deleted or compacted, or never existed"

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::rights::{Purpose, need_cluster};
 use super::{Answer, Context, reply, text};
-use crate::core::script::{Part, SqlSession, parts};
+use crate::core::script::{Part, SqlSession, is_push_query, parts};
 use crate::server::error::ApiError;
 use crate::server::lines::{Ended, Lines, respond};
 
@@ -20,41 +20,35 @@ use crate::server::lines::{Ended, Lines, respond};
 /// With a `session`, which may be `{}`, the response always has lines. `{"session": …}` is the session after `SET` and `DEFINE`, for the next
 /// request. Rows are `{"cells": […]}` with the text of each value, since a browser would round long numbers.
 pub(super) async fn run(context: &Context, request: &Request) -> Answer {
-    let port = context.access.ports.sql.clone();
-    let port =
-        port.ok_or_else(|| ApiError::not_found("SQL is off on this node; ottla.sql.listener turns it on"))?;
     let body = request.object()?;
     let parts = parts(text(&body, "sql")?);
     let wrong = || ApiError::bad_request("'session' must have strings in 'properties' and 'variables'");
     let session =
         body.get("session").map(|session| SqlSession::read(session).ok_or_else(wrong)).transpose()?;
-    if !port.checks_rights {
-        // The server may read and write all topics.
-        need_cluster(context, Purpose::Change, "SQL").await?;
-    }
     let has_session = session.is_some();
-    let mut server = Server { client: port.client, session: session.unwrap_or_default(), has_session };
+    let mut server =
+        Server { session: session.unwrap_or_default(), has_session, ..Server::of(context).await? };
     if !has_session && !parts.iter().any(|part| matches!(part, Part::Query(_))) {
         return server.run_at_once(parts).await;
     }
     let place = context.services.reader()?;
     // If a single query is refused, the response has the status of the error.
     let (first, parts) = match <[Part; 1]>::try_from(parts) {
-        Ok([Part::Query(sql)]) => (Some(server.ask(&sql).await?), Vec::new()),
+        Ok([Part::Query(sql)]) => (Some((server.ask(&sql).await?, sql)), Vec::new()),
         Ok([part]) => (None, vec![part]),
         Err(parts) => (None, parts),
     };
     Ok(respond(move |lines| {
         Box::pin(async move {
             let _place = place;
-            if let Some(answer) = first {
-                server.rows(answer, lines).await?;
+            if let Some((answer, sql)) = first {
+                server.rows(answer, &sql, lines).await?;
             }
             for part in parts {
                 match part {
                     Part::Query(sql) => {
                         let answer = server.ask(&sql).await?;
-                        server.rows(answer, lines).await?;
+                        server.rows(answer, &sql, lines).await?;
                     }
                     Part::Statements(sql) => {
                         for answer in server.statements(&sql).await? {
@@ -75,14 +69,40 @@ pub(super) async fn run(context: &Context, request: &Request) -> Answer {
 }
 
 /// The SQL server, and the session that is sent with each statement.
-struct Server {
+pub(super) struct Server {
     client: ServiceClient,
-    session: SqlSession,
+    pub(super) session: SqlSession,
     /// Whether the request has a session, as those of the page do.
     has_session: bool,
 }
 
+/// A stream or table.
+pub(super) struct Source {
+    pub(super) name: String,
+    pub(super) topic: String,
+}
+
 impl Server {
+    /// The server as this user may call it.
+    pub(super) async fn of(context: &Context) -> Result<Self, ApiError> {
+        let off = || ApiError::not_found("SQL is off on this node; ottla.sql.listener turns it on");
+        let port = context.access.ports.sql.clone().ok_or_else(off)?;
+        if !port.checks_rights {
+            // The server may read and write all topics.
+            need_cluster(context, Purpose::Change, "SQL").await?;
+        }
+        Ok(Self { client: port.client, session: SqlSession::default(), has_session: false })
+    }
+
+    /// The streams and tables that the user sees.
+    pub(super) async fn sources(&self) -> Result<Vec<Source>, ApiError> {
+        let answers = self.statements("SHOW STREAMS; SHOW TABLES;").await?;
+        let lists = answers.iter().flat_map(|answer| [&answer["streams"], &answer["tables"]]);
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let source = |source: &Value| Source { name: text(&source["name"]), topic: text(&source["topic"]) };
+        Ok(lists.filter_map(Value::as_array).flatten().map(source).collect())
+    }
+
     /// Runs statements without a query among them.
     async fn run_at_once(&mut self, parts: Vec<Part>) -> Answer {
         let mut answers = Vec::new();
@@ -110,7 +130,7 @@ impl Server {
         ApiError::new(503, format!("the SQL server at {} does not answer: {error}", self.client.host()))
     }
 
-    async fn statements(&self, sql: &str) -> Result<Vec<Value>, ApiError> {
+    pub(super) async fn statements(&self, sql: &str) -> Result<Vec<Value>, ApiError> {
         let SqlSession { properties, variables } = &self.session;
         let body = json!({"ksql": sql, "streamsProperties": properties, "sessionVariables": variables});
         let mut answer = self.post("/ksql", &body).await?;
@@ -119,34 +139,42 @@ impl Server {
         answers.map_err(|error| ApiError::new(502, format!("the SQL server's answer is no list: {error}")))
     }
 
-    /// Starts a query.
-    async fn ask(&self, sql: &str) -> Result<HttpStream, ApiError> {
+    /// Starts a query. The server refuses all other statements at this path.
+    pub(super) async fn ask(&self, sql: &str) -> Result<HttpStream, ApiError> {
         let SqlSession { properties, variables } = &self.session;
         let body = json!({"sql": sql, "properties": properties, "sessionVariables": variables});
         self.post("/query-stream", &body).await
     }
 
     /// Writes the rows of a query until it ends.
-    async fn rows(&self, mut answer: HttpStream, lines: &mut Lines) -> Result<(), Ended> {
-        let broken = |error: io::Error| ApiError::new(503, format!("the query broke off: {error}"));
-        while let Some(line) = answer.line().await.map_err(broken)? {
-            let line = line.trim();
-            if !line.is_empty() {
-                lines.put_text(&row(line, self.has_session)?).await?;
-                lines.flush().await?;
-            }
+    async fn rows(&self, mut answer: HttpStream, sql: &str, lines: &mut Lines) -> Result<(), Ended> {
+        while let Some(line) = next_line(&mut answer).await? {
+            lines.put_text(&row(&line, self.has_session.then_some(sql))?).await?;
+            lines.flush().await?;
         }
         Ok(())
     }
 }
 
-/// Converts a line of the server's response for the page, without changing the text of values.
-fn row(line: &str, is_shown: bool) -> Result<String, ApiError> {
+/// The next line of a query's response that is not empty.
+pub(super) async fn next_line(answer: &mut HttpStream) -> Result<Option<String>, ApiError> {
+    let broken = |error: io::Error| ApiError::new(503, format!("the query broke off: {error}"));
+    while let Some(line) = answer.line().await.map_err(broken)? {
+        if !line.trim().is_empty() {
+            return Ok(Some(line.trim().to_owned()));
+        }
+    }
+    Ok(None)
+}
+
+/// Converts a line of the server's response for the page, without changing the text of values. `shown` is the query if the page
+/// shows its rows, which it may pin.
+pub(super) fn row(line: &str, shown: Option<&str>) -> Result<String, ApiError> {
     if line.starts_with('[')
         && let Ok(values) = serde_json::from_str::<Vec<&RawValue>>(line)
     {
         let cells: Vec<Value> = values.into_iter().map(cell).collect();
-        return Ok(if is_shown {
+        return Ok(if shown.is_some() {
             json!({"cells": cells}).to_string()
         } else {
             format!("{{\"row\":{line}}}")
@@ -154,7 +182,11 @@ fn row(line: &str, is_shown: bool) -> Result<String, ApiError> {
     }
     let line = match serde_json::from_str::<Value>(line) {
         Ok(head) if head.get("columnNames").is_some() => {
-            json!({"columns": head["columnNames"], "types": head["columnTypes"]})
+            let mut head = json!({"columns": head["columnNames"], "types": head["columnTypes"]});
+            if let Some(sql) = shown {
+                (head["sql"], head["isLive"]) = (sql.into(), is_push_query(sql).into());
+            }
+            head
         }
         Ok(error) if error.get("error_code").is_some() => {
             return Err(ApiError::bad_request(message(&error, line)));
@@ -185,17 +217,19 @@ mod tests {
     #[test]
     fn text_of_values_is_kept() {
         let line = r#"[73314510714175488,10.10,1e400,"a\"b",null,{"a":[0.10]}]"#;
-        assert_eq!(row(line, false).unwrap(), format!("{{\"row\":{line}}}"));
+        assert_eq!(row(line, None).unwrap(), format!("{{\"row\":{line}}}"));
         let expected = r#"{"cells":["73314510714175488","10.10","1e400","a\"b",null,"{\"a\":[0.10]}"]}"#;
-        assert_eq!(row(line, true).unwrap(), expected);
+        assert_eq!(row(line, Some("")).unwrap(), expected);
     }
 
     #[test]
     fn columns_text_and_errors() {
-        let head = row(r#"{"queryId":"q","columnNames":["A"],"columnTypes":["BIGINT"]}"#, true).unwrap();
-        assert_eq!(head, r#"{"columns":["A"],"types":["BIGINT"]}"#);
-        assert_eq!(row("[1], key: 7", true).unwrap(), r#"{"text":"[1], key: 7"}"#);
-        let refusal = row(r#"{"@type":"generic_error","error_code":50000,"message":"it broke"}"#, true);
+        let head =
+            |shown| row(r#"{"queryId":"q","columnNames":["A"],"columnTypes":["BIGINT"]}"#, shown).unwrap();
+        assert_eq!(head(None), r#"{"columns":["A"],"types":["BIGINT"]}"#);
+        assert!(head(Some("SELECT a FROM b EMIT CHANGES;")).ends_with(r#"EMIT CHANGES;","isLive":true}"#));
+        assert_eq!(row("[1], key: 7", None).unwrap(), r#"{"text":"[1], key: 7"}"#);
+        let refusal = row(r#"{"@type":"generic_error","error_code":50000,"message":"it broke"}"#, None);
         assert_eq!(refusal, Err(ApiError::bad_request("it broke")));
     }
 }

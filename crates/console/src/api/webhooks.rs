@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client::admin::IsolationLevel;
 use ottla_gateway::webhook::{TOPIC, TopicState};
 use serde_json::{Value, json};
 
-use super::reader::{Place, Reader, SILENT, described, ranges};
+use super::reader::replay;
 use super::rights::{Purpose, need_cluster};
 use super::{Answer, Context, reply};
-use crate::core::range::Start;
 use crate::server::access::{ClusterAccess, READ};
 use crate::server::error::ApiError;
 
@@ -38,27 +36,8 @@ pub(super) async fn list(context: &Context) -> Answer {
 /// What the topic says; nothing if no webhook was ever created.
 async fn read(context: &Context, access: &ClusterAccess) -> Result<TopicState, ApiError> {
     let mut state = TopicState::default();
-    let partitions = match described(&access.admin, TOPIC, None).await {
-        Err(error) if error.status == 404 => return Ok(state),
-        partitions => partitions?,
-    };
-    let all = Place::starting(Start::Beginning, IsolationLevel::ReadUncommitted);
-    let ranges = ranges(&access.admin, TOPIC, &partitions, &all).await?;
-    if let Some(reason) = ranges.missing.values().next() {
-        return Err(ApiError::new(503, format!("{TOPIC} cannot be read: {reason}")));
-    }
     let _permit = context.services.reader()?;
-    let mut reader = Reader::new(access, all.isolation)?;
-    reader.assign(ranges.units, false).await?;
-    while !reader.is_done() {
-        let round = reader.next().await?;
-        if !round.silent.is_empty() {
-            return Err(ApiError::new(504, format!("{TOPIC} cannot be read: {SILENT}")));
-        }
-        for record in round.records.iter() {
-            state.replay(record.key().unwrap_or_default(), record.value());
-        }
-    }
+    replay(access, TOPIC, &mut |key, value| state.replay(key, value)).await?;
     Ok(state)
 }
 

@@ -59,7 +59,12 @@ fn kept(path: &str, body: Value) -> Value {
         ["connectors" | "connector-plugins", ..] if body.get("settings").is_some() => {
             json!({"name": body["name"], "settings": connector_settings(&body["settings"], None, HIDDEN)})
         }
-        ["sql"] => json!({"sql": body["sql"].as_str().map(|script| statements(script, HIDDEN))}),
+        ["sql" | "questions"] => {
+            json!({"sql": body["sql"].as_str().map(|script| statements(script, HIDDEN))})
+        }
+        ["boards", ..] if body["sql"].is_string() => {
+            json!({"title": body["title"], "sql": body["sql"].as_str().map(|script| statements(script, HIDDEN))})
+        }
         ["nodes", _] if is_secret(body["name"].as_str().unwrap_or_default(), &body["value"]) => {
             json!({"name": body["name"], "value": HIDDEN, "isForAll": body["isForAll"]})
         }
@@ -132,5 +137,9 @@ mod tests {
         assert_eq!([node("ssl.key.password"), node("num.io.threads")], [HIDDEN, "7"]);
         let sent = json!({"sql": "CREATE MODEL m WITH (KEY='x');", "session": {"variables": {"K": "x"}}});
         assert_eq!(body("/api/sql", &sent), json!({"sql": "CREATE MODEL m WITH (KEY='[hidden]');"}));
+        let sent = json!({"title": "Ann", "sql": "select * from a where card = '4711'"});
+        for path in ["/api/questions", "/api/boards/shop/tiles"] {
+            assert_eq!(body(path, &sent)["sql"], "select * from a where card = '[hidden]'");
+        }
     }
 }

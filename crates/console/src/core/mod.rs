@@ -1,10 +1,12 @@
 //! The console's decisions, without IO and clock.
 
 pub(crate) mod audit;
+pub(crate) mod board;
 pub(crate) mod concern;
 pub(crate) mod connector_health;
 pub(crate) mod content;
 pub(crate) mod dead_letter;
+pub(crate) mod demo;
 pub(crate) mod explanation;
 pub(crate) mod filter;
 pub(crate) mod group_health;
@@ -25,5 +27,6 @@ pub(crate) mod script;
 pub(crate) mod secrets;
 pub(crate) mod sql_key;
 pub(crate) mod tail;
+pub(crate) mod tile_query;
 pub(crate) mod traffic;
 pub(crate) mod units;

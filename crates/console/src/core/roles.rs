@@ -135,6 +135,10 @@ mod tests {
             (Method::Delete, "topics/orders", Role::Administer),
             (Method::Post, "access/acls", Role::Administer),
             (Method::Post, "sql", Role::Administer),
+            (Method::Post, "questions", Role::Administer),
+            (Method::Get, "boards/shop/rows", Role::Look),
+            (Method::Post, "boards/shop/tiles", Role::Administer),
+            (Method::Post, "demo", Role::Administer),
         ] {
             let parts: Vec<&str> = path.split('/').collect();
             assert_eq!(Role::needed(method, &parts), role, "{method:?} {path}");

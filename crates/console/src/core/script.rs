@@ -80,7 +80,7 @@ impl SqlSession {
     }
 
     /// Replaces variables by their values. In all other statements the server does this.
-    fn expand(&self, text: &str) -> String {
+    pub(super) fn expand(&self, text: &str) -> String {
         let mut expanded = String::new();
         let mut rest = text;
         while let Some(start) = rest.find("${") {
@@ -117,6 +117,11 @@ pub(crate) fn parts(script: &str) -> Vec<Part> {
         parts.push(part);
     }
     parts
+}
+
+/// Whether a query is a push query, which goes on with new rows.
+pub(crate) fn is_push_query(query: &str) -> bool {
+    tokens(query).any(|token| token.eq_ignore_ascii_case("EMIT"))
 }
 
 /// Parses `SET 'name' = 'value'` and similar statements; none for other or wrong ones.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::audit;
 use super::script::tokens;
+use super::{audit, board};
 
 /// Settings with these parts in their names are secret. Names are compared in lower case, without dots, hyphens and underscores.
 const SECRET_NAMES: [&str; 18] = [
@@ -107,11 +107,14 @@ pub(crate) fn statements(script: &str, hidden: &str) -> String {
 }
 
 /// Whether a topic has secrets: the configurations of Connect, the settings of webhooks, the statements of SQL, or the console's changes.
+/// Its boards count, too: who writes there chooses the queries that tiles run.
 pub(crate) fn is_secret_topic(topic: &str) -> bool {
     let has_word = |wanted: &str| topic.split(['-', '_', '.']).any(|word| word.eq_ignore_ascii_case(wanted));
     // Workers choose the name: connect-configs, docker-connect-configs, my_connect_configs.
     let is_of_connect = has_word("connect") && (has_word("configs") || has_word("config"));
-    is_of_connect || is_command_topic(topic) || [ottla_gateway::webhook::TOPIC, audit::TOPIC].contains(&topic)
+    is_of_connect
+        || is_command_topic(topic)
+        || [ottla_gateway::webhook::TOPIC, audit::TOPIC, board::TOPIC].contains(&topic)
 }
 
 /// Whether an SQL server keeps its statements in this topic.
@@ -176,6 +179,7 @@ mod tests {
             "my_connect_configs",
             "_ottla_webhooks",
             "_ottla_console_changes",
+            "_ottla_console_boards",
             "_confluent-ksql-default__command_topic",
         ] {
             assert!(is_secret_topic(topic), "{topic}");

@@ -51,6 +51,8 @@ pub(crate) struct ClusterAccess {
     kafka: KafkaLogin,
     /// Settings of all clients. Those for TLS and SASL replace the login above.
     settings: Vec<(String, String)>,
+    /// The user, if the surrounding node acts for it.
+    pub(crate) caller: Option<Caller>,
     /// The registry, the SQL server and the worker.
     pub(crate) ports: UserPorts,
     /// The admin client.
@@ -99,7 +101,9 @@ impl ClusterAccess {
         caller: &Caller,
     ) -> Result<Self, ConfigError> {
         let ports = UserPorts::new(ports, Identity::Caller(caller));
-        Self::open(cluster.acting_for(caller), Vec::new(), ports, Arc::default())
+        let mut access = Self::open(cluster.acting_for(caller), Vec::new(), ports, Arc::default())?;
+        access.caller = Some(caller.clone());
+        Ok(access)
     }
 
     /// Creates clients with the login of the node itself. The caller must check the user's rights.
@@ -122,6 +126,7 @@ impl ClusterAccess {
             admin: kafka.admin(&with(&settings, &[("default.api.timeout.ms", TIMEOUT_MS)]))?,
             kafka,
             settings,
+            caller: None,
             ports,
             history,
             view: tokio::sync::Mutex::default(),

@@ -66,7 +66,16 @@ pub(super) fn config_of(other: &OtherCluster, own: &ServerConfig) -> Result<Serv
         // They sign in with their own names.
         cluster.settings.retain(|(key, _)| !LOGIN.contains(&key.as_str()));
     }
-    Ok(ServerConfig { cluster, ports, node: None, context: None, others: Vec::new(), ..own.clone() })
+    Ok(ServerConfig {
+        cluster,
+        ports,
+        node: None,
+        context: None,
+        services: Vec::new(),
+        questions: None,
+        others: Vec::new(),
+        ..own.clone()
+    })
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use ottla_client::TopicPartition;
 use ottla_service::{Peer, ServiceClient, ServiceContext};
 use tokio_rustls::rustls;
 
+use crate::Questions;
 use crate::core::masks::Masks;
 use crate::core::roles::Roles;
 
@@ -68,6 +69,19 @@ pub enum ServicePort {
     Other(ServiceClient),
 }
 
+/// A port of the surrounding node, for the first page.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeService {
+    /// Its name in `ottla.NAME.listener`.
+    pub name: &'static str,
+    /// None if it listens on all interfaces, so that a user reaches it where the browser has found the console.
+    pub host: Option<String>,
+    /// Its port.
+    pub port: u16,
+    /// Whether it has TLS.
+    pub is_encrypted: bool,
+}
+
 /// The configuration of a console.
 #[derive(Clone)]
 pub struct ServerConfig {
@@ -88,6 +102,10 @@ pub struct ServerConfig {
     /// The logins of that node, and its clients that act for users. With them, `cluster` only has the address for commands that the
     /// page shows.
     pub context: Option<ServiceContext>,
+    /// The other open ports of that node.
+    pub services: Vec<NodeService>,
+    /// That node's engine for questions, if its build has one.
+    pub questions: Option<Arc<dyn Questions>>,
     /// Further clusters.
     pub others: Vec<OtherCluster>,
 }
@@ -138,6 +156,8 @@ impl ServerConfig {
             masks: Masks::default(),
             node: None,
             context: None,
+            services: Vec::new(),
+            questions: None,
             others: Vec::new(),
         }
     }

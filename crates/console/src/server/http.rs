@@ -20,7 +20,7 @@ use tokio::sync::{Semaphore, watch};
 use super::access::ClusterAccess;
 use super::audit::Audit;
 use super::clusters::{Clusters, Target, config_of};
-use super::config::ServerConfig;
+use super::config::{NodeService, ServerConfig};
 use super::error::ApiError;
 use super::sessions::{IDLE_MAX, Sessions, Visitor};
 use super::{assets, guard, metrics, sampler};
@@ -41,6 +41,9 @@ const REQUESTS_MAX: usize = 32;
 /// Searches and live views at the same time.
 const READERS_MAX: usize = 16;
 
+/// Boards that are open at the same time. They stay open for days, so they must not use up the places of searches.
+const VIEWERS_MAX: usize = 32;
+
 /// The prefix of the names of session cookies.
 const COOKIE: &str = "ottla-console";
 
@@ -53,6 +56,8 @@ struct Console {
     /// The port of its listener.
     port: u16,
     has_tls: bool,
+    /// The other ports of the node.
+    node_services: Vec<NodeService>,
     sessions: Arc<Sessions>,
     services: Arc<Services>,
     roles: Roles,
@@ -64,7 +69,18 @@ impl Console {
     /// Must be called within a runtime.
     fn new(config: ServerConfig, address: SocketAddr, audit: Arc<Audit>) -> io::Result<Self> {
         let sessions = Arc::new(Sessions::new(&config).map_err(io::Error::other)?);
-        let ServerConfig { cluster, tls, roles, masks, node, context, others, .. } = config;
+        let ServerConfig {
+            cluster,
+            tls,
+            roles,
+            masks,
+            node,
+            context,
+            services: node_services,
+            questions,
+            others,
+            ..
+        } = config;
         let node_access = context.map(|context| ClusterAccess::of_node(context.cluster.own()));
         // One processor stays free, so that clients of the node do not wait for searches.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
@@ -73,6 +89,10 @@ impl Console {
             bootstrap_servers: cluster.bootstrap_servers,
             masks,
             readers: Arc::new(Semaphore::new(READERS_MAX)),
+            viewers: Arc::new(Semaphore::new(VIEWERS_MAX)),
+            board_changes: tokio::sync::Mutex::default(),
+            demo: tokio::sync::Mutex::default(),
+            questions,
             node,
             node_access: node_access.transpose().map_err(io::Error::other)?,
             search_threads,
@@ -83,6 +103,7 @@ impl Console {
             clusters: others.into_iter().map(|other| other.name).collect(),
             port: address.port(),
             has_tls: tls.is_some(),
+            node_services,
             sessions,
             services: Arc::new(services),
             roles,
@@ -220,7 +241,7 @@ async fn answer(
     let Visitor { user, access } = console.sessions.visitor(head, token).await?;
     check_role(&console.roles, user.as_deref(), request)?;
     let sees_all = console.roles.of(user.as_deref()) == Some(Role::Administer);
-    let context = Context { access, services: Arc::clone(&console.services), sees_all };
+    let context = Context { access, services: Arc::clone(&console.services), user: user.clone(), sees_all };
     let change = Change::of(request, console.cluster.as_deref());
     let answered = api::answer(&context, request).await;
     if let Some(change) = change {
@@ -276,6 +297,8 @@ async fn session(
                 "hasSchemas": ports.registry.is_some(),
                 "hasSql": ports.sql.is_some(),
                 "hasConnect": ports.connect.is_some(),
+                "hasQuestions": services.questions.is_some(),
+                "services": console.node_services.iter().filter(|_| is_known).map(describe).collect::<Value>(),
             });
             Ok(api::reply(&state))
         }
@@ -290,6 +313,10 @@ async fn session(
             Ok(with_cookie(""))
         }
     }
+}
+
+fn describe(NodeService { name, host, port, is_encrypted }: &NodeService) -> Value {
+    json!({"name": name, "host": host, "port": port, "isEncrypted": is_encrypted})
 }
 
 /// The name of the session cookie, one for each cluster. It includes a port, because browsers send the cookies of a host to all its ports. The port is the one in
@@ -310,8 +337,14 @@ fn token<'a>(headers: &'a HeaderMap, cookie: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::future::BoxFuture;
+    use ottla_service::testing::FakeNode;
+    use ottla_service::{Caller, LoginRules, ServiceContext};
+    use tokio::sync::mpsc;
+
     use super::*;
     use crate::server::SignIn;
+    use crate::{QuestionAnswer, Questions};
 
     /// A console whose cluster does not exist.
     fn console(sign_in: SignIn) -> Arc<Console> {
@@ -319,8 +352,8 @@ mod tests {
         Arc::new(Console::new(config, ([127, 0, 0, 1], 8080).into(), Arc::new(Audit::new(None))).unwrap())
     }
 
-    /// Sends a request as the page does; returns status and body of the response.
-    async fn ask(console: &Arc<Console>, method: &str, path: &str, body: &str) -> (u16, String) {
+    /// Sends a request as the page does.
+    async fn send(console: &Arc<Console>, method: &str, path: &str, body: &str) -> Response {
         let request = axum::http::Request::builder()
             .method(method)
             .uri(path)
@@ -330,7 +363,12 @@ mod tests {
             .body(Body::from(body.to_owned()));
         let request = request.unwrap();
         let path = request.uri().path().to_owned();
-        let response = handle(console, &path, request).await;
+        handle(console, &path, request).await
+    }
+
+    /// The status and the body of the response.
+    async fn ask(console: &Arc<Console>, method: &str, path: &str, body: &str) -> (u16, String) {
+        let response = send(console, method, path, body).await;
         let status = response.status().as_u16();
         let bytes = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
         (status, String::from_utf8(bytes.to_vec()).unwrap())
@@ -365,6 +403,7 @@ mod tests {
             ),
             ("GET", "/api/topics/a/messages?limit=all", "", 400, "limit must be an integer, not 'all'"),
             ("GET", "/api/topics/a/0/x", "", 400, "the offset must be an integer, not 'x'"),
+            ("POST", "/api/boards", "{}", 400, "'title' must be a string"),
             ("GET", "/api/schemas", "", 404, "this node has no schema registry"),
         ] {
             let expected = json!({"error": {"status": status, "message": message}}).to_string();
@@ -387,6 +426,84 @@ mod tests {
             let (status, answer) = ask(&console, method, &format!("/api/topics/{path}"), body).await;
             assert!(status == 403 && answer.contains("may have passwords"), "{path}: {answer}");
         }
+    }
+
+    /// Answers with the name of its caller, refuses `wrong`, and never answers `slow`. A question holds a sender while it runs.
+    struct FakeEngine(mpsc::WeakSender<()>);
+
+    impl Questions for FakeEngine {
+        fn ask(
+            &self,
+            caller: Caller,
+            sql: String,
+            _: usize,
+        ) -> BoxFuture<'static, Result<QuestionAnswer, String>> {
+            let running = self.0.upgrade();
+            Box::pin(async move {
+                match (sql.as_str(), running) {
+                    ("wrong", _) => Err("there is no topic".to_owned()),
+                    ("slow", Some(running)) => {
+                        running.send(()).await.unwrap();
+                        std::future::pending().await
+                    }
+                    _ => Ok(QuestionAnswer {
+                        columns: vec![("who".into(), "text".into()), ("n".into(), "int8".into())],
+                        rows: vec![vec![Some(caller.principal.name().to_owned()), None]],
+                        has_more: true,
+                        notices: vec!["2 values are null".to_owned()],
+                    }),
+                }
+            })
+        }
+    }
+
+    fn with_engine(roles: &str, running: &mpsc::Sender<()>) -> Arc<Console> {
+        let cluster = FakeNode::with_acls(&[]).cluster();
+        let config = ServerConfig {
+            context: Some(ServiceContext::new("console", cluster, LoginRules::default())),
+            questions: Some(Arc::new(FakeEngine(running.downgrade()))),
+            roles: roles.parse().unwrap(),
+            ..ServerConfig::for_test(SignIn::None)
+        };
+        Arc::new(Console::new(config, ([127, 0, 0, 1], 8080).into(), Arc::new(Audit::new(None))).unwrap())
+    }
+
+    #[tokio::test]
+    async fn question_is_asked_as_the_visitor() {
+        let console = with_engine("", &mpsc::channel(1).0);
+        let expected = r#"{"columns":["who","n"],"types":["text","int8"]}
+{"cells":["ANONYMOUS",null]}
+{"end":{"hasMore":true,"notices":["2 values are null"]}}
+"#;
+        assert_eq!(
+            ask(&console, "POST", "/api/questions", r#"{"sql":"select"}"#).await,
+            (200, expected.into())
+        );
+        let (_, refusal) = ask(&console, "POST", "/api/questions", r#"{"sql":"wrong"}"#).await;
+        assert_eq!(refusal.trim(), ApiError::bad_request("there is no topic").to_json().to_string());
+    }
+
+    #[tokio::test]
+    async fn question_is_cancelled_when_the_browser_leaves() {
+        let (running, mut signs) = mpsc::channel(1);
+        let response = send(&with_engine("", &running), "POST", "/api/questions", r#"{"sql":"slow"}"#).await;
+        assert_eq!(signs.recv().await, Some(()));
+        drop((running, response));
+        assert_eq!(signs.recv().await, None);
+    }
+
+    #[tokio::test]
+    async fn questions_are_for_users_who_see_hidden_fields() {
+        let console = with_engine("operate:*", &mpsc::channel(1).0);
+        let (status, answer) = ask(&console, "POST", "/api/questions", r#"{"sql":"select"}"#).await;
+        assert!(status == 403 && answer.contains("needs the role administer"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn console_without_an_engine_names_the_feature() {
+        let (status, answer) =
+            ask(&console(SignIn::None), "POST", "/api/questions", r#"{"sql":"select"}"#).await;
+        assert!(status == 404 && answer.contains("feature full"), "{answer}");
     }
 
     #[test]

@@ -23,7 +23,8 @@ use tokio::sync::watch;
 pub use crate::core::masks::{InvalidMasks, Masks};
 pub use crate::core::roles::{InvalidRoles, Role, Roles};
 pub use config::{
-    AclDefaults, ClusterConfig, HostNode, OtherCluster, ServerConfig, ServicePort, ServicePorts, SignIn,
+    AclDefaults, ClusterConfig, HostNode, NodeService, OtherCluster, ServerConfig, ServicePort, ServicePorts,
+    SignIn,
 };
 pub use ottla_http::server::{Listener, Server, Standby};
 

@@ -1,6 +1,7 @@
 //! Tools that start, stop and prepare nodes.
 
 pub(crate) mod container;
+pub(crate) mod demo;
 pub(crate) mod disk;
 pub(crate) mod scripts;
 pub(crate) mod server;

@@ -98,6 +98,8 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         masks: Masks::default(),
         node: None,
         context: None,
+        services: Vec::new(),
+        questions: None,
         others: read_clusters(arguments.values(&CLUSTER).into_iter(), '=').context("--cluster")?,
     };
     let address = arguments.value(&LISTEN)?.unwrap_or_default();

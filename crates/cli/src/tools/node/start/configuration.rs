@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 
 use ottla_config::{Origin, Written};
+use ottla_gateway::rest::LOCAL_PAGES;
+use ottla_http::server::ALLOW_HOSTS;
 
 /// The settings that options can change.
 pub(super) struct Configuration {
@@ -89,6 +91,15 @@ impl Configuration {
     }
 }
 
+/// Lets pages of this machine read the streams of the REST proxy, unless the user has rules for web pages.
+pub(super) fn with_local_pages(mut written: Written) -> Written {
+    const ORIGINS: &str = "ottla.rest.allow.origins";
+    if !written.contains(ORIGINS) && !written.contains(ALLOW_HOSTS) {
+        written.set(ORIGINS, LOCAL_PAGES, Origin::File { name: "ottla start".to_owned(), line: 0 });
+    }
+    written
+}
+
 /// The directory for the state of SQL queries. It is beside the data, since Apache Kafka accepts no other directories
 /// among the logs.
 pub(crate) fn sql_state_of(data: &str) -> String {
@@ -126,6 +137,17 @@ mod tests {
             let advertised = &config.listeners.advertised_broker[0];
             assert_eq!(advertised.host.as_deref(), Some(configuration.reachable_host()), "{host}");
         }
+    }
+
+    #[test]
+    fn local_pages_read_streams_unless_the_user_has_rules() {
+        let origins = |overrides: &[&str]| {
+            let written = with_local_pages(Written::default().with_overrides(overrides.iter().copied()));
+            written.text("ottla.rest.allow.origins").map(str::to_owned)
+        };
+        assert_eq!(origins(&[]).as_deref(), Some("localhost"));
+        assert_eq!(origins(&["ottla.rest.allow.origins="]).as_deref(), Some(""));
+        assert_eq!(origins(&["ottla.http.allow.hosts=kafka.example"]), None);
     }
 
     #[test]

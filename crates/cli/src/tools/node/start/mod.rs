@@ -7,6 +7,7 @@ mod cluster;
 mod configuration;
 mod page;
 
+use std::io;
 use std::path::{Path, PathBuf, absolute};
 
 use anyhow::{Context, anyhow};
@@ -15,10 +16,10 @@ use ottla_io::{Clock, RealDisk, SystemClock};
 use ottla_quorum::storage::{Formatter, InitialControllers, LogDirectories};
 use ottla_record::Timestamp;
 
-use self::configuration::Configuration;
 pub(crate) use self::configuration::sql_state_of;
+use self::configuration::{Configuration, with_local_pages};
 use self::page::Page;
-use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions, OVERRIDE, run_until_stopped};
+use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions, OVERRIDE, Started, run_until_stopped};
 use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 use crate::random::{random_bytes, random_uuid};
 
@@ -43,7 +44,7 @@ const SECURE: OptionSpec = OptionSpec::value(
     "certificates",
     "TLS, logins and ACLs on every port, with the certificates that ottla tls has written to this directory.",
 );
-const DIRECTORY: OptionSpec = OptionSpec::value(
+pub(super) const DIRECTORY: OptionSpec = OptionSpec::value(
     "dir",
     "directory",
     "The data directory; with several nodes ottla-data-NUMBER by default.",
@@ -51,7 +52,7 @@ const DIRECTORY: OptionSpec = OptionSpec::value(
 .with_default("ottla-data");
 const HOST: OptionSpec =
     OptionSpec::value("host", "host", "The address to listen on for clients.").with_default("127.0.0.1");
-const PORT: OptionSpec = OptionSpec::value(
+pub(super) const PORT: OptionSpec = OptionSpec::value(
     "port",
     "port",
     "The port for clients. The controller uses the next port, and further nodes use the ports after that.",
@@ -66,13 +67,28 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let nodes = nodes(arguments)?;
     let directory = arguments.value(&DIRECTORY)?.unwrap_or_default();
     match nodes {
-        1 if !arguments.has(&SECURE) => run_alone(directory, arguments, console),
+        1 if !arguments.has(&SECURE) => run_alone(arguments, &Guest::default(), console, &mut |_, _| Ok(())),
         _ if arguments.has(&DIRECTORY) => cluster::run(nodes, directory, arguments, console),
         _ => cluster::run(nodes, &format!("{directory}-{nodes}"), arguments, console),
     }
 }
 
-fn run_alone(directory: &str, arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+/// What another tool wants of a node that it runs.
+#[derive(Debug, Default)]
+pub(super) struct Guest {
+    /// Settings in the form of `--override`, which apply before those of the command line.
+    pub(super) overrides: Vec<String>,
+    pub(super) hides_page: bool,
+}
+
+/// Runs a single node until a signal stops it. `when_started` must not wait for the node's services, which answer after it returns.
+pub(super) fn run_alone(
+    arguments: &Arguments,
+    guest: &Guest,
+    console: &mut Console<'_>,
+    when_started: &mut dyn FnMut(&Started<'_>, &mut Console<'_>) -> io::Result<()>,
+) -> Result<(), Stop> {
+    let directory = arguments.value(&DIRECTORY)?.unwrap_or_default();
     let clock = SystemClock::new();
     let logs = LogOptions::new(arguments, console)?.with_default_level("warn");
     let full_path = absolute(directory).with_context(|| format!("--dir: invalid path {directory:?}"))?;
@@ -82,9 +98,10 @@ fn run_alone(directory: &str, arguments: &Arguments, console: &mut Console<'_>) 
         host: arguments.value(&HOST)?.unwrap_or_default().to_owned(),
         port: port(arguments, 1)?,
     };
-    let written = configuration.to_written().with_overrides(arguments.values(&OVERRIDE));
+    let overrides = guest.overrides.iter().map(String::as_str).chain(arguments.values(&OVERRIDE));
+    let written = with_local_pages(configuration.to_written().with_overrides(overrides));
     let config = server::resolve(&written)?;
-    let shows_page = !logs.is_for_programs();
+    let shows_page = !logs.is_for_programs() && !guest.hides_page;
     let loggers = logs.install(console)?;
     let new_cluster = format_unless_formatted(&config, &clock)?;
     let page = Page {
@@ -97,7 +114,10 @@ fn run_alone(directory: &str, arguments: &Arguments, console: &mut Console<'_>) 
     let ports = "--port; the controller uses the next one";
     let launch = Launch { written, config, clock, loggers, ports, has_file: false };
     run_until_stopped(launch, console, &mut |started, console| {
-        if shows_page { page.write(console.out(), started) } else { Ok(()) }
+        if shows_page {
+            page.write(console.out(), started)?;
+        }
+        when_started(started, console)
     })
 }
 

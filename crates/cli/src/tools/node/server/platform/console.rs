@@ -6,7 +6,7 @@ use ottla_broker::{LocalLogs, Monitor};
 use ottla_client::TopicPartition;
 use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
 use ottla_console::server::{
-    AclDefaults, ClusterConfig, HostNode, Listener, Masks, OtherCluster, Roles,
+    AclDefaults, ClusterConfig, HostNode, Listener, Masks, NodeService, OtherCluster, Roles,
     ServerConfig as ConsoleConfig, ServicePort, ServicePorts, SignIn, Standby,
 };
 use ottla_record::Offset;
@@ -86,9 +86,33 @@ pub(super) fn open(
         masks,
         node: Some(Arc::new(node)),
         context: Some(context),
+        services: site
+            .peers
+            .iter()
+            .filter_map(|(name, peer)| {
+                service(
+                    name,
+                    site.written.text(&format!("ottla.{name}.listener")).unwrap_or_default(),
+                    &peer.url,
+                )
+            })
+            .collect(),
+        questions: None,
         others: others(keys.console_clusters.as_deref()),
     };
     Ok((listener.stand_by(console), Need::Records))
+}
+
+/// A service with this listener in the configuration, which the node itself calls at `url`.
+fn service(name: &'static str, listener: &str, url: &str) -> Option<NodeService> {
+    let (scheme, address) = url.split_once("://")?;
+    let (host, _) = listener.rsplit("://").next()?.trim().rsplit_once(':')?;
+    Some(NodeService {
+        name,
+        host: (!["", "0.0.0.0", "[::]"].contains(&host)).then(|| host.to_owned()),
+        port: address.rsplit_once(':')?.1.parse().ok()?,
+        is_encrypted: scheme == "https",
+    })
 }
 
 /// The worker of `ottla.console.connect`, or else the node's own.
@@ -219,6 +243,13 @@ mod tests {
     #[test]
     fn listener_that_requires_certificates_opens_no_console() {
         assert!(choose("KEYS://localhost:1", true).is_err());
+    }
+
+    #[test]
+    fn service_on_all_interfaces_names_no_host() {
+        let of = |listener, url| service("mqtt", listener, url).map(|it| (it.host, it.port, it.is_encrypted));
+        assert_eq!(of("mqtts://0.0.0.0:0", "https://127.0.0.1:4711"), Some((None, 4711, true)));
+        assert_eq!(of("[::1]:1883", "http://[::1]:1883"), Some((Some("[::1]".to_owned()), 1883, false)));
     }
 
     #[test]

@@ -9,7 +9,9 @@ use ottla_java::Writer;
 
 use super::directory::data_of;
 use super::secure::Secure;
-use crate::tools::node::start::configuration::{SERVICES, UsualPort, bracketed, reachable, sql_state_of};
+use crate::tools::node::start::configuration::{
+    SERVICES, UsualPort, bracketed, reachable, sql_state_of, with_local_pages,
+};
 
 /// The settings that the nodes share.
 pub(super) struct Configuration {
@@ -152,7 +154,7 @@ impl Configuration {
                 written.set(service.key(), listener, origin(0));
             }
         }
-        written
+        if self.secure.is_some() { written } else { with_local_pages(written) }
     }
 }
 

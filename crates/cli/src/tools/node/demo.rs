@@ -1,0 +1,196 @@
+//! `demo`: starts, stops and removes the shop that a node's console runs. If no node is there, it runs one.
+
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail};
+use ottla_client::ClientConfig;
+use ottla_http::ResourceUrl;
+use ottla_service::ServiceClient;
+use rustix::process::{Signal, getpid, kill_process};
+use serde_json::Value;
+use tokio::runtime::Builder;
+
+use super::server::{LOG_FORMAT, LOG_LEVEL, OVERRIDE};
+use super::start::{self, Guest, run_alone};
+use crate::frame::{
+    Arguments, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool, tls_of,
+};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "demo",
+    script: None,
+    summary: "Run a small shop, and show it on a live board.",
+    description: "Runs a shop with orders, payments, page views, stock, trucks and a fraud rule, and prints the address of its board. \
+                  The shop runs in the node. If there is none, this starts one as ottla alone does, with --dir, --port and --override.",
+    syntax: Syntax::Operands {
+        operands: &[Operand { choices: &["start", "stop", "remove"], ..Operand::optional("ACTION") }],
+        options: &[CONSOLE, COMMAND_CONFIG, DIRECTORY, PORT, OVERRIDE, LOG_FORMAT, LOG_LEVEL],
+        examples: &[
+            ("ottla demo", "Starts the shop, or lets it go on."),
+            ("ottla demo stop", "Stops its records, and keeps its topics and its board."),
+            ("ottla demo remove", "Deletes its topics, streams, tables and tiles, and nothing else."),
+        ],
+    },
+    run: Run::Plain(run),
+};
+
+const CONSOLE: OptionSpec =
+    OptionSpec::value("console", "URL", "The console of the node, as a URL or HOST:PORT.")
+        .with_default("127.0.0.1:8080");
+
+const DIRECTORY: OptionSpec =
+    OptionSpec { description: "The data directory of a new node.", ..start::DIRECTORY };
+const PORT: OptionSpec = OptionSpec {
+    description: "The port for clients of a new node. Its controller uses the next one.",
+    ..start::PORT
+};
+
+/// How long a port may take to show whether it is a console.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long the console may take to create or delete everything.
+const ACTION_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Action {
+    Start,
+    Stop,
+    Remove,
+}
+
+fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let action = match arguments.words().first().map(String::as_str) {
+        Some("stop") => Action::Stop,
+        Some("remove") => Action::Remove,
+        _ => Action::Start,
+    };
+    let client = client(arguments)?;
+    if is_console(&client)? {
+        if let Some((option, _)) = arguments.in_order(&[&DIRECTORY, &PORT, &OVERRIDE]).first() {
+            let url = client.url();
+            return Err(anyhow!("--{option} is for a new node, but one answers at {url}; leave it out, or choose a free port with --console").into());
+        }
+        writeln!(console.out(), "{}", act(&client, action)?)?;
+        if action == Action::Start {
+            writeln!(console.out(), "It runs in the node, until ottla demo stop or ottla demo remove.")?;
+        }
+        return Ok(());
+    }
+    let (url, directory) = (client.url(), arguments.value(&DIRECTORY)?.unwrap_or_default());
+    if !client.is_loopback() || client.is_encrypted() || arguments.has(&COMMAND_CONFIG) {
+        return Err(
+            anyhow!("no console answers at {url}; start its node, or name another with --console").into()
+        );
+    }
+    match action {
+        Action::Stop => Ok(writeln!(console.out(), "No node answers at {url}, so no demo runs there.")?),
+        Action::Remove if !Path::new(directory).exists() => {
+            let remedy = "name the node's console with --console, or its data with --dir";
+            Err(anyhow!("no node answers at {url}, and there is no directory {directory}; {remedy}").into())
+        }
+        Action::Start | Action::Remove => with_own_node(arguments, console, &client, action),
+    }
+}
+
+/// Runs a node, and calls its console from another thread. The node ends after a removal or a failure, and otherwise at a signal.
+fn with_own_node(
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+    client: &ServiceClient,
+    action: Action,
+) -> Result<(), Stop> {
+    let guest = Guest {
+        overrides: vec![format!("ottla.console.listener={}", client.host())],
+        hides_page: action == Action::Remove,
+    };
+    let mut call: Option<JoinHandle<anyhow::Result<()>>> = None;
+    run_alone(arguments, &guest, console, &mut |_, console| {
+        console.flush()?;
+        let client = client.clone();
+        let work = move || {
+            // The console of the tool belongs to the thread that runs the node.
+            let done = act(&client, action).and_then(|text| Ok(writeln!(io::stdout(), "{text}")?));
+            if done.is_err() || action == Action::Remove {
+                kill_process(getpid(), Signal::TERM).context("cannot stop the node")?;
+            }
+            done
+        };
+        call = Some(thread::Builder::new().name("ottla-demo".to_owned()).spawn(work)?);
+        Ok(())
+    })?;
+    match call.map(JoinHandle::join) {
+        Some(Ok(done)) => Ok(done?),
+        _ => Err(anyhow!("the call of the console has not ended in order").into()),
+    }
+}
+
+fn client(arguments: &Arguments) -> Result<ServiceClient, Stop> {
+    let mut client = ServiceClient::new(arguments.value(&CONSOLE)?.unwrap_or_default());
+    let properties = arguments.client_properties()?;
+    if client.is_encrypted() {
+        client = client.with_tls(tls_of(&properties)?);
+    }
+    let config = ClientConfig::admin(&properties).context("--command-config")?;
+    Ok(client.with_login(&config.security))
+}
+
+/// Whether the port has a console; false if nothing listens there. Another program must get no request that changes something.
+fn is_console(client: &ServiceClient) -> anyhow::Result<bool> {
+    let url = client.url();
+    match call(client, "GET", "/api/session", PROBE_TIMEOUT) {
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(false),
+        Err(error) => bail!("cannot call the console at {url}: {error}; --console names another address"),
+        Ok((_, answer)) if answer["needsSignIn"] == true => {
+            bail!(
+                "the console at {url} needs a login; name a file with that of a Kafka client: --command-config FILE"
+            )
+        }
+        Ok((_, answer)) if answer.get("needsSignIn").is_some() => Ok(true),
+        Ok((_, answer)) => match answer["error"]["message"].as_str() {
+            Some(message) => bail!("{url} refuses: {message}"),
+            None => bail!(
+                "another program than the console listens at {url}; choose a free port: ottla demo --console 127.0.0.1:8090"
+            ),
+        },
+    }
+}
+
+/// Returns what to tell the user.
+fn act(client: &ServiceClient, action: Action) -> anyhow::Result<String> {
+    let (method, path) = match action {
+        Action::Start => ("POST", "/api/demo"),
+        Action::Stop => ("POST", "/api/demo/stop"),
+        Action::Remove => ("DELETE", "/api/demo"),
+    };
+    let url = client.url();
+    let (status, answer) = call(client, method, path, ACTION_TIMEOUT)
+        .with_context(|| format!("the console at {url} does not answer"))?;
+    if status != 200 {
+        bail!("{}", answer["error"]["message"].as_str().unwrap_or("the console refuses without a reason"));
+    }
+    Ok(match (action, answer["board"].as_str().unwrap_or_default()) {
+        (Action::Start, board) => format!("The demo shop is open. Its board: {url}/#/boards/{board}"),
+        (Action::Stop, _) if answer["state"] == "absent" => "This cluster has no demo.".to_owned(),
+        (Action::Stop, _) => {
+            "The demo is stopped. ottla demo lets it go on, and ottla demo remove deletes it.".to_owned()
+        }
+        (Action::Remove, _) => "The demo is removed.".to_owned(),
+    })
+}
+
+/// Sends a request as the console's page does, and returns the status and the JSON of the response.
+fn call(client: &ServiceClient, method: &str, path: &str, limit: Duration) -> io::Result<(u16, Value)> {
+    // It must equal the header `Host`, which always has the port.
+    let origin = match client.url().parse() {
+        Ok(ResourceUrl::Http { is_encrypted: true, host, .. }) => format!("https://{host}"),
+        Ok(ResourceUrl::Http { host, .. }) => format!("http://{host}"),
+        _ => String::new(),
+    };
+    let headers = [("Content-Type", "application/json"), ("Origin", &*origin)];
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let response = runtime.block_on(client.send(method, path, &headers, &[], limit))?;
+    Ok((response.status, serde_json::from_slice(&response.body).unwrap_or_default()))
+}

@@ -1,0 +1,176 @@
+//! Runs the tiles of a board as its viewer. All share one response, since a browser opens only six connections to a host.
+//!
+//! Each line names its `tile`. A run of a query is a line with `columns`, `types` and `isLive`, one with the `cells` of each row, and one
+//! with its `end`, which may have a `failure`. Empty objects keep the connection open.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::sql::{Server, next_line, row};
+use super::{Answer, Context, boards, questions};
+use crate::core::board::Tile;
+use crate::core::secrets::{is_command_topic, is_secret_topic};
+use crate::core::tile_query::{Language, TileQuery};
+use crate::server::error::ApiError;
+use crate::server::lines::{Ended, Lines, respond};
+
+/// The rows of a query that ends.
+const ROWS_MAX: usize = 1000;
+
+/// Lines that wait for the browser. Then the queries wait.
+const WAITING_MAX: usize = 256;
+
+/// A slow query is repeated less often: it pauses at least so many times as long as it has run.
+const PAUSE_FACTOR: u32 = 4;
+
+/// The pause before a query that has failed runs again.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// Proxies close a connection that is silent for a minute.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+
+/// The rows of all tiles, until the browser leaves.
+pub(super) async fn follow(context: &Context, id: &str) -> Answer {
+    let board = boards::find(context, id).await?;
+    let busy = |_| ApiError::new(503, "too many boards are open on this node; close one");
+    let place = Arc::clone(&context.services.viewers).try_acquire_owned().map_err(busy)?;
+    let context = context.clone();
+    Ok(respond(move |lines| {
+        Box::pin(async move {
+            let _place = place;
+            let (sender, receiver) = mpsc::channel(WAITING_MAX);
+            let runs: Vec<_> = board
+                .tiles
+                .iter()
+                .map(|tile| Run { context: &context, tile, lines: &sender }.repeat())
+                .collect();
+            let runs = async {
+                join_all(runs).await;
+                // A page connects again after the end of the response.
+                std::future::pending().await
+            };
+            tokio::select! {
+                ended = forward(receiver, lines) => ended,
+                never = runs => never,
+            }
+        })
+    }))
+}
+
+async fn forward(mut receiver: mpsc::Receiver<Value>, lines: &mut Lines) -> Result<(), Ended> {
+    loop {
+        let line = timeout(HEARTBEAT, receiver.recv()).await.ok().flatten();
+        lines.put(&line.unwrap_or_else(|| json!({}))).await?;
+        if receiver.is_empty() {
+            lines.flush().await?;
+        }
+    }
+}
+
+/// A tile that runs for a viewer.
+struct Run<'a> {
+    context: &'a Context,
+    tile: &'a Tile,
+    lines: &'a mpsc::Sender<Value>,
+}
+
+impl Run<'_> {
+    async fn repeat(self) {
+        // The topic may have records that this console has not checked.
+        let query = match self.tile.query() {
+            Ok(query) => query,
+            Err(problem) => return self.send(json!({"end": {"failure": problem}})).await,
+        };
+        loop {
+            let began = Instant::now();
+            let pause = match Box::pin(self.once(&query)).await {
+                Ok(()) if query.is_live => return,
+                Ok(()) => Duration::from_secs(self.tile.seconds),
+                Err(error) => {
+                    self.send(json!({"end": {"failure": error.message}})).await;
+                    RETRY
+                }
+            };
+            sleep(if query.is_live { pause } else { pause.max(began.elapsed() * PAUSE_FACTOR) }).await;
+        }
+    }
+
+    async fn once(&self, query: &TileQuery) -> Result<(), ApiError> {
+        check_hidden(self.context, self.tile.language, query).await?;
+        if self.tile.language == Language::Question {
+            for line in questions::lines_of(questions::ask(self.context, &query.sql, ROWS_MAX)?.await?) {
+                self.send(line).await;
+            }
+            return Ok(());
+        }
+        let mut server = Server::of(self.context).await?;
+        server.session = query.session.clone();
+        let mut answer = server.ask(&query.sql).await?;
+        let mut count = 0;
+        while let Some(line) = next_line(&mut answer).await? {
+            let line: Value = serde_json::from_str(&row(&line, Some(&query.sql))?).unwrap_or_default();
+            if !query.is_live && line.get("cells").is_some() {
+                count += 1;
+            }
+            if count > ROWS_MAX {
+                break;
+            }
+            self.send(line).await;
+        }
+        self.send(json!({"end": {"hasMore": count > ROWS_MAX, "notices": []}})).await;
+        Ok(())
+    }
+
+    async fn send(&self, mut line: Value) {
+        line["tile"] = self.tile.id.as_str().into();
+        // The receiver ends together with this task.
+        let _ = self.lines.send(line).await;
+    }
+}
+
+/// Refuses a query that could show the viewer what the console hides from it. Neither engine knows these rules.
+async fn check_hidden(context: &Context, language: Language, query: &TileQuery) -> Result<(), ApiError> {
+    if context.sees_all {
+        return Ok(());
+    }
+    let refusal = |cause: &str, key| {
+        Err(ApiError::new(403, format!("{cause}, so this tile needs the role administer: see {key}")))
+    };
+    let (mut names, mut has_sources) = (Vec::new(), true);
+    if language == Language::Question {
+        // A question can compute the name of a topic.
+        if !context.services.masks.is_empty() {
+            return refusal("a question could show hidden fields", "ottla.console.masks");
+        }
+        let own = context.services.node_access.as_ref().unwrap_or(&context.access);
+        let topics = own.admin.list_topics().await?;
+        names.extend(
+            topics.iter().map(|topic| (topic.name.as_str().to_owned(), topic.name.as_str().to_owned())),
+        );
+        // An SQL server that was never used would start.
+        has_sources =
+            context.access.ports.sql.is_some() && topics.iter().any(|topic| is_command_topic(&topic.name));
+    }
+    if has_sources {
+        let sources = Server::of(context).await?.sources().await?;
+        names.extend(sources.into_iter().map(|source| (source.name, source.topic)));
+    }
+    for (name, topic) in names {
+        let (cause, key) = if is_secret_topic(&topic) {
+            ("may have passwords", "ottla.console.roles")
+        } else if !context.mask(&topic).is_empty() {
+            ("has hidden fields", "ottla.console.masks")
+        } else {
+            continue;
+        };
+        if query.mentions(&name) {
+            return refusal(&format!("{name} {cause}"), key);
+        }
+    }
+    Ok(())
+}

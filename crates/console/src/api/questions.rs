@@ -1,0 +1,54 @@
+//! Questions over any topic, which the node's engine answers with the user's rights.
+
+use ottla_registry::api::Request;
+use serde_json::{Value, json};
+
+use super::{Answer, Context, text};
+use crate::QuestionAnswer;
+use crate::server::error::ApiError;
+use crate::server::lines::respond;
+
+/// The rows of an answer. The page saves them all as CSV.
+const ROWS_MAX: usize = 10_000;
+
+const NO_ENGINE: &str = "questions need the console of a node that is built with the feature full: \
+                         install a released binary, or build one with cargo build --release --features full";
+
+/// `{"sql": "select * from orders limit 10"}`. The response has the [`lines_of`] the answer, or one with an error.
+///
+/// The engine knows no hidden fields and no topics with secrets, so this needs the role `administer`, as SQL does.
+pub(super) fn run(context: &Context, request: &Request) -> Answer {
+    let answer = ask(context, text(&request.object()?, "sql")?, ROWS_MAX)?;
+    let place = context.services.reader()?;
+    Ok(respond(move |lines| {
+        Box::pin(async move {
+            let _place = place;
+            for line in lines_of(answer.await?) {
+                lines.put(&line).await?;
+            }
+            Ok(())
+        })
+    }))
+}
+
+/// Begins a question; dropping the future cancels it.
+pub(super) fn ask(
+    context: &Context,
+    sql: &str,
+    rows_max: usize,
+) -> Result<impl Future<Output = Result<QuestionAnswer, ApiError>> + Send + use<>, ApiError> {
+    let (Some(engine), Some(caller)) = (&context.services.questions, &context.access.caller) else {
+        return Err(ApiError::not_found(NO_ENGINE));
+    };
+    let answer = engine.ask(caller.clone(), sql.to_owned(), rows_max);
+    Ok(async move { answer.await.map_err(ApiError::bad_request) })
+}
+
+/// A line with the columns, one with the cells of each row, and the end.
+pub(super) fn lines_of(answer: QuestionAnswer) -> impl Iterator<Item = Value> {
+    let QuestionAnswer { columns, rows, has_more, notices } = answer;
+    let (names, types): (Vec<String>, Vec<String>) = columns.into_iter().unzip();
+    let rows = rows.into_iter().map(|cells| json!({"cells": cells}));
+    let end = json!({"end": {"hasMore": has_more, "notices": notices}});
+    [json!({"columns": names, "types": types})].into_iter().chain(rows).chain([end])
+}

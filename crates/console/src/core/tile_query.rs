@@ -1,0 +1,199 @@
+//! What a tile may run. It runs with the rights of whoever opens its board, so it must do nothing but read.
+
+use std::collections::BTreeSet;
+
+use super::script::{Part, SqlSession, is_push_query, parts, tokens};
+
+/// Functions that send rows to a language model, at the viewer's cost.
+const MODEL_FUNCTIONS: [&str; 2] = ["AI_COMPLETE", "AI_EMBEDDING"];
+
+const QUESTION_STARTS: [&str; 4] = ["SELECT", "WITH", "VALUES", "("];
+
+/// In PostgreSQL's SQL, these words make a `SELECT` or `WITH` write.
+const WRITING_WORDS: [&str; 5] = ["INTO", "INSERT", "UPDATE", "DELETE", "MERGE"];
+
+/// The language of a tile.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Language {
+    /// ksqlDB's, for the SQL server.
+    Streaming,
+    /// PostgreSQL's, for the engine of questions.
+    Question,
+}
+
+/// One statement that only reads.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TileQuery {
+    /// With the values of its variables.
+    pub(crate) sql: String,
+    /// What `SET` has set before it.
+    pub(crate) session: SqlSession,
+    /// Whether it is a push query, which is not repeated.
+    pub(crate) is_live: bool,
+}
+
+impl Language {
+    pub(crate) fn of(name: &str) -> Option<Self> {
+        [Self::Streaming, Self::Question].into_iter().find(|language| language.name() == name)
+    }
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Streaming => "streaming",
+            Self::Question => "question",
+        }
+    }
+}
+
+impl TileQuery {
+    /// Finds the query in the text of a tile. The error says why a tile cannot run this text.
+    pub(crate) fn read(language: Language, text: &str) -> Result<Self, String> {
+        match language {
+            Language::Streaming => streaming(text),
+            Language::Question => question(text),
+        }
+    }
+
+    /// Whether it may read a topic, stream or table: all words of the name occur in it. Quotes and case make no difference, and neither
+    /// does it matter that the word may be a column.
+    pub(crate) fn mentions(&self, name: &str) -> bool {
+        words(name).is_subset(&words(&self.sql))
+    }
+}
+
+fn streaming(text: &str) -> Result<TileQuery, String> {
+    let refusal = || "a tile only reads: it takes one SELECT, with SET and DEFINE before it".to_owned();
+    let mut parts = parts(text);
+    let Some(Part::Query(sql)) = parts.pop() else { return Err(refusal()) };
+    let mut session = SqlSession::default();
+    for part in parts {
+        let Part::Change(change) = part else { return Err(refusal()) };
+        session.change(change);
+    }
+    // The checks must see what the server will run.
+    let sql = session.expand(&sql);
+    session.variables.clear();
+    let code = code(&sql);
+    if code.first().is_none_or(|word| word != "SELECT") || code.iter().any(|word| word == ";") {
+        return Err(refusal());
+    }
+    let query = TileQuery { is_live: is_push_query(&sql), sql, session };
+    match MODEL_FUNCTIONS.iter().find(|function| query.mentions(function)) {
+        Some(function) => Err(format!(
+            "a tile only reads, and {function} would ask a model for each viewer: call it in CREATE STREAM … AS SELECT, and pin a query on that stream"
+        )),
+        None => Ok(query),
+    }
+}
+
+fn question(text: &str) -> Result<TileQuery, String> {
+    // PostgreSQL ends these elsewhere than `tokens` does, so they could hide a second statement.
+    let is_unclear = |token: &str| match token.as_bytes() {
+        [b'$' | b'`', ..] => true,
+        [b'\'', ..] => token.contains("\\'"),
+        [b'/', b'*', ..] => token[1..].contains("/*") || token.starts_with("/*/"),
+        [b'-', b'-', ..] => token.trim_end().contains('\r'),
+        _ => false,
+    };
+    if tokens(text).any(is_unclear) {
+        return Err(
+            "a tile takes no $ or ` outside of strings, no \\' in them, and no nested comments".to_owned()
+        );
+    }
+    let code = code(text);
+    let is_reading = code.first().is_some_and(|word| QUESTION_STARTS.contains(&word.as_str()))
+        && !code.iter().any(|word| word == ";" || WRITING_WORDS.contains(&word.as_str()));
+    if !is_reading {
+        let words = WRITING_WORDS.join(", ");
+        return Err(format!(
+            "a tile only reads: it takes one SELECT, in which names such as {words} have double quotes"
+        ));
+    }
+    Ok(TileQuery { sql: text.to_owned(), session: SqlSession::default(), is_live: false })
+}
+
+/// The tokens in upper case, without white space, comments and the last semicolon.
+fn code(sql: &str) -> Vec<String> {
+    let is_code =
+        |token: &&str| !token.trim().is_empty() && !token.starts_with("--") && !token.starts_with("/*");
+    let mut code: Vec<String> = tokens(sql).filter(is_code).map(str::to_uppercase).collect();
+    code.pop_if(|last| last == ";");
+    code
+}
+
+fn words(text: &str) -> BTreeSet<String> {
+    let text = text.to_uppercase();
+    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_and_variables_apply_to_the_query() {
+        let text =
+            "SET 'auto.offset.reset' = 'earliest'; DEFINE s = 'orders';\nselect * from ${s} emit changes;";
+        let query = TileQuery::read(Language::Streaming, text).unwrap();
+        assert_eq!((&*query.sql, query.is_live), ("select * from orders emit changes;", true));
+        assert_eq!(query.session.properties["auto.offset.reset"], "earliest");
+        assert!(!TileQuery::read(Language::Streaming, "SELECT 'emit' FROM a -- EMIT").unwrap().is_live);
+    }
+
+    #[test]
+    fn streaming_tile_only_reads() {
+        for text in [
+            "",
+            "DROP STREAM a;",
+            "INSERT INTO a SELECT * FROM b;",
+            "CREATE STREAM c AS SELECT * FROM a;",
+            "DROP STREAM a; SELECT * FROM b;",
+            "SELECT * FROM b; DROP STREAM a;",
+            "SELECT * FROM a; SELECT * FROM b;",
+            "DEFINE x = 'a; DROP STREAM a'; SELECT * FROM ${x};",
+            "PRINT 'a';",
+            "SELECT ai_complete('m', text) FROM a;",
+            "DEFINE f = 'AI_'; SELECT ${f}EMBEDDING('m', text) FROM a;",
+        ] {
+            assert!(
+                TileQuery::read(Language::Streaming, text).unwrap_err().starts_with("a tile only reads"),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn question_tile_only_reads() {
+        for text in [
+            "select * from a where op = 'delete; now' and b = '$.c'; -- all",
+            "with b as (select \"update\" from a) select * from b",
+            "(select 1) union (select 2)",
+        ] {
+            assert!(TileQuery::read(Language::Question, text).is_ok(), "{text}");
+        }
+        for text in [
+            "",
+            "insert into a values (1)",
+            "copy a to 'file'",
+            "explain analyze insert into a values (1)",
+            "select * into b from a",
+            "with b as (delete from a returning *) select * from b",
+            "select 1; drop table a",
+            r"select E'\''; drop table a; --'",
+            "select $$'$$; drop table a; --'",
+            "select /* /* */ ' */ 1; drop table a; --'",
+        ] {
+            assert!(TileQuery::read(Language::Question, text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn names_are_found_in_any_spelling() {
+        let mentions = |text, name| TileQuery::read(Language::Streaming, text).unwrap().mentions(name);
+        assert!(mentions("SELECT * FROM customers;", "CUSTOMERS"));
+        assert!(mentions("SELECT * FROM a JOIN`customers-eu`c ON a.id = c.id;", "customers-eu"));
+        assert!(mentions("DEFINE s = 'cust'; SELECT * FROM ${s}omers;", "CUSTOMERS"));
+        assert!(!mentions("SELECT * FROM customers_per_day;", "CUSTOMERS"));
+    }
+}
