@@ -1,6 +1,7 @@
 //! Uses the console in a real browser by mouse: finds an order, explains a group's lag and resets its offsets, resends
-//! a dead letter, and creates a connector.
+//! a dead letter, and creates a connector. Then it goes from `ottla demo` to a live board.
 
+mod demo;
 mod large;
 mod messages;
 mod rights;
@@ -25,7 +26,7 @@ use crate::test_bed::TestBed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "console",
-    about: "the web page in Chromium: finding a record, a group's lag, a reset, a dead letter sent back",
+    about: "the web page in Chromium: finding a record, a group's lag, a reset, a dead letter sent back, the demo's board",
     is_of_our_tools: true,
     run,
 };
@@ -114,6 +115,9 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         drop(worker);
     }
     report.check("the first paint takes less than 200 ms", || first_paint(&browser, page));
+    if bed.subject == Product::Ottla {
+        demo::check(bed, report, &browser)?;
+    }
     Ok(())
 }
 

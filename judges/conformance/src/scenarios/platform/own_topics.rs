@@ -32,6 +32,7 @@ pub(super) fn check(cluster: &SecuredCluster, fixture: &Fixture) -> anyhow::Resu
     let open = TopicRights::find(&kafka, STREAMS[0].name)?;
     ensure!(open.read == May::Yes && open.write == May::Yes, "{USER} has only {open:?} on other topics");
 
+    console::create_board(&cluster.admin_https("console", NODES[0]).with_own_origin(), "Own topics")?;
     let mut topics = cluster.admin.topics()?;
     topics.retain(|topic| {
         ["_schemas", "_confluent-ksql-", "connect-", "_ottla_"].iter().any(|prefix| topic.starts_with(prefix))

@@ -35,6 +35,12 @@ pub(in crate::scenarios::platform) fn produce(topic: &str, text: &str) -> Reques
     Request::json(format!("POST /api/topics/{topic}/messages"), &json!({"value": note(text)}))
 }
 
+/// Creates a board, and returns its path.
+pub(in crate::scenarios::platform) fn create_board(page: &Https, title: &str) -> anyhow::Result<String> {
+    let created = page.ok(&Request::json("POST /api/boards", &json!({"title": title})))?.json();
+    Ok(format!("/api/boards/{}", created["id"].as_str().context("the board has no id")?))
+}
+
 pub(super) fn visit(trial: &Trial<'_>, node: i32, visit: &mut Visit) -> anyhow::Result<()> {
     visit.https = sign_in(trial.cluster, node, &trial.login)?;
     lists(trial, visit)?;
@@ -59,7 +65,30 @@ pub(super) fn visit(trial: &Trial<'_>, node: i32, visit: &mut Visit) -> anyhow::
     let schemas =
         trial.admin("registry", node).ok(&Request::new(format!("GET /schemas?subjectPrefix={subject}")))?;
     visit.audit("register", is_done, schemas.body.contains(&field));
+    boards(trial, node, visit)?;
     visit.look(&Request::new("DELETE /api/session")).map(drop)
+}
+
+/// A tile of the administrator runs with the user's rights, and only owners and administrators change a board.
+fn boards(trial: &Trial<'_>, node: i32, visit: &mut Visit) -> anyhow::Result<()> {
+    let (topic, admin) = (trial.topic, trial.admin("console", node).with_own_origin());
+    let board = create_board(&admin, &trial.unique("admin"))?;
+    let tile = json!({"title": "First", "sql": format!("SELECT * FROM {} LIMIT 1;", topic.alias)});
+    admin.ok(&Request::json(format!("POST {board}/tiles"), &tile))?;
+    for path in ["/api/boards", &board, "/api/demo"] {
+        visit.look(&Request::new(format!("GET {path}")))?;
+    }
+    let rights = trial.rights.on(topic.name);
+    let rows = Request::new(format!("GET {board}/rows")).until("\"end\"");
+    visit.read("tile", rights.read.min(rights.describe.max(May::Either)), &rows, &topic.record_marker())?;
+    let question = json!({"sql": format!("select * from \"{}\" limit 1", topic.name)});
+    visit.look(&Request::json("POST /api/questions", &question))?;
+
+    let delete = |board: &str| Request::json(format!("DELETE {board}"), &json!({}));
+    let is_done = visit.change("delete the board of another", trial.rights.administer, &delete(&board))?;
+    visit.audit("delete the board of another", is_done, !admin.ask(&delete(&board))?.is_ok());
+    let own = create_board(&visit.https, &trial.unique("own"))?;
+    visit.https.ok(&delete(&own)).map(drop)
 }
 
 fn lists(trial: &Trial<'_>, visit: &mut Visit) -> anyhow::Result<()> {
