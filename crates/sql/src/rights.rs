@@ -123,6 +123,8 @@ impl Rights {
             Statement::Show(_) | Statement::DescribeAll(_) | Statement::Explain(Explained::QueryId(_)) => {
                 Ok(())
             }
+            // Connect decides.
+            Statement::Connector(_) => Ok(()),
             Statement::DescribeFunction(_)
             | Statement::Define { .. }
             | Statement::Undefine(_)

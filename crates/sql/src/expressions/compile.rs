@@ -1,5 +1,8 @@
 //! Compiles expressions: checks their types and makes them ready to be evaluated.
 
+mod intervals;
+mod members;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -158,10 +161,19 @@ pub(crate) fn compile(expression: &Expr, scope: &Scope) -> Result<Compiled> {
                 _ => of.cast_to(to),
             }
         }
-        ExprKind::Call { name, arguments } => call(name, arguments, scope, at)?,
+        ExprKind::Call { name, arguments } => {
+            intervals::with_time_field(name, arguments, call(name, arguments, scope, at)?)?
+        }
         ExprKind::Array(items) => array(items, scope, at)?,
         ExprKind::Map(entries) => map(entries, scope, at)?,
         ExprKind::Struct(fields) => structure(fields, scope, at)?,
+        ExprKind::Member { of, key, as_text } => members::member(of, key, *as_text, scope)?,
+        ExprKind::Distinct(_) => {
+            return error("DISTINCT can only be used in an aggregate function".to_owned());
+        }
+        ExprKind::Interval { .. } => {
+            return error("an INTERVAL can only be added to a time, or subtracted from one".to_owned());
+        }
         ExprKind::Lambda(..) => return error("a lambda can only be an argument of a function".to_owned()),
     })
 }
@@ -332,7 +344,9 @@ fn case(when: &[(Expr, Expr)], otherwise: Option<&Expr>, scope: &Scope) -> Resul
 
 fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Compiled> {
     if functions::aggregate(name).is_some() {
-        let message = format!("{name} is an aggregate function: it needs GROUP BY, and cannot be used here");
+        let message = format!(
+            "{name} is an aggregate function: it can only be used in the SELECT list, HAVING and ORDER BY, and not inside another one"
+        );
         return Err(StatementError::new(at, message));
     }
     if functions::table_function(name).is_some() {
@@ -413,6 +427,9 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
             Ok(Value::Boolean(if truth(&left)? == decides { decides } else { truth(&right)? }))
         }));
     }
+    if let Some(moved) = intervals::moved(operator, left, right, scope)? {
+        return Ok(moved);
+    }
     let refused = |why: String| {
         StatementError::new(at, format!("{left} {} {right} is not possible: {why}", operator.symbol()))
     };
@@ -433,8 +450,15 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
     arithmetic::arithmetic(operator, left, right).map_err(refused)
 }
 
-/// Parses a text that is compared with a time.
+/// Parses a text that is compared with a time, and converts a time that is compared with `ROWTIME`.
 fn as_time(side: Compiled, other: &Compiled) -> Compiled {
+    if matches!(side.sql_type, Some(SqlType::Timestamp | SqlType::Date)) && is_rowtime(other) {
+        let time = side.cast_to(&SqlType::Timestamp);
+        return Compiled::new(SqlType::Bigint, move |cells| match time.eval(cells)? {
+            Value::Timestamp(time) => Ok(Value::Bigint(time)),
+            other => Ok(other),
+        });
+    }
     let parse: fn(&str) -> Option<Value> = match (&side.sql_type, &other.sql_type) {
         (Some(SqlType::Varchar), Some(SqlType::Timestamp)) => {
             |text| parse_timestamp(text).map(Value::Timestamp)

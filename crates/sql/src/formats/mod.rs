@@ -1,7 +1,9 @@
 //! Encodes and decodes the keys and values of records in ksqlDB's formats.
 
 mod data;
+mod debezium;
 mod delimited;
+mod guess;
 mod json;
 mod kafka;
 mod members;
@@ -15,6 +17,8 @@ use ottla_schema::{DataType, SchemaType};
 
 use crate::types::{SqlType, Value};
 
+pub(crate) use self::debezium::IS_READ_ONLY as DEBEZIUM_IS_READ_ONLY;
+pub(crate) use self::guess::{Guess, Guessed};
 pub(crate) use self::json::json_text;
 pub(crate) use self::registered::{RecordSchema, WriterSchema};
 pub(crate) use self::schema::{Nulls, SchemaOptions};
@@ -55,6 +59,8 @@ pub(crate) enum Format {
     JsonSr,
     /// Protobuf without a registered schema. The schema is derived from the columns.
     ProtobufNosr,
+    /// Debezium's change events in JSON, and their keys.
+    Debezium,
 }
 
 impl Format {
@@ -68,6 +74,7 @@ impl Format {
             Self::Protobuf => "PROTOBUF",
             Self::JsonSr => "JSON_SR",
             Self::ProtobufNosr => "PROTOBUF_NOSR",
+            Self::Debezium => "DEBEZIUM",
         }
     }
 
@@ -88,12 +95,17 @@ impl Format {
 
     /// Whether a single column can be written without a record around it.
     pub(crate) const fn can_unwrap(self) -> bool {
-        !matches!(self, Self::Protobuf | Self::ProtobufNosr)
+        !matches!(self, Self::Protobuf | Self::ProtobufNosr | Self::Debezium)
     }
 
     /// The format for internal topics, where the bytes of a key must not depend on the id of a schema.
     pub(crate) const fn internal(self) -> Self {
-        if self.schema_type().is_some() { Self::Json } else { self }
+        if self.schema_type().is_some() { Self::Json } else { self.written() }
+    }
+
+    /// The default format for the result of a query that reads this one.
+    pub(crate) const fn written(self) -> Self {
+        if matches!(self, Self::Debezium) { Self::Json } else { self }
     }
 }
 
@@ -130,6 +142,19 @@ impl Layout {
         }
     }
 
+    /// Like [`decode`](Self::decode), for the key of a record.
+    pub(crate) fn decode_key(
+        &self,
+        bytes: Option<&[u8]>,
+        schema: Option<&WriterSchema>,
+    ) -> Result<Option<Vec<Value>>, FormatError> {
+        match (self.format, bytes) {
+            (Format::Debezium, Some(_)) if self.columns.is_empty() => Ok(Some(Vec::new())),
+            (Format::Debezium, Some(bytes)) => debezium::decode_key(bytes, &self.columns).map(Some),
+            _ => self.decode(bytes, schema),
+        }
+    }
+
     /// Decodes the values of the columns; `None` for null. The bytes were written with `schema`, if they have one.
     pub(crate) fn decode(
         &self,
@@ -138,6 +163,7 @@ impl Layout {
     ) -> Result<Option<Vec<Value>>, FormatError> {
         let Some(bytes) = bytes else { return Ok(None) };
         match self.format {
+            Format::Debezium => debezium::decode(bytes, &self.columns),
             _ if self.columns.is_empty() => Ok(Some(Vec::new())),
             Format::None => Ok(Some(Vec::new())),
             Format::Json => json::decode(bytes, &self.columns, self.is_wrapped, &self.unused),
@@ -154,6 +180,7 @@ impl Layout {
     /// Encodes values of the columns. Returns `None` if the format represents them by null.
     pub(crate) fn encode(&self, values: &[Value]) -> Result<Option<Vec<u8>>, FormatError> {
         match self.format {
+            Format::Debezium => Err(FormatError(DEBEZIUM_IS_READ_ONLY.to_owned())),
             _ if self.columns.is_empty() => Ok(None),
             Format::None => Ok(None),
             Format::Json => Ok(json::encode(values, &self.columns, self.is_wrapped)),

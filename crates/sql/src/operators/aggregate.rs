@@ -1,5 +1,6 @@
 //! `GROUP BY` over a stream, with or without windows.
 
+use super::distinct::GroupValues;
 use super::{Context, Failure, Key, Operator, Row, Windows};
 use crate::functions;
 use crate::state::{StoreId, Stored, key_behind};
@@ -13,26 +14,56 @@ const CLOSED_SESSIONS_PASSED: usize = 8;
 pub(crate) struct Column {
     pub(crate) function: &'static functions::Aggregate,
     pub(crate) arguments: std::ops::Range<usize>,
+    /// Whether each value counts once.
+    pub(crate) is_distinct: bool,
     pub(crate) result: SqlType,
     /// The call in SQL.
     pub(crate) text: String,
 }
 
 impl Column {
-    pub(super) fn start(columns: &[Self]) -> Vec<Value> {
+    pub(crate) fn start(columns: &[Self]) -> Vec<Value> {
         columns.iter().map(|column| (column.function.start)(&column.result)).collect()
     }
 
-    pub(super) fn finish(columns: &[Self], states: &[Value]) -> Vec<Value> {
+    pub(crate) fn finish(columns: &[Self], states: &[Value]) -> Vec<Value> {
         columns.iter().zip(states).map(|(column, state)| (column.function.finish)(state)).collect()
     }
 
-    /// Adds a row to all states.
-    pub(super) fn add(columns: &[Self], states: &mut [Value], row: &[Value]) -> Result<(), Failure> {
-        for (column, state) in columns.iter().zip(states) {
-            let before = std::mem::replace(state, Value::Null);
-            *state = (column.function.add)(before, &row[column.arguments.clone()])
-                .map_err(|fault| Failure(format!("{}: {fault}", column.text)))?;
+    /// Adds or removes the arguments of a row, by a step of the function.
+    pub(crate) fn step(
+        &self,
+        step: functions::Step,
+        state: &mut Value,
+        arguments: &[Value],
+    ) -> Result<(), Failure> {
+        *state =
+            step(std::mem::replace(state, Value::Null), arguments).map_err(|fault| self.failure(&fault))?;
+        Ok(())
+    }
+
+    /// Adds the state of later rows.
+    pub(crate) fn merge(&self, state: &mut Value, later: Value) -> Result<(), Failure> {
+        *state = (self.function.merge)(std::mem::replace(state, Value::Null), later)
+            .map_err(|fault| self.failure(&fault))?;
+        Ok(())
+    }
+
+    fn failure(&self, fault: &functions::Fault) -> Failure {
+        Failure(format!("{}: {fault}", self.text))
+    }
+
+    /// Adds a row to the state of each column for which it `counts`.
+    pub(crate) fn add(
+        columns: &[Self],
+        states: &mut [Value],
+        row: &[Value],
+        mut counts: impl FnMut(usize, &Self) -> bool,
+    ) -> Result<(), Failure> {
+        for (index, (column, state)) in columns.iter().zip(states).enumerate() {
+            if counts(index, column) {
+                column.step(column.function.add, state, &row[column.arguments.clone()])?;
+            }
         }
         Ok(())
     }
@@ -42,6 +73,8 @@ impl Column {
 #[derive(Debug)]
 pub(crate) struct Aggregate {
     pub(crate) store: StoreId,
+    /// The store for the values of functions with `DISTINCT`. Sessions have none.
+    pub(crate) distinct: Option<StoreId>,
     pub(crate) columns: Vec<Column>,
     pub(crate) windows: Option<Windows>,
     /// Number of key columns.
@@ -59,7 +92,10 @@ impl Aggregate {
             Some(stored) => (stored.time.max(row.time), stored.values),
             None => (row.time, Column::start(&self.columns)),
         };
-        Column::add(&self.columns, &mut states, values)?;
+        let seen = GroupValues { store: self.distinct, group: &store_key, time };
+        Column::add(&self.columns, &mut states, values, |index, column| {
+            seen.insert(context, index, column, values)
+        })?;
         let new = Some(Column::finish(&self.columns, &states));
         context.state.put(self.store, store_key, Some(Stored { time, values: states }));
         context.out.push(Row { key, old, new, time, ..*row });
@@ -121,9 +157,7 @@ impl Aggregate {
         for (_, (start, end), stored) in &joined {
             session = (session.0.min(*start), session.1.max(*end));
             for ((column, state), other) in self.columns.iter().zip(&mut states).zip(&stored.values) {
-                let before = std::mem::replace(state, Value::Null);
-                *state = (column.function.merge)(before, other.clone())
-                    .map_err(|fault| Failure(format!("{}: {fault}", column.text)))?;
+                column.merge(state, other.clone())?;
             }
         }
         if session.1 < closed_before {
@@ -138,7 +172,7 @@ impl Aggregate {
                 context.out.push(Row { key: key(Some(window)), old, new: None, time: window.1, ..*row });
             }
         }
-        Column::add(&self.columns, &mut states, values)?;
+        Column::add(&self.columns, &mut states, values, |_, _| true)?;
         let new = Some(Column::finish(&self.columns, &states));
         let stored = Stored { time: session.1, values: states };
         let key = key(Some(session));

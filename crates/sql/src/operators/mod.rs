@@ -1,9 +1,12 @@
 //! The operators of queries, one per file. They turn rows into rows, without clocks, disks or Kafka.
 
 mod aggregate;
+mod distinct;
 mod filter;
 mod flat_map;
 mod foreign_key_join;
+mod join_condition;
+mod once;
 mod project;
 mod rekey;
 mod stream_join;
@@ -17,9 +20,12 @@ mod window;
 use std::fmt;
 
 pub(crate) use self::aggregate::{Aggregate, Column as AggregateColumn};
+pub(crate) use self::distinct::identity;
 pub(crate) use self::filter::Filter;
 pub(crate) use self::flat_map::{FlatMap, TableCall};
 pub(crate) use self::foreign_key_join::{Answers, Subscribe, Subscriptions};
+pub(crate) use self::join_condition::JoinCondition;
+pub(crate) use self::once::Once;
 pub(crate) use self::project::Project;
 pub(crate) use self::rekey::Rekey;
 pub(crate) use self::stream_join::StreamJoin;

@@ -1,6 +1,6 @@
 //! Joins rows of two streams that have the same key and are near each other in time.
 
-use super::{Context, Failure, Key, Operator, Row};
+use super::{Context, Failure, JoinCondition, Key, Operator, Row};
 use crate::parser::ast::JoinKind;
 use crate::state::{StoreId, Stored, key_behind};
 use crate::types::Value;
@@ -22,6 +22,8 @@ pub(crate) struct StreamJoin {
     pub(crate) retention: i64,
     /// Number of key columns.
     pub(crate) key_length: usize,
+    /// What a match needs besides key and time.
+    pub(crate) condition: Option<JoinCondition>,
 }
 
 /// The store key for the time of a side's latest row. No row has an empty key.
@@ -77,6 +79,10 @@ impl Operator for StreamJoin {
             if other.time <= expired {
                 continue;
             }
+            let joined = self.joined(side, values.clone(), Some(other.values));
+            if self.condition.as_ref().is_some_and(|condition| !condition.holds(context, &row, &joined)) {
+                continue;
+            }
             is_matched = true;
             if self.grace.is_some() && self.kind.keeps_unmatched(1 - side) {
                 let offset = other_key.last_chunk().map_or(0, |offset| i64::from_be_bytes(*offset));
@@ -86,8 +92,7 @@ impl Operator for StreamJoin {
                 }
             }
             let time = row.time.max(other.time);
-            let new = Some(self.joined(side, values.clone(), Some(other.values)));
-            context.out.push(Row { key: row.key.clone(), old: None, new, time, ..row });
+            context.out.push(Row { key: row.key.clone(), old: None, new: Some(joined), time, ..row });
         }
         if !is_matched && self.kind.keeps_unmatched(side) {
             let stored = Stored { time: row.time, values: values.clone() };
@@ -148,6 +153,11 @@ impl Operator for StreamJoin {
 
     fn describe(&self) -> String {
         let kind = format!("{:?}", self.kind).to_uppercase();
-        format!("{kind} JOIN OF STREAMS within {} ms before and {} ms after", self.before, self.after)
+        let condition =
+            self.condition.as_ref().map(|condition| format!(", if {}", condition.text)).unwrap_or_default();
+        format!(
+            "{kind} JOIN OF STREAMS within {} ms before and {} ms after{condition}",
+            self.before, self.after
+        )
     }
 }

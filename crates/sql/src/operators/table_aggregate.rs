@@ -1,29 +1,19 @@
 //! `GROUP BY` over a table: removes the old value of a row from its group, then adds the new one.
 
+use super::distinct::GroupValues;
 use super::{AggregateColumn, Context, Failure, Key, Operator, Row};
 use crate::state::{StoreId, Stored};
-use crate::types::Value;
 
 /// Keeps a state for each group of rows.
 #[derive(Debug)]
 pub(crate) struct TableAggregate {
     pub(crate) store: StoreId,
+    /// The store for the values of functions with `DISTINCT`.
+    pub(crate) distinct: Option<StoreId>,
     /// These functions must have an `undo`.
     pub(crate) columns: Vec<AggregateColumn>,
     /// Number of key columns.
     pub(crate) key_length: usize,
-}
-
-impl TableAggregate {
-    fn undo(&self, states: &mut [Value], row: &[Value]) -> Result<(), Failure> {
-        for (column, state) in self.columns.iter().zip(states) {
-            let Some(undo) = column.function.undo else { continue };
-            let before = std::mem::replace(state, Value::Null);
-            *state = undo(before, &row[column.arguments.clone()])
-                .map_err(|fault| Failure(format!("{}: {fault}", column.text)))?;
-        }
-        Ok(())
-    }
 }
 
 impl Operator for TableAggregate {
@@ -35,11 +25,20 @@ impl Operator for TableAggregate {
             Some(stored) => (stored.time.max(row.time), stored.values),
             None => (row.time, AggregateColumn::start(&self.columns)),
         };
+        let seen = GroupValues { store: self.distinct, group: &store_key, time };
         if let Some(values) = row.old.take() {
-            self.undo(&mut states, &values)?;
+            for (index, (column, state)) in self.columns.iter().zip(&mut states).enumerate() {
+                if let Some(undo) = column.function.undo
+                    && seen.count(context, index, column, &values, -1)
+                {
+                    column.step(undo, state, &values[column.arguments.clone()])?;
+                }
+            }
         }
         if let Some(values) = row.new.take() {
-            AggregateColumn::add(&self.columns, &mut states, &values)?;
+            AggregateColumn::add(&self.columns, &mut states, &values, |index, column| {
+                seen.count(context, index, column, &values, 1)
+            })?;
         }
         let new = Some(AggregateColumn::finish(&self.columns, &states));
         context.state.put(self.store, store_key, Some(Stored { time, values: states }));

@@ -1,5 +1,6 @@
 //! The syntax tree of statements.
 
+use std::fmt;
 use std::time::Duration;
 
 use super::expression::Expr;
@@ -32,7 +33,8 @@ pub(crate) enum Statement {
     },
     Query(Query),
     Drop {
-        kind: SourceKind,
+        /// `None` for `MATERIALIZED VIEW`, which may be either.
+        kind: Option<SourceKind>,
         name: Name,
         if_exists: bool,
         delete_topic: bool,
@@ -64,6 +66,44 @@ pub(crate) enum Statement {
     },
     Unset(String),
     Print(Print),
+    Connector(ConnectorStatement),
+}
+
+/// A statement that Kafka Connect runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ConnectorStatement {
+    Create {
+        kind: ConnectorKind,
+        name: String,
+        if_not_exists: bool,
+        settings: Vec<(String, String)>,
+    },
+    /// `SHOW CONNECTORS`, of one kind or of both.
+    Show(Option<ConnectorKind>),
+    /// `SHOW CONNECTOR PLUGINS`
+    ShowPlugins,
+    Describe(String),
+    Drop {
+        name: String,
+        if_exists: bool,
+    },
+}
+
+/// A source connector writes to topics, and a sink connector reads them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ConnectorKind {
+    Source,
+    Sink,
+}
+
+impl ConnectorKind {
+    /// The name in Connect's REST API.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Source => "source",
+            Self::Sink => "sink",
+        }
+    }
 }
 
 /// `ALTER STREAM | TABLE … ADD COLUMN …`
@@ -194,6 +234,16 @@ pub(crate) enum PropertyValue {
     Boolean(bool),
 }
 
+impl fmt::Display for PropertyValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Text(text) => text.fmt(f),
+            Self::Number(number) => number.fmt(f),
+            Self::Boolean(value) => value.fmt(f),
+        }
+    }
+}
+
 /// `CREATE STREAM | TABLE … (columns) WITH (…)`
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CreateSource {
@@ -206,10 +256,11 @@ pub(crate) struct CreateSource {
     pub(crate) properties: Properties,
 }
 
-/// `CREATE STREAM | TABLE … AS SELECT …`
+/// `CREATE STREAM | TABLE | MATERIALIZED VIEW … AS SELECT …`
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct CreateAs {
-    pub(crate) kind: SourceKind,
+    /// `None` for `MATERIALIZED VIEW`, whose query decides.
+    pub(crate) kind: Option<SourceKind>,
     pub(crate) name: Name,
     pub(crate) if_taken: IfTaken,
     pub(crate) properties: Properties,
@@ -237,6 +288,7 @@ pub(crate) struct InsertValues {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Query {
     pub(crate) at: usize,
+    pub(crate) is_distinct: bool,
     pub(crate) select: Vec<SelectItem>,
     pub(crate) from: Relation,
     pub(crate) joins: Vec<Join>,
@@ -246,6 +298,7 @@ pub(crate) struct Query {
     /// `None` without the clause; empty for `PARTITION BY NULL`.
     pub(crate) partition_by: Option<Vec<Expr>>,
     pub(crate) having: Option<Expr>,
+    pub(crate) order_by: Vec<OrderKey>,
     pub(crate) emit: Emit,
     pub(crate) limit: Option<u64>,
 }
@@ -255,6 +308,35 @@ impl Query {
     pub(crate) fn sources(&self) -> Vec<&Name> {
         [&self.from.name].into_iter().chain(self.joins.iter().map(|join| &join.right.name)).collect()
     }
+
+    /// The expressions of all clauses.
+    pub(crate) fn expressions_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let selected = self.select.iter_mut().filter_map(|item| match item {
+            SelectItem::All { .. } => None,
+            SelectItem::Fields(expression) | SelectItem::One { expression, .. } => Some(expression),
+        });
+        selected
+            .chain(self.joins.iter_mut().map(|join| &mut join.on))
+            .chain(&mut self.filter)
+            .chain(&mut self.group_by)
+            .chain(self.partition_by.iter_mut().flatten())
+            .chain(&mut self.having)
+            .chain(self.order_by.iter_mut().map(|key| &mut key.expression))
+    }
+}
+
+/// An item of `ORDER BY`.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct OrderKey {
+    pub(crate) expression: Expr,
+    pub(crate) direction: Direction,
+}
+
+/// `ASC | DESC` and `NULLS FIRST | LAST`. The default is ascending, with nulls last.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Direction {
+    pub(crate) is_descending: bool,
+    pub(crate) has_nulls_first: bool,
 }
 
 /// An item between `SELECT` and `FROM`.
@@ -352,4 +434,6 @@ pub(crate) enum Emit {
     Changes,
     /// The last change of each window.
     Final,
+    /// The first row of each group and window for which `HAVING` is true.
+    Once,
 }

@@ -73,6 +73,10 @@ impl<'a> Cursor<'a> {
         self.token(0).kind
     }
 
+    pub(super) fn kind_ahead(&self, ahead: usize) -> Kind {
+        self.token(ahead).kind
+    }
+
     pub(super) fn at(&self) -> usize {
         self.token(0).start as usize
     }

@@ -27,6 +27,18 @@ impl Cursor<'_> {
                 properties: self.properties()?,
             }));
         }
+        if self.takes(&["MATERIALIZED", "VIEW"]) {
+            let if_taken = self.if_taken(replaces);
+            let (name, properties) = (self.name("a name")?, self.properties()?);
+            self.word("AS")?;
+            return Ok(Statement::CreateAs(CreateAs {
+                kind: None,
+                name,
+                if_taken,
+                properties,
+                query: self.query()?,
+            }));
+        }
         let is_source = self.takes(&["SOURCE"]);
         let kind = self.source_kind()?;
         let if_taken = self.if_taken(replaces);
@@ -35,7 +47,7 @@ impl Cursor<'_> {
         let properties = self.properties()?;
         if columns.is_none() && !is_source && self.takes(&["AS"]) {
             let query = self.query()?;
-            return Ok(Statement::CreateAs(CreateAs { kind, name, if_taken, properties, query }));
+            return Ok(Statement::CreateAs(CreateAs { kind: Some(kind), name, if_taken, properties, query }));
         }
         let columns = columns.unwrap_or_default();
         Ok(Statement::CreateSource(CreateSource { kind, name, if_taken, is_source, columns, properties }))
@@ -64,11 +76,14 @@ impl Cursor<'_> {
             Ok(SourceKind::Stream)
         } else if self.takes(&["TABLE"]) {
             Ok(SourceKind::Table)
-        } else if ["CONNECTOR", "SINK"].iter().any(|word| self.is_word(word)) {
-            self.refused("connectors are run by `ottla connect`; CONNECTOR")
         } else {
-            self.expected("STREAM, TABLE, TYPE or MODEL")
+            self.expected("STREAM, TABLE, MATERIALIZED VIEW, TYPE, MODEL, SOURCE CONNECTOR or SINK CONNECTOR")
         }
+    }
+
+    /// `None` for `MATERIALIZED VIEW`.
+    pub(super) fn kind_or_view(&mut self) -> Result<Option<SourceKind>> {
+        if self.takes(&["MATERIALIZED", "VIEW"]) { Ok(None) } else { self.source_kind().map(Some) }
     }
 
     fn columns(&mut self) -> Result<Vec<ColumnDefinition>> {
@@ -124,7 +139,7 @@ impl Cursor<'_> {
         Ok(properties)
     }
 
-    fn property_value(&mut self) -> Result<PropertyValue> {
+    pub(super) fn property_value(&mut self) -> Result<PropertyValue> {
         if self.kind() == Kind::Text {
             return Ok(PropertyValue::Text(self.string("a value")?));
         }

@@ -73,6 +73,19 @@ pub(crate) enum ExprKind {
     Struct(Vec<(String, Expr)>),
     /// `(x, y) => …`
     Lambda(Vec<String>, Box<Expr>),
+    /// `DISTINCT x`, as the first argument of a function.
+    Distinct(Box<Expr>),
+    /// `INTERVAL '1 hour'`. Months are apart, since their length varies.
+    Interval {
+        months: i32,
+        milliseconds: i64,
+    },
+    /// `json -> 'name'`, or with `->>` as text.
+    Member {
+        of: Box<Expr>,
+        key: Box<Expr>,
+        as_text: bool,
+    },
 }
 
 /// An operator between two expressions.
@@ -155,6 +168,25 @@ impl Expr {
         }
     }
 
+    /// The conditions that `AND` joins, from left to right.
+    pub(crate) fn conjuncts(&self) -> Vec<&Self> {
+        let (mut found, mut open) = (Vec::new(), vec![self]);
+        while let Some(part) = open.pop() {
+            match &part.kind {
+                ExprKind::Binary(Operator::And, left, right) => open.extend([&**right, &**left]),
+                _ => found.push(part),
+            }
+        }
+        found
+    }
+
+    /// Whether it calls a function for whose name `is_wanted` is true.
+    pub(crate) fn calls(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        let mut found = false;
+        self.walk(&mut |part| found |= matches!(&part.kind, ExprKind::Call { name, .. } if is_wanted(name)));
+        found
+    }
+
     /// Calls `look` with this expression and all its parts, outer parts first.
     pub(crate) fn walk<'a>(&'a self, look: &mut dyn FnMut(&'a Self)) {
         look(self);
@@ -172,14 +204,18 @@ macro_rules! for_each_part {
             | ExprKind::Decimal(_)
             | ExprKind::Double(_)
             | ExprKind::Text(_)
+            | ExprKind::Interval { .. }
             | ExprKind::Column { .. } => {}
             ExprKind::Field(of, _)
             | ExprKind::Not(of)
             | ExprKind::Negate(of)
             | ExprKind::IsNull { of, .. }
             | ExprKind::Cast(of, _)
+            | ExprKind::Distinct(of)
             | ExprKind::Lambda(_, of) => $call(of),
-            ExprKind::Index(left, right) | ExprKind::Binary(_, left, right) => {
+            ExprKind::Member { of: left, key: right, .. }
+            | ExprKind::Index(left, right)
+            | ExprKind::Binary(_, left, right) => {
                 $call(left);
                 $call(right);
             }
@@ -308,6 +344,16 @@ impl fmt::Display for Expr {
                 write!(f, ")")
             }
             ExprKind::Lambda(names, body) => write!(f, "({}) => {body}", names.join(", ")),
+            ExprKind::Distinct(of) => write!(f, "DISTINCT {of}"),
+            ExprKind::Interval { months: 0, milliseconds } => {
+                write!(f, "INTERVAL '{milliseconds} milliseconds'")
+            }
+            ExprKind::Interval { months, milliseconds } => {
+                write!(f, "INTERVAL '{months} months {milliseconds} milliseconds'")
+            }
+            ExprKind::Member { of, key, as_text } => {
+                write!(f, "{of}{}{key}", if *as_text { "->>" } else { "->" })
+            }
         }
     }
 }

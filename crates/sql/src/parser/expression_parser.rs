@@ -165,7 +165,14 @@ impl Cursor<'_> {
             if self.is_symbol("->") && self.is_symbol_ahead(1, "*") {
                 return Ok(expression);
             }
-            if self.takes_symbol("->") {
+            let has_literal = matches!(self.kind_ahead(1), Kind::Text | Kind::Number);
+            if self.is_symbol("->>") || self.is_symbol("->") && has_literal {
+                let as_text = self.advance() == "->>";
+                let (of, key) = (Box::new(expression), Box::new(self.nested(Self::primary)?));
+                expression = Expr::new(ExprKind::Member { of, key, as_text }, at);
+            } else if self.takes_symbol("::") {
+                expression = Expr::new(ExprKind::Cast(Box::new(expression), self.cast_type()?), at);
+            } else if self.takes_symbol("->") {
                 let field = self.any_name("the name of a field")?.text;
                 expression = Expr::new(ExprKind::Field(Box::new(expression), field), at);
             } else if self.takes_symbol("[") {
@@ -246,12 +253,16 @@ impl Cursor<'_> {
         if self.takes(&["CASE"]) {
             return self.case(at);
         }
+        if let Some(expression) = self.time_expression()? {
+            return Ok(expression);
+        }
         let is_call = self.is_symbol_ahead(1, "(");
         if is_call && self.takes(&["CAST"]) {
             self.symbol("(")?;
             let of = Box::new(self.expression()?);
             self.word("AS")?;
-            let sql_type = self.sql_type()?;
+            // Stored statements may cast null to a type that CREATE TYPE has named TEXT.
+            let sql_type = if of.kind == ExprKind::Null { self.sql_type()? } else { self.cast_type()? };
             self.symbol(")")?;
             return Ok(Expr::new(ExprKind::Cast(of, sql_type), at));
         }
@@ -283,13 +294,14 @@ impl Cursor<'_> {
 
     fn call(&mut self, name: String, at: usize) -> Result<Expr> {
         self.symbol("(")?;
-        if self.is_distinct() {
-            let message =
-                format!("{name}(DISTINCT …) is not supported: COUNT_DISTINCT(…) counts different values");
-            return Err(StatementError::new(self.at(), message));
+        let distinct_at = self.at();
+        let is_distinct = self.is_distinct() && self.takes(&["DISTINCT"]);
+        let has_none = !is_distinct && (self.is_symbol(")") || name == "COUNT" && self.takes_symbol("*"));
+        let mut arguments = if has_none { Vec::new() } else { self.list(Self::expression)? };
+        if is_distinct {
+            let first = Box::new(arguments.remove(0));
+            arguments.insert(0, Expr::new(ExprKind::Distinct(first), distinct_at));
         }
-        let has_none = self.is_symbol(")") || name == "COUNT" && self.takes_symbol("*");
-        let arguments = if has_none { Vec::new() } else { self.list(Self::expression)? };
         self.symbol(")")?;
         Ok(Expr::new(ExprKind::Call { name, arguments }, at))
     }

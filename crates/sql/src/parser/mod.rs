@@ -1,6 +1,7 @@
 //! Parses ksqlDB's SQL. Errors have a position in the text.
 
 pub(crate) mod ast;
+mod connectors;
 mod cursor;
 mod definitions;
 mod error;
@@ -12,6 +13,7 @@ mod signature;
 mod statements;
 #[cfg(test)]
 mod tests;
+mod times;
 mod types;
 mod variables;
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::ast::{Emit, Join, JoinKind, Query, Relation, SelectItem, Window, WindowKind, Within};
+use super::ast::{
+    Direction, Emit, Join, JoinKind, OrderKey, Query, Relation, SelectItem, Window, WindowKind, Within,
+};
 use super::cursor::Cursor;
 use super::error::{Result, StatementError};
 use super::expression::{Expr, ExprKind};
@@ -11,11 +13,7 @@ impl Cursor<'_> {
     pub(super) fn query(&mut self) -> Result<Query> {
         let at = self.at();
         self.word("SELECT")?;
-        if self.is_distinct() {
-            let message = "SELECT DISTINCT is not supported: GROUP BY has one row for each value, as in \
-                           SELECT name, COUNT(*) FROM source GROUP BY name EMIT CHANGES";
-            return Err(StatementError::new(self.at(), message));
-        }
+        let is_distinct = self.is_distinct() && self.takes(&["DISTINCT"]);
         let select = self.list(Self::select_item)?;
         self.word("FROM")?;
         let from = self.relation()?;
@@ -27,6 +25,7 @@ impl Cursor<'_> {
         let filter = if self.takes(&["WHERE"]) { Some(self.expression()?) } else { None };
         let mut query = Query {
             at,
+            is_distinct,
             select,
             from,
             joins,
@@ -35,6 +34,7 @@ impl Cursor<'_> {
             group_by: Vec::new(),
             partition_by: None,
             having: None,
+            order_by: Vec::new(),
             emit: Emit::Nothing,
             limit: None,
         };
@@ -59,13 +59,18 @@ impl Cursor<'_> {
         if self.takes(&["HAVING"]) {
             query.having = Some(self.expression()?);
         }
+        if self.takes(&["ORDER", "BY"]) {
+            query.order_by = self.list(Self::order_key)?;
+        }
         if self.takes(&["EMIT"]) {
             query.emit = if self.takes(&["CHANGES"]) {
                 Emit::Changes
             } else if self.takes(&["FINAL"]) {
                 Emit::Final
+            } else if self.takes(&["ONCE"]) {
+                Emit::Once
             } else {
-                return self.expected("CHANGES or FINAL");
+                return self.expected("CHANGES, FINAL or ONCE");
             };
         }
         if self.takes(&["LIMIT"]) {
@@ -75,6 +80,19 @@ impl Cursor<'_> {
             Some(message) => Err(StatementError::new(self.at(), message)),
             None => Ok(query),
         }
+    }
+
+    fn order_key(&mut self) -> Result<OrderKey> {
+        let expression = self.expression()?;
+        let is_descending = !self.takes(&["ASC"]) && self.takes(&["DESC"]);
+        // As in PostgreSQL, null counts as the highest value.
+        let has_nulls_first = match self.takes(&["NULLS"]) {
+            false => is_descending,
+            true if self.takes(&["FIRST"]) => true,
+            true if self.takes(&["LAST"]) => false,
+            true => return self.expected("FIRST or LAST"),
+        };
+        Ok(OrderKey { expression, direction: Direction { is_descending, has_nulls_first } })
     }
 
     /// Whether the keyword `DISTINCT` comes next, and not a column of this name.
@@ -95,10 +113,7 @@ impl Cursor<'_> {
         let is_select = |ahead| self.is_word_ahead(ahead, "SELECT") || self.is_symbol_ahead(ahead, "(");
         let is_set = ["UNION", "INTERSECT", "EXCEPT", "MINUS"].iter().any(|word| self.is_word(word));
         if self.is_word("ORDER") && self.is_word_ahead(1, "BY") {
-            return Some(
-                "ORDER BY is not supported: rows are in the order in which they were written. With GROUP BY, TOPK(column, 10) returns the largest values, and \
-                 ARRAY_SORT(COLLECT_LIST(column)) all of them in order",
-            );
+            return Some("ORDER BY comes before LIMIT, and only in a query without EMIT");
         }
         if self.is_word("OFFSET") && self.is_number_ahead(1) {
             return Some(

@@ -15,6 +15,9 @@ impl Cursor<'_> {
         if self.is_word("SELECT") {
             return Ok(Statement::Query(self.query()?));
         }
+        if let Some(statement) = self.connector_statement()? {
+            return Ok(Statement::Connector(statement));
+        }
         if self.is_word("CREATE") {
             return self.create();
         }
@@ -118,7 +121,7 @@ impl Cursor<'_> {
     }
 
     /// The name of a topic or subject, with or without quotes. It keeps its case.
-    fn resource(&mut self, what: &str) -> Result<String> {
+    pub(super) fn resource(&mut self, what: &str) -> Result<String> {
         match self.kind() {
             Kind::Text => self.string(what),
             Kind::Word => Ok(self.advance().to_owned()),
@@ -170,18 +173,14 @@ impl Cursor<'_> {
             self.takes(&["EXTENDED"]);
             return Ok(Statement::Show(Listing::Topics { all }));
         }
-        if ["CONNECTOR", "CONNECTORS", "SINK", "SOURCE"].iter().any(|word| self.is_word(word)) {
-            return self.refused("this listing");
-        }
-        self.expected("STREAMS, TABLES, TOPICS, QUERIES, FUNCTIONS, TYPES, MODELS, PROPERTIES or VARIABLES")
+        self.expected(
+            "STREAMS, TABLES, TOPICS, QUERIES, FUNCTIONS, TYPES, MODELS, CONNECTORS, PROPERTIES or VARIABLES",
+        )
     }
 
     fn describe(&mut self) -> Result<Statement> {
         if self.takes(&["FUNCTION"]) {
             return Ok(Statement::DescribeFunction(self.any_name("the name of a function")?.text));
-        }
-        if self.is_word("CONNECTOR") && !self.is_end_ahead(1) && !self.is_symbol_ahead(1, ";") {
-            return self.refused("DESCRIBE CONNECTOR");
         }
         // A stream may be called MODEL.
         if self.is_word("MODEL") && self.is_name_ahead(1) && !self.is_word_ahead(1, "EXTENDED") {
@@ -218,7 +217,7 @@ impl Cursor<'_> {
             let if_exists = self.takes(&["IF", "EXISTS"]);
             return Ok(Statement::DropModel { name: self.name("the name of a model")?, if_exists });
         }
-        let kind = self.source_kind()?;
+        let kind = self.kind_or_view()?;
         let if_exists = self.takes(&["IF", "EXISTS"]);
         let name = self.name("the name of a stream or table")?;
         let delete_topic = self.takes(&["DELETE", "TOPIC"]);

@@ -45,19 +45,56 @@ fn errors_name_position_and_expectation() {
 #[test]
 fn unsupported_clauses_are_named() {
     for (text, place, clause) in [
-        ("SELECT * FROM x ORDER BY a;", "1:17", "ORDER BY"),
-        ("SELECT * FROM x y WHERE a > 1 ORDER BY a LIMIT 3;", "1:31", "ORDER BY"),
         ("SELECT a FROM x EMIT CHANGES LIMIT 2 OFFSET 10;", "1:38", "OFFSET"),
         ("SELECT a FROM x UNION ALL SELECT a FROM y;", "1:17", "UNION"),
         ("SELECT a FROM (SELECT a FROM y);", "1:15", "a query in FROM"),
-        ("SELECT DISTINCT a FROM x;", "1:8", "SELECT DISTINCT"),
-        ("SELECT distinct(a) FROM x;", "1:8", "SELECT DISTINCT"),
-        ("SELECT DISTINCT * FROM x;", "1:8", "SELECT DISTINCT"),
-        ("SELECT COUNT(DISTINCT a) FROM x;", "1:14", "COUNT(DISTINCT …)"),
     ] {
         let error = error(text);
         assert!(error.starts_with(&format!("line {place}: {clause} is not supported: ")), "{error}");
     }
+}
+
+#[test]
+fn spellings_of_postgresql() {
+    assert_eq!(
+        expression("-a::float8 + b[1]::numeric(4, 2)"),
+        "(-CAST(A AS DOUBLE) + CAST(B[1] AS DECIMAL(4, 2)))"
+    );
+    assert_eq!(expression("a->b->'c'->0->>'d' || 'x'"), "(A->B->'c'->0->>'d' || 'x')");
+    assert_eq!(expression("NOW() - INTERVAL '2' SECOND"), "(NOW() - INTERVAL '2000 milliseconds')");
+    assert_eq!(
+        expression("EXTRACT(hour FROM DATE '2026-12-22')"),
+        "DATE_PART('hour', CAST('2026-12-22' AS DATE))"
+    );
+    assert_eq!(expression("COUNT(DISTINCT a)"), "COUNT(DISTINCT A)");
+    // They are still names.
+    assert_eq!(expression("interval + timestamp - date"), "((INTERVAL + TIMESTAMP) - DATE)");
+    assert!(error("SELECT DATE '22.12.2026' FROM x;").contains("is not a DATE in ISO 8601"));
+}
+
+#[test]
+fn statements_about_connectors() {
+    use ast::{ConnectorKind, ConnectorStatement};
+    let parsed = |text: &str| parse(text).unwrap().remove(0);
+    let settings = [("connector.class", "a"), ("tasks.max", "2"), ("topics", "b"), ("x.Y", "true")];
+    assert_eq!(
+        parsed(
+            r#"CREATE SINK CONNECTOR `a-1` WITH ('connector.class'='a', "tasks.max"=2, topics='b', x.Y=true);"#
+        ),
+        Statement::Connector(ConnectorStatement::Create {
+            kind: ConnectorKind::Sink,
+            name: "a-1".to_owned(),
+            if_not_exists: false,
+            settings: settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        })
+    );
+    let sources = ConnectorStatement::Show(Some(ConnectorKind::Source));
+    assert_eq!(parsed("LIST SOURCE CONNECTORS;"), Statement::Connector(sources));
+    assert_eq!(
+        parsed("DESCRIBE CONNECTOR a;"),
+        Statement::Connector(ConnectorStatement::Describe("A".to_owned()))
+    );
+    assert!(matches!(parsed("DESCRIBE connector;"), Statement::Describe { .. }));
 }
 
 #[test]

@@ -46,6 +46,32 @@ impl Cursor<'_> {
         })
     }
 
+    /// The type of a cast, which may also have PostgreSQL's name.
+    pub(super) fn cast_type(&mut self) -> Result<SqlType> {
+        let at = self.at();
+        if self.takes(&["DOUBLE", "PRECISION"]) {
+            return Ok(SqlType::Double);
+        }
+        let sql_type = self.sql_type()?;
+        let SqlType::Named(name) = &sql_type else { return Ok(sql_type) };
+        Ok(match name.as_str() {
+            "TEXT" | "JSON" | "JSONB" => SqlType::Varchar,
+            "BOOL" => SqlType::Boolean,
+            "INT4" => SqlType::Integer,
+            "INT8" => SqlType::Bigint,
+            "FLOAT" | "FLOAT8" => SqlType::Double,
+            "TIMESTAMPTZ" => SqlType::Timestamp,
+            "NUMERIC" if self.is_symbol("(") => self.decimal(at)?,
+            "NUMERIC" => {
+                return Err(StatementError::new(
+                    at,
+                    "NUMERIC needs a precision and a scale, as in NUMERIC(18, 2)",
+                ));
+            }
+            _ => sql_type,
+        })
+    }
+
     fn decimal(&mut self, at: usize) -> Result<SqlType> {
         self.symbol("(")?;
         let precision = self.whole_number("the number of digits")?;

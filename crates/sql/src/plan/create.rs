@@ -8,9 +8,10 @@ use super::select::{Planned, Purpose, plan};
 use super::with::With;
 use super::{Catalogue, RowTime, Source};
 use crate::expressions::{fitted, is_pseudo_column};
-use crate::formats::{Column, Format};
+use crate::formats::{Column, DEBEZIUM_IS_READ_ONLY, Format};
 use crate::parser::ast::{
-    ColumnDefinition, ColumnRole, CreateAs, CreateSource, Name, Properties, Query, SelectItem, SourceKind,
+    ColumnDefinition, ColumnRole, CreateAs, CreateSource, Emit, Name, Properties, Query, SelectItem,
+    SourceKind,
 };
 use crate::parser::{Result, StatementError};
 use crate::types::SqlType;
@@ -39,16 +40,13 @@ pub(crate) fn create_source(
     };
     let DeclaredColumns { key, value, headers } = declared_columns(catalogue, create)?;
     if create.columns.is_empty() {
-        let message =
-            "the statement has no columns; only AVRO, PROTOBUF and JSON_SR have them in the schema registry";
+        let message = "the statement has no columns; those of JSON and DEBEZIUM are guessed, and AVRO, PROTOBUF and JSON_SR have them in the schema registry";
         return error(message.to_owned());
     }
     if create.kind == SourceKind::Table && key.is_empty() {
         return error(format!("table {} has no PRIMARY KEY column", create.name.text));
     }
-    let default =
-        if key.is_empty() && with.key_format == Some(Format::None) { Format::None } else { Format::Kafka };
-    let key_format = with.key_format.unwrap_or(default);
+    let key_format = with.source_key_format();
     let row_time = RowTime::new(&with, &key, &value)?;
     let source = Source {
         name: create.name.text.clone(),
@@ -120,19 +118,24 @@ pub(crate) fn plan_create_as(
     prefix: &str,
 ) -> Result<(Planned, Sink)> {
     let with = With::new(&create.properties)?;
-    let planned = persistent(catalogue, &create.query, with.key_format)?;
-    if planned.kind != create.kind {
+    refuse_debezium([with.key_format, with.value_format], with.at)?;
+    let purpose = Purpose::Topic { key_format: with.key_format, is_view: create.kind.is_none() };
+    let planned = persistent(catalogue, &create.query, purpose)?;
+    if create.kind.is_some_and(|kind| kind != planned.kind) {
         let message = match planned.kind {
             SourceKind::Table => "the result is a TABLE, since it has one row for each key: use CREATE TABLE",
+            SourceKind::Stream if create.query.emit == Emit::Once => {
+                "the result is a STREAM, since EMIT ONCE never changes a row: use CREATE STREAM"
+            }
             SourceKind::Stream => "the result is a STREAM, since nothing is grouped: use CREATE STREAM",
         };
         return Err(StatementError::new(create.name.at, message));
     }
     let topic = with.topic.clone().unwrap_or_else(|| format!("{prefix}{}", create.name.text));
-    let value_format = with.value_format.unwrap_or(planned.from.value.format);
+    let value_format = with.value_format.unwrap_or_else(|| planned.from.value.format.written());
     let source = Source {
         name: create.name.text.clone(),
-        kind: create.kind,
+        kind: planned.kind,
         topic,
         key: with.key_layout(planned.key.format, planned.key.columns.clone())?,
         value: with.value_layout(value_format, planned.value.clone())?,
@@ -163,7 +166,9 @@ pub(crate) fn plan_insert(
     if sink.is_source {
         return error(target.at, format!("{} was declared as SOURCE, which is read-only", target.text));
     }
-    let planned = persistent(catalogue, &fitted_to(&sink, query), Some(sink.key.format))?;
+    refuse_debezium([Some(sink.key.format), Some(sink.value.format)], target.at)?;
+    let purpose = Purpose::Topic { key_format: Some(sink.key.format), is_view: false };
+    let planned = persistent(catalogue, &fitted_to(&sink, query), purpose)?;
     let types = |columns: &[Column]| columns.iter().map(|column| column.sql_type.clone()).collect::<Vec<_>>();
     if planned.kind == SourceKind::Table
         || types(&planned.key.columns) != types(&sink.key.columns)
@@ -196,15 +201,22 @@ fn fitted_to(sink: &Source, query: &Query) -> Query {
     Query { select: query.select.iter().map(typed).collect(), ..query.clone() }
 }
 
+fn refuse_debezium(written: [Option<Format>; 2], at: usize) -> Result<()> {
+    if written.contains(&Some(Format::Debezium)) {
+        return Err(StatementError::new(at, DEBEZIUM_IS_READ_ONLY));
+    }
+    Ok(())
+}
+
 /// Plans a query that runs until it is terminated.
-fn persistent(catalogue: &Catalogue, query: &Query, key_format: Option<Format>) -> Result<Planned> {
+fn persistent(catalogue: &Catalogue, query: &Query, purpose: Purpose) -> Result<Planned> {
     if query.limit.is_some() {
         return Err(StatementError::new(
             query.at,
             "LIMIT cannot be used in a query that runs until it is terminated",
         ));
     }
-    let planned = plan(catalogue, query, Purpose::Topic { key_format })?;
+    let planned = plan(catalogue, query, purpose)?;
     let inputs = &planned.plan.inputs;
     for (index, input) in inputs.iter().enumerate() {
         let shared = inputs[..index].iter().find(|other| other.source.topic == input.source.topic);

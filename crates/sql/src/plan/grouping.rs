@@ -7,13 +7,28 @@ use crate::expressions::{
 };
 use crate::functions;
 use crate::operators::AggregateColumn;
+use crate::parser::ast::{Query, SelectItem};
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
-use crate::types::SqlType;
+use crate::types::{PRECISION_MAX, SqlType};
 
 /// Internal names of the columns after the aggregation. No statement can contain them.
 const KEY: &str = "\u{1}KEY";
 const AGGREGATE: &str = "\u{1}AGGREGATE";
+
+/// How many digits the sum of decimals has more than they, in a pull query.
+const SUM_DIGITS: u32 = 10;
+
+/// The rows that are grouped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Grouped {
+    /// Those of a stream, as they arrive.
+    Stream,
+    /// Those of a table, as they change.
+    Table,
+    /// Those that a pull query reads.
+    Pulled,
+}
 
 /// The aggregates of a query and their arguments.
 pub(super) struct Grouping<'a> {
@@ -22,7 +37,7 @@ pub(super) struct Grouping<'a> {
     pub(super) keys: Vec<Expr>,
     key_types: Vec<SqlType>,
     has_window: bool,
-    over_table: bool,
+    grouped: Grouped,
     /// The arguments of all aggregates, one after the other.
     pub(super) arguments: Vec<Compiled>,
     pub(super) aggregates: Vec<AggregateColumn>,
@@ -31,7 +46,7 @@ pub(super) struct Grouping<'a> {
 }
 
 impl<'a> Grouping<'a> {
-    pub(super) fn new(scope: &'a Scope, keys: &[Expr], has_window: bool, over_table: bool) -> Result<Self> {
+    pub(super) fn new(scope: &'a Scope, keys: &[Expr], has_window: bool, grouped: Grouped) -> Result<Self> {
         let keys: Vec<Expr> = keys.iter().map(|key| qualified(key, scope)).collect();
         for (index, key) in keys.iter().enumerate() {
             if keys[..index].contains(key) {
@@ -41,7 +56,7 @@ impl<'a> Grouping<'a> {
         let types = keys.iter().map(|key| Ok(compile(key, scope)?.type_or_text()));
         let key_types = types.collect::<Result<_>>()?;
         let (arguments, aggregates, calls) = (Vec::new(), Vec::new(), Vec::new());
-        Ok(Self { scope, keys, key_types, has_window, over_table, arguments, aggregates, calls })
+        Ok(Self { scope, keys, key_types, has_window, grouped, arguments, aggregates, calls })
     }
 
     /// Rewrites an expression to use the columns after the aggregation.
@@ -92,13 +107,18 @@ impl<'a> Grouping<'a> {
         if let Some(index) = self.calls.iter().position(|other| other == call) {
             return Ok(index);
         }
-        if self.over_table && function.undo.is_none() {
+        if self.grouped == Grouped::Table && function.undo.is_none() {
             let message =
                 format!("{} cannot be used on a table, since rows of a table change", function.name);
             return Err(StatementError::new(call.at(), message));
         }
-        let compiled =
-            arguments.iter().map(|argument| compile(argument, self.scope)).collect::<Result<Vec<_>>>()?;
+        let is_distinct = arguments.first().is_some_and(|first| matches!(first.kind, ExprKind::Distinct(_)));
+        let widens = self.grouped == Grouped::Pulled && function.name == "SUM";
+        let argument = |argument: &Expr| {
+            let plain = if let ExprKind::Distinct(of) = &argument.kind { of } else { argument };
+            compile(plain, self.scope).map(|compiled| if widens { widened(compiled) } else { compiled })
+        };
+        let compiled = arguments.iter().map(argument).collect::<Result<Vec<_>>>()?;
         let types: Vec<Option<SqlType>> = compiled.iter().map(|argument| argument.sql_type.clone()).collect();
         let found = function
             .find(&types)
@@ -110,6 +130,7 @@ impl<'a> Grouping<'a> {
         self.aggregates.push(AggregateColumn {
             function,
             arguments,
+            is_distinct,
             result: found.result,
             text: call.to_string(),
         });
@@ -161,11 +182,25 @@ pub(super) fn is_known(name: &str) -> bool {
 
 /// Whether an expression calls an aggregate function.
 pub(super) fn has_aggregate(expression: &Expr) -> bool {
-    let mut found = false;
-    expression.walk(&mut |part| {
-        if let ExprKind::Call { name, .. } = &part.kind {
-            found |= functions::aggregate(name).is_some();
-        }
+    expression.calls(|name| functions::aggregate(name).is_some())
+}
+
+/// Whether a query has `GROUP BY`, or aggregates all its rows.
+pub(super) fn is_grouped(query: &Query) -> bool {
+    let selected = query.select.iter().filter_map(|item| match item {
+        SelectItem::All { .. } => None,
+        SelectItem::Fields(expression) | SelectItem::One { expression, .. } => Some(expression),
     });
-    found
+    let sorted = query.order_by.iter().map(|key| &key.expression);
+    !query.group_by.is_empty() || selected.chain(&query.having).chain(sorted).any(has_aggregate)
+}
+
+/// Casts the argument of `SUM` to a larger type. As in ksqlDB, a sum has the type of its argument, and that of `INT` would wrap.
+fn widened(argument: Compiled) -> Compiled {
+    match argument.sql_type {
+        Some(SqlType::Integer) => argument.cast_to(&SqlType::Bigint),
+        Some(SqlType::Decimal { precision, scale }) if precision < PRECISION_MAX => argument
+            .cast_to(&SqlType::Decimal { precision: (precision + SUM_DIGITS).min(PRECISION_MAX), scale }),
+        _ => argument,
+    }
 }

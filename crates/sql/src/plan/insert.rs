@@ -108,6 +108,9 @@ fn check_target(source: &Source) -> Result<(), String> {
     if source.is_source {
         return Err(format!("{} was declared as SOURCE, which is read-only", source.name));
     }
+    if source.value.format == Format::Debezium {
+        return Err(crate::formats::DEBEZIUM_IS_READ_ONLY.to_owned());
+    }
     if source.window.is_some() {
         return Err(format!("{} has windowed keys: only queries can write to it", source.name));
     }

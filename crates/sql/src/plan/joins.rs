@@ -6,10 +6,11 @@ use std::time::Duration;
 use super::projection::qualified;
 use super::select::{Rows, source};
 use super::{Catalogue, Plan, Source};
-use crate::expressions::{Compiled, Scope, ScopeColumn, Slot, compile};
+use crate::expressions::{Compiled, Scope, ScopeColumn, Slot, compile, condition};
 use crate::formats::{Column, Format, Layout};
 use crate::operators::{
-    Answers, Rekey, StreamJoin, StreamTableJoin, Subscribe, Subscriptions, TableJoin, TableSource,
+    Answers, JoinCondition, Rekey, StreamJoin, StreamTableJoin, Subscribe, Subscriptions, TableJoin,
+    TableSource,
 };
 use crate::parser::ast::{Join, JoinKind, SourceKind};
 use crate::parser::expression::{Expr, ExprKind, Operator};
@@ -27,11 +28,19 @@ const ROWKEY: &str = "ROWKEY";
 struct Side {
     /// Its columns, all of which are now in the value.
     columns: Vec<ScopeColumn>,
-    /// All expressions that are equal to its key.
+    /// All expressions that are equal to its key, or each expression of a key with several.
     keys: Vec<Expr>,
-    key_type: SqlType,
+    key_types: Vec<SqlType>,
     /// Its last node.
     tail: usize,
+}
+
+/// How the keys of both sides get the same partition.
+struct JoinKey {
+    /// The expressions of the left and of the right side.
+    sides: [Vec<Expr>; 2],
+    /// The layout of a table's key of several columns, if a query has written it. Then the table is not repartitioned.
+    written: Option<Layout>,
 }
 
 /// Joins the rows so far with another source. With `keeps_old`, changes of a table also have the old row.
@@ -49,59 +58,139 @@ pub(super) fn join(
     }
     let left_tail = left.plan.tail.take();
     let mut right = source(std::mem::take(&mut left.plan), &from, alias, false);
-    let (left_on, right_on) = sides_of(&join.on, &left.scope, &right.scope)?;
-    let is_foreign = check_keys(join, &left, &right, &left_on, &right_on)?;
+    let pairs = key_pairs(&join.on, &left, &right)?;
+    let (left_on, right_on) = pairs[0].clone();
+    let is_foreign = check_keys(join, &left, &right, &pairs)?;
     check_windows(join, &left, &right, &left_on, &right_on)?;
-    let types =
-        [compile(&left_on, &left.scope)?.type_or_text(), compile(&right_on, &right.scope)?.type_or_text()];
-    if types[0] != types[1] {
-        let message = format!(
-            "the join compares {left_on} with {right_on}: {left_on} is {}, {right_on} is {}",
-            types[0], types[1]
-        );
-        return Err(StatementError::new(join.on.at(), message));
+    let mut key_type = SqlType::Varchar;
+    for (left_on, right_on) in &pairs {
+        key_type = compile(left_on, &left.scope)?.type_or_text();
+        let right_type = compile(right_on, &right.scope)?.type_or_text();
+        if key_type != right_type {
+            let message = format!(
+                "the join compares {left_on} with {right_on}: {left_on} is {key_type}, {right_on} is {right_type}"
+            );
+            return Err(StatementError::new(join.on.at(), message));
+        }
     }
+    let condition = join_condition(join, &left, &right)?;
     let right_tail = right.plan.tail.take();
     let plan = std::mem::take(&mut right.plan);
     if is_foreign {
-        let sides = ForeignKeyJoin {
-            left,
-            left_tail,
-            foreign_key: left_on,
-            right,
-            right_tail,
-            key_type: types[0].clone(),
-        };
+        let sides =
+            ForeignKeyJoin { left, left_tail, foreign_key: left_on, right, right_tail, key_type, condition };
         return Ok((sides.plan(plan, join.kind == JoinKind::Left, keeps_old)?, from));
     }
-    Ok((join_by_key(plan, join, (left, left_tail, left_on), (right, right_tail, right_on))?, from))
+    // Other producers may write the same key with other bytes.
+    let is_written = catalogue.maker(&from.name).is_some() && from.key.format == from.key.format.internal();
+    let written = (pairs.len() > 1 && is_written).then(|| from.key.clone());
+    let key = JoinKey { sides: pairs.into_iter().unzip::<_, _, Vec<_>, Vec<_>>().into(), written };
+    Ok((join_by_key(plan, join, (left, left_tail), (right, right_tail), &key, condition)?, from))
+}
+
+/// The expressions of the left and of the right side by which rows are joined. Of several conditions, these are the comparisons
+/// with the primary key of a table, or else the comparison that moves the fewest rows.
+fn key_pairs(on: &Expr, left: &Rows, right: &Rows) -> Result<Vec<(Expr, Expr)>> {
+    let conditions = on.conjuncts();
+    if conditions.len() == 1 {
+        return Ok(vec![sides_of(on, &left.scope, &right.scope)?]);
+    }
+    condition(on, &joined_scope(left, right))?;
+    let is_constant = |side: &Expr| compile(side, &Scope::default()).is_ok();
+    let mut pairs: Vec<(Expr, Expr)> =
+        conditions.iter().filter_map(|part| sides_of(part, &left.scope, &right.scope).ok()).collect();
+    let sql_type = |side: &Expr, rows: &Rows| compile(side, &rows.scope).ok().and_then(|side| side.sql_type);
+    pairs.sort_by_key(|(one, other)| {
+        let has_other_type = sql_type(one, left) != sql_type(other, right);
+        (is_constant(one) || is_constant(other), has_other_type, !right.is_key(other), !left.is_key(one))
+    });
+    if right.kind == SourceKind::Table {
+        let of_key = |key: &Expr| pairs.iter().find(|(_, other)| other == key).cloned();
+        if let Some(found) = right.keys.iter().map(of_key).collect() {
+            return Ok(found);
+        }
+    }
+    let first = pairs.into_iter().next().filter(|(one, other)| !is_constant(one) && !is_constant(other));
+    let message = "one of the conditions in ON must compare an expression of each side with =";
+    Ok(vec![first.ok_or_else(|| StatementError::new(on.at(), message))?])
+}
+
+fn joined_scope(left: &Rows, right: &Rows) -> Scope {
+    Scope { columns: side_by_side(left.scope.columns.clone(), right.scope.columns.clone()) }
+}
+
+/// The check of joined rows, if `ON` has several conditions.
+fn join_condition(join: &Join, left: &Rows, right: &Rows) -> Result<Option<JoinCondition>> {
+    if join.on.conjuncts().len() == 1 {
+        return Ok(None);
+    }
+    let (is_table, middle) = (left.kind == SourceKind::Table, left.scope.columns.len());
+    let optional_columns = match join.kind {
+        JoinKind::Inner => None,
+        JoinKind::Left => Some(middle..middle + right.scope.columns.len()),
+        JoinKind::Right => Some(0..middle),
+        // Only a key of several columns, whose rows always match.
+        JoinKind::Outer if is_table && join.on.conjuncts().len() == right.keys.len() => return Ok(None),
+        JoinKind::Outer if is_table => {
+            let message = "a FULL OUTER JOIN of tables can only compare their keys: two rows without a match would have the same key";
+            return Err(StatementError::new(join.on.at(), message));
+        }
+        JoinKind::Outer => None,
+    };
+    let condition = condition(&join.on, &joined_scope(left, right))?;
+    Ok(Some(JoinCondition { condition, optional_columns, is_table, text: join.on.to_string() }))
 }
 
 /// Gives both sides the same key and partition, and joins them.
 fn join_by_key(
     mut plan: Plan,
     join: &Join,
-    (left, left_tail, left_on): (Rows, Option<usize>, Expr),
-    (right, right_tail, right_on): (Rows, Option<usize>, Expr),
+    (left, left_tail): (Rows, Option<usize>),
+    (right, right_tail): (Rows, Option<usize>),
+    key: &JoinKey,
+    mut condition: Option<JoinCondition>,
 ) -> Result<Rows> {
-    let format = common_format(&left, &right, &left_on, &right_on);
+    let [left_on, right_on] = &key.sides;
+    let is_single = left_on.len() == 1;
+    let format =
+        if is_single { common_format(&left, &right, &left_on[0], &right_on[0]) } else { Format::Json };
     let kinds = (left.kind, right.kind);
     let number = left.inputs;
     let [left_topic, right_topic] = repartition_names(kinds, number);
+    let layout = |types: &[SqlType]| {
+        let name = |index| if is_single { "KEY".to_owned() } else { format!("KEY_{index}") };
+        let columns =
+            types.iter().enumerate().map(|(index, sql_type)| Column::new(name(index), sql_type.clone()));
+        key.written.clone().unwrap_or_else(|| Layout::key(format.internal(), columns.collect()))
+    };
+    let stays = |rows: &Rows, on: &[Expr]| {
+        is_single && rows.is_key(&on[0]) && [rows.key_format, format.internal()] == [format; 2]
+    };
 
     continue_side(&mut plan, left_tail, 0);
-    let joined_columns = right.scope.columns.len();
-    let left_side = Side::rekeyed(&mut plan, &left, &left_on, joined_columns, format, left_topic)?;
+    let mut left_side = Side::rekeyed(&mut plan, &left, left_on, right.scope.columns.len())?;
+    if !stays(&left, left_on) {
+        left_side.tail = plan.repartition(left_topic, layout(&left_side.key_types));
+    }
     continue_side(&mut plan, right_tail, number);
-    let right_side = Side::rekeyed(&mut plan, &right, &right_on, 0, format, right_topic)?;
+    let mut right_side = Side::rekeyed(&mut plan, &right, right_on, 0)?;
+    if !stays(&right, right_on) && key.written.is_none() {
+        right_side.tail = plan.repartition(right_topic, layout(&right_side.key_types));
+    }
 
     let columns = [left_side.columns.len(), right_side.columns.len()];
-    let node = add_join(&mut plan, join, kinds, number, columns)?;
+    let of_streams = condition.take_if(|_| right.kind == SourceKind::Stream);
+    let node = add_join(&mut plan, join, kinds, number, columns, of_streams)?;
     plan.link(left_side.tail, node, 0);
     plan.link(right_side.tail, node, 1);
+    if let Some(condition) = condition {
+        plan.then(condition);
+    }
     let topic_format =
         [left.topic_format, right.topic_format].into_iter().find(|format| *format != Format::None);
-    let rows = joined(plan, left_side, right_side, join.kind, &left, format);
+    // The bytes of several columns have their names, so a later GROUP BY cannot count on the partitions.
+    let rows =
+        joined(plan, left_side, right_side, join.kind, &left, if is_single { format } else { Format::None });
     Ok(Rows { topic_format: topic_format.unwrap_or(format), ..rows })
 }
 
@@ -124,33 +213,20 @@ fn continue_side(plan: &mut Plan, tail: Option<usize>, input: usize) {
 }
 
 impl Side {
-    /// Gives the rows at the end of the plan the key `on`, and repartitions them by it unless they are already.
-    fn rekeyed(
-        plan: &mut Plan,
-        rows: &Rows,
-        on: &Expr,
-        joined_columns: usize,
-        format: Format,
-        topic: String,
-    ) -> Result<Self> {
-        let key = compile(on, &rows.scope)?;
-        let key_type = key.type_or_text();
-        plan.then(Rekey {
-            key: vec![key],
+    /// Gives the rows at the end of the plan the key `on`.
+    fn rekeyed(plan: &mut Plan, rows: &Rows, on: &[Expr], joined_columns: usize) -> Result<Self> {
+        let key = on.iter().map(|part| compile(part, &rows.scope)).collect::<Result<Vec<_>>>()?;
+        let key_types = key.iter().map(Compiled::type_or_text).collect();
+        let tail = plan.then(Rekey {
+            key,
             columns: rows.scope.columns.iter().map(Compiled::slot).collect(),
             joined_columns,
             skips_nulls: false,
             keeps_window: rows.window.is_some(),
-            text: on.to_string(),
+            text: on.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
         });
-        let is_key = rows.is_key(on);
-        if !is_key || [rows.key_format, format.internal()] != [format; 2] {
-            let layout = Layout::key(format.internal(), vec![Column::new("KEY", key_type.clone())]);
-            plan.repartition(topic, layout);
-        }
-        let keys = if is_key { rows.all_keys() } else { vec![on.clone()] };
-        let columns = rows.scope.columns.clone();
-        Ok(Self { columns, keys, key_type, tail: plan.tail.unwrap_or_default() })
+        let keys = if matches!(on, [on] if rows.is_key(on)) { rows.all_keys() } else { on.to_vec() };
+        Ok(Self { columns: rows.scope.columns.clone(), keys, key_types, tail })
     }
 }
 
@@ -161,6 +237,7 @@ fn add_join(
     kinds: (SourceKind, SourceKind),
     number: usize,
     columns: [usize; 2],
+    condition: Option<JoinCondition>,
 ) -> Result<usize> {
     let mut store =
         |name: &str, retention| plan.store(StoreSpec { name: format!("Join-{number}-{name}"), retention });
@@ -196,6 +273,7 @@ fn add_join(
                 grace,
                 retention,
                 key_length: 1,
+                condition,
             })
         }
     })
@@ -205,22 +283,21 @@ fn add_join(
 fn joined(plan: Plan, left: Side, right: Side, kind: JoinKind, before: &Rows, key_format: Format) -> Rows {
     let is_column = |expression: &Expr| matches!(expression.kind, ExprKind::Column { .. });
     let mut columns = side_by_side(left.columns, right.columns);
-    let mut same_keys = Vec::new();
-    if kind != JoinKind::Outer {
-        same_keys.extend(left.keys.into_iter().chain(right.keys).filter(is_column));
+    let (mut keys, mut same_keys) = (Vec::new(), Vec::new());
+    if kind != JoinKind::Outer && left.key_types.len() > 1 {
+        keys = if left.keys.iter().all(is_column) { left.keys } else { right.keys };
+    } else if kind != JoinKind::Outer {
+        let mut all = left.keys.into_iter().chain(right.keys).filter(is_column);
+        keys.extend(all.next());
+        same_keys.extend(all);
     }
-    let keys = if same_keys.is_empty() {
-        let name = free_name(&columns);
-        columns.push(ScopeColumn {
-            source: None,
-            name: name.clone(),
-            sql_type: left.key_type,
-            slot: Slot::Key(0),
-        });
-        vec![Expr::column(name, 0)]
-    } else {
-        vec![same_keys.remove(0)]
-    };
+    if keys.is_empty() {
+        for (index, sql_type) in left.key_types.into_iter().enumerate() {
+            let name = free_name(&columns);
+            columns.push(ScopeColumn { source: None, name: name.clone(), sql_type, slot: Slot::Key(index) });
+            keys.push(Expr::column(name, 0));
+        }
+    }
     Rows {
         plan,
         scope: Scope { columns },
@@ -268,7 +345,8 @@ fn sides_of(on: &Expr, left: &Scope, right: &Scope) -> Result<(Expr, Expr)> {
 }
 
 /// Refuses keys that cannot be joined. Returns whether the left side has a foreign key.
-fn check_keys(join: &Join, left: &Rows, right: &Rows, left_on: &Expr, right_on: &Expr) -> Result<bool> {
+fn check_keys(join: &Join, left: &Rows, right: &Rows, pairs: &[(Expr, Expr)]) -> Result<bool> {
+    let (left_on, right_on) = &pairs[0];
     let error = |message: String| Err(StatementError::new(join.on.at(), message));
     match (left.kind, right.kind) {
         (SourceKind::Table, SourceKind::Stream) => {
@@ -284,6 +362,14 @@ fn check_keys(join: &Join, left: &Rows, right: &Rows, left_on: &Expr, right_on: 
     }
     if join.within.is_some() {
         return error("WITHIN is for joins of two streams".to_owned());
+    }
+    if pairs.len() > 1 {
+        let is_whole_key = left.keys.len() == pairs.len()
+            && left.keys.iter().all(|key| pairs.iter().any(|(one, _)| one == key));
+        if left.kind == SourceKind::Table && !is_whole_key {
+            return error("a foreign key has one column: join by several only if they are the primary key of both tables".to_owned());
+        }
+        return Ok(false);
     }
     if !right.is_key(right_on) {
         return error(format!(
@@ -348,12 +434,13 @@ struct ForeignKeyJoin {
     right: Rows,
     right_tail: Option<usize>,
     key_type: SqlType,
+    condition: Option<JoinCondition>,
 }
 
 impl ForeignKeyJoin {
     /// Plans the three steps that `operators/foreign_key_join.rs` describes. The joined rows keep the key of the left side.
     fn plan(self, mut plan: Plan, keeps_unmatched: bool, keeps_old: bool) -> Result<Rows> {
-        let Self { left, left_tail, foreign_key, right, right_tail, key_type } = self;
+        let Self { left, left_tail, foreign_key, right, right_tail, key_type, condition } = self;
         let mut store =
             |name: &str| plan.store(StoreSpec { name: format!("Join-1-{name}"), retention: None });
         let (rows, subscriptions, table) = (store("left"), store("subscriptions"), store("right"));
@@ -394,6 +481,9 @@ impl ForeignKeyJoin {
         plan.link(right_rows, node, 1);
         plan.repartition("Join-answers".to_owned(), own_key);
         plan.then(Answers { store: rows, right_columns: right.scope.columns.len(), keeps_unmatched });
+        if let Some(condition) = condition {
+            plan.then(condition);
+        }
         if keeps_old {
             let store = plan.store(StoreSpec { name: "Join-1-result".to_owned(), retention: None });
             plan.then(TableSource { store, key_length: left.keys.len() });

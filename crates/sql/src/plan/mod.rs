@@ -15,6 +15,7 @@ mod select;
 mod table_functions;
 #[cfg(test)]
 pub(crate) mod tests;
+mod time_range;
 mod with;
 
 use std::sync::Arc;
@@ -24,10 +25,11 @@ pub(crate) use self::change::{alter, check_replacement, check_upgrade};
 pub(crate) use self::create::{Sink, create_source, plan_create_as, plan_insert};
 pub(crate) use self::insert::{Inserted, insert_object, insert_values};
 pub(crate) use self::names::QueryNames;
-pub(crate) use self::pull::{Pull, plan_pull};
+pub(crate) use self::pull::{Groups, Pull, is_summary, plan_pull};
 pub(crate) use self::records::{Record, decode, encode_key};
 pub(crate) use self::row_time::RowTime;
 pub(crate) use self::select::{Planned, plan_source_table, plan_transient};
+pub(crate) use self::time_range::{TimeRange, at_time};
 pub(crate) use self::with::With;
 use crate::expressions::ModelCall;
 use crate::formats::Layout;

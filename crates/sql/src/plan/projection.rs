@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::expressions::{PSEUDO_COLUMNS, Scope, ScopeColumn, Slot, WINDOW_COLUMNS, compile};
-use crate::parser::ast::SelectItem;
+use crate::parser::ast::{Query, SelectItem};
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
 use crate::types::SqlType;
@@ -157,4 +157,41 @@ impl Projection<'_> {
         }
         Ok(())
     }
+}
+
+/// The item that a number stands for in `GROUP BY` or `ORDER BY`; `None` for other expressions.
+pub(super) fn item_at<'a>(expression: &Expr, items: &'a [Item]) -> Result<Option<&'a Item>> {
+    let ExprKind::Integer(position) = expression.kind else { return Ok(None) };
+    let item = usize::try_from(position).ok().and_then(|position| items.get(position.checked_sub(1)?));
+    item.map(Some).ok_or_else(|| {
+        let message =
+            format!("{position} is not a position in the SELECT list, which has 1 to {}", items.len());
+        StatementError::new(expression.at(), message)
+    })
+}
+
+/// Replaces the names of items by their expressions, unless a source has a column of the same name.
+pub(super) fn without_aliases(expression: &Expr, items: &[Item], scope: &Scope) -> Expr {
+    expression.replaced(&mut |part| match &part.kind {
+        ExprKind::Lambda(..) => Some(part.clone()),
+        ExprKind::Column { source: None, name }
+            if scope.columns.iter().all(|column| column.name != *name) =>
+        {
+            items.iter().find(|item| item.name == *name).map(|item| item.expression.clone())
+        }
+        _ => None,
+    })
+}
+
+/// The query with expressions for the positions in `GROUP BY`, and for the names of items there and in `HAVING`.
+pub(super) fn with_resolved_groups(query: &Query, items: &[Item], scope: &Scope) -> Result<Query> {
+    let mut query = query.clone();
+    for key in &mut query.group_by {
+        *key = match item_at(key, items)? {
+            Some(item) => item.expression.clone(),
+            None => without_aliases(key, items, scope),
+        };
+    }
+    query.having = query.having.map(|having| without_aliases(&having, items, scope));
+    Ok(query)
 }

@@ -1,93 +1,284 @@
-//! Pull queries: `SELECT` without `EMIT`, which reads the store of a persistent query.
+//! Pull queries: `SELECT` without `EMIT`, which reads one stream or table and ends.
 
 use std::sync::Arc;
 
-use super::projection::{Projection, qualified};
-use super::{Catalogue, Source};
+use super::grouping::{Grouped, Grouping, is_grouped};
+use super::projection::{Item, Projection, item_at, qualified, with_resolved_groups, without_aliases};
+use super::select::{refuse_without_group, skip_unused_columns, where_condition};
+use super::table_functions::has_table_function;
+use super::{Catalogue, Source, TimeRange};
 use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, slot_of};
 use crate::formats::Column;
-use crate::operators::Row;
-use crate::parser::ast::Query;
+use crate::operators::{AggregateColumn, Row, Windows};
+use crate::parser::ast::{Direction, Query, SourceKind};
 use crate::parser::expression::{Expr, ExprKind, Operator};
 use crate::parser::{Result, StatementError};
-use crate::types::Value;
+use crate::types::{SqlType, Value};
 
-/// A pull query over the rows of a table.
+/// The aggregate functions whose result is the same for all orders of the rows.
+const UNORDERED: [&str; 7] = ["COUNT", "COUNT_DISTINCT", "SUM", "SUM_LIST", "AVG", "MIN", "MAX"];
+
+/// A pull query over the rows of a stream or table.
 #[derive(Debug)]
 pub(crate) struct Pull {
     pub(crate) source: Arc<Source>,
+    /// The source for reading its topic, without the columns that the query does not use.
+    pub(crate) scanned: Arc<Source>,
     /// The key of the rows, if the condition sets it.
     pub(crate) key: Option<Vec<Value>>,
+    pub(crate) times: TimeRange,
     filter: Option<Compiled>,
-    columns: Vec<Compiled>,
+    /// What is computed for each row: the keys and arguments of `groups`, or else the same as their [`columns`](Groups::columns).
+    inputs: Vec<Compiled>,
+    pub(crate) groups: Option<Groups>,
+    /// The columns by which rows are sorted, by their index.
+    pub(crate) order: Arc<[(usize, Direction)]>,
+    pub(crate) is_distinct: bool,
+    /// Whether it must see all rows before it has the first of its result.
+    pub(crate) is_summary: bool,
     /// The columns, each with whether it is a key column.
     pub(crate) header: Vec<(Column, bool)>,
     pub(crate) limit: Option<u64>,
+    /// The steps as text for `EXPLAIN`, first one first.
+    steps: Vec<String>,
+}
+
+/// The aggregation of a pull query.
+#[derive(Debug)]
+pub(crate) struct Groups {
+    /// Number of key columns; 0 without `GROUP BY`.
+    pub(crate) key_length: usize,
+    pub(crate) aggregates: Vec<AggregateColumn>,
+    /// Tumbling or hopping windows.
+    pub(crate) windows: Option<Windows>,
+    having: Option<Compiled>,
+    /// The columns of the result, then those that are only sorted by.
+    columns: Vec<Compiled>,
+}
+
+fn evaluate(filter: Option<&Compiled>, columns: &[Compiled], cells: &Cells<'_>) -> Option<Vec<Value>> {
+    if filter.is_some_and(|filter| !filter.holds(cells).unwrap_or(false)) {
+        return None;
+    }
+    Some(columns.iter().map(|column| column.eval(cells).unwrap_or(Value::Null)).collect())
 }
 
 impl Pull {
-    /// The selected columns of a row, if the condition is true.
+    /// The inputs of a row, if the condition is true.
     pub(crate) fn select(&self, row: &Row) -> Option<Vec<Value>> {
-        let values = row.new.as_ref()?;
-        let cells = row.cells(values);
-        if self.filter.as_ref().is_some_and(|filter| !filter.holds(&cells).unwrap_or(false)) {
-            return None;
-        }
-        Some(self.columns.iter().map(|column| column.eval(&cells).unwrap_or(Value::Null)).collect())
+        evaluate(self.filter.as_ref(), &self.inputs, &row.cells(row.new.as_ref()?))
     }
+
+    /// The time as of which a table is read, if not now. Its current rows would lack all that have changed since.
+    pub(crate) fn as_of(&self) -> Option<i64> {
+        self.times.last.filter(|_| self.source.kind == SourceKind::Table && self.source.window.is_none())
+    }
+
+    /// Whether the result depends on the order of the rows.
+    pub(crate) fn needs_order(&self) -> bool {
+        let mut aggregates = self.groups.iter().flat_map(|groups| &groups.aggregates);
+        aggregates.any(|column| !UNORDERED.contains(&column.function.name))
+    }
+
+    /// The steps as text for `EXPLAIN`, last one first.
+    pub(crate) fn describe(&self) -> String {
+        let time =
+            |word, time: Option<i64>| Some(format!(" {word} {}", crate::types::timestamp_text(time?)?));
+        let seek_time = self.times.seek_time(&self.source).filter(|_| self.source.kind == SourceKind::Stream);
+        let part = time("AS OF", self.as_of()).or_else(|| time("SINCE", seek_time)).unwrap_or_default();
+        let read = format!("READ {} FROM {}{part}", self.source.name, self.source.topic);
+        let line = |(index, step): (usize, &String)| format!("{}> {step}", "  ".repeat(index));
+        self.steps.iter().rev().chain([&read]).enumerate().map(line).collect::<Vec<_>>().join("\n")
+    }
+}
+
+impl Groups {
+    /// The columns of a group, if `HAVING` is true.
+    pub(crate) fn select(&self, cells: &Cells<'_>) -> Option<Vec<Value>> {
+        evaluate(self.having.as_ref(), &self.columns, cells)
+    }
+}
+
+/// Whether a pull query must see all rows before it has the first of its result.
+pub(crate) fn is_summary(query: &Query) -> bool {
+    query.is_distinct || !query.order_by.is_empty() || is_grouped(query)
 }
 
 /// Plans a pull query.
 pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
     let source = catalogue.source(&query.from.name)?;
-    let refused = |at, message: &str| Err(StatementError::new(at, message));
-    if !query.joins.is_empty()
-        || !query.group_by.is_empty()
-        || query.window.is_some()
-        || query.partition_by.is_some()
-        || query.having.is_some()
-    {
-        return refused(
-            query.at,
-            "a query without EMIT CHANGES can only filter and select rows of one table; add EMIT CHANGES for more",
-        );
-    }
+    check_clauses(query, source)?;
     let alias = query.from.alias();
     let scope = Scope::of(alias, &source.key.columns, &source.value_columns(), source.window.is_some());
     let projection = Projection { scope: &scope, is_join: false, with_windows: true, new_keys: None };
-    let items = projection.items(&query.select)?;
-    let mut columns = Vec::new();
-    let mut header = Vec::new();
+    let mut items = projection.items(&query.select)?;
+    if let Some(item) = items.iter().find(|item| has_table_function(&item.expression)) {
+        let message = "this query cannot have table functions: use them in CREATE STREAM … AS SELECT, and query that stream";
+        return Err(StatementError::new(item.expression.at(), message));
+    }
+    let query = &with_resolved_groups(query, &items, &scope)?;
+    let selected = items.len();
+    let order = add_sort_keys(query, &scope, &mut items)?;
+    let mut scanned = Arc::clone(source);
+    skip_unused_columns(&mut scanned, query, &items);
+    let (inputs, groups, mut header) = if is_grouped(query) {
+        let (inputs, groups, header) = plan_groups(query, source, &scope, items)?;
+        (inputs, Some(groups), header)
+    } else {
+        refuse_without_group(query)?;
+        let (columns, header) = compile_items(items, &scope)?;
+        (columns, None, header)
+    };
+    for ((index, _), key) in order.iter().zip(&query.order_by) {
+        if matches!(header[*index].0.sql_type, SqlType::Map(..)) {
+            return Err(StatementError::new(key.expression.at(), "maps have no order"));
+        }
+    }
+    header.truncate(selected);
+    Ok(Pull {
+        source: Arc::clone(source),
+        scanned,
+        filter: query.filter.as_ref().map(|filter| where_condition(filter, &scope)).transpose()?,
+        key: query.filter.as_ref().and_then(|filter| key_of(&qualified(filter, &scope), &scope, source)),
+        times: TimeRange::of(query)?,
+        steps: steps(query, groups.as_ref(), &header),
+        inputs,
+        groups,
+        order: order.into(),
+        is_distinct: query.is_distinct,
+        is_summary: is_summary(query),
+        header,
+        limit: query.limit,
+    })
+}
+
+fn check_clauses(query: &Query, source: &Source) -> Result<()> {
+    let refused = |at, message: &str| Err(StatementError::new(at, message));
+    if let Some(join) = query.joins.first() {
+        return refused(
+            join.at,
+            "a query without EMIT CHANGES reads one stream or table: query the result of CREATE … AS SELECT … JOIN",
+        );
+    }
+    if query.partition_by.is_some() {
+        return refused(query.at, "PARTITION BY needs EMIT CHANGES");
+    }
+    match query.window {
+        Some(window) if source.kind == SourceKind::Table => {
+            refused(window.at, "WINDOW is for streams, and the source is a table")
+        }
+        Some(window) if Windows::new(&window).advance.is_none() => {
+            refused(window.at, "sessions need EMIT CHANGES: query the result of CREATE TABLE … AS SELECT")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The index of the item for each key of `ORDER BY`. Keys that are not selected are added to the items.
+fn add_sort_keys(query: &Query, scope: &Scope, items: &mut Vec<Item>) -> Result<Vec<(usize, Direction)>> {
+    let selected = items.len();
+    let mut order = Vec::new();
+    for key in &query.order_by {
+        // Here the name of an item hides a column of the source.
+        let is_named = |item: &&Item| matches!(&key.expression.kind, ExprKind::Column { source: None, name } if *name == item.name);
+        let expression =
+            match item_at(&key.expression, &items[..selected])?.or_else(|| items.iter().find(is_named)) {
+                Some(item) => item.expression.clone(),
+                None => qualified(&without_aliases(&key.expression, &items[..selected], scope), scope),
+            };
+        let index = items.iter().position(|item| item.expression == expression).unwrap_or(items.len());
+        if index == items.len() {
+            if query.is_distinct {
+                let message = format!(
+                    "with DISTINCT, ORDER BY can only have selected columns, which {} is not",
+                    key.expression
+                );
+                return Err(StatementError::new(key.expression.at(), message));
+            }
+            items.push(Item { name: String::new(), expression });
+        }
+        order.push((index, key.direction));
+    }
+    Ok(order)
+}
+
+type Header = Vec<(Column, bool)>;
+
+fn compile_items(items: Vec<Item>, scope: &Scope) -> Result<(Vec<Compiled>, Header)> {
+    let (mut columns, mut header) = (Vec::new(), Vec::new());
     for item in items {
-        let compiled = compile(&item.expression, &scope)?;
+        let compiled = compile(&item.expression, scope)?;
         let is_key = matches!(
-            slot_of(&item.expression, &scope),
+            slot_of(&item.expression, scope),
             Some(Slot::Key(_) | Slot::WindowStart | Slot::WindowEnd)
         );
         header.push((Column::new(item.name, compiled.type_or_text()), is_key));
         columns.push(compiled);
     }
-    let filter = query.filter.as_ref().map(|filter| condition(filter, &scope)).transpose()?;
-    let key = query.filter.as_ref().and_then(|filter| key_of(&qualified(filter, &scope), &scope, source));
-    Ok(Pull { source: Arc::clone(source), key, filter, columns, header, limit: query.limit })
+    Ok((columns, header))
+}
+
+/// The inputs of the aggregation, the aggregation, and its columns.
+fn plan_groups(
+    query: &Query,
+    source: &Source,
+    scope: &Scope,
+    items: Vec<Item>,
+) -> Result<(Vec<Compiled>, Groups, Header)> {
+    let mut grouping = Grouping::new(scope, &query.group_by, query.window.is_some(), Grouped::Pulled)?;
+    let items = grouping.items_after(items)?;
+    let having = query.having.as_ref().map(|having| grouping.after(having)).transpose()?;
+    let by_offset = grouping.aggregates.iter().find(|column| column.function.name.ends_with("_BY_OFFSET"));
+    if let (Some(column), SourceKind::Table) = (by_offset, source.kind) {
+        let message = format!(
+            "{} is for streams: the rows of a table have no order, and each is the latest of its key",
+            column.function.name
+        );
+        return Err(StatementError::new(query.at, message));
+    }
+    let after = grouping.scope_after();
+    let (columns, header) = compile_items(items, &after)?;
+    let mut inputs = grouping.keys.iter().map(|key| compile(key, scope)).collect::<Result<Vec<_>>>()?;
+    inputs.extend(grouping.arguments);
+    let groups = Groups {
+        key_length: grouping.keys.len(),
+        aggregates: grouping.aggregates,
+        windows: query.window.as_ref().map(Windows::new),
+        having: having.map(|having| condition(&having, &after)).transpose()?,
+        columns,
+    };
+    Ok((inputs, groups, header))
+}
+
+fn steps(query: &Query, groups: Option<&Groups>, header: &Header) -> Vec<String> {
+    let step =
+        |name: &str, parts: Vec<String>| (!parts.is_empty()).then(|| format!("{name} {}", parts.join(", ")));
+    let texts = |expressions: &[Expr]| expressions.iter().map(ToString::to_string).collect();
+    let aggregates = groups.iter().flat_map(|groups| &groups.aggregates);
+    let project = if query.is_distinct { "PROJECT DISTINCT" } else { "PROJECT" };
+    let steps = [
+        step("FILTER", texts(query.filter.as_slice())),
+        step("GROUP BY", texts(&query.group_by)),
+        step("AGGREGATE", aggregates.map(|column| column.text.clone()).collect()),
+        step("FILTER", texts(query.having.as_slice())),
+        step(project, header.iter().map(|(column, _)| column.name.clone()).collect()),
+        step("SORT BY", query.order_by.iter().map(|key| key.expression.to_string()).collect()),
+        query.limit.map(|limit| format!("LIMIT {limit}")),
+    ];
+    steps.into_iter().flatten().collect()
 }
 
 /// The key, if the condition compares each key column with a constant, joined by `AND`.
 fn key_of(filter: &Expr, scope: &Scope, source: &Source) -> Option<Vec<Value>> {
     let mut key = vec![None; source.key.columns.len()];
-    let mut parts = vec![filter];
-    while let Some(part) = parts.pop() {
-        match &part.kind {
-            ExprKind::Binary(Operator::And, left, right) => parts.extend([&**left, &**right]),
-            ExprKind::Binary(Operator::Equal, left, right) => {
-                for (column, value) in [(left, right), (right, left)] {
-                    let Some(Slot::Key(index)) = slot_of(column, scope) else { continue };
-                    let Ok(value) = compile(value, &Scope::default()) else { continue };
-                    let value = value.cast_to(&source.key.columns[index].sql_type);
-                    key[index] = value.eval(&Cells::EMPTY).ok().filter(|value| !value.is_null());
-                }
+    for part in filter.conjuncts() {
+        if let ExprKind::Binary(Operator::Equal, left, right) = &part.kind {
+            for (column, value) in [(left, right), (right, left)] {
+                let Some(Slot::Key(index)) = slot_of(column, scope) else { continue };
+                let Ok(value) = compile(value, &Scope::default()) else { continue };
+                let value = value.cast_to(&source.key.columns[index].sql_type);
+                key[index] = value.eval(&Cells::EMPTY).ok().filter(|value| !value.is_null());
             }
-            _ => {}
         }
     }
     key.into_iter().collect()

@@ -28,7 +28,7 @@ pub(crate) fn decode(source: &Source, record: &Record<'_>) -> Result<Row, Format
         (_, key) => (key, None),
     };
     let key_error = |error: FormatError| FormatError(format!("the key: {error}"));
-    let key = source.key.decode(key, record.schemas[0]).map_err(key_error)?;
+    let key = source.key.decode_key(key, record.schemas[0]).map_err(key_error)?;
     let key = key.unwrap_or_default();
     let mut new = source.value.decode(record.value, record.schemas[1])?;
     if let Some(values) = &mut new {

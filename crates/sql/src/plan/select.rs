@@ -4,18 +4,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::grouping::{Grouping, has_aggregate};
+use super::grouping::{Grouped, Grouping, has_aggregate, is_grouped};
 use super::joins::join;
-use super::projection::{Item, Projection, qualified};
+use super::projection::{Item, Projection, qualified, with_resolved_groups};
 use super::table_functions::{explode, has_table_function};
 use super::{Catalogue, Input, KeyWindow, Plan, Port, Source};
 use crate::expressions::{Compiled, Scope, Slot, compile, condition, model_request, slot_of};
 use crate::formats::{Column, Format, Layout};
-use crate::operators::{Aggregate, Filter, Project, Rekey, Suppress, TableAggregate, TableSource, Windows};
-use crate::parser::ast::{Emit, Query, SelectItem, SourceKind, Window};
+use crate::operators::{
+    Aggregate, Filter, Once, Project, Rekey, Suppress, TableAggregate, TableSource, Windows,
+};
+use crate::parser::ast::{Emit, Query, SelectItem, SourceKind, Window, WindowKind};
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
 use crate::state::StoreSpec;
+use crate::types::SqlType;
+
+/// The name and the value of the key of a result that aggregates all rows. Each row of a table needs a key.
+const TOTAL_KEY: (&str, &str) = ("ROWKEY", "all");
 
 /// A planned query.
 #[derive(Debug)]
@@ -39,8 +45,8 @@ pub(crate) struct Planned {
 /// Where the result of a query goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// To a topic. `key_format` is the one in the statement, if any.
-    Topic { key_format: Option<Format> },
+    /// To a topic. `key_format` is the one in the statement, if any. In a view, `GROUP BY 1` means the first item and not a constant.
+    Topic { key_format: Option<Format>, is_view: bool },
     /// To the client.
     Client,
 }
@@ -102,26 +108,30 @@ impl Rows {
 
 /// Plans a `SELECT`, clause by clause.
 pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose) -> Result<Planned> {
-    if query.emit == Emit::Final && query.window.is_none() {
-        return Err(StatementError::new(
-            query.at,
-            "EMIT FINAL needs a WINDOW: only windows have a final result",
-        ));
-    }
+    check_clauses(query)?;
+    let total = (is_grouped(query) && query.group_by.is_empty()).then(|| with_one_group(query, purpose));
+    let query = total.as_ref().unwrap_or(query);
     let from = Arc::clone(catalogue.source(&query.from.name)?);
     let (mut rows, reads) = read_sources(catalogue, query, &from)?;
     let passes_whole_rows = passes_whole_rows(&rows.plan);
     if let Some(filter) = &query.filter {
+        if (rows.kind == SourceKind::Table || is_grouped(query)) && filter.calls(|name| name == "NOW") {
+            let message = "rows would not leave this result when NOW() moves on: use a WINDOW, or a SELECT without EMIT";
+            return Err(StatementError::new(filter.at(), message));
+        }
         add_filter(&mut rows, filter)?;
     }
     let new_keys: Vec<Expr> =
         query.partition_by.iter().flatten().map(|key| qualified(key, &rows.scope)).collect();
     let mut items = select_items(&rows, query, &new_keys, purpose)?;
+    let is_view = matches!(purpose, Purpose::Topic { is_view: true, .. });
+    let resolved = is_view.then(|| with_resolved_groups(query, &items, &rows.scope)).transpose()?;
+    let query = resolved.as_ref().unwrap_or(query);
     if !passes_whole_rows {
-        skip_unused_columns(&mut rows.plan.inputs[0], query, &items);
+        skip_unused_columns(&mut rows.plan.inputs[0].source, query, &items);
     }
     let key_format = match purpose {
-        Purpose::Topic { key_format } => key_format,
+        Purpose::Topic { key_format, .. } => key_format,
         Purpose::Client => Some(Format::Json),
     };
     if !query.group_by.is_empty() {
@@ -132,13 +142,48 @@ pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose) -> Re
         }
         items = group(&mut rows, query, items, key_format)?;
     } else {
-        refuse_without_group(query, &items)?;
+        refuse_without_group(query)?;
         items = explode(&mut rows, items)?;
         if query.partition_by.is_some() {
             repartition(&mut rows, query, &new_keys)?;
         }
     }
     Ok(Planned { reads, ..finish(rows, query, items, purpose, key_format, from)? })
+}
+
+/// Refuses clauses that a query cannot have if it goes on, or not together.
+fn check_clauses(query: &Query) -> Result<()> {
+    let error = |at, message: &str| Err(StatementError::new(at, message));
+    if let Some(key) = query.order_by.first() {
+        let message = "ORDER BY needs a query that ends: a SELECT without EMIT, which may also read the result of this one";
+        return error(key.expression.at(), message);
+    }
+    if query.is_distinct {
+        let message = "DISTINCT needs a query that ends, without EMIT. GROUP BY with EMIT ONCE sends each value when it first occurs";
+        return error(query.at, message);
+    }
+    match query.emit {
+        Emit::Final if query.window.is_none() => {
+            error(query.at, "EMIT FINAL needs a WINDOW: only windows have a final result")
+        }
+        Emit::Once if !is_grouped(query) => {
+            error(query.at, "EMIT ONCE needs GROUP BY or an aggregate function")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A query without `GROUP BY` as one in which all rows have the same key.
+fn with_one_group(query: &Query, purpose: Purpose) -> Query {
+    let (name, value) = TOTAL_KEY;
+    // With the cast, it differs from the same text in the SELECT list.
+    let text = Box::new(Expr::new(ExprKind::Text(value.to_owned()), query.at));
+    let expression = Expr::new(ExprKind::Cast(text, SqlType::Varchar), query.at);
+    let mut query = Query { group_by: vec![expression.clone()], ..query.clone() };
+    if purpose != Purpose::Client {
+        query.select.push(SelectItem::One { expression, alias: Some(name.to_owned()) });
+    }
+    query
 }
 
 /// Whether whole rows of the first source are stored or written to a topic, so that all their columns are needed.
@@ -149,19 +194,20 @@ fn passes_whole_rows(plan: &Plan) -> bool {
 }
 
 /// Marks the value columns of a source whose names do not occur in the query.
-fn skip_unused_columns(input: &mut Input, query: &Query, items: &[Item]) {
+pub(super) fn skip_unused_columns(source: &mut Arc<Source>, query: &Query, items: &[Item]) {
     let mut names: BTreeSet<&str> = BTreeSet::new();
     let selected = items.iter().map(|item| &item.expression);
     let clauses = query.filter.iter().chain(&query.group_by).chain(query.partition_by.iter().flatten());
     let joined = query.joins.iter().map(|join| &join.on);
-    for expression in selected.chain(clauses).chain(&query.having).chain(joined) {
+    let sorted = query.order_by.iter().map(|key| &key.expression);
+    for expression in selected.chain(clauses).chain(&query.having).chain(joined).chain(sorted) {
         expression.walk(&mut |part| {
             if let ExprKind::Column { name, .. } = &part.kind {
                 names.insert(name);
             }
         });
     }
-    let source = Arc::make_mut(&mut input.source);
+    let source = Arc::make_mut(source);
     names.extend(source.row_time.iter().map(|row_time| row_time.column.as_str()));
     source.value.unused =
         source.value.columns.iter().map(|column| !names.contains(column.name.as_str())).collect();
@@ -184,14 +230,17 @@ fn read_sources(catalogue: &Catalogue, query: &Query, from: &Arc<Source>) -> Res
 
 /// `WHERE`
 fn add_filter(rows: &mut Rows, filter: &Expr) -> Result<()> {
-    if has_aggregate(filter) {
-        let message = "WHERE cannot have aggregate functions; HAVING can";
-        return Err(StatementError::new(filter.at(), message));
-    }
-    let condition = condition(filter, &rows.scope)?;
+    let condition = where_condition(filter, &rows.scope)?;
     let is_table = rows.kind == SourceKind::Table;
     rows.plan.then(Filter { condition, is_table, text: filter.to_string() });
     Ok(())
+}
+
+pub(super) fn where_condition(filter: &Expr, scope: &Scope) -> Result<Compiled> {
+    if has_aggregate(filter) {
+        return Err(StatementError::new(filter.at(), "WHERE cannot have aggregate functions; HAVING can"));
+    }
+    condition(filter, scope)
 }
 
 /// The items of the `SELECT` list. `new_keys` are the expressions of `PARTITION BY`.
@@ -229,18 +278,15 @@ pub(super) fn source(mut plan: Plan, from: &Arc<Source>, alias: &str, keeps_old:
         keys,
         same_keys,
         key_format: from.key.format,
-        topic_format: from.key.format,
+        topic_format: from.key.format.written(),
         scope,
         inputs,
     }
 }
 
 /// Refuses what needs `GROUP BY` in a query without it.
-fn refuse_without_group(query: &Query, items: &[Item]) -> Result<()> {
+pub(super) fn refuse_without_group(query: &Query) -> Result<()> {
     let error = |at, message: &str| Err(StatementError::new(at, message));
-    if let Some(item) = items.iter().find(|item| has_aggregate(&item.expression)) {
-        return error(item.expression.at(), "an aggregate function needs GROUP BY");
-    }
     if let Some(having) = &query.having {
         return error(having.at(), "HAVING needs GROUP BY");
     }
@@ -276,18 +322,31 @@ fn group(rows: &mut Rows, query: &Query, items: Vec<Item>, key_format: Option<Fo
         return Err(StatementError::new(query.group_by[0].at(), message));
     }
     let scope = std::mem::take(&mut rows.scope);
-    let mut grouping = Grouping::new(&scope, &query.group_by, query.window.is_some(), over_table)?;
+    let grouped = if over_table { Grouped::Table } else { Grouped::Stream };
+    let mut grouping = Grouping::new(&scope, &query.group_by, query.window.is_some(), grouped)?;
     let items = grouping.items_after(items)?;
     let having = query.having.as_ref().map(|having| grouping.after(having)).transpose()?;
-    if grouping.aggregates.is_empty() {
+    if grouping.aggregates.is_empty() && query.emit != Emit::Once {
         let message = "GROUP BY needs an aggregate function such as COUNT(*) in the SELECT list";
         return Err(StatementError::new(query.at, message));
     }
+    if let Some(Window { at, kind: WindowKind::Session { .. }, .. }) = query.window
+        && grouping.aggregates.iter().any(|column| column.is_distinct)
+    {
+        let message = "DISTINCT cannot be used in sessions; COUNT_DISTINCT(…) and COLLECT_SET(…) can";
+        return Err(StatementError::new(at, message));
+    }
     let layout = move_to_groups(rows, query, &scope, &mut grouping, key_format)?;
-    aggregate(rows, query, grouping, layout);
-    if let (Some(having), Some(written)) = (having, &query.having) {
-        let condition = condition(&having, &rows.scope)?;
-        rows.plan.then(Filter { condition, is_table: true, text: written.to_string() });
+    let retention = aggregate(rows, query, grouping, layout);
+    let having = having.map(|having| condition(&having, &rows.scope)).transpose()?;
+    let text = query.having.as_ref().map(ToString::to_string).unwrap_or_default();
+    if query.emit == Emit::Once {
+        let store = rows.plan.store(StoreSpec { name: "Aggregate-Once".to_owned(), retention });
+        let has_sessions = rows.window == Some(KeyWindow::Session);
+        rows.plan.then(Once { store, has_sessions, condition: having, text });
+        (rows.kind, rows.plan.materialized) = (SourceKind::Stream, None);
+    } else if let Some(condition) = having {
+        rows.plan.then(Filter { condition, is_table: true, text });
     }
     Ok(items)
 }
@@ -319,8 +378,8 @@ fn move_to_groups(
     Ok(layout)
 }
 
-/// Adds the aggregation: from here on, the rows are a table with a row for each group.
-fn aggregate(rows: &mut Rows, query: &Query, grouping: Grouping<'_>, layout: Layout) {
+/// Adds the aggregation: from here on, the rows are a table with a row for each group. Returns the retention of its store.
+fn aggregate(rows: &mut Rows, query: &Query, grouping: Grouping<'_>, layout: Layout) -> Option<i64> {
     let window = query.window.map(|window| match query.emit {
         // By default, a final result does not wait for late records.
         Emit::Final => Window { grace: window.grace.or(Some(Duration::ZERO)), ..window },
@@ -333,10 +392,13 @@ fn aggregate(rows: &mut Rows, query: &Query, grouping: Grouping<'_>, layout: Lay
     rows.keys = grouping.keys_after();
     rows.same_keys = Vec::new();
     let (columns, key_length) = (grouping.aggregates, rows.keys.len());
+    let has_distinct = columns.iter().any(|column| column.is_distinct);
+    let distinct =
+        has_distinct.then(|| rows.plan.store(StoreSpec { name: "Aggregate-Distinct".to_owned(), retention }));
     let node = if rows.kind == SourceKind::Table {
-        rows.plan.then(TableAggregate { store, columns, key_length })
+        rows.plan.then(TableAggregate { store, distinct, columns, key_length })
     } else {
-        rows.plan.then(Aggregate { store, columns, windows, key_length })
+        rows.plan.then(Aggregate { store, distinct, columns, windows, key_length })
     };
     rows.plan.materialized = Some((node, layout));
     if let (Emit::Final, Some(windows)) = (query.emit, windows) {
@@ -349,6 +411,7 @@ fn aggregate(rows: &mut Rows, query: &Query, grouping: Grouping<'_>, layout: Lay
         Some(_) => KeyWindow::Time { size: windows.size },
         None => KeyWindow::Session,
     });
+    retention
 }
 
 /// `PARTITION BY`: sets another key. The topic of the result is partitioned by it.
@@ -383,9 +446,11 @@ fn finish(
     let compiled = compile_values(&mut rows, &values)?;
     let columns: Vec<Column> =
         compiled.iter().map(|(name, column)| Column::new(name, column.type_or_text())).collect();
-    if query.partition_by.is_some() {
+    // The keys of alerts have no window, so that any consumer can read them.
+    if query.partition_by.is_some() || query.emit == Emit::Once {
         let key = rows.keys.iter().map(|key| compile(key, &rows.scope)).collect::<Result<_>>()?;
-        let text = rows.keys.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        let written = if query.emit == Emit::Once { &query.group_by } else { &rows.keys };
+        let text = written.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let columns = compiled.into_iter().map(|(_, column)| column).collect();
         rows.plan.then(Rekey {
             key,

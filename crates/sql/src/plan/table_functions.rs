@@ -14,13 +14,7 @@ const RESULT: &str = "\u{1}TABLE";
 
 /// Whether an expression calls a table function.
 pub(super) fn has_table_function(expression: &Expr) -> bool {
-    let mut found = false;
-    expression.walk(&mut |part| {
-        if let ExprKind::Call { name, .. } = &part.kind {
-            found |= functions::table_function(name).is_some();
-        }
-    });
-    found
+    expression.calls(|name| functions::table_function(name).is_some())
 }
 
 /// Adds the operator for the table functions in the items, and replaces their calls by columns with the results.

@@ -31,7 +31,7 @@ pub(crate) struct With {
     pub(crate) at: usize,
 }
 
-const FORMATS: &str = "AVRO, DELIMITED, JSON, JSON_SR, KAFKA, NONE, PROTOBUF or PROTOBUF_NOSR";
+const FORMATS: &str = "AVRO, DEBEZIUM, DELIMITED, JSON, JSON_SR, KAFKA, NONE, PROTOBUF or PROTOBUF_NOSR";
 
 impl With {
     /// Reads the properties.
@@ -40,8 +40,8 @@ impl With {
         let (mut window_type, mut window_size) = (None, None);
         for (name, value) in properties {
             match name.text.as_str() {
-                "WINDOW_TYPE" => window_type = Some(text_of(value).to_uppercase()),
-                "WINDOW_SIZE" => window_size = Some((text_of(value), name.at)),
+                "WINDOW_TYPE" => window_type = Some(value.to_string().to_uppercase()),
+                "WINDOW_SIZE" => window_size = Some((value.to_string(), name.at)),
                 _ => with.set(name, value)?,
             }
         }
@@ -58,7 +58,7 @@ impl With {
             PropertyValue::Text(text) => text.parse().ok(),
             PropertyValue::Boolean(_) => None,
         };
-        let text = text_of(value);
+        let text = value.to_string();
         match name.text.as_str() {
             "KAFKA_TOPIC" => self.topic = Some(text),
             "FORMAT" => {
@@ -143,6 +143,13 @@ impl With {
         }
     }
 
+    /// The format of the keys of a declared stream or table.
+    pub(crate) fn source_key_format(&self) -> Format {
+        let default =
+            if self.value_format == Some(Format::Debezium) { Format::Debezium } else { Format::Kafka };
+        self.key_format.unwrap_or(default)
+    }
+
     /// The layout of the key.
     pub(crate) fn key_layout(&self, format: Format, columns: Vec<Column>) -> Result<Layout> {
         let format = self.delimited(format, self.key_delimiter)?;
@@ -178,7 +185,7 @@ impl With {
     /// The layout of the value.
     pub(crate) fn value_layout(&self, format: Format, columns: Vec<Column>) -> Result<Layout> {
         let format = self.delimited(format, self.value_delimiter)?;
-        let can_wrap = format == Format::Json || format.schema_type().is_some();
+        let can_wrap = matches!(format, Format::Json | Format::Debezium) || format.schema_type().is_some();
         let why = match self.wrap_single_value {
             None => None,
             Some(_) if columns.len() != 1 => Some("there must be exactly one value column".to_owned()),
@@ -198,15 +205,6 @@ impl With {
             options: self.value_schema.clone(),
             ..Layout::key(format, columns)
         })
-    }
-}
-
-/// A property in a statement may be a string, number or boolean.
-fn text_of(value: &PropertyValue) -> String {
-    match value {
-        PropertyValue::Text(text) => text.clone(),
-        PropertyValue::Number(number) => number.to_string(),
-        PropertyValue::Boolean(value) => value.to_string(),
     }
 }
 
@@ -285,6 +283,7 @@ pub(crate) fn format(name: &str, at: usize) -> Result<Format> {
     Ok(match name.to_ascii_uppercase().as_str() {
         "JSON" => Format::Json,
         "DELIMITED" => Format::Delimited(','),
+        "DEBEZIUM" => Format::Debezium,
         "KAFKA" => Format::Kafka,
         "NONE" => Format::None,
         "AVRO" => Format::Avro,

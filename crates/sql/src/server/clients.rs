@@ -8,6 +8,7 @@ use ottla_client::producer::Producer;
 use ottla_service::{Caller, KafkaLogin, ServiceContext};
 use parking_lot::Mutex;
 
+use super::connectors::ConnectAddress;
 use super::error::ApiError;
 use super::standalone::RegistrySettings;
 use crate::tasks::SchemaStore;
@@ -20,6 +21,7 @@ pub(super) struct Clients {
     context: ServiceContext,
     /// The registry of a standalone server.
     registry: Option<RegistrySettings>,
+    pub(super) connect: Option<ConnectAddress>,
     admins: Cache<Admin>,
     /// They write inserted rows.
     producers: Cache<Producer>,
@@ -35,8 +37,19 @@ impl fmt::Debug for Clients {
 }
 
 impl Clients {
-    pub(super) fn new(context: ServiceContext, registry: Option<RegistrySettings>) -> Self {
-        Self { context, registry, admins: Cache::new(), producers: Cache::new(), schemas: Cache::new() }
+    pub(super) fn new(
+        context: ServiceContext,
+        registry: Option<RegistrySettings>,
+        connect: Option<ConnectAddress>,
+    ) -> Self {
+        Self {
+            context,
+            registry,
+            connect,
+            admins: Cache::new(),
+            producers: Cache::new(),
+            schemas: Cache::new(),
+        }
     }
 
     pub(super) const fn context(&self) -> &ServiceContext {

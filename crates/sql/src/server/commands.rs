@@ -29,7 +29,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) struct Command {
     pub(super) statement: String,
     pub(super) properties: BTreeMap<String, String>,
-    /// The columns that the statement omits, as SQL. They come from the schema registry.
+    /// The columns that the statement omits, as SQL. They come from the schema registry, or were guessed from records.
     pub(super) columns: Option<String>,
     /// The user who has sent it. Earlier releases store none, and ignore it.
     pub(super) caller: Option<Caller>,

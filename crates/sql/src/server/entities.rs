@@ -11,10 +11,11 @@ use super::error::ApiError;
 use crate::formats::Column;
 use crate::functions;
 use crate::models::Definition;
-use crate::parser::ast::{Explained, Listing, Name, SourceKind, Statement};
+use crate::parser::ast::{Emit, Explained, Listing, Name, SourceKind, Statement};
 use crate::parser::{StatementError, Variables};
 use crate::plan::{
-    Catalogue, KeyWindow, PersistentQuery, Source, plan_create_as, plan_insert, plan_transient,
+    Catalogue, KeyWindow, PersistentQuery, Pull, Source, is_summary, plan_create_as, plan_insert, plan_pull,
+    plan_transient,
 };
 use crate::rights::Rights;
 use crate::tasks::Health;
@@ -398,6 +399,9 @@ fn explain_statement(
     text: &str,
 ) -> Result<Value, StatementError> {
     let (planned, sink) = match statement {
+        Statement::Query(query) if query.emit == Emit::Nothing && is_summary(query) => {
+            return Ok(explain_pull(&plan_pull(catalogue, query)?, text));
+        }
         Statement::Query(query) => (plan_transient(catalogue, query)?, None),
         Statement::CreateAs(create) => {
             let (planned, sink) = plan_create_as(catalogue, create, text, "")?;
@@ -424,6 +428,23 @@ fn explain_statement(
         group: "",
     };
     Ok(description.to_json())
+}
+
+fn explain_pull(pull: &Pull, text: &str) -> Value {
+    let description = QueryDescription {
+        id: "",
+        statement: text,
+        window: None,
+        fields: pull.header.iter().map(|(column, _)| field(column, None)).collect(),
+        sources: std::slice::from_ref(&pull.source.name),
+        sink: None,
+        plan: pull.describe(),
+        status: None,
+        error: None,
+        owner: None,
+        group: "",
+    };
+    description.to_json()
 }
 
 /// The content of a `QueryDescription`.

@@ -6,10 +6,13 @@ use serde_json::{Value, json};
 
 use crate::parser::StatementError;
 use crate::rights::Forbidden;
-use crate::tasks::SchemaError;
+use crate::tasks::{PullError, RunError, SchemaError};
 
 /// ksqlDB's code for a caller that lacks a right.
 pub(super) const FORBIDDEN: u32 = 40300;
+
+/// The code for a pull query that needs too much memory. No other attempt or server would do better.
+pub(super) const TOO_LARGE: u32 = 41300;
 
 /// Why a request failed. The first three digits of ksqlDB's code are the HTTP status.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,6 +39,32 @@ impl From<SchemaError> for ApiError {
 impl From<Forbidden> for ApiError {
     fn from(error: Forbidden) -> Self {
         Self::new(FORBIDDEN, error.to_string())
+    }
+}
+
+impl From<PullError> for ApiError {
+    fn from(error: PullError) -> Self {
+        let code = match error {
+            PullError::Memory(_) => TOO_LARGE,
+            PullError::Store(_) | PullError::OtherPlan => 50000,
+            PullError::NotMaterialized
+            | PullError::TooMany
+            | PullError::NoHistory { .. }
+            | PullError::Aggregate(_) => 40001,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<RunError> for ApiError {
+    fn from(error: RunError) -> Self {
+        match error {
+            RunError::Pull(error) => error.into(),
+            RunError::Forbidden(error) => error.into(),
+            RunError::Schema(error) => error.into(),
+            RunError::Client(error) => Self::of_kafka("read the topic", &error),
+            error => Self::failed(format!("cannot read the topic: {error}")),
+        }
     }
 }
 

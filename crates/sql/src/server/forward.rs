@@ -9,14 +9,25 @@ use ottla_service::{Caller, ServiceContext};
 use serde_json::{Value, json};
 
 use super::engine::Engine;
-use super::error::ApiError;
+use super::error::{ApiError, TOO_LARGE};
 use crate::tasks::{address_of, process_of};
 
 /// ksqlDB's property for a request that the server must not forward again.
 pub(super) const SKIP_FORWARDING: &str = "request.ksql.query.pull.skip.forwarding";
 
-/// How long to wait for another server.
+/// The property with the time of `NOW()`, in milliseconds since 1970.
+pub(super) const NOW: &str = "request.ottla.query.pull.now";
+
+/// How long to wait for another server, and for one that must read all its rows.
 const TIMEOUT: Duration = Duration::from_secs(10);
+const SUMMARY_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A query for other servers.
+pub(super) struct Forwarded<'a> {
+    pub(super) statement: &'a str,
+    pub(super) now: i64,
+    pub(super) is_summary: bool,
+}
 
 /// ksqlDB's error code of a server that does not have the rows.
 pub(super) const MISDIRECTED: u32 = 42100;
@@ -30,7 +41,7 @@ pub(super) async fn request_rows(
     engine: &Engine,
     caller: &Caller,
     group: &str,
-    statement: &str,
+    query: &Forwarded<'_>,
     mut missing: BTreeSet<i32>,
 ) -> Result<Vec<String>, ApiError> {
     let misdirected =
@@ -52,7 +63,7 @@ pub(super) async fn request_rows(
     let others: BTreeMap<String, Option<&Caller>> = others.collect();
     let context = engine.clients.context();
     let answers =
-        join_all(others.iter().map(|(host, caller)| request_from(context, host, *caller, statement))).await;
+        join_all(others.iter().map(|(host, caller)| request_from(context, host, *caller, query))).await;
     let mut rows = Vec::new();
     let mut failure = "a partition is being moved".to_owned();
     for answer in answers {
@@ -63,7 +74,8 @@ pub(super) async fn request_rows(
                 missing.retain(|partition| !partitions.contains(partition));
                 rows.extend(found);
             }
-            Err(error) => failure = error,
+            Err(error) if error.code == TOO_LARGE => return Err(error),
+            Err(error) => failure = error.message,
         }
     }
     if missing.is_empty() { Ok(rows) } else { Err(misdirected(failure)) }
@@ -74,9 +86,10 @@ async fn request_from(
     context: &ServiceContext,
     host: &str,
     caller: Option<&Caller>,
-    statement: &str,
-) -> Result<(BTreeSet<i32>, Vec<String>), String> {
-    let body = json!({ "sql": statement, "properties": { SKIP_FORWARDING: "true" } }).to_string();
+    query: &Forwarded<'_>,
+) -> Result<(BTreeSet<i32>, Vec<String>), ApiError> {
+    let body = json!({ "sql": query.statement, "properties": { SKIP_FORWARDING: "true", NOW: query.now } })
+        .to_string();
     let ticket = caller.and_then(|caller| context.forwarding_authorization(caller));
     let mut headers = vec![("Content-Type", "application/json")];
     headers.extend(ticket.as_deref().map(|ticket| ("Authorization", ticket)));
@@ -87,12 +100,18 @@ async fn request_from(
         headers: &headers,
         body: body.as_bytes(),
     };
-    let response = request.send_protected(&context.peer_tls, TIMEOUT).await;
-    let response = response.map_err(|error| format!("{host}: {error}"))?;
+    let response = request
+        .send_protected(&context.peer_tls, if query.is_summary { SUMMARY_TIMEOUT } else { TIMEOUT })
+        .await;
+    let response = response.map_err(|error| ApiError::failed(format!("{host}: {error}")))?;
     let text = String::from_utf8_lossy(&response.body);
     if response.status != 200 {
         let error: Value = serde_json::from_str(&text).unwrap_or_default();
-        return Err(format!("{host}: {}", error["message"].as_str().unwrap_or("no error message")));
+        let message = format!("{host}: {}", error["message"].as_str().unwrap_or("no error message"));
+        return Err(ApiError::new(
+            if error["error_code"] == TOO_LARGE { TOO_LARGE } else { MISDIRECTED },
+            message,
+        ));
     }
     let mut lines = text.lines();
     let head: Value = serde_json::from_str(lines.next().unwrap_or_default()).unwrap_or_default();

@@ -40,7 +40,7 @@ pub(super) async fn columns(
     let mut columns = Vec::new();
     if let Some(format) = key {
         let layout = Layout { options: with.key_schema.clone(), ..Layout::key(format, Vec::new()) };
-        let role = if create.kind == SourceKind::Table { " PRIMARY KEY" } else { " KEY" };
+        let role = key_role(create.kind);
         let is_single = format.can_unwrap();
         let found = registered_columns(schemas, topic, Part::Key, &layout, is_single, role).await;
         columns.extend(found.map_err(failed)?);
@@ -52,6 +52,16 @@ pub(super) async fn columns(
         columns.extend(found.map_err(failed)?);
     }
     Ok(Some(columns.join(", ")))
+}
+
+/// The words after the type of a key column.
+pub(super) fn key_role(kind: SourceKind) -> &'static str {
+    if kind == SourceKind::Table { " PRIMARY KEY" } else { " KEY" }
+}
+
+/// The definition of a column in SQL.
+pub(super) fn column_text(name: &str, sql_type: &SqlType, role: &str) -> String {
+    format!("`{}` {sql_type}{role}", name.replace('`', "``"))
 }
 
 /// The columns of the schema of a topic's keys or values, as SQL.
@@ -67,7 +77,7 @@ async fn registered_columns(
     // If the statement names a schema by its id, the columns have exactly the names of its fields.
     let keeps_names = layout.options.id.is_some();
     let sql_type = renamed(SqlType::from(&data_type), keeps_names);
-    let column = |name: &str, sql_type: &SqlType| format!("`{}` {sql_type}{role}", name.replace('`', "``"));
+    let column = |name: &str, sql_type: &SqlType| column_text(name, sql_type, role);
     match (sql_type, is_single) {
         (sql_type, true) => Ok(vec![column(if part == Part::Key { KEY } else { VALUE }, &sql_type)]),
         (SqlType::Struct(fields), false) => {

@@ -5,6 +5,7 @@ mod asserts;
 mod clients;
 mod commands;
 mod config;
+mod connectors;
 mod engine;
 mod entities;
 mod error;
@@ -14,8 +15,10 @@ mod inference;
 mod inserts;
 mod metrics;
 mod print;
+mod pulls;
 mod queries;
 mod queries_file;
+mod sample;
 mod service;
 mod standalone;
 mod start;
@@ -27,13 +30,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
-use ottla_service::ServiceContext;
+use ottla_service::{Peer, ServiceContext};
 use tokio::sync::watch;
 
 use self::clients::Clients;
+use self::connectors::ConnectAddress;
 use self::engine::Engine;
 use self::standalone::RegistrySettings;
 pub use config::{ServerConfig, ServerConfigError};
+pub use connectors::CompleteConnector;
 pub use ottla_http::server::{Listener, Server, Standby};
 
 pub use crate::models::ModelConfig;
@@ -49,12 +54,19 @@ pub struct SqlServer {
     config: ServerConfig,
     context: ServiceContext,
     registry: Option<RegistrySettings>,
+    connect: Option<ConnectAddress>,
 }
 
 impl SqlServer {
     /// The server of a node.
     pub const fn new(config: ServerConfig, context: ServiceContext) -> Self {
-        Self { config, context, registry: None }
+        Self { config, context, registry: None, connect: None }
+    }
+
+    /// With the node's Kafka Connect, for statements about connectors.
+    #[must_use]
+    pub fn with_connect(self, connect: Peer, complete: CompleteConnector) -> Self {
+        Self { connect: Some(ConnectAddress::Node(connect, complete)), ..self }
     }
 
     /// Its configuration.
@@ -84,8 +96,8 @@ impl Service for SqlServer {
 }
 
 async fn run(server: SqlServer, listener: Listener, stopped: watch::Receiver<bool>) -> io::Result<()> {
-    let SqlServer { config, context, registry } = server;
-    let clients = Clients::new(context.clone(), registry);
+    let SqlServer { config, context, registry, connect } = server;
+    let clients = Clients::new(context.clone(), registry, connect);
     let engine = Arc::new(Engine::new(config, clients, listener.address().port()).map_err(io::Error::other)?);
     let measured = Arc::downgrade(&engine);
     context

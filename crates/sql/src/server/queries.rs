@@ -3,35 +3,28 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream;
-use ottla_service::{AclOperation, QuotaKind};
 use serde_json::json;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 
 use super::engine::Engine;
 use super::error::ApiError;
-use super::forward;
 use super::statements::Request;
+use super::{forward, pulls};
 use crate::formats::{Column, json_text};
 use crate::parser::ast::{Emit, Query, SourceKind, Statement};
-use crate::parser::{StatementError, parse_all};
-use crate::plan::{plan_pull, plan_transient};
+use crate::parser::parse_all;
+use crate::plan::{TimeRange, at_time, is_summary, plan_transient};
 use crate::rights::{Needs, Rights};
-use crate::tasks::{PullError, Pulled, Push, PushRow, pull};
+use crate::tasks::{Push, PushRow};
 use crate::types::Value;
 
 /// The maximum number of rows that wait to be sent. The query pauses when there are more.
 const ROWS_MAX: usize = 1000;
-
-/// How long a pull query waits for partitions that no process has, for example until they are restored after a crash.
-const PARTITION_TIMEOUT: Duration = Duration::from_secs(15);
-const PARTITION_RETRY: Duration = Duration::from_millis(100);
 
 /// The format of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,20 +38,22 @@ pub(super) enum ResponseFormat {
 }
 
 /// The result of a query.
-struct Answer {
-    id: String,
+pub(super) struct Answer {
+    pub(super) id: String,
     /// Each column, and whether it is a key column.
-    columns: Vec<(Column, bool)>,
-    rows: Rows,
-    limit: Option<u64>,
+    pub(super) columns: Vec<(Column, bool)>,
+    pub(super) rows: Rows,
+    pub(super) limit: Option<u64>,
     /// The partitions of the rows, if another server forwarded the query.
-    partitions: Option<BTreeSet<i32>>,
+    pub(super) partitions: Option<BTreeSet<i32>>,
+    /// Why the result may lack records.
+    pub(super) warnings: Vec<String>,
 }
 
 /// The rows of a pull query or a push query.
-enum Rows {
+pub(super) enum Rows {
     /// Each row is the text of a JSON array.
-    Pulled(std::vec::IntoIter<String>),
+    Pulled(Box<dyn Iterator<Item = String> + Send>),
     Pushed(mpsc::Receiver<Result<PushRow, String>>),
 }
 
@@ -97,96 +92,13 @@ pub(super) async fn run(
     };
     let answer = match query.emit {
         // Ends with the last record that the stream has now.
-        Emit::Nothing if reads_stream => start_push_query(engine, rights, query, request, true)?,
-        Emit::Nothing => run_pull_query(engine, rights, query, request).await?,
+        Emit::Nothing if reads_stream && query.joins.is_empty() && !is_summary(query) => {
+            start_push_query(engine, rights, &at_time(query, ottla_io::now_ms()), request, true)?
+        }
+        Emit::Nothing => Box::pin(pulls::run(engine, rights, query, request)).await?,
         _ => start_push_query(engine, rights, query, request, false)?,
     };
     Ok(respond(answer, format))
-}
-
-/// Runs a pull query on the stores of a persistent query. Waits for partitions that move from one process to another.
-async fn run_pull_query(
-    engine: &Engine,
-    rights: &Rights,
-    query: &Query,
-    request: &Request,
-) -> Result<Answer, ApiError> {
-    let deadline = Instant::now() + PARTITION_TIMEOUT;
-    loop {
-        let answer = try_pull_query(engine, rights, query, request).await;
-        let is_moving = answer.as_ref().is_err_and(|error| error.code == forward::MISDIRECTED);
-        if !is_moving
-            || request.properties.contains_key(forward::SKIP_FORWARDING)
-            || Instant::now() >= deadline
-        {
-            return answer;
-        }
-        tokio::time::sleep(PARTITION_RETRY).await;
-    }
-}
-
-async fn try_pull_query(
-    engine: &Engine,
-    rights: &Rights,
-    query: &Query,
-    request: &Request,
-) -> Result<Answer, ApiError> {
-    let invalid = |error| ApiError::statement(&error, &request.text);
-    let planned = {
-        // No broker sees this request. Table and rights may have changed while an earlier attempt waited.
-        let catalogue = engine.catalogue.lock();
-        rights.require_source(&catalogue, &query.from.name, AclOperation::Read)?;
-        plan_pull(&catalogue, query).map_err(invalid)?
-    };
-    let not_materialized =
-        || ApiError::new(40001, PullError::NotMaterialized.to_string()).about(&request.text);
-    let (plan, stores, partitions, group) = {
-        let running = engine.running.lock();
-        let maker =
-            running.values().find(|running| running.sink == planned.source).ok_or_else(not_materialized)?;
-        if !maker.owner.meets(&maker.needs) {
-            let message = format!(
-                "the query that fills {} has stopped, since its owner has lost a right; SHOW QUERIES tells the owner which",
-                planned.source.name
-            );
-            return Err(ApiError::new(50300, message).about(&request.text));
-        }
-        (Arc::clone(&maker.plan), maker.stores.clone(), maker.partitions, maker.group.clone())
-    };
-    let planned = Arc::new(planned);
-    let asked = Arc::clone(&planned);
-    // A large table takes time to read, and must not block other requests.
-    let found = tokio::task::spawn_blocking(move || pull(&plan, &stores, &asked, partitions)).await;
-    let found = found.map_err(|error| ApiError::failed(format!("the query failed: {error}")))?;
-    let Pulled { rows, partitions, missing } = found.map_err(|error| match error {
-        PullError::NotMaterialized => not_materialized(),
-        PullError::TooMany => ApiError::new(40001, error.to_string()),
-        PullError::Store(_) => ApiError::failed(error.to_string()),
-    })?;
-    let mut rows: Vec<String> = rows.iter().map(|values| row_text(values, &planned.header)).collect();
-    let is_forwarded = request.properties.contains_key(forward::SKIP_FORWARDING);
-    if is_forwarded && partitions.is_empty() {
-        let message = "this process has none of the partitions that may have the rows";
-        return Err(ApiError::new(forward::MISDIRECTED, message));
-    }
-    if !missing.is_empty() && !is_forwarded {
-        rows.extend(forward::request_rows(engine, rights.caller(), &group, &request.text, missing).await?);
-    }
-    rows.truncate(planned.limit.map_or(usize::MAX, |limit| limit as usize));
-    if !is_forwarded {
-        let bytes = rows.iter().map(String::len).sum();
-        let throttle = engine.cluster().charge(rights.caller(), QuotaKind::Fetch, bytes);
-        if !throttle.is_zero() {
-            tokio::time::sleep(throttle).await;
-        }
-    }
-    Ok(Answer {
-        id: String::new(),
-        columns: planned.header.clone(),
-        rows: Rows::Pulled(rows.into_iter()),
-        limit: None,
-        partitions: is_forwarded.then_some(partitions),
-    })
 }
 
 fn start_push_query(
@@ -197,12 +109,9 @@ fn start_push_query(
     ends_at_latest: bool,
 ) -> Result<Answer, ApiError> {
     static NUMBER: AtomicU64 = AtomicU64::new(1);
-    if ends_at_latest && !(query.group_by.is_empty() && query.joins.is_empty()) {
-        let error = StatementError::new(query.at, "GROUP BY and JOIN over a stream need EMIT CHANGES");
-        return Err(ApiError::statement(&error, &request.text));
-    }
-    let planned = plan_transient(&engine.catalogue.lock(), query);
-    let planned = planned.map_err(|error| ApiError::statement(&error, &request.text))?;
+    let invalid = |error| ApiError::statement(&error, &request.text);
+    let planned = plan_transient(&engine.catalogue.lock(), query).map_err(invalid)?;
+    let times = if ends_at_latest { TimeRange::of(query).map_err(invalid)? } else { TimeRange::default() };
     let (caller, needs) = (rights.caller(), Needs::of(&planned.plan, &engine.catalogue.lock()));
     rights.require_needs(&needs)?;
     let id = format!("transient_{}_{}", planned.from.name, NUMBER.fetch_add(1, Ordering::Relaxed));
@@ -212,6 +121,7 @@ fn start_push_query(
     let push = Push {
         id: id.clone(),
         service: engine.config().service_id.clone(),
+        seek_time: times.seek_time(&planned.from),
         planned,
         rights: rights.clone(),
         needs,
@@ -229,16 +139,22 @@ fn start_push_query(
     pushes.retain(|_, (_, push)| !push.is_finished());
     pushes.insert(id.clone(), (caller.principal.clone(), work.abort_handle()));
     drop(pushes);
-    Ok(Answer { id, columns, rows: Rows::Pushed(rows), limit, partitions: None })
+    Ok(Answer { id, columns, rows: Rows::Pushed(rows), limit, partitions: None, warnings: Vec::new() })
 }
 
 /// A row as a JSON array.
-fn row_text(values: &[Value], columns: &[(Column, bool)]) -> String {
+pub(super) fn row_text(values: &[Value], columns: &[(Column, bool)]) -> String {
     let cells = values.iter().zip(columns).map(|(value, (column, _))| json_text(value, &column.sql_type));
     format!("[{}]", cells.collect::<Vec<_>>().join(","))
 }
 
 fn respond(answer: Answer, format: ResponseFormat) -> Response {
+    let with_warnings = |mut head: serde_json::Value| {
+        if !answer.warnings.is_empty() {
+            head["warnings"] = answer.warnings.iter().map(|message| json!({ "message": message })).collect();
+        }
+        head
+    };
     let head = match format {
         ResponseFormat::Array => {
             let text = |(column, is_key): &(Column, bool)| {
@@ -246,13 +162,17 @@ fn respond(answer: Answer, format: ResponseFormat) -> Response {
                 format!("`{}` {}{key}", column.name, column.sql_type)
             };
             let schema = answer.columns.iter().map(text).collect::<Vec<_>>().join(", ");
-            format!("[{}", json!({ "header": { "queryId": answer.id, "schema": schema } }))
+            format!(
+                "[{}",
+                json!({ "header": with_warnings(json!({ "queryId": answer.id, "schema": schema })) })
+            )
         }
         ResponseFormat::Lines | ResponseFormat::List => {
             let names: Vec<&str> = answer.columns.iter().map(|(column, _)| column.name.as_str()).collect();
             let types: Vec<String> =
                 answer.columns.iter().map(|(column, _)| column.sql_type.to_string()).collect();
-            let mut head = json!({ "queryId": answer.id, "columnNames": names, "columnTypes": types });
+            let mut head =
+                with_warnings(json!({ "queryId": answer.id, "columnNames": names, "columnTypes": types }));
             if let Some(partitions) = &answer.partitions {
                 head[forward::PARTITIONS] = json!(partitions);
             }

@@ -10,6 +10,7 @@ use ottla_tls::{ClientAuth, TlsSettings};
 
 use super::SqlServer;
 use super::config::{ServerConfig, ServerConfigError};
+use super::connectors::ConnectAddress;
 use crate::models::Callers;
 
 const STREAMS: &str = "ksql.streams.";
@@ -52,13 +53,16 @@ impl SqlServer {
     pub fn standalone(entries: &[(&str, &str)]) -> Result<Self, ServerConfigError> {
         let mut port = BTreeMap::from([("listeners", "http://0.0.0.0:8088")]);
         let mut kafka = BTreeMap::from([("bootstrap.servers", "127.0.0.1:9092")]);
-        let (mut registry, mut others) = (BTreeMap::new(), Vec::new());
+        let (mut registry, mut connect, mut others) = (BTreeMap::new(), None, Vec::new());
         for &(key, value) in entries {
             let (name, value) = (key.strip_prefix(STREAMS).unwrap_or(key), value.trim());
             if LOGIN_KEYS.contains(&key) {
                 if !value.is_empty() && !value.eq_ignore_ascii_case("NONE") {
                     return Err(ServerConfigError::new(key, value, NO_LOGIN));
                 }
+            } else if key == "ksql.connect.url" {
+                connect =
+                    Some(value).filter(|url| !url.is_empty()).map(|url| ConnectAddress::Url(url.to_owned()));
             } else if let Some(name) = key.strip_prefix(REGISTRY) {
                 registry.insert(name.to_owned(), value.to_owned());
             } else if ["listeners", "ksql.advertised.listener"].contains(&name) || CLIENT_AUTH.contains(&name)
@@ -81,7 +85,7 @@ impl SqlServer {
         if let Some(Err(error)) = registry.as_ref().map(RegistrySettings::client) {
             return Err(ServerConfigError::of("ksql.schema.registry.*", &error));
         }
-        Ok(Self { config: ServerConfig::from_properties(listener, others)?, context, registry })
+        Ok(Self { config: ServerConfig::from_properties(listener, others)?, context, registry, connect })
     }
 }
 
@@ -162,7 +166,7 @@ mod tests {
             ("ksql.schema.registry.url", "http://one:8081,http://two:8081"),
             ("ksql.schema.registry.basic.auth.user.info", "a:b"),
         ]);
-        let SqlServer { config, context, registry } = server.unwrap();
+        let SqlServer { config, context, registry, .. } = server.unwrap();
         let login = context.cluster.own();
         assert_eq!((config.listener.as_str(), login.servers()), ("127.0.0.1:8089", "one:9092,two:9092"));
         assert!(login.security().has_login() && registry.is_some());

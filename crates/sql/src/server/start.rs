@@ -55,7 +55,7 @@ pub(super) fn plan_query(
     let (planned, sink, id) = match statement {
         Statement::CreateAs(create) => {
             let (planned, sink) = plan_create_as(catalogue, create, text, &config.topic_prefix)?;
-            let kind = if create.kind == SourceKind::Table { "CTAS" } else { "CSAS" };
+            let kind = if planned.kind == SourceKind::Table { "CTAS" } else { "CSAS" };
             // A query that replaces another one keeps its id, and so finds its state.
             let replaced = catalogue.maker(&create.name.text).map(|query| query.id.clone());
             (planned, sink, replaced.unwrap_or_else(|| format!("{kind}_{}_{number}", create.name.text)))

@@ -14,10 +14,10 @@ use super::config::{ServerConfig, is_statement_property};
 use super::engine::Engine;
 use super::entities;
 use super::error::{ApiError, RequestError};
-use super::inference;
 use super::inserts::write_row;
 use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
+use super::{connectors, inference, sample};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Parsed, Variables, parse_all};
 use crate::plan::{Source, With, insert_values};
@@ -96,6 +96,7 @@ async fn run_statement(
         Statement::Show(listing) => {
             entities::listing(engine, rights, listing, &request.variables, &text).await?
         }
+        Statement::Connector(statement) => connectors::run(engine, rights.caller(), statement, &text).await?,
         Statement::Assert(assert) => asserts::assert(engine, rights, &assert, &text).await?,
         Statement::Describe { name } => entities::source(engine, rights, &name, &text).await?,
         Statement::DescribeAll(kind) => entities::all_sources(engine, rights, kind, &text).await,
@@ -111,6 +112,10 @@ async fn run_statement(
             // Other properties have no effect, and may be keys or passwords, which the command topic would keep for ever.
             let mut properties = request.properties.clone();
             properties.retain(|name, _| is_statement_property(name));
+            if matches!(&statement, Statement::CreateAs(create) if create.kind.is_none()) {
+                // A view has all rows of its sources.
+                properties.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
+            }
             let caller = Some(rights.caller().clone());
             let command = Command { statement: text, properties, columns: None, caller };
             run_command(engine, rights, &statement, command).await?
@@ -135,10 +140,12 @@ async fn run_command(
     // Other servers may have changed the catalogue since the first check.
     rights.check(&engine.catalogue.lock(), statement).map_err(ApiError::from)?;
     engine.clients.forget_schemas();
+    let mut guessed = None;
     if let Statement::CreateSource(create) = statement {
         add_default_formats(config, &mut command);
         let schemas = engine.clients.schemas(rights.caller())?;
         command.columns = inference::columns(&schemas, create, &command.properties).await?;
+        guessed = sample::add_columns(engine, rights.caller(), create, &mut command).await?;
     }
     let valid = validate(engine, rights, statement, &command, offset)?;
     let Some(ValidStatement { key, kafka_change }) = valid else {
@@ -149,9 +156,11 @@ async fn run_command(
     if !engine.until_applied(offset + 1, COMMAND_TIMEOUT).await {
         return Ok(entities::command_status(&command.statement, &key, offset, None, &warnings));
     }
-    let outcome = engine.outcome(offset);
-    if let Some(Err(message)) = outcome.as_ref().map(|outcome| &outcome.result) {
-        return Err(ApiError::new(40001, message.clone()).into());
+    let mut outcome = engine.outcome(offset);
+    match outcome.as_mut().map(|outcome| &mut outcome.result) {
+        Some(Err(message)) => return Err(ApiError::new(40001, message.clone()).into()),
+        Some(Ok(message)) => message.extend(guessed),
+        None => {}
     }
     engine.set_command_offset(&key, offset, rights.caller().principal.clone());
     Ok(entities::command_status(&command.statement, &key, offset, outcome.as_ref(), &warnings))

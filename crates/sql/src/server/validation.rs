@@ -118,8 +118,9 @@ fn validate_create_as(
     if let Some(replaced) = replaced {
         check_new_query(engine, catalogue, replaced, &create.name, &query)?;
     }
+    let kind = query.planned.kind;
     let change = KafkaChange::PrepareQuery { query: Box::new(query), replaces_query: replaced.is_some() };
-    Ok(source_command(create.kind, &create.name, "create", change))
+    Ok(source_command(kind, &create.name, "create", change))
 }
 
 fn validate_create_type(
@@ -195,12 +196,12 @@ fn check_models(engine: &Engine, query: &PlannedQuery, name: &Name) -> Result<()
 fn validate_drop(
     catalogue: &Catalogue,
     rights: &Rights,
-    kind: SourceKind,
+    kind: Option<SourceKind>,
     name: &Name,
     delete_topic: bool,
 ) -> Result<ValidStatement> {
     let source = catalogue.source(name)?;
-    if source.kind != kind {
+    if kind.is_some_and(|kind| kind != source.kind) {
         let message = format!("{} is a {}: use DROP {}", name.text, source.kind.name(), source.kind.name());
         return Err(StatementError::new(name.at, message));
     }
@@ -211,7 +212,7 @@ fn validate_drop(
     }
     let change =
         if delete_topic { KafkaChange::DeleteTopic(source.topic.clone()) } else { KafkaChange::Nothing };
-    Ok(source_command(kind, name, "drop", change))
+    Ok(source_command(source.kind, name, "drop", change))
 }
 
 /// A command that changes a stream or table.

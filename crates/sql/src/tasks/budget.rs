@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The memory for all queries of a process. A quarter is for queued records, a quarter for uncommitted changes, and
-/// half for the state directory.
+/// half for the state directory. Pull queries may take another half while they run.
 #[derive(Debug)]
 pub(crate) struct Budget {
     bytes: u64,
     runners: AtomicU64,
+    /// What pull queries have reserved.
+    pulled: AtomicU64,
 }
 
 /// With less, a runner would spend its time on commits and pauses.
@@ -16,11 +18,16 @@ const SHARE_MIN: u64 = 256 << 10;
 
 impl Budget {
     pub(crate) const fn new(bytes: u64) -> Self {
-        Self { bytes, runners: AtomicU64::new(0) }
+        Self { bytes, runners: AtomicU64::new(0), pulled: AtomicU64::new(0) }
     }
 
     /// The memory for caches and write buffers of stores.
     pub(crate) const fn state_bytes(&self) -> u64 {
+        self.bytes / 2
+    }
+
+    /// The memory for the groups and rows of all pull queries.
+    pub(crate) const fn pull_bytes(&self) -> u64 {
         self.bytes / 2
     }
 
@@ -51,9 +58,66 @@ impl Drop for Share {
     }
 }
 
+/// Pull queries reserve memory in steps of this size, so that they seldom touch the shared counter.
+const RESERVATION_STEP: u64 = 64 << 10;
+
+/// Pull queries need more memory than they may have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Exhausted {
+    pub(crate) bytes_max: u64,
+}
+
+/// The memory of one pull query, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    budget: Arc<Budget>,
+    used: u64,
+    reserved: u64,
+}
+
+impl Reservation {
+    pub(crate) fn new(budget: &Arc<Budget>) -> Self {
+        Self { budget: Arc::clone(budget), used: 0, reserved: 0 }
+    }
+
+    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Exhausted> {
+        self.used += bytes as u64;
+        if self.used <= self.reserved {
+            return Ok(());
+        }
+        let more = (self.used - self.reserved).max(RESERVATION_STEP);
+        self.reserved += more;
+        let bytes_max = self.budget.pull_bytes();
+        if self.budget.pulled.fetch_add(more, Ordering::Relaxed) + more > bytes_max {
+            return Err(Exhausted { bytes_max });
+        }
+        Ok(())
+    }
+
+    pub(crate) const fn shrink(&mut self, bytes: usize) {
+        self.used = self.used.saturating_sub(bytes as u64);
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.budget.pulled.fetch_sub(self.reserved, Ordering::Relaxed);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pull_queries_share_their_memory() {
+        let budget = Arc::new(Budget::new(64 << 20));
+        let mut first = Reservation::new(&budget);
+        assert_eq!(first.grow(20 << 20), Ok(()));
+        assert_eq!(Reservation::new(&budget).grow(20 << 20), Err(Exhausted { bytes_max: 32 << 20 }));
+        drop(first);
+        assert_eq!(Reservation::new(&budget).grow(32 << 20), Ok(()));
+    }
 
     #[test]
     fn runners_share_the_budget() {

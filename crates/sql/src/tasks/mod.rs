@@ -5,6 +5,8 @@ mod budget;
 mod pace;
 mod partitions;
 mod pull;
+#[cfg(test)]
+mod pull_tests;
 mod purge;
 mod push;
 mod quiet;
@@ -13,13 +15,19 @@ mod replay_tests;
 mod restore;
 mod runner;
 mod runner_tasks;
+mod scan;
 mod schemas;
+mod sorted_rows;
+#[cfg(test)]
+mod standing_tests;
 mod status;
+mod summary;
 mod task;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod topic_pull;
 mod watermarks;
 
 pub(crate) use self::budget::Budget;
@@ -27,6 +35,9 @@ pub(crate) use self::pace::Pace;
 pub(crate) use self::partitions::repartition_sizes;
 pub(crate) use self::pull::{PullError, Pulled, pull};
 pub(crate) use self::push::{Push, PushRow};
-pub(crate) use self::runner::{Job, Runners, STACK_BYTES, address_of, member_name, process_of};
+pub(crate) use self::runner::{Job, RunError, Runners, STACK_BYTES, address_of, member_name, process_of};
+pub(crate) use self::scan::Scan;
 pub(crate) use self::schemas::{SchemaError, SchemaStore, is_denial};
 pub(crate) use self::status::{Health, Status, Stores};
+pub(crate) use self::summary::Summary;
+pub(crate) use self::topic_pull::TopicPull;

@@ -1,31 +1,54 @@
-//! Pull queries: read the rows of a table from the committed store of its query.
+//! Pull queries that read the rows of a table from the committed store of its query.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use ottla_client::partitioner::partition_of_key;
 
+use super::budget::Exhausted;
 use super::status::Stores;
-use crate::operators::{Context, Progress, Row};
+use super::summary::Summary;
+use crate::operators::{Context, Failure, Progress, Row};
 use crate::plan::{Plan, Pull, Step};
 use crate::state::codec::write_values;
 use crate::state::{State, StoreError, StoreId, Stored};
 use crate::types::Value;
 
 /// The maximum number of rows in the result of a pull query, since all are in memory.
-const ROWS_MAX: usize = 1_000_000;
+pub(super) const ROWS_MAX: usize = 1_000_000;
 
 /// Why a pull query has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PullError {
-    #[error(
-        "the table has no store, so SELECT needs EMIT CHANGES; or declare its topic with CREATE SOURCE TABLE"
-    )]
+    #[error("the table has no store")]
     NotMaterialized,
     #[error("the result has more than {ROWS_MAX} rows; use WHERE, LIMIT or EMIT CHANGES")]
     TooMany,
+    #[error(
+        "pull queries may keep {} MiB of groups and rows in memory, and this one needs more. Use a narrower WHERE, fewer groups, or a LIMIT \
+         after ORDER BY; or keep the result by CREATE TABLE … AS SELECT; or raise ottla.sql.memory, of which this is half",
+        .0.bytes_max >> 20
+    )]
+    Memory(Exhausted),
+    #[error(
+        "{table} cannot be read as of that time: {cause} has removed records of partition {partition} of its topic. Query the stream that \
+         it is made from. For the current rows that have not changed since a time, use WHERE NOT ROWTIME >= …"
+    )]
+    NoHistory { table: String, cause: &'static str, partition: i32 },
+    #[error(
+        "another server has planned the query differently; try again when all have the same statements and release"
+    )]
+    OtherPlan,
+    #[error(transparent)]
+    Aggregate(#[from] Failure),
     #[error(transparent)]
     Store(#[from] StoreError),
+}
+
+impl From<Exhausted> for PullError {
+    fn from(exhausted: Exhausted) -> Self {
+        Self::Memory(exhausted)
+    }
 }
 
 /// The rows in this process.
@@ -38,12 +61,13 @@ pub(crate) struct Pulled {
     pub(crate) missing: BTreeSet<i32>,
 }
 
-/// Runs a pull query on the partitions in this process.
+/// Runs a pull query on the partitions in this process. With a summary, the rows are added to that.
 pub(crate) fn pull(
     plan: &Plan,
     stores: &Stores,
     query: &Pull,
     partitions: usize,
+    mut summary: Option<&mut Summary>,
 ) -> Result<Pulled, PullError> {
     let Some((node, layout)) = &plan.materialized else { return Err(PullError::NotMaterialized) };
     let Step::Run(operator) = &plan.nodes[*node].step else { return Err(PullError::NotMaterialized) };
@@ -62,14 +86,19 @@ pub(crate) fn pull(
     owned.retain(|partition, _| wanted.contains(partition));
     let partitions: BTreeSet<i32> = owned.keys().copied().collect();
     let missing = &wanted - &partitions;
-    let limit = query.limit.map_or(usize::MAX, |limit| limit as usize);
+    let limit = query.limit.filter(|_| summary.is_none()).map_or(usize::MAX, |limit| limit as usize);
     let mut rows = Vec::new();
     for entries in owned.into_values() {
+        let mut added = Ok(());
         entries.with_prefix(store, &prefix, &mut |key, stored| {
             let row = operator.stored_row(key, stored).and_then(|row| apply_later_nodes(plan, *node, row));
-            rows.extend(row.and_then(|row| query.select(&row)));
-            rows.len() < limit.min(ROWS_MAX + 1)
+            match (row.and_then(|row| Some((query.select(&row)?, row.time))), &mut summary) {
+                (Some((values, time)), Some(summary)) => added = summary.add(values, time),
+                (selected, _) => rows.extend(selected.map(|(values, _)| values)),
+            }
+            added.is_ok() && rows.len() < limit.min(ROWS_MAX + 1)
         })?;
+        added?;
         if rows.len() >= limit {
             return Ok(Pulled { rows, partitions, missing: BTreeSet::new() });
         }
@@ -170,7 +199,7 @@ mod tests {
             task.state.commit(0).unwrap();
             let stores = Stores::default();
             stores.insert(number, 0, task.committed());
-            assert_eq!(pull(&plan, &stores, &query, 3).unwrap().rows, [[Value::Integer(145)]]);
+            assert_eq!(pull(&plan, &stores, &query, 3, None).unwrap().rows, [[Value::Integer(145)]]);
         }
     }
 }

@@ -24,7 +24,7 @@ use crate::parser::ast::SourceKind;
 use crate::plan::{Plan, Planned};
 use crate::rights::{Needs, Rights};
 use crate::state::Memory;
-use crate::topics::{list_offsets, partitions_of};
+use crate::topics::{list_offsets, offsets_since, partitions_of};
 use crate::types::Value;
 
 const POLL: Duration = Duration::from_millis(50);
@@ -54,6 +54,8 @@ pub(crate) struct Push {
     pub(crate) bytes_max: u64,
     /// Whether the query ends at the end offsets that the topics have at its start.
     pub(crate) ends_at_latest: bool,
+    /// If it ends, a timestamp before which it needs no records.
+    pub(crate) seek_time: Option<i64>,
     pub(crate) schemas: SchemaStore,
     pub(crate) models: Arc<Models>,
 }
@@ -81,6 +83,11 @@ impl Push {
         if self.ends_at_latest {
             let assigned: Vec<TopicPartition> = consumer.assignment().into_iter().collect();
             ends = list_offsets(&self.admin, &assigned, OffsetSpec::Latest).await?;
+        }
+        if let Some(time) = self.seek_time {
+            for (partition, offset) in offsets_since(&self.admin, &ends, time).await? {
+                consumer.seek(&partition, offset)?;
+            }
         }
         let mut tasks = Tasks {
             partitions: sizes.first().map_or(1, |count| *count as usize),

@@ -173,6 +173,8 @@ pub(crate) enum RunError {
     Schema(#[from] SchemaError),
     #[error(transparent)]
     Forbidden(#[from] Forbidden),
+    #[error(transparent)]
+    Pull(#[from] super::PullError),
     /// A changelog topic has records of another program.
     #[error("{0}")]
     Store(String),

@@ -109,7 +109,8 @@ impl SchemaStore {
         bytes: Option<Bytes>,
         header: Option<&[u8]>,
     ) -> Result<(Option<Bytes>, Option<WriterSchema>), SchemaError> {
-        let Some(bytes) = bytes.filter(|_| !layout.columns.is_empty()) else { return Ok((None, None)) };
+        let is_read = !layout.columns.is_empty() || layout.format == Format::Debezium;
+        let Some(bytes) = bytes.filter(|_| is_read) else { return Ok((None, None)) };
         if layout.format == Format::ProtobufNosr {
             return Ok((Some(bytes), layout.writer.as_ref().map(|writer| Ok(Arc::clone(&writer.schema)))));
         }

@@ -32,7 +32,10 @@ pub(crate) struct QueuedRecord {
 impl QueuedRecord {
     /// A record of a topic, without schemas. Repartition topics have no source.
     pub(super) fn new(record: &ConsumerRecord<'_>, source: Option<&Source>) -> Self {
-        let is_read = |layout: Option<&Layout>| layout.is_none_or(|layout| !layout.columns.is_empty());
+        let is_read = |layout: Option<&Layout>| {
+            // Even without columns, a change event tells whether its row was deleted.
+            layout.is_none_or(|layout| !layout.columns.is_empty() || layout.format == Format::Debezium)
+        };
         let headers = record.headers().map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec)));
         Self {
             key: is_read(source.map(|source| &source.key)).then(|| record.key_bytes()).flatten(),
@@ -43,6 +46,20 @@ impl QueuedRecord {
             partition: record.partition(),
             offset: record.offset().0,
         }
+    }
+
+    /// Decodes it as a record of this source.
+    pub(super) fn decode(&self, source: &Source) -> Result<Row, FormatError> {
+        let record = Record {
+            key: self.key.as_deref(),
+            value: self.value.as_deref(),
+            headers: &self.headers,
+            schemas: [self.schemas[0].as_ref(), self.schemas[1].as_ref()],
+            time: self.time,
+            partition: self.partition,
+            offset: self.offset,
+        };
+        decode(source, &record)
     }
 
     fn bytes(&self) -> usize {
@@ -369,16 +386,7 @@ impl Task {
 
     fn row(&self, input: usize, queued: &QueuedRecord) -> Result<(Row, Option<Origin>), FormatError> {
         if let Some(source) = self.plan.inputs.get(input) {
-            let record = Record {
-                key: queued.key.as_deref(),
-                value: queued.value.as_deref(),
-                headers: &queued.headers,
-                schemas: [queued.schemas[0].as_ref(), queued.schemas[1].as_ref()],
-                time: queued.time,
-                partition: queued.partition,
-                offset: queued.offset,
-            };
-            let row = decode(&source.source, &record)?;
+            let row = queued.decode(&source.source)?;
             let origin = Origin { partition: 0, time: row.time };
             return Ok((row, Some(origin)));
         }

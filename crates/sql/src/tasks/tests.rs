@@ -26,7 +26,7 @@ pub(super) fn planned(statements: &[&str]) -> (Arc<Plan>, Arc<Source>) {
 
 /// Runs the last statement on records (topic, key, value, time) with one partition. Returns its output and problems as
 /// text.
-fn run(statements: &[&str], records: &[(&str, Option<&str>, Option<&str>, i64)]) -> String {
+pub(super) fn run(statements: &[&str], records: &[(&str, Option<&str>, Option<&str>, i64)]) -> String {
     let (plan, sink) = planned(statements);
     let mut task = Task::new(
         Arc::clone(&plan),
@@ -460,17 +460,17 @@ impl Random {
 
 /// The tasks of a query, with the records sent between them. Only records with the same sender and receiver keep their
 /// order.
-struct Cluster {
+pub(super) struct Cluster {
     plan: Arc<Plan>,
     tasks: Vec<Task>,
     /// By writing task, input and reading task.
     in_flight: BTreeMap<(usize, usize, usize), VecDeque<QueuedRecord>>,
     /// The last record of each key.
-    result: BTreeMap<String, String>,
+    pub(super) result: BTreeMap<String, String>,
 }
 
 impl Cluster {
-    fn new(statements: &[&str], partitions: usize) -> Self {
+    pub(super) fn new(statements: &[&str], partitions: usize) -> Self {
         let (plan, sink) = planned(statements);
         let task = |number: usize| {
             let partition = Partition { number: number as i32, count: partitions };
@@ -481,7 +481,7 @@ impl Cluster {
         Self { plan, tasks, in_flight: BTreeMap::new(), result: BTreeMap::new() }
     }
 
-    fn write(&mut self, topic: &str, key: &str, value: Option<String>) {
+    pub(super) fn write(&mut self, topic: &str, key: &str, value: Option<String>) {
         let input = self.plan.readers(topic)[0];
         let task = partition_of_key(key.as_bytes(), self.tasks.len()) as usize;
         let (key, value) = (Some(key.to_owned().into()), value.map(Into::into));
@@ -517,7 +517,7 @@ impl Cluster {
     }
 
     /// Delivers one random record. Returns `false` if there is none.
-    fn deliver(&mut self, random: &mut Random) -> bool {
+    pub(super) fn deliver(&mut self, random: &mut Random) -> bool {
         self.in_flight.retain(|_, records| !records.is_empty());
         if self.in_flight.is_empty() {
             return false;

@@ -8,6 +8,7 @@ mod json;
 mod masks;
 mod nulls;
 mod numbers;
+mod postgres;
 mod regexps;
 mod strings;
 mod time_formats;
@@ -15,6 +16,7 @@ mod times;
 mod urls;
 mod volatile;
 
+pub(crate) use self::postgres::TimeField;
 pub(crate) use self::times::{UNITS, milliseconds_of};
 pub(crate) use self::volatile::system_zone;
 use super::Function;
@@ -29,6 +31,7 @@ pub(super) const ALL: &[&[Function]] = &[
     numbers::ALL,
     time_formats::ALL,
     geo::ALL,
+    postgres::ALL,
     regexps::ALL,
     strings::ALL,
     times::ALL,

@@ -64,20 +64,20 @@ const SERVICES: [Service; 7] = [
         open: registry::open,
     },
     Service {
-        name: "sql",
-        title: "streaming SQL",
-        address: |keys| &keys.sql_listener,
-        schemes: HTTP,
-        admission: Admission::FirstListener,
-        open: sql::open,
-    },
-    Service {
         name: "connect",
         title: "Kafka Connect",
         address: |keys| &keys.connect_listener,
         schemes: HTTP,
         admission: Admission::FirstListener,
         open: connect::open,
+    },
+    Service {
+        name: "sql",
+        title: "streaming SQL",
+        address: |keys| &keys.sql_listener,
+        schemes: HTTP,
+        admission: Admission::FirstListener,
+        open: sql::open,
     },
     Service {
         name: "mqtt",

@@ -5,9 +5,12 @@ use std::fs;
 use std::path::PathBuf;
 
 use ottla_config::{ServerConfig, Written};
+use ottla_connect::connector_config::ConnectorConfig;
+use ottla_connect::worker_variables::KnownVariables;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
 use ottla_sql::server::{ServerConfig as SqlConfig, SqlServer};
+use serde_json::{Map, Value};
 
 use super::{Need, Site};
 use crate::tools::node::start::sql_state_of;
@@ -24,7 +27,21 @@ pub(super) fn open(
     }
     sql.memory = site.config.keys.platform.sql_memory.unsigned_abs();
     let need = Need::Topic(sql.command_topic());
-    Ok((listener.stand_by(SqlServer::new(sql, context)), need))
+    let mut server = SqlServer::new(sql, context);
+    if let Some(connect) = site.peer("connect") {
+        server = server.with_connect(connect, complete_connector);
+    }
+    Ok((listener.stand_by(server), need))
+}
+
+/// Gives a connector with a short name such as `debezium-postgres` its class and default settings.
+fn complete_connector(name: &str, mut settings: Map<String, Value>) -> Result<Map<String, Value>, String> {
+    let Some(Value::String(kind)) = settings.remove("connector.class") else { return Ok(settings) };
+    let mut config = ConnectorConfig::of_kind(name, &kind);
+    config.settings.extend(settings);
+    config.complete(KnownVariables { servers: true, decimal_format: true }, "");
+    config.check().map_err(|error| error.to_string())?;
+    Ok(config.settings)
 }
 
 /// The keys `config.providers…`, which limit what statements may use as keys of models.

@@ -1,0 +1,189 @@
+//! Pull queries over the stores of a table, on all servers, or over the records of a topic.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_service::{AclOperation, QuotaKind};
+use tokio::time::Instant;
+
+use super::engine::Engine;
+use super::error::ApiError;
+use super::forward::{self, Forwarded};
+use super::queries::{Answer, Rows, row_text};
+use super::statements::Request;
+use crate::parser::ast::{Query, SourceKind};
+use crate::plan::{Plan, Pull, at_time, plan_pull};
+use crate::rights::Rights;
+use crate::tasks::{PullError, Pulled, Stores, Summary, TopicPull, pull};
+use crate::types::{base64, from_base64};
+
+/// How long a pull query waits for partitions that no process has, for example until they are restored after a crash.
+const PARTITION_TIMEOUT: Duration = Duration::from_secs(15);
+const PARTITION_RETRY: Duration = Duration::from_millis(100);
+
+/// The stores of a table, and the query that fills them.
+struct Materialized {
+    plan: Arc<Plan>,
+    stores: Stores,
+    partitions: usize,
+    group: String,
+}
+
+/// Runs a pull query. Waits for partitions that move from one process to another.
+pub(super) async fn run(
+    engine: &Engine,
+    rights: &Rights,
+    query: &Query,
+    request: &Request,
+) -> Result<Answer, ApiError> {
+    let is_forwarded = request.properties.contains_key(forward::SKIP_FORWARDING);
+    let now = request
+        .properties
+        .get(forward::NOW)
+        .and_then(|time| time.parse().ok())
+        .unwrap_or_else(ottla_io::now_ms);
+    let query = at_time(query, now);
+    let deadline = Instant::now() + PARTITION_TIMEOUT;
+    loop {
+        let planned = {
+            // No broker sees a request for stores. Table and rights may have changed while an earlier attempt waited.
+            let catalogue = engine.catalogue.lock();
+            rights.require_source(&catalogue, &query.from.name, AclOperation::Read)?;
+            Arc::new(
+                plan_pull(&catalogue, &query).map_err(|error| ApiError::statement(&error, &request.text))?,
+            )
+        };
+        let answer = match materialized(engine, &planned)? {
+            Some(table) if is_forwarded => answer_other_server(engine, planned, table).await,
+            Some(table) => read_stores(engine, rights, planned, table, &request.text, now).await,
+            None if is_forwarded => Err(PullError::NotMaterialized.into()),
+            None => read_topic(engine, rights, planned).await,
+        };
+        let is_moving = answer.as_ref().is_err_and(|error| error.code == forward::MISDIRECTED);
+        if !is_moving || is_forwarded || Instant::now() >= deadline {
+            return answer.map_err(|error| error.about(&request.text));
+        }
+        drop(answer);
+        tokio::time::sleep(PARTITION_RETRY).await;
+    }
+}
+
+/// The stores that have the rows of the query, if there are any. They have only current rows.
+fn materialized(engine: &Engine, query: &Pull) -> Result<Option<Materialized>, ApiError> {
+    if query.source.kind == SourceKind::Stream || query.as_of().is_some() {
+        return Ok(None);
+    }
+    let running = engine.running.lock();
+    let maker =
+        running.values().find(|running| running.sink == query.source && running.plan.materialized.is_some());
+    let Some(maker) = maker else { return Ok(None) };
+    if !maker.owner.meets(&maker.needs) {
+        let message = format!(
+            "the query that fills {} has stopped, since its owner has lost a right; SHOW QUERIES tells the owner which",
+            query.source.name
+        );
+        return Err(ApiError::new(50300, message));
+    }
+    let (plan, stores) = (Arc::clone(&maker.plan), maker.stores.clone());
+    Ok(Some(Materialized { plan, stores, partitions: maker.partitions, group: maker.group.clone() }))
+}
+
+fn answer(query: &Pull, rows: impl Iterator<Item = String> + Send + 'static) -> Answer {
+    let (columns, rows) = (query.header.clone(), Rows::Pulled(Box::new(rows)));
+    Answer { id: String::new(), columns, rows, limit: None, partitions: None, warnings: Vec::new() }
+}
+
+/// A large table takes time to read, and must not block other requests.
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, PullError> + Send + 'static,
+) -> Result<T, ApiError> {
+    let result = tokio::task::spawn_blocking(work).await;
+    Ok(result.map_err(|error| ApiError::failed(format!("the query failed: {error}")))??)
+}
+
+async fn read_topic(engine: &Engine, rights: &Rights, query: Arc<Pull>) -> Result<Answer, ApiError> {
+    let (clients, caller) = (&engine.clients, rights.caller());
+    let pull = TopicPull {
+        query: Arc::clone(&query),
+        rights: rights.clone(),
+        admin: clients.admin(caller)?,
+        login: clients.login(caller),
+        schemas: clients.schemas(caller)?,
+        budget: Arc::clone(&engine.budget),
+    };
+    let (summary, warnings) = Box::pin(pull.run()).await?;
+    let (rows, header) = (in_background(move || summary.finish()).await?, query.header.clone());
+    Ok(Answer { warnings, ..answer(&query, rows.map(move |values| row_text(&values, &header))) })
+}
+
+/// Reads the partitions in this process.
+async fn read_own_stores(
+    engine: &Engine,
+    query: &Arc<Pull>,
+    table: Materialized,
+) -> Result<(Pulled, Option<Summary>), ApiError> {
+    let query = Arc::clone(query);
+    let mut summary = query.is_summary.then(|| Summary::new(Arc::clone(&query), &engine.budget));
+    in_background(move || {
+        Ok((pull(&table.plan, &table.stores, &query, table.partitions, summary.as_mut())?, summary))
+    })
+    .await
+}
+
+/// The rows in this process, or the parts of their summary. Each part is a row with one text in Base64.
+async fn answer_other_server(
+    engine: &Engine,
+    query: Arc<Pull>,
+    table: Materialized,
+) -> Result<Answer, ApiError> {
+    let (Pulled { rows, partitions, .. }, summary) = read_own_stores(engine, &query, table).await?;
+    if partitions.is_empty() {
+        let message = "this process has none of the partitions that may have the rows";
+        return Err(ApiError::new(forward::MISDIRECTED, message));
+    }
+    let header = query.header.clone();
+    let rows = rows.into_iter().map(move |values| row_text(&values, &header));
+    let parts =
+        summary.into_iter().flat_map(Summary::into_parts).map(|part| format!("[\"{}\"]", base64(&part)));
+    Ok(Answer { partitions: Some(partitions), ..answer(&query, rows.chain(parts)) })
+}
+
+async fn read_stores(
+    engine: &Engine,
+    rights: &Rights,
+    query: Arc<Pull>,
+    table: Materialized,
+    statement: &str,
+    now: i64,
+) -> Result<Answer, ApiError> {
+    let group = table.group.clone();
+    let (Pulled { rows, missing, .. }, summary) = read_own_stores(engine, &query, table).await?;
+    let forwarded = Forwarded { statement, now, is_summary: query.is_summary };
+    let others = match missing.is_empty() {
+        true => Vec::new(),
+        false => forward::request_rows(engine, rights.caller(), &group, &forwarded, missing).await?,
+    };
+    let mut rows: Vec<String> = match summary {
+        Some(summary) => {
+            let query = Arc::clone(&query);
+            in_background(move || merged(summary, others, &query)).await?
+        }
+        None => rows.iter().map(|values| row_text(values, &query.header)).chain(others).collect(),
+    };
+    rows.truncate(query.limit.map_or(usize::MAX, |limit| limit as usize));
+    let throttle =
+        engine.cluster().charge(rights.caller(), QuotaKind::Fetch, rows.iter().map(String::len).sum());
+    if !throttle.is_zero() {
+        tokio::time::sleep(throttle).await;
+    }
+    Ok(answer(&query, rows.into_iter()))
+}
+
+/// The rows of the result, with the parts of other servers.
+fn merged(mut summary: Summary, parts: Vec<String>, query: &Pull) -> Result<Vec<String>, PullError> {
+    for line in parts {
+        let part = line.strip_prefix("[\"").and_then(|text| from_base64(text.strip_suffix("\"]")?));
+        summary.merge(&part.ok_or(PullError::OtherPlan)?)?;
+    }
+    Ok(summary.finish()?.map(|values| row_text(&values, &query.header)).collect())
+}
