@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 
-use crate::{conformance, differential, fuzz, oracle, package, shell, sim, tidy};
+use crate::{conformance, differential, fuzz, oracle, package, programs, shell, sim, tidy};
 
 #[derive(Debug, Args)]
 pub(crate) struct Options {
@@ -160,7 +160,17 @@ fn fmt() -> anyhow::Result<()> {
 }
 
 fn clippy() -> anyhow::Result<()> {
-    let arguments = ["clippy", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
+    let arguments = [
+        "clippy",
+        "--locked",
+        "--workspace",
+        "--all-targets",
+        "--features",
+        programs::FULL,
+        "--",
+        "-D",
+        "warnings",
+    ];
     shell::run(shell::cargo().args(arguments))
 }
 

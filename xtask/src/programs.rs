@@ -9,7 +9,10 @@ use crate::shell;
 pub(crate) const PROFILE_OF_RELEASES: &str = "dist";
 
 /// The features of `ottla-cli` that these binaries have, and a quick build leaves out.
-pub(crate) const FEATURES_OF_RELEASES: &str = "jemalloc";
+pub(crate) const FEATURES_OF_RELEASES: &str = "jemalloc,full";
+
+/// The feature that CI adds to the binary that the judges run.
+pub(crate) const FULL: &str = "ottla-cli/full";
 
 /// The purpose of a build, which decides about optimisation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +36,7 @@ pub(crate) fn tool(package: &'static str, product: For) -> anyhow::Result<Comman
 /// The binary of Ottla.
 pub(crate) fn ottla(product: For) -> anyhow::Result<PathBuf> {
     // Measured memory is to be that of a release.
-    let program = build("release", &["--release", "--features", "jemalloc"], "ottla-cli", product)?;
+    let program = build("release", &["--release", "--features", FEATURES_OF_RELEASES], "ottla-cli", product)?;
     Ok(PathBuf::from(program.get_program()).with_file_name("ottla"))
 }
 
@@ -54,9 +57,19 @@ fn build(profile: &str, flags: &[&str], package: &'static str, product: For) -> 
             cargo.args(["build", "--locked", "--package", package]).args(flags);
             profile
         }
-        // Cargo has built the binary of each package that has tests under `tests/`.
+        // Cargo has built the binary of each package that has tests under `tests/`. The feature rebuilds only the one of Ottla.
         For::Ci => {
-            cargo.args(["test", "--locked", "--workspace", "--no-run", "--quiet"]);
+            cargo.args([
+                "test",
+                "--locked",
+                "--workspace",
+                "--test",
+                "*",
+                "--no-run",
+                "--quiet",
+                "--features",
+                FULL,
+            ]);
             "debug"
         }
     };

@@ -108,7 +108,11 @@ impl Engine {
             .worker_threads(thread_count)
             .thread_name("question")
             .thread_stack_size(STACK_BYTES)
-            .on_thread_start(move || drop(rustix::process::nice(niceness)))
+            .on_thread_start(move || {
+                if let Err(error) = rustix::process::nice(niceness) {
+                    tracing::debug!(%error, "the threads for questions keep their priority");
+                }
+            })
             .enable_all()
             .build()?;
         let shared = Shared {

@@ -145,6 +145,19 @@ const FLOORS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "ottla-query",
+        &[
+            "ottla-io",
+            "ottla-wire",
+            "ottla-record",
+            "ottla-http",
+            "ottla-schema",
+            "ottla-client",
+            "ottla-service",
+            "ottla-registry",
+        ],
+    ),
+    (
         "ottla-console",
         &[
             "ottla-io",
@@ -249,6 +262,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connectors",
             "ottla-sql",
             "ottla-console",
+            "ottla-query",
             "ottla-gateway",
             "ottla-link",
             "ottla-quorum",

@@ -17,6 +17,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     node::demo::TOOL,
     daily::produce::TOOL,
     daily::consume::TOOL,
+    platform::query::TOOL,
     daily::lag::TOOL,
     node::disk::TOOL,
     daily::top::TOOL,

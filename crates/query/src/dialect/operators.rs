@@ -168,7 +168,7 @@ impl TypePlanner for Postgres {
         let data_type = match sql_type {
             ast::DataType::Timestamp(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => self.0.data_type(),
             ast::DataType::Timestamp(..) => LOCAL,
-            ast::DataType::Float(None) => DataType::Float64,
+            ast::DataType::Float(ast::ExactNumberInfo::None) => DataType::Float64,
             ast::DataType::JSON
             | ast::DataType::JSONB
             | ast::DataType::Uuid

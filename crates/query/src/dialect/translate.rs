@@ -284,7 +284,7 @@ fn conversion(mut cast: Expr) -> Expr {
         _ => return cast,
     };
     if function != own::ROUNDED || text_of(expr).is_none() {
-        **expr = call(function, [replace(expr, null())]);
+        **expr = call(function, [replace(&mut **expr, null())]);
     }
     cast
 }

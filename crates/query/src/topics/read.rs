@@ -106,8 +106,9 @@ impl RangeReader {
         &'a self,
         records: &'a ConsumerRecords,
     ) -> impl Iterator<Item = ConsumerRecord<'a>> + Send {
-        records.partitions().iter().flat_map(|records| {
-            let end = self.offsets.get(&records.partition().partition).map_or(0, |range| range.end);
+        let offsets = &self.offsets;
+        records.partitions().iter().flat_map(move |records| {
+            let end = offsets.get(&records.partition().partition).map_or(0, |range| range.end);
             records.iter().take_while(move |record| record.offset().0 < end)
         })
     }

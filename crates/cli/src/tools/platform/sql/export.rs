@@ -16,7 +16,7 @@ use crate::frame::{Console, Stop, StopSignal, StopSignals};
 use crate::tools::daily::table_output::TableOutput;
 
 /// All of standard input.
-pub(super) fn read_input(console: &mut Console<'_>) -> anyhow::Result<String> {
+pub(crate) fn read_input(console: &mut Console<'_>) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     console.take_input().read_to_end(&mut bytes).context("cannot read standard input")?;
     Ok(decode(&bytes).context("standard input")?.into_owned())

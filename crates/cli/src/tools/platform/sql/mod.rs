@@ -1,7 +1,7 @@
 //! `sql`: a shell for streaming SQL. `sql-server`: its server for any Kafka cluster, as a process of its own, like
 //! ksqlDB's `ksql-server-start`.
 
-mod export;
+pub(super) mod export;
 mod prompt;
 mod script;
 

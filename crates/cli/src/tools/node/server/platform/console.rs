@@ -97,7 +97,7 @@ pub(super) fn open(
                 )
             })
             .collect(),
-        questions: None,
+        questions: site.questions.get().cloned(),
         others: others(keys.console_clusters.as_deref()),
     };
     Ok((listener.stand_by(console), Need::Records))

@@ -8,14 +8,18 @@ mod connect;
 mod console;
 mod host_node;
 mod mqtt;
+#[cfg(feature = "full")]
+mod query;
 mod registry;
 mod rest;
 mod sql;
 mod stores;
 mod webhooks;
 
+use std::cell::OnceCell;
 use std::convert::Infallible;
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
@@ -24,12 +28,13 @@ use ottla_broker::Node;
 use ottla_config::{PlatformConfig, ServerConfig, Written};
 use ottla_connect::java::setup::JavaSetup;
 use ottla_connect::runtime::ProtectedFiles;
+use ottla_console::Questions;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::{Cluster, Peer, ServiceContext};
 
 use self::admission::Admission;
 use self::host_node::reachable;
-use self::stores::{HTTP, MQTT, Stores};
+use self::stores::{HTTP, MQTT, POSTGRES, Stores};
 
 /// How often to check whether a service of another node has stored the first statement or connector.
 const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -54,7 +59,7 @@ struct Service {
 type Open = fn(&Site<'_>, Listener, ServiceContext) -> Result<(Standby, Need), String>;
 
 /// A service may call those above it, and stops before them.
-const SERVICES: [Service; 7] = [
+const SERVICES: [Service; 8] = [
     Service {
         name: "registry",
         title: "schema registry",
@@ -62,6 +67,17 @@ const SERVICES: [Service; 7] = [
         schemes: HTTP,
         admission: Admission::FirstListener,
         open: registry::open,
+    },
+    Service {
+        name: "query",
+        title: "questions",
+        address: |keys| &keys.query_listener,
+        schemes: POSTGRES,
+        admission: Admission::FirstListener,
+        #[cfg(feature = "full")]
+        open: query::open,
+        #[cfg(not(feature = "full"))]
+        open: |_, _, _| Err(crate::tools::platform::query::MISSING.to_owned()),
     },
     Service {
         name: "connect",
@@ -132,6 +148,8 @@ struct Site<'a> {
     protected: ProtectedFiles,
     java: Option<JavaSetup>,
     peers: Vec<(&'static str, Peer)>,
+    /// Answers the console's questions, once their service is open.
+    questions: OnceCell<Arc<dyn Questions>>,
 }
 
 struct OpenService {
@@ -192,8 +210,16 @@ impl Platform {
     ) -> anyhow::Result<Self> {
         let protected = ProtectedFiles::default();
         connect::own_files(config, written).into_iter().for_each(|file| protected.add(file));
-        let mut site =
-            Site { node, config, written, stores: Stores::new(written), protected, java, peers: Vec::new() };
+        let mut site = Site {
+            node,
+            config,
+            written,
+            stores: Stores::new(written),
+            protected,
+            java,
+            peers: Vec::new(),
+            questions: OnceCell::new(),
+        };
         let (mut platform, mut cluster) = (Self(Vec::new()), None);
         for service in &SERVICES {
             let Service { name, title, .. } = service;

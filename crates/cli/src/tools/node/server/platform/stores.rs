@@ -12,6 +12,7 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 /// The prefixes of an address with TLS and of one without.
 pub(super) const HTTP: [&str; 2] = ["https://", "http://"];
 pub(super) const MQTT: [&str; 2] = ["mqtts://", "mqtt://"];
+pub(super) const POSTGRES: [&str; 2] = ["postgresql+tls://", "postgresql://"];
 
 /// Key stores and trust stores in the node's configuration.
 pub(super) struct Stores<'a>(&'a Written);

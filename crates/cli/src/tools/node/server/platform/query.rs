@@ -1,0 +1,92 @@
+//! Questions in a node: `ottla.query.listener`, and those of the console.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_console::{QuestionAnswer, Questions};
+use ottla_http::server::{Listener, Standby};
+use ottla_query::postgres::QueryService;
+use ottla_query::{Cell, Limits, QueryError, Question, Zone};
+use ottla_service::{Caller, ServiceContext};
+
+use super::{Need, Site};
+use crate::tools::platform::query::table_cell;
+
+/// Questions get the CPU only when clients of Kafka do not want it.
+const NICENESS: i32 = 19;
+
+/// The text of one answer for the console. Rows beyond it are left out, as are those beyond the console's count.
+const ANSWER_BYTES_MAX: usize = 32 << 20;
+
+struct ConsoleQuestions(QueryService);
+
+pub(super) fn open(
+    site: &Site<'_>,
+    listener: Listener,
+    context: ServiceContext,
+) -> Result<(Standby, Need), String> {
+    let keys = &site.config.keys.platform;
+    let beside_data =
+        || site.config.log_dirs.first().map(|data| format!("{}-query", data.trim_end_matches('/')));
+    let limits = Limits {
+        memory_bytes: usize::try_from(keys.query_memory).unwrap_or(usize::MAX),
+        spill_directory: keys.query_spill_dir.clone().or_else(beside_data).map(Into::into),
+        spill_bytes: keys.query_spill_bytes.unsigned_abs(),
+        timeout: Duration::from_millis(keys.query_timeout_ms.unsigned_abs()),
+        niceness: NICENESS,
+    };
+    let service = QueryService::new(context, site.peer("sql"), limits);
+    site.questions.get_or_init(|| Arc::new(ConsoleQuestions(service.clone())));
+    Ok((listener.stand_by(service), Need::Nothing))
+}
+
+impl Questions for ConsoleQuestions {
+    fn ask(
+        &self,
+        caller: Caller,
+        sql: String,
+        rows_max: usize,
+    ) -> Pin<Box<dyn Future<Output = Result<QuestionAnswer, String>> + Send>> {
+        let service = self.0.clone();
+        Box::pin(
+            async move { answer(&service, &caller, &sql, rows_max).await.map_err(|error| error.message) },
+        )
+    }
+}
+
+async fn answer(
+    service: &QueryService,
+    caller: &Caller,
+    sql: &str,
+    rows_max: usize,
+) -> Result<QuestionAnswer, QueryError> {
+    let session = service.session(caller)?;
+    let mut answer = session.ask(&Question::new(sql)?).await?;
+    let columns =
+        answer.columns().iter().map(|column| (column.name.clone(), column.type_name().to_owned())).collect();
+    let (mut whole, mut bytes) = (QuestionAnswer { columns, ..QuestionAnswer::default() }, 0);
+    while !whole.has_more
+        && let Some(rows) = answer.next().await?
+    {
+        for index in 0..rows.count() {
+            whole.has_more = whole.rows.len() >= rows_max || bytes > ANSWER_BYTES_MAX;
+            if whole.has_more {
+                break;
+            }
+            let row: Vec<_> = rows.row(index).map(|cell| text(&cell, session.zone())).collect();
+            bytes += row.iter().flatten().map(String::len).sum::<usize>();
+            whole.rows.push(row);
+        }
+    }
+    whole.notices = answer.take_notices();
+    Ok(whole)
+}
+
+/// PostgreSQL's text, but with times and truth values as JSON has them.
+fn text(cell: &Cell<'_>, zone: &Zone) -> Option<String> {
+    if let Cell::Bool(_) | Cell::Timestamp(_) | Cell::Instant(_) = cell {
+        return Some(table_cell(cell, zone).to_json().to_string().trim_matches('"').to_owned());
+    }
+    cell.text(zone)
+}

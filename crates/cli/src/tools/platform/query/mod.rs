@@ -1,0 +1,76 @@
+//! `query`: asks a question over any topic, in this process.
+
+#[cfg(feature = "full")]
+mod ask;
+
+#[cfg(feature = "full")]
+pub(crate) use self::ask::table_cell;
+use crate::frame::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Operand, OptionSpec, Run, Syntax, TIMEOUT, Tool};
+use crate::tools::daily::table_output::{FORMAT, OUTPUT};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "query",
+    script: None,
+    summary: "Ask a question over any topic, in PostgreSQL's SQL.",
+    description: "Each topic is a table, with the fields of its records as columns, and _key, _time, _value, _partition, _offset and _headers. latest('topic') has the last record of each key, and latest('topic', time) those of that moment. The question runs in this process, so it works with any Kafka cluster. Without a question, it comes from --file or standard input. Only builds with the feature full have this tool.",
+    syntax: Syntax::Operands {
+        operands: &[Operand::optional("QUESTION")],
+        options: &[
+            FILE,
+            OUTPUT,
+            FORMAT,
+            TIME_ZONE,
+            MEMORY,
+            REGISTRY,
+            SQL_SERVER,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
+        examples: &[
+            (
+                "ottla query 'select customer, sum(total) from orders group by 1 order by 2 desc limit 10'",
+                "The ten best customers.",
+            ),
+            (
+                "ottla query \"select * from latest('stock', '2026-12-22 10:00')\" --output stock.csv",
+                "The stock at that time, for a spreadsheet.",
+            ),
+            ("ottla query 'show tables'", "The topics, streams and tables."),
+        ],
+    },
+    #[cfg(feature = "full")]
+    run: Run::Async(|arguments, console| Box::pin(ask::run(arguments, console))),
+    #[cfg(not(feature = "full"))]
+    run: Run::Plain(|_, _| {
+        Err(anyhow::anyhow!("{MISSING}; ottla sql groups and sorts a stream in any build").into())
+    }),
+};
+
+/// Why a build answers no questions.
+#[cfg(not(feature = "full"))]
+pub(crate) const MISSING: &str = "this build lacks the feature full; released binaries have it, and cargo build --release --features full makes one";
+
+const FILE: OptionSpec = OptionSpec::value("file", "FILE", "Read the question from this file.").short('f');
+const TIME_ZONE: OptionSpec = OptionSpec::value(
+    "time-zone",
+    "ZONE",
+    "The zone in which times are read and printed and days begin, such as Europe/Berlin.",
+)
+.with_default("UTC");
+const MEMORY: OptionSpec = OptionSpec::value(
+    "memory",
+    "BYTES",
+    "Memory for groups, sorts and joins. Beyond it they use files in TMPDIR.",
+)
+.with_default("1GiB");
+const REGISTRY: OptionSpec = OptionSpec::value(
+    "registry",
+    "URL",
+    "The URL of the schema registry; by default schema.registry.url of --command-config, or port 8081 of the connected node.",
+);
+const SQL_SERVER: OptionSpec = OptionSpec::value(
+    "sql-server",
+    "URL",
+    "The server that knows streams and tables; by default ottla.sql.url of --command-config, or port 8088 of the connected node.",
+);
