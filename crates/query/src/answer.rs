@@ -18,8 +18,8 @@ pub struct AnswerColumn {
     /// Its name, which other columns may have, too.
     pub name: String,
     pub(crate) postgres_type: Type,
-    /// The digits after the point, if its values are decimals.
-    pub scale: Option<u8>,
+    /// Precision and scale, if its values are decimals.
+    pub digits: Option<(u8, u8)>,
 }
 
 /// Some rows of an answer.
@@ -48,8 +48,8 @@ pub(crate) struct Work<T> {
 
 impl AnswerColumn {
     pub(crate) fn new(field: &Field) -> Self {
-        let scale = match plain_type(field.data_type()) {
-            DataType::Decimal128(_, scale) => Some(scale.unsigned_abs()),
+        let digits = match plain_type(field.data_type()) {
+            DataType::Decimal128(precision, scale) => Some((precision, scale.unsigned_abs())),
             _ => None,
         };
         // Drivers read the columns of `pg_catalog` by their exact types.
@@ -60,7 +60,7 @@ impl AnswerColumn {
             DataType::Utf8 if arrow_pg::datatypes::is_pg_char_field(field) => Type::CHAR,
             other => postgres_type(other),
         };
-        Self { name: shown_name(field.name()).to_owned(), postgres_type, scale }
+        Self { name: shown_name(field.name()).to_owned(), postgres_type, digits }
     }
 
     /// PostgreSQL's short name of its type, such as `int8`, `timestamptz`, or `_text` for an array.

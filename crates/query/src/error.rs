@@ -14,6 +14,7 @@ pub(crate) mod code {
     pub(crate) const DIVISION_BY_ZERO: &str = "22012";
     pub(crate) const INVALID_SETTING: &str = "22023";
     pub(crate) const READ_ONLY: &str = "25006";
+    pub(crate) const ABORTED: &str = "25P02";
     pub(crate) const NO_STATEMENT: &str = "26000";
     pub(crate) const LOGIN: &str = "28P01";
     pub(crate) const NO_CURSOR: &str = "34000";
@@ -95,6 +96,12 @@ impl From<DataFusionError> for QueryError {
                 if matches!(**cause, SchemaError::FieldNotFound { .. }) =>
             {
                 Self::new(code::NO_COLUMN, root.message())
+            }
+            DataFusionError::NotImplemented(text) if text.contains("does not support logical expression") => {
+                Self::new(
+                    code::UNSUPPORTED,
+                    "a subquery or LATERAL is not supported in this form; write it as a join, with DISTINCT ON or with a window function",
+                )
             }
             DataFusionError::NotImplemented(text) => {
                 Self::new(code::UNSUPPORTED, format!("not supported: {text}"))

@@ -56,6 +56,14 @@ pub(crate) struct Description {
     pub(crate) columns: Vec<AnswerColumn>,
 }
 
+/// The parameters without a type whose plan does not tell it.
+struct OpenParameters {
+    /// The times of `latest`.
+    times: Vec<String>,
+    /// Those that the plan takes for one item of theirs.
+    arrays: Vec<String>,
+}
+
 /// The schema `public`.
 #[derive(Debug)]
 struct Tables {
@@ -95,7 +103,7 @@ impl Planner {
         if types.contains(&None) {
             // The plan with open parameters tells their types. The plan with those types has the columns of a real run.
             let inferred = match self.plan_with_nulls(question, &types).await {
-                Ok((plan, times)) => parameter_types(&plan.logical, times)?,
+                Ok((plan, open)) => parameter_types(&plan.logical, open)?,
                 Err(_) => HashMap::new(),
             };
             for (index, known) in types.iter_mut().enumerate() {
@@ -115,20 +123,20 @@ impl Planner {
         &self,
         question: &Question,
         types: &[Option<Type>],
-    ) -> Result<(Plan, Vec<String>)> {
+    ) -> Result<(Plan, OpenParameters)> {
         let nulls: Vec<_> = types.iter().map(|known| known.clone().map(Parameter::absent)).collect();
         Box::pin(self.plan_with(question, &nulls.iter().map(Option::as_ref).collect::<Vec<_>>())).await
     }
 
-    /// Also returns the open parameters that are the time of a `latest`.
     async fn plan_with(
         &self,
         question: &Question,
         parameters: &[Option<&Parameter>],
-    ) -> Result<(Plan, Vec<String>)> {
+    ) -> Result<(Plan, OpenParameters)> {
         let library = self.shared.library.get_or_try_init(|| async { Library::load() }).await?;
         let mut statement = dialect::parse(question, library)?;
         let is_described = dialect::bind(&mut statement, parameters)?;
+        let arrays = dialect::open_arrays(&mut statement);
         dialect::translate(&mut statement, &self.settings)?;
 
         let extras = Extras::mentioned(|name| question.mentions(name));
@@ -166,8 +174,17 @@ impl Planner {
         dialect::match_case(&mut statement, &columns);
         dialect::name_columns(&mut statement);
 
-        let logical = logical_plan(&state, statement).await?;
-        Ok((Plan { state, logical, notices: self.moment.notices.clone() }, open_times))
+        let logical = match (
+            question.is_about_keys().then(|| dialect::without_rows(&statement)).flatten(),
+            logical_plan(&state, statement).await,
+        ) {
+            (Some(empty), Err(_)) => logical_plan(&state, empty).await?,
+            (_, planned) => planned?,
+        };
+        Ok((
+            Plan { state, logical, notices: self.moment.notices.clone() },
+            OpenParameters { times: open_times, arrays },
+        ))
     }
 
     /// The value of a `latest`'s time, in microseconds since 1970.
@@ -203,7 +220,7 @@ impl Planner {
 
         let mut planners = vec![dialect::operators(zone)];
         planners.extend(SessionStateDefaults::default_expr_planners());
-        SessionStateBuilder::new()
+        let mut state = SessionStateBuilder::new()
             .with_config(config)
             .with_runtime_env(Arc::clone(&self.shared.environment))
             .with_catalog_list(Arc::new(catalogs))
@@ -215,7 +232,10 @@ impl Planner {
             .with_aggregate_functions(SessionStateDefaults::default_aggregate_functions())
             .with_window_functions(SessionStateDefaults::default_window_functions())
             .with_table_functions(library.table_functions.clone())
-            .build()
+            .build();
+        // This is what `now()` returns.
+        state.mark_start_execution();
+        state
     }
 }
 
@@ -250,11 +270,17 @@ async fn logical_plan(state: &SessionState, statement: ast::Statement) -> Result
 }
 
 /// The types that the plan expects of its open parameters, by names such as `$1`.
-fn parameter_types(plan: &LogicalPlan, times: Vec<String>) -> Result<HashMap<String, Type>> {
+fn parameter_types(
+    plan: &LogicalPlan,
+    OpenParameters { times, arrays }: OpenParameters,
+) -> Result<HashMap<String, Type>> {
     let mut types: HashMap<String, Type> = times.into_iter().map(|name| (name, Type::TIMESTAMPTZ)).collect();
     let mut note = |expr: &Expr, data_type: &DataType| {
         if let Expr::Placeholder(placeholder) = expr {
-            types.entry(placeholder.id.clone()).or_insert_with(|| postgres_type(data_type));
+            let list = arrays.contains(&placeholder.id).then(|| DataType::new_list(data_type.clone(), true));
+            types
+                .entry(placeholder.id.clone())
+                .or_insert_with(|| postgres_type(list.as_ref().unwrap_or(data_type)));
         }
     };
     plan.apply_with_subqueries(|plan| {

@@ -52,6 +52,7 @@ pub(crate) enum Statement {
     /// Without a name, all prepared statements.
     Deallocate(Option<String>),
     DiscardAll,
+    RollbackToSavepoint,
     /// A command without effect, since nothing is written, with the tag that confirms it.
     Ignored(&'static str),
 }
@@ -109,6 +110,14 @@ impl Question {
         self.words.iter().any(|word| word == name)
     }
 
+    /// Whether each of its rows would be about a key or an index, which no topic has. DataFusion cannot plan those of JDBC.
+    pub(crate) fn is_about_keys(&self) -> bool {
+        let mentions_any = |names: &[&str]| names.iter().any(|name| self.mentions(name));
+        self.is_about_catalog()
+            && mentions_any(&["conkey", "confkey", "indkey"])
+            && !mentions_any(&["left", "right", "full", "union", "count"])
+    }
+
     /// Whether it reads `pg_catalog` or `information_schema`.
     pub(crate) fn is_about_catalog(&self) -> bool {
         let is_of_catalog =
@@ -141,7 +150,7 @@ impl Statement {
             ["begin" | "start", ..] => Self::Begin {
                 wants_snapshot: words.contains(&"repeatable") || words.contains(&"serializable"),
             },
-            ["rollback", .., "to", _] | ["rollback", .., "to", "savepoint", _] => Self::Ignored("ROLLBACK"),
+            ["rollback", .., "to", _] | ["rollback", .., "to", "savepoint", _] => Self::RollbackToSavepoint,
             ["commit" | "end", ..] => Self::End("COMMIT"),
             ["rollback" | "abort", ..] => Self::End("ROLLBACK"),
             ["savepoint", _] => Self::Ignored("SAVEPOINT"),

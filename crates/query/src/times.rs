@@ -131,6 +131,12 @@ pub(crate) fn civil(local: i64) -> Option<DateTime> {
     EPOCH.checked_add(SignedDuration::from_micros(local)).ok()
 }
 
+/// The 31st becomes the last day of a shorter month.
+pub(crate) fn months_later(local: i64, months: i32) -> Option<i64> {
+    let later = civil(local)?.checked_add(jiff::Span::new().try_months(months).ok()?).ok()?;
+    later.duration_since(EPOCH).as_micros().try_into().ok()
+}
+
 pub(crate) fn write_date(out: &mut String, local: i64) {
     match civil(local) {
         Some(time) => drop(write!(out, "{}", time.date())),

@@ -1,1 +1,226 @@
-//! Q.
+//! Asks questions of a node in this process.
+
+#![cfg(test)]
+
+use std::time::Duration;
+
+use expect_test::{Expect, expect};
+use ottla_client::TopicPartition;
+use ottla_client::producer::ProducerRecord;
+use ottla_query::{Engine, Limits, QueryError, Question, Session, Source};
+use ottla_record::{Offset, Timestamp};
+use ottla_service::KafkaLogin;
+use ottla_testing::TestServer;
+
+/// A record with its partition, its time in seconds, its key and its value. Empty texts are null.
+type Record<'a> = (i32, i64, &'a str, &'a str);
+
+struct Shop {
+    _server: TestServer,
+    login: KafkaLogin,
+    session: Session,
+}
+
+impl Shop {
+    /// The records are in the topic `shop.stock`, of two partitions.
+    async fn with(records: &[Record<'_>]) -> Self {
+        let server =
+            TestServer::builder().config("log.retention.ms", "-1").topic("shop.stock", 2).start().unwrap();
+        let login = KafkaLogin::plain(server.bootstrap_servers());
+        let limits = Limits {
+            memory_bytes: 64 << 20,
+            spill_directory: None,
+            spill_bytes: 1 << 30,
+            timeout: Duration::MAX,
+            niceness: 0,
+        };
+        let source = Source {
+            user: "ann".to_owned(),
+            login: login.clone(),
+            registry: None,
+            sql: None,
+            own_login: None,
+        };
+        let shop = Self { _server: server, login, session: Engine::new(limits).unwrap().session(source) };
+        shop.produce(records).await;
+        shop
+    }
+
+    async fn produce(&self, records: &[Record<'_>]) {
+        let producer = self.login.producer(&[("linger.ms", "0")]).unwrap();
+        for &(partition, seconds, key, value) in records {
+            let [key, value] = [key, value].map(|text| (!text.is_empty()).then_some(text.as_bytes()));
+            let (partition, timestamp) = (Some(partition), Some(Timestamp(seconds * 1000)));
+            let record = ProducerRecord {
+                partition,
+                timestamp,
+                key,
+                value,
+                ..ProducerRecord::value("shop.stock", b"")
+            };
+            producer.send(&record).await.unwrap().done().await.unwrap();
+        }
+    }
+
+    async fn answer(&self, question: &str) -> Result<Vec<String>, QueryError> {
+        let mut answer = self.session.ask(&Question::new(question)?).await?;
+        let names: Vec<_> =
+            answer.columns().iter().map(|column| format!("{} {}", column.name, column.type_name())).collect();
+        let mut lines = vec![names.join(" | ")];
+        while let Some(rows) = answer.next().await? {
+            let line = |index| {
+                rows.row(index)
+                    .map(|cell| cell.text(self.session.zone()).unwrap_or_else(|| "null".to_owned()))
+                    .collect::<Vec<_>>()
+            };
+            lines.extend((0..rows.count()).map(|index| line(index).join(" | ")));
+        }
+        Ok([lines, answer.take_notices()].concat())
+    }
+
+    /// Each line of `questions` is one.
+    async fn check(&self, questions: &str, expected: Expect) {
+        let mut text = String::new();
+        for question in questions.lines() {
+            text += &self
+                .answer(question)
+                .await
+                .map_or_else(|error| format!("{}: {error}", error.code), |lines| lines.join("\n"));
+            text += "\n\n";
+        }
+        expected.assert_eq(&text[..text.len() - 1]);
+    }
+}
+
+#[tokio::test]
+async fn fields_become_columns() {
+    let shop = Shop::with(&[
+        (0, 1, "a", r#"{"itemId":1,"price":2,"at":"2026-12-22T10:00:00Z","tags":[{"n":1},{"n":2}]}"#),
+        (0, 2, "b", r#"{"itemId":2,"price":2.5,"day":"2026-12-22","_key":"own"}"#),
+        (0, 3, "", "no JSON"),
+    ])
+    .await;
+    shop.check(
+        "select * from shop.stock
+        select itemId, stock.itemId, _offset, _value from shop.stock where price > '2.2'
+        select sum((tag->>'n')::int) from shop.stock s, jsonb_array_elements(s.tags) tag where _offset = 0
+        select column_name, data_type from information_schema.columns where table_name = 'shop.stock' and ordinal_position < 3",
+        expect![[r#""#]],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn new_field_is_a_column_at_once() {
+    let shop = Shop::with(&[(0, 1, "a", r#"{"n":1}"#)]).await;
+    assert_eq!(shop.answer("select extra from shop.stock").await.unwrap_err().code, "42703");
+    shop.produce(&[(1, 2, "a", r#"{"extra":true}"#)]).await;
+    assert_eq!(shop.answer("select count(extra) from shop.stock").await.unwrap()[1], "1");
+}
+
+#[tokio::test]
+async fn latest_follows_offsets_tombstones_and_moved_keys() {
+    let shop = Shop::with(&[
+        (0, 20, "late", r#"{"n":1}"#),
+        (0, 10, "late", r#"{"n":2}"#),
+        (0, 21, "gone", r#"{"n":3}"#),
+        (0, 22, "moved", r#"{"n":4}"#),
+        (0, 30, "gone", ""),
+        (1, 31, "moved", r#"{"n":5}"#),
+        (1, 32, "", r#"{"n":6}"#),
+    ])
+    .await;
+    shop.check(
+        "select _key, n from latest('shop.stock') order by 1
+        select _key, n from latest('shop.stock', to_timestamp(25)) order by 1
+        select count(*) from latest('shop.stock', now()) where n < 3",
+        expect![[r#""#]],
+    )
+    .await;
+    let before = [(TopicPartition::new("shop.stock", 0), Offset(1))].into();
+    assert!(shop.login.admin(&[]).unwrap().delete_records(before).await.values().all(Result::is_ok));
+    shop.check(
+        "select count(*) from latest('shop.stock')\nselect * from latest('shop.stock', '1970-01-02')",
+        expect![[r#""#]],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn latest_unwraps_change_events() {
+    let schema = r#"{"fields":[{"field":"after","fields":[{"field":"price","type":"bytes",
+        "name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}}]}]}"#;
+    let event = |op, after| {
+        format!(r#"{{"schema":{schema},"payload":{{"after":{after},"source":{{}},"op":"{op}"}}}}"#)
+    };
+    let events = [
+        event("c", r#"{"price":"ZA=="}"#),
+        event("u", r#"{"price":"/2o="}"#),
+        event("d", "null"),
+        event("t", "null"),
+    ];
+    let shop = Shop::with(&[
+        (0, 1, "1", &events[0]),
+        (0, 2, "1", &events[1]),
+        (0, 3, "2", &events[0]),
+        (0, 4, "2", &events[2]),
+    ])
+    .await;
+    shop.check("select _key, price from latest('shop.stock')", expect![[r#""#]]).await;
+    shop.produce(&[(0, 5, "", &events[3])]).await;
+    assert_eq!(shop.answer("select * from latest('shop.stock')").await.unwrap_err().code, "0A000");
+}
+
+#[tokio::test]
+async fn seek_by_time_keeps_records_out_of_order() {
+    let shop = Shop::with(&[1, 2, 9, 3, 8, 4].map(|seconds| (0, seconds, "k", "{}"))).await;
+    let condition = "from shop.stock where _time between to_timestamp(4) and to_timestamp(8)";
+    assert_eq!(shop.answer(&format!("select _offset {condition}")).await.unwrap()[1..], ["4", "5"]);
+    assert!(
+        shop.answer(&format!("explain select 1 {condition}")).await.unwrap().concat().contains("offsets=4,")
+    );
+}
+
+/// DataFusion alone gives other results for these, or none. The expected ones are PostgreSQL's, but for the number of digits.
+#[tokio::test]
+async fn results_of_postgresql() {
+    let mut shop =
+        Shop::with(&[(0, 1, "", r#"{"n":1}"#), (0, 1, "", r#"{"n":2}"#), (1, 1, "", r#"{"n":3}"#)]).await;
+    shop.session.set("TimeZone", "-1").unwrap();
+    shop.check(
+        "select 2.5::int, 2.5::float8::int, 7 / 2, round(2 / 3.0, 6), 2 ^ 3, 1.0::float8::text, coalesce(1e30, 0.5)
+        select sum(n), sum(n) / count(*), avg(n) from (values (9223372036854775807), (2)) as t(n)
+        select 2147483647::int * 2::int
+        select 1::float8 / 0
+        select timestamp '2026-12-23 12:00' - timestamp '2026-12-22 10:00' > interval '1 day' as is_longer, 1.5 * interval '1 day'
+        select t, t::date, t::timestamp, to_char(t, 'YYYY-MM-DD HH24:MI Dy \"Q\"Q') from (select timestamptz '2026-12-23 00:30Z' as t) s
+        select d::date from generate_series(date '2026-01-31', (select date '2026-03-31'), '1 month') d
+        select n, n >= all (select n from shop.stock), n < any (select n from shop.stock), n in (select n + 1 from shop.stock), exists (select 1 from shop.stock u where u.n = stock.n + 1) from shop.stock order by 1
+        select not 1 is distinct from 2 and false or true, 'red mug' similar to '(red|big) %', 'Mug' ilike any (array['x', 'm%']), substring('a=bc' from '=(.)')
+        select age(date '2026-05-01', date '1990-07-15'), width_bucket(35, 0, 100, 10), to_char(1234.5, 'FM999,990.00'), to_char(-7, '000')
+        select percentile_disc(0.5) within group (order by n), mode() within group (order by n / 2) from shop.stock
+        select percentile_cont(array[0.3333333, 1]) within group (order by n), interval '1 day -6:30', 'P1M2D'::interval from shop.stock
+        select 1 except all select 1
+        select n from generate_series(1, 3) n where n = any('{2,3}') order by n desc fetch first 1 row only",
+        expect![[r#""#]],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn no_question_writes_or_reads_a_file() {
+    let (shop, file) = (Shop::with(&[]).await, tempfile::Builder::new().suffix(".csv").tempfile().unwrap());
+    let path = file.path().display();
+    for (question, code) in [
+        (format!("select * from '{path}'"), "42P01"),
+        (format!("select * from \"file://{path}\""), "42P01"),
+        (format!("explain analyze copy (select 1) to '{path}'"), "42601"),
+        ("with t as (select 1) insert into shop.stock select * from t".to_owned(), "25006"),
+        ("select 1 into t".to_owned(), "25006"),
+        ("select repeat('x', 2000000000)".to_owned(), "54000"),
+        (format!("select 1{}", "+1".repeat(5000)), "54000"),
+    ] {
+        assert_eq!(shop.answer(&question).await.unwrap_err().code, code, "{question:.80}");
+    }
+    assert_eq!(file.as_file().metadata().unwrap().len(), 0);
+}

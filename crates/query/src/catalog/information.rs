@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
-use datafusion::catalog::{MemTable, MemorySchemaProvider, SchemaProvider};
+use datafusion::catalog::{MemTable, MemorySchemaProvider, SchemaProvider, TableProvider};
 
 use crate::cells::{convert, postgres_type};
 use crate::error::Result;
@@ -75,17 +75,19 @@ pub(super) fn schema(
     for (name, columns, rows) in
         filled.into_iter().chain(EMPTY.map(|(name, columns)| (name, columns, Vec::new())))
     {
-        let arrays = columns
-            .split_whitespace()
-            .enumerate()
-            .map(|(index, name)| Ok((name, column(name, index, &rows)?, true)));
-        let batch = RecordBatch::try_from_iter_with_nullable(arrays.collect::<Result<Vec<_>>>()?)?;
-        schema.register_table(
-            name.to_owned(),
-            Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?),
-        )?;
+        schema.register_table(name.to_owned(), table(columns, &rows)?)?;
     }
     Ok(Arc::new(schema))
+}
+
+/// `columns` has the names, separated by spaces.
+pub(super) fn table(columns: &str, rows: &[Vec<String>]) -> Result<Arc<dyn TableProvider>> {
+    let arrays = columns
+        .split_whitespace()
+        .enumerate()
+        .map(|(index, name)| Ok((name, column(name, index, rows)?, true)));
+    let batch = RecordBatch::try_from_iter_with_nullable(arrays.collect::<Result<Vec<_>>>()?)?;
+    Ok(Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?))
 }
 
 /// Empty and missing texts are null.

@@ -8,7 +8,9 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
-use datafusion::catalog::{CatalogProvider, MemoryCatalogProvider, SchemaProvider, TableFunction};
+use datafusion::catalog::{
+    CatalogProvider, MemoryCatalogProvider, SchemaProvider, TableFunction, TableProvider,
+};
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::{ScalarUDF, TableType};
 use datafusion::prelude::SessionContext;
@@ -51,6 +53,32 @@ pub(crate) struct Catalog {
 /// The database and its tables, as the last question has found them.
 #[derive(Debug, Clone, Default)]
 struct Listing(Arc<Mutex<(String, BTreeMap<String, SchemaRef>)>>);
+
+/// The library's tables, with the settings of the session.
+#[derive(Debug)]
+struct PgCatalog {
+    tables: Arc<dyn SchemaProvider>,
+    settings: Arc<dyn TableProvider>,
+}
+
+#[async_trait]
+impl SchemaProvider for PgCatalog {
+    fn table_names(&self) -> Vec<String> {
+        self.tables.table_names()
+    }
+
+    async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
+        if name == "pg_settings" {
+            Ok(Some(Arc::clone(&self.settings)))
+        } else {
+            self.tables.table(name).await
+        }
+    }
+
+    fn table_exist(&self, name: &str) -> bool {
+        self.tables.table_exist(name)
+    }
+}
 
 impl Library {
     pub(crate) fn load() -> Result<Self> {
@@ -104,8 +132,16 @@ impl Catalog {
             Arc::clone(&library.static_tables),
             EmptyContextProvider,
         )?;
-        schemas
-            .register_schema("pg_catalog", Arc::clone(self.pg_catalog.get_or_init(|| Arc::new(provider))))?;
+        let rows =
+            settings.all().map(|(name, value)| vec![name.to_owned(), value.to_owned()]).collect::<Vec<_>>();
+        let pg_catalog = PgCatalog {
+            tables: Arc::clone(self.pg_catalog.get_or_init(|| Arc::new(provider))),
+            settings: information::table(
+                "name setting unit category short_desc context vartype source",
+                &rows,
+            )?,
+        };
+        schemas.register_schema("pg_catalog", Arc::new(pg_catalog))?;
         Ok(())
     }
 }
@@ -133,7 +169,7 @@ impl CatalogInfo for Listing {
     }
 
     async fn schema_names(&self, _: &str) -> Result<Option<Vec<String>>, DataFusionError> {
-        Ok(Some(["pg_catalog", "public"].map(str::to_owned).into()))
+        Ok(Some(["information_schema", "pg_catalog", "public"].map(str::to_owned).into()))
     }
 
     async fn table_names(&self, _: &str, schema: &str) -> Result<Option<Vec<String>>, DataFusionError> {

@@ -13,12 +13,14 @@ use datafusion::arrow::datatypes::{
 };
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
+use datafusion::logical_expr::simplify::{ExprSimplifyResult, SimplifyContext};
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use datafusion::logical_expr::{Expr, cast};
 use datafusion::scalar::ScalarValue;
 
-use super::{format, json};
+use super::{calculations, format, json, series};
 use crate::cells::{Cell, Cells, convert};
 use crate::error::{QueryError, Result, code};
 use crate::times::{DAY, LOCAL, WrittenTime, Zone};
@@ -31,6 +33,7 @@ pub(super) const CHECKED_COUNT: &str = "checked_count";
 pub(super) const SUMMAND: &str = "as_summand";
 pub(super) const AVERAGED: &str = "as_averaged";
 pub(super) const ROUNDED: &str = "as_rounded";
+pub(super) const TYPED_LIKE: &str = "typed_like";
 pub(super) const TO_TEXT: &str = "as_text";
 pub(super) const TO_BYTES: &str = "as_bytea";
 pub(super) const TO_TIMESTAMP: &str = "as_timestamp";
@@ -48,7 +51,7 @@ const REPEATED_BYTES_MAX: i64 = 16 << 20;
 /// A call for many rows.
 pub(super) struct Call<'a> {
     pub(super) arguments: &'a [ArrayRef],
-    result: &'a DataType,
+    pub(super) result: &'a DataType,
     pub(super) zone: &'a Zone,
 }
 
@@ -69,7 +72,7 @@ const fn define(
     Definition { name, arity, result, run }
 }
 
-static DEFINITIONS: [Definition; 22] = [
+static DEFINITIONS: [Definition; 32] = [
     define(ADD, 2, wider_integer, |call| call.checked(numeric::add)),
     define(SUBTRACT, 2, wider_integer, |call| call.checked(numeric::sub)),
     define(MULTIPLY, 2, wider_integer, |call| call.checked(numeric::mul)),
@@ -91,6 +94,21 @@ static DEFINITIONS: [Definition; 22] = [
     define(SPAN_LENGTH, 1, |_, _| DataType::Int64, span_length),
     define(SPAN_TIMES, 2, |_, _| INTERVAL, |call| scaled_span(call, |part, factor| part * factor)),
     define(SPAN_OVER, 2, |_, _| INTERVAL, |call| scaled_span(call, |part, divisor| part / divisor)),
+    define(
+        TYPED_LIKE,
+        2,
+        |types, _| if types[1].is_floating() { DataType::Float64 } else { types[0].clone() },
+        |call| call.converted(0),
+    ),
+    define(series::LIST, 3, series::list_type, series::list),
+    define(calculations::INTERPOLATED, 2, calculations::interpolated_type, calculations::interpolated),
+    define("age", 2, |_, _| INTERVAL, calculations::age),
+    define("width_bucket", 4, |_, _| DataType::Int32, calculations::width_bucket),
+    define(calculations::MODE_POSITION, 1, |_, _| DataType::Int64, calculations::mode_position),
+    define(json::TYPE, 1, |_, _| DataType::Utf8, json::type_name),
+    define(json::KEYS, 1, |_, _| texts_type(), json::keys),
+    define(json::HAS_KEY, 2, |_, _| DataType::Boolean, json::has_key),
+    define(json::CONTAINS, 2, |_, _| DataType::Boolean, json::contains),
     define("to_char", 2, |_, _| DataType::Utf8, format::to_char),
     define(json::MEMBER, 2, |_, _| DataType::Utf8, json::member),
     define(json::MEMBER_TEXT, 2, |_, _| DataType::Utf8, json::member_text),
@@ -143,6 +161,22 @@ impl ScalarUDFImpl for Function {
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType, DataFusionError> {
         Ok((self.definition.result)(types, &self.zone))
+    }
+
+    /// `typed_like` must not evaluate its second argument, which a `CASE` may guard.
+    fn simplify(
+        &self,
+        mut arguments: Vec<Expr>,
+        context: &SimplifyContext,
+    ) -> Result<ExprSimplifyResult, DataFusionError> {
+        if self.definition.name != TYPED_LIKE {
+            return Ok(ExprSimplifyResult::Original(arguments));
+        }
+        let types = arguments
+            .iter()
+            .map(|argument| context.get_data_type(argument))
+            .collect::<Result<Vec<_>, _>>()?;
+        Ok(ExprSimplifyResult::Simplified(cast(arguments.swap_remove(0), self.return_type(&types)?)))
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue, DataFusionError> {

@@ -3,12 +3,15 @@
 //! Where DataFusion would refuse a usual spelling or give another result, [`translate`] changes the syntax tree, and [`operators`] the
 //! plan of an operator. Both call [`functions`] of our own. [`names`] matches tables and columns.
 
+mod calculations;
 mod format;
 mod functions;
 mod json;
 mod names;
 mod operators;
 mod parameters;
+mod series;
+mod subqueries;
 mod syntax;
 mod translate;
 
@@ -16,10 +19,10 @@ use datafusion::sql::sqlparser::ast::{Expr, Statement};
 
 pub(crate) use self::functions::functions;
 pub(crate) use self::names::{
-    TableCall, is_table_function, match_case, name_columns, name_tables, shown_name,
+    TableCall, is_table_function, match_case, name_columns, name_tables, shown_name, without_rows,
 };
 pub(crate) use self::operators::{operators, types};
-pub(crate) use self::parameters::{Parameter, bind};
+pub(crate) use self::parameters::{Parameter, bind, open_arrays};
 pub(crate) use self::translate::translate;
 use crate::catalog::Library;
 use crate::error::Result;

@@ -225,6 +225,18 @@ pub(crate) fn name_columns(statement: &mut Statement) {
     let _ = statement.visit(&mut Namer);
 }
 
+/// A question with the same names of columns, and no rows.
+pub(crate) fn without_rows(statement: &Statement) -> Option<Statement> {
+    let Statement::Query(query) = statement else { return None };
+    let column = |item: &SelectItem| match item {
+        SelectItem::UnnamedExpr(expr) => Some(format!("CAST(NULL AS text) AS {}", column_name(expr)?)),
+        SelectItem::ExprWithAlias { alias, .. } => Some(format!("CAST(NULL AS text) AS {alias}")),
+        _ => None,
+    };
+    let columns = query.body.as_select()?.projection.iter().map(column).collect::<Option<Vec<_>>>()?;
+    super::syntax::statements(&format!("SELECT {} WHERE false", columns.join(", "))).ok()?.pop()
+}
+
 fn quoted(name: impl Into<String>) -> Ident {
     Ident::with_quote('"', name)
 }

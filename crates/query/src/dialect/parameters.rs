@@ -66,6 +66,21 @@ pub(crate) fn bind(statement: &mut Statement, parameters: &[Option<&Parameter>])
     )
 }
 
+/// Turns `= ANY($1)` with an open parameter into `= $1`, whose type DataFusion infers. Returns the names of these parameters.
+pub(crate) fn open_arrays(statement: &mut Statement) -> Vec<String> {
+    let mut names = Vec::new();
+    let _ = visit_expressions_mut(statement, |expr| {
+        if let Expr::AnyOp { left, compare_op, right, .. } | Expr::AllOp { left, compare_op, right } = expr
+            && let Some(Value::Placeholder(name)) = syntax::value(right)
+        {
+            names.push(name.clone());
+            *expr = syntax::binary((**left).clone(), compare_op.clone(), (**right).clone());
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    names
+}
+
 fn literal(type_name: &str, value: Option<&str>, is_absent: bool) -> Result<Expr> {
     match (sql_name(type_name), value) {
         // A cast would round to ten digits.

@@ -2,7 +2,7 @@
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CastKind, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, ObjectName, Statement, Value,
+    FunctionArguments, Ident, ObjectName, Statement, TableFactor, Value,
 };
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::Parser;
@@ -17,6 +17,14 @@ fn parser(text: &str) -> Result<Parser<'static>> {
 
 pub(super) fn statements(text: &str) -> Result<Vec<Statement>> {
     Ok(parser(text)?.parse_statements()?)
+}
+
+pub(super) fn expression(text: &str) -> Result<Expr> {
+    Ok(parser(text)?.parse_expr()?)
+}
+
+pub(super) fn table(text: &str) -> Result<TableFactor> {
+    Ok(parser(text)?.parse_table_factor()?)
 }
 
 pub(super) fn null() -> Expr {
@@ -64,6 +72,15 @@ pub(super) fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Exp
 pub(super) fn expressions(arguments: &[FunctionArg]) -> Vec<&Expr> {
     arguments
         .iter()
+        .filter_map(|argument| {
+            if let FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) = argument { Some(expr) } else { None }
+        })
+        .collect()
+}
+
+pub(super) fn expressions_mut(arguments: &mut [FunctionArg]) -> Vec<&mut Expr> {
+    arguments
+        .iter_mut()
         .filter_map(|argument| {
             if let FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) = argument { Some(expr) } else { None }
         })

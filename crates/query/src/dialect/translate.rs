@@ -5,15 +5,15 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Array, BinaryOperator as Op, DataType, DateTimeField, Expr, FunctionArguments, Ident, JoinConstraint,
-    JoinOperator, LimitClause, ObjectName, Query, Select, SetExpr, Statement, TableFactor, TableWithJoins,
-    TimezoneInfo, UnaryOperator, Value, VisitMut, VisitorMut,
+    JoinOperator, LimitClause, ObjectName, Query, Select, SetExpr, SetOperator, SetQuantifier, Statement,
+    TableFactor, TableFunctionArgs, TableWithJoins, TimezoneInfo, UnaryOperator, Value, VisitMut, VisitorMut,
 };
 
 use super::functions::{self as own};
 use super::syntax::{
     self, array_items, binary, call, cast, expressions, folded, last_name, null, number, text, text_of,
 };
-use super::{format, json};
+use super::{calculations, format, json, series, subqueries};
 use crate::error::{QueryError, Result, code};
 use crate::settings::{SERVER_VERSION, Settings};
 use crate::statement::refusal;
@@ -22,11 +22,12 @@ use crate::statement::refusal;
 const DEPTH_MAX: usize = 1000;
 
 /// Functions that DataFusion has under another name.
-const RENAMED: [(&str, &str); 6] = [
+const RENAMED: [(&str, &str); 7] = [
     ("ceiling", "ceil"),
     ("every", "bool_and"),
     ("sign", "signum"),
     ("variance", "var_samp"),
+    ("jsonb_typeof", json::TYPE),
     ("json_array_length", json::LENGTH),
     ("jsonb_array_length", json::LENGTH),
 ];
@@ -54,6 +55,17 @@ impl VisitorMut for Translator<'_> {
         ) {
             return ControlFlow::Break(refusal(query.body.to_string().split(' ').next().unwrap_or_default()));
         }
+        if counts_duplicates(&query.body) {
+            let message = "EXCEPT ALL and INTERSECT ALL are not supported; leave out ALL, or number equal rows with row_number()";
+            return ControlFlow::Break(QueryError::new(code::UNSUPPORTED, message));
+        }
+        if let Some(LimitClause::LimitOffset { limit, offset, .. }) = &mut query.limit_clause {
+            for count in limit.iter_mut().chain(offset.iter_mut().map(|offset| &mut offset.value)) {
+                if let Some(digits) = text_of(count).and_then(|text| text.parse::<u64>().ok()) {
+                    *count = number(digits.to_string());
+                }
+            }
+        }
         if let Some(fetch) = query.fetch.take_if(|fetch| !fetch.with_ties && !fetch.percent) {
             let offset = if let Some(LimitClause::LimitOffset { offset, .. }) = query.limit_clause.take() {
                 offset
@@ -72,6 +84,14 @@ impl VisitorMut for Translator<'_> {
         }
         super::names::name_after_expression(select);
         flow(unnest_in_from(&mut select.from))
+    }
+
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<QueryError> {
+        flow(subqueries::mend_projection(select))
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<QueryError> {
+        flow(function_in_from(table))
     }
 
     fn pre_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<QueryError> {
@@ -96,6 +116,67 @@ impl Translator<'_> {
         Ok(match expr {
             Expr::Function(_) => self.function(expr)?,
             Expr::Cast { .. } => conversion(expr),
+            // The parser takes all that follows for the right side of these two. The next two mend what that leaves.
+            Expr::IsDistinctFrom(left, right) => {
+                leftmost(*right, &[Op::And, Op::Or], |right| Expr::IsDistinctFrom(left, right))
+            }
+            Expr::IsNotDistinctFrom(left, right) => {
+                leftmost(*right, &[Op::And, Op::Or], |right| Expr::IsNotDistinctFrom(left, right))
+            }
+            Expr::UnaryOp { op: op @ UnaryOperator::Not, expr } => {
+                leftmost(*expr, &[Op::And, Op::Or], |expr| Expr::UnaryOp { op, expr })
+            }
+            Expr::BinaryOp { left, op: op @ Op::And, right } => {
+                leftmost(*right, &[Op::Or], |right| Expr::BinaryOp { left, op, right })
+            }
+            Expr::SimilarTo { negated, expr, pattern, escape_char } => {
+                let unsupported = || {
+                    QueryError::new(code::UNSUPPORTED, "SIMILAR TO takes a literal pattern, without ESCAPE")
+                };
+                let pattern = text_of(&pattern).filter(|_| escape_char.is_none()).ok_or_else(unsupported)?;
+                negation(negated, binary(*expr, Op::PGRegexMatch, text(format::similar(pattern))))
+            }
+            Expr::Like { any: true, ref pattern, .. } | Expr::ILike { any: true, ref pattern, .. }
+                if !is_long(&expr) =>
+            {
+                let like = |item| {
+                    let mut like = expr.clone();
+                    if let Expr::Like { any, pattern, .. } | Expr::ILike { any, pattern, .. } = &mut like {
+                        (*any, **pattern) = (false, item);
+                    }
+                    like
+                };
+                items(pattern)
+                    .and_then(|items| items.into_iter().map(like).reduce(|a, b| binary(a, Op::Or, b)))
+                    .unwrap_or(expr)
+            }
+            Expr::Substring { expr, substring_from: Some(pattern), substring_for: None, .. }
+                if text_of(&pattern).is_some_and(|text| text.parse::<i64>().is_err()) =>
+            {
+                call("array_element", [call("regexp_match", [*expr, *pattern]), number("1")])
+            }
+            Expr::Interval(mut interval) => {
+                if let Some(written) = text_of(&interval.value) {
+                    *interval.value = text(format::interval(written));
+                }
+                Expr::Interval(interval)
+            }
+            Expr::AnyOp { left, compare_op, right, .. } if subqueries::is_subquery(&right) => {
+                subqueries::quantified(*left, &compare_op, *right, true)?
+            }
+            Expr::AllOp { left, compare_op, right } if subqueries::is_subquery(&right) => {
+                subqueries::quantified(*left, &compare_op, *right, false)?
+            }
+            Expr::Case { case_token, end_token, operand, mut conditions, mut else_result } => {
+                match_fractions(
+                    conditions
+                        .iter_mut()
+                        .map(|when| &mut when.result)
+                        .chain(else_result.as_deref_mut())
+                        .collect(),
+                );
+                Expr::Case { case_token, end_token, operand, conditions, else_result }
+            }
             Expr::TypedString(typed) => {
                 conversion(cast(Expr::Value(typed.value), &typed.data_type.to_string())?)
             }
@@ -130,6 +211,10 @@ impl Translator<'_> {
                             last,
                         ],
                     )
+                }
+                (Op::Question, _) => call(json::HAS_KEY, [*left, *right]),
+                (Op::AtArrow, _) if !matches!(*right, Expr::Array(_)) => {
+                    call(json::CONTAINS, [*left, *right])
                 }
                 (Op::PGExp, _) => {
                     call("power", [cast(*left, "double precision")?, cast(*right, "double precision")?])
@@ -173,6 +258,11 @@ impl Translator<'_> {
         if function.name.0.len() > 1 || known != name {
             function.name = ObjectName::from(vec![Ident::new(known)]);
         }
+        if let ("coalesce" | "nullif" | "greatest" | "least", FunctionArguments::List(list)) =
+            (&*name, &mut function.args)
+        {
+            match_fractions(syntax::expressions_mut(&mut list.args));
+        }
         let arguments = if let FunctionArguments::List(list) = &function.args {
             expressions(&list.args)
         } else {
@@ -192,13 +282,70 @@ impl Translator<'_> {
                     value => text(value?),
                 }
             }
+            ("pg_function_is_visible" | "pg_type_is_visible", [_]) => Expr::value(Value::Boolean(true)),
             ("pg_is_in_recovery", []) => Expr::value(Value::Boolean(false)),
-            ("obj_description" | "col_description" | "shobj_description" | "pg_get_viewdef", _) => {
-                cast(null(), "text")?
-            }
+            (
+                "obj_description" | "col_description" | "shobj_description" | "pg_get_viewdef"
+                | "pg_size_pretty",
+                _,
+            ) => cast(null(), "text")?,
             ("localtimestamp", []) => call(own::TO_TIMESTAMP, [call("now", [])]),
             ("clock_timestamp" | "statement_timestamp" | "transaction_timestamp", []) => call("now", []),
             ("date", [value]) => conversion(cast(copy(value), "date")?),
+            ("age", [start]) => call("age", [call("current_date", []), copy(start)]),
+            (
+                "json_extract_path"
+                | "jsonb_extract_path"
+                | "json_extract_path_text"
+                | "jsonb_extract_path_text",
+                [json, path @ .., last],
+            ) => {
+                let parent =
+                    path.iter().fold(copy(json), |json, step| call(json::MEMBER, [json, copy(step)]));
+                call(
+                    if name.ends_with("_text") { json::MEMBER_TEXT } else { json::MEMBER },
+                    [parent, copy(last)],
+                )
+            }
+            ("percentile_cont" | "percentile_disc" | "mode", fraction)
+                if function.over.is_none()
+                    && let [order] = &function.within_group[..]
+                    && !is_long(&order.expr) =>
+            {
+                let (value, condition) = (
+                    &order.expr,
+                    function.filter.as_ref().map_or_else(|| "true".to_owned(), ToString::to_string),
+                );
+                let direction = if order.options.asc == Some(false) { "DESC" } else { "ASC" };
+                let sorted = format!(
+                    "array_sort(array_agg({value}) FILTER (WHERE ({value}) IS NOT NULL AND ({condition})), '{direction}')"
+                );
+                let at = |fraction: &Expr| match &*name {
+                    // DataFusion's own has six digits.
+                    "percentile_cont" => format!("{}({sorted}, {fraction})", calculations::INTERPOLATED),
+                    _ => format!(
+                        "array_element({sorted}, greatest(1, CAST(ceil(({fraction}) * cardinality({sorted})) AS bigint)))"
+                    ),
+                };
+                syntax::expression(&match fraction {
+                    [fractions] if let Some(each) = items(fractions) => {
+                        format!("ARRAY[{}]", each.iter().map(at).collect::<Vec<_>>().join(", "))
+                    }
+                    [fraction] => at(fraction),
+                    _ => format!("array_element({sorted}, {}({sorted}))", calculations::MODE_POSITION),
+                })?
+            }
+            ("format", [pattern, values @ ..]) if let Some(pattern) = text_of(pattern) => {
+                format::concatenation(pattern, values)?
+            }
+            // psql's `\d+` asks so for the options of a table.
+            ("array_to_string", [options, _]) if options.to_string().contains("reloptions") => text(""),
+            ("array", [])
+                if let FunctionArguments::Subquery(query) = &function.args
+                    && query.order_by.is_none() =>
+            {
+                syntax::expression(&format!("(SELECT array_agg(item) FROM ({query}) AS items(item))"))?
+            }
             ("mod", [left, right]) => binary(copy(left), Op::Modulo, copy(right)),
             ("power" | "pow", [left, right]) => {
                 call("power", [cast(copy(left), "double precision")?, cast(copy(right), "double precision")?])
@@ -216,12 +363,73 @@ impl Translator<'_> {
                 let arguments = [copy(value), call(own::CHECKED_COUNT, [copy(count), unit])];
                 call(&name, arguments.into_iter().chain(fill.iter().copied().cloned()))
             }
+            ("generate_series", [first, last, step @ ..]) if step.len() <= 1 => {
+                let step = step.first().map_or_else(|| number("1"), |step| copy(step));
+                call("unnest", [call(series::LIST, [copy(first), copy(last), step])])
+            }
             (_, [array]) if json::list_function(&name).is_some() => {
                 call("unnest", [call(json::list_function(&name).unwrap_or_default(), [copy(array)])])
             }
             _ => expr,
         })
     }
+}
+
+/// Makes a literal such as `0.5` a double if another of these alternatives is one. DataFusion would make all of them decimals.
+fn match_fractions(mut alternatives: Vec<&mut Expr>) {
+    let other = alternatives
+        .iter()
+        .find(|expr| syntax::value(expr).is_none() && !is_long(expr))
+        .map(|expr| (**expr).clone());
+    let Some(other) = other else { return };
+    for expr in &mut alternatives {
+        if matches!(syntax::value(expr), Some(Value::Number(..))) {
+            **expr = call(own::TYPED_LIKE, [replace(&mut **expr, null()), other.clone()]);
+        }
+    }
+}
+
+/// Gives the one column of a function in `FROM` the name that PostgreSQL gives it. Unless the function is DataFusion's series of
+/// numbers, it becomes a subquery.
+fn function_in_from(table: &mut TableFactor) -> Result<()> {
+    let TableFactor::Table { name, args: Some(arguments), alias, with_ordinality: false, .. } = &*table
+    else {
+        return Ok(());
+    };
+    let (function, arguments) = (last_name(name), expressions(&arguments.args));
+    let is_series = function == "generate_series";
+    if !is_series && json::list_function(&function).is_none() {
+        return Ok(());
+    }
+    let table_alias = alias.as_ref().map_or_else(|| Ident::new(&function), |alias| alias.name.clone());
+    let unnamed = if is_series { table_alias.clone() } else { Ident::new("value") };
+    let column = alias.iter().flat_map(|alias| &alias.columns).next().map_or(&unnamed, |column| &column.name);
+    let call =
+        format!("{function}({})", arguments.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "));
+    let is_whole = |expr: &&Expr| matches!(syntax::value(expr), Some(Value::Number(digits, _)) if digits.parse::<i64>().is_ok());
+    *table = syntax::table(&match is_series && arguments.iter().all(is_whole) {
+        true => format!("{call} AS {table_alias}({column})"),
+        false => format!("(SELECT {call} AS {column}) AS {table_alias}"),
+    })?;
+    Ok(())
+}
+
+/// Applies `wrap` to the first operand of a chain of these operators.
+fn leftmost(expr: Expr, operators: &[Op], wrap: impl FnOnce(Box<Expr>) -> Expr) -> Expr {
+    match expr {
+        Expr::BinaryOp { left, op, right } if operators.contains(&op) => {
+            Expr::BinaryOp { left: Box::new(leftmost(*left, operators, wrap)), op, right }
+        }
+        operand => wrap(Box::new(operand)),
+    }
+}
+
+/// DataFusion ignores the `ALL` of these.
+fn counts_duplicates(body: &SetExpr) -> bool {
+    let SetExpr::SetOperation { left, op, set_quantifier, right } = body else { return false };
+    *op != SetOperator::Union && *set_quantifier == SetQuantifier::All
+        || counts_duplicates(left)
+        || counts_duplicates(right)
 }
 
 fn is_long(expr: &Expr) -> bool {
@@ -275,6 +483,12 @@ fn conversion(mut cast: Expr) -> Expr {
         DataType::BigInt(_) | DataType::Int8(_) => own::ROUNDED,
         DataType::Text | DataType::Varchar(None) | DataType::CharacterVarying(None) => own::TO_TEXT,
         DataType::Bytea => own::TO_BYTES,
+        DataType::Interval { .. } => {
+            if let Some(written) = text_of(expr) {
+                **expr = text(format::interval(written));
+            }
+            return cast;
+        }
         DataType::Array(_) => {
             if let Some(elem) = items(expr) {
                 **expr = Expr::Array(Array { elem, named: true });
@@ -309,26 +523,32 @@ fn unnest_in_from(from: &mut Vec<TableWithJoins>) -> Result<()> {
         } else {
             from[index].joins = from.remove(index + 1).joins;
         }
-        if let Some(Statement::Query(query)) = syntax::statements(&merged)?.pop()
-            && let SetExpr::Select(mut select) = *query.body
-        {
-            from[index].relation = select.from.remove(0).relation;
-        }
+        from[index].relation = syntax::table(&merged)?;
     }
     Ok(())
 }
 
-/// A question whose one table is `table` with the items that `function` gives; `None` if that is no function of arrays.
+/// The text of `table` with the items that `function` gives; `None` if that is no function of arrays.
 fn with_items(table: &TableFactor, function: &TableFactor) -> Option<String> {
-    let (name, arguments, alias) = match function {
-        TableFactor::Table { name, args: Some(arguments), alias, with_ordinality: false, .. } => {
-            (name, &arguments.args, alias)
+    let is_of_arrays = |name| json::list_function(&last_name(name)).is_some();
+    let (name, array, alias) = match function {
+        TableFactor::Table {
+            name,
+            args: Some(TableFunctionArgs { args, .. }),
+            alias,
+            with_ordinality: false,
+            ..
         }
-        TableFactor::Function { name, args, alias, .. } => (name, args, alias),
+        | TableFactor::Function { name, args, alias, .. }
+            if is_of_arrays(name) =>
+        {
+            (last_name(name), *expressions(args).first()?, alias)
+        }
+        TableFactor::UNNEST { alias, array_exprs, with_ordinality: false, .. } if array_exprs.len() == 1 => {
+            ("unnest".to_owned(), &array_exprs[0], alias)
+        }
         _ => return None,
     };
-    json::list_function(&last_name(name))?;
-    let array = *expressions(arguments).first()?;
     let column = alias.as_ref().map_or_else(
         || Ident::new("value"),
         |alias| alias.columns.first().map_or(&alias.name, |column| &column.name).clone(),
@@ -340,5 +560,5 @@ fn with_items(table: &TableFactor, function: &TableFactor) -> Option<String> {
         TableFactor::Table { name, args: None, .. } => name.0.last()?.to_string(),
         _ => "items".to_owned(),
     };
-    Some(format!("SELECT 1 FROM (SELECT *, {name}({array}) AS {column} FROM {table}) AS {table_alias}"))
+    Some(format!("(SELECT *, {name}({array}) AS {column} FROM {table}) AS {table_alias}"))
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
+use pgwire::messages::response::TransactionStatus;
 
 use super::connection::{Connection, Portal};
 use crate::answer::Answer;
@@ -32,13 +33,18 @@ impl Connection<'_> {
                         "each question sees the records of its own start, as with READ COMMITTED",
                     );
                 }
-                self.is_in_transaction = true;
+                self.transaction = TransactionStatus::Transaction;
                 "BEGIN"
             }
             Statement::End(tag) => {
-                self.is_in_transaction = false;
                 self.portals.retain(|_, portal| portal.is_held);
-                tag
+                let has_failed = std::mem::replace(&mut self.transaction, TransactionStatus::Idle)
+                    == TransactionStatus::Error;
+                if has_failed { "ROLLBACK" } else { tag }
+            }
+            Statement::RollbackToSavepoint => {
+                self.transaction = TransactionStatus::Transaction;
+                "ROLLBACK"
             }
             Statement::Declare { cursor, question, is_held } => {
                 let mut portal = Portal::of(Statement::Question(question), parameters);
@@ -74,7 +80,14 @@ impl Connection<'_> {
             let (names, values) = settings.all().unzip();
             vec![("name", column(names)), ("setting", column(values))]
         } else {
-            vec![(name, column(vec![settings.get(name)?]))]
+            vec![(
+                settings
+                    .all()
+                    .map(|(known, _)| known)
+                    .find(|known| known.eq_ignore_ascii_case(name))
+                    .unwrap_or(name),
+                column(vec![settings.get(name)?]),
+            )]
         };
         Answer::of_batch(&RecordBatch::try_from_iter(columns)?)
     }

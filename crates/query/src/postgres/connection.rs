@@ -42,7 +42,7 @@ pub(super) struct Connection<'a> {
     reported: HashMap<&'static str, String>,
     pub(super) statements: HashMap<String, Prepared>,
     pub(super) portals: HashMap<String, Portal>,
-    pub(super) is_in_transaction: bool,
+    pub(super) transaction: TransactionStatus,
     key: (i32, i32),
     cancel: Arc<Notify>,
 }
@@ -83,7 +83,7 @@ impl<'a> Connection<'a> {
             reported: HashMap::new(),
             statements: HashMap::new(),
             portals: HashMap::new(),
-            is_in_transaction: false,
+            transaction: TransactionStatus::Idle,
             key,
             cancel,
         }
@@ -113,14 +113,14 @@ impl<'a> Connection<'a> {
                 Frontend::Flush(_) => self.socket.flush().await?,
                 Frontend::Query(query) => {
                     if let Err(error) = self.query(&query.query).await {
-                        self.socket.send_error("ERROR", &error);
+                        self.fail(&error);
                     }
                     self.ready().await?;
                 }
                 extended => {
                     if let Err(error) = self.extended(extended).await {
                         has_failed = true;
-                        self.socket.send_error("ERROR", &error);
+                        self.fail(&error);
                     }
                     if has_failed || self.socket.is_full() {
                         self.socket.flush().await?;
@@ -130,8 +130,13 @@ impl<'a> Connection<'a> {
         }
     }
 
+    fn fail(&mut self, error: &QueryError) {
+        self.socket.send_error("ERROR", error);
+        self.transaction = self.transaction.to_error_state();
+    }
+
     async fn ready(&mut self) -> io::Result<()> {
-        if !self.is_in_transaction {
+        if self.transaction == TransactionStatus::Idle {
             self.portals.retain(|_, portal| portal.is_held);
         }
         for (name, value) in self.session.settings.reported() {
@@ -140,9 +145,7 @@ impl<'a> Connection<'a> {
                     .send(Backend::ParameterStatus(ParameterStatus::new(name.to_owned(), value.to_owned())));
             }
         }
-        let status =
-            if self.is_in_transaction { TransactionStatus::Transaction } else { TransactionStatus::Idle };
-        self.socket.send(Backend::ReadyForQuery(ReadyForQuery::new(status)));
+        self.socket.send(Backend::ReadyForQuery(ReadyForQuery::new(self.transaction)));
         self.socket.flush().await
     }
 
@@ -287,6 +290,12 @@ impl<'a> Connection<'a> {
     /// Starts a statement that has rows, unless it runs already, and returns its columns.
     pub(super) async fn start(&mut self, portal: &mut Portal) -> Result<Option<Vec<AnswerColumn>>> {
         match &portal.statement {
+            None | Some(Statement::End(_) | Statement::RollbackToSavepoint) => {}
+            _ if self.transaction == TransactionStatus::Error => {
+                let message =
+                    "current transaction is aborted, commands ignored until end of transaction block";
+                return Err(QueryError::new(code::ABORTED, message));
+            }
             _ if portal.answer.is_some() => {}
             Some(Statement::Question(question)) => {
                 portal.answer =
@@ -388,13 +397,16 @@ impl<'a> Connection<'a> {
 
     fn send_columns(&mut self, columns: Option<&[AnswerColumn]>, formats: &[i16]) {
         let field = |(index, column): (usize, &AnswerColumn)| {
+            let modifier = column
+                .digits
+                .map_or(-1, |(precision, scale)| (i32::from(precision) << 16 | i32::from(scale)) + 4);
             FieldDescription::new(
                 column.name.replace('\0', ""),
                 0,
                 0,
                 column.postgres_type.oid(),
                 -1,
-                -1,
+                modifier,
                 is_binary(formats, index).into(),
             )
         };
