@@ -3,14 +3,18 @@
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, Field};
 use pgwire::api::Type;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
+use crate::cancellation::Cancellation;
 use crate::cells::{Cell, Cells, plain_type, postgres_type};
 use crate::dialect::shown_name;
 use crate::error::{QueryError, Result, code};
 use crate::notices::Notices;
+
+const NUDGE_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
 
 /// A column of an answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +48,8 @@ pub struct Answer {
 pub(crate) struct Work<T> {
     pub(crate) task: JoinHandle<Result<T>>,
     pub(crate) deadline: Instant,
+    pub(crate) cancellation: Cancellation,
+    pub(crate) runtime: Handle,
 }
 
 impl AnswerColumn {
@@ -107,7 +113,7 @@ impl Answer {
     /// The question has failed, and the rows so far are not the whole answer.
     pub async fn next(&mut self) -> Result<Option<Rows>> {
         let Some(work) = &mut self.work else { return Ok(self.rows.recv().await) };
-        if let Some(rows) = timeout_at(work.deadline, self.rows.recv()).await.map_err(|_| timed_out())? {
+        if let Some(rows) = wait(&work.runtime, work.deadline, self.rows.recv()).await? {
             return Ok(Some(rows));
         }
         let ended = work.finish().await;
@@ -122,9 +128,9 @@ impl Answer {
 }
 
 impl<T> Work<T> {
-    /// Waits for the result. The caller's own timer ends the wait, since the engine's threads may all be busy.
+    /// Waits for the result.
     pub(crate) async fn finish(&mut self) -> Result<T> {
-        let ended = timeout_at(self.deadline, &mut self.task).await.map_err(|_| timed_out())?;
+        let ended = wait(&self.runtime, self.deadline, &mut self.task).await?;
         ended.map_err(|error| {
             QueryError::new(code::INTERNAL, format!("the question has met a bug: {error}"))
         })?
@@ -133,7 +139,21 @@ impl<T> Work<T> {
 
 impl<T> Drop for Work<T> {
     fn drop(&mut self) {
+        self.cancellation.cancel();
         self.task.abort();
+    }
+}
+
+/// Waits for something that a task of the engine does. The caller's own timer ends the wait, since the engine's threads may all be busy.
+pub(crate) async fn wait<T>(engine: &Handle, deadline: Instant, event: impl Future<Output = T>) -> Result<T> {
+    let mut event = std::pin::pin!(event);
+    loop {
+        match timeout_at(deadline.min(Instant::now() + NUDGE_INTERVAL), &mut event).await {
+            Ok(done) => return Ok(done),
+            Err(_) if Instant::now() >= deadline => return Err(timed_out()),
+            // The thread that watched the sockets may be in a long join. A new task wakes another one, which takes them over.
+            Err(_) => drop(engine.spawn(async {})),
+        }
     }
 }
 

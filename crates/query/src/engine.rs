@@ -16,7 +16,8 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{OnceCell, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use crate::answer::{Answer, AnswerColumn, Rows, Work, timed_out};
+use crate::answer::{Answer, AnswerColumn, Rows, Work, timed_out, wait};
+use crate::cancellation::Cancellation;
 use crate::catalog::{Catalog, Library};
 use crate::dialect::Parameter;
 use crate::error::{QueryError, Result, code};
@@ -33,6 +34,7 @@ pub(crate) const STACK_BYTES: usize = 128 << 20;
 /// Questions that run at the same time. Further ones wait.
 const QUESTIONS_MAX: usize = 32;
 
+/// The threads that one question keeps busy.
 const THREADS_MAX: usize = 8;
 
 /// What all questions of an engine may use.
@@ -105,7 +107,8 @@ impl Engine {
         let thread_count = std::thread::available_parallelism().map_or(1, NonZeroUsize::get).min(THREADS_MAX);
         let niceness = limits.niceness;
         let runtime = Builder::new_multi_thread()
-            .worker_threads(thread_count)
+            // A join does not give way, so further threads let short questions pass a long one.
+            .worker_threads(4 * thread_count)
             .thread_name("question")
             .thread_stack_size(STACK_BYTES)
             .on_thread_start(move || {
@@ -179,9 +182,10 @@ impl Session {
         let notices = Notices::default();
         let (planner, question) = (self.planner(notices.clone()), question.clone());
         let ((started, columns), (sender, rows)) = (oneshot::channel(), mpsc::channel(2));
-        let mut work = self.spawn(run(planner, question, parameters, started, sender));
+        let mut work =
+            self.spawn(planner.cancellation.clone(), run(planner, question, parameters, started, sender));
         async move {
-            match timeout_at(work.deadline, columns).await.map_err(|_| timed_out())? {
+            match wait(&work.runtime, work.deadline, columns).await? {
                 Ok(columns) => Ok(Answer { columns, rows, work: Some(work), notices }),
                 Err(_) => Err(work.finish().await.err().unwrap_or_else(timed_out)),
             }
@@ -195,7 +199,8 @@ impl Session {
         types: Vec<Option<Type>>,
     ) -> impl Future<Output = Result<Description>> + use<> {
         let (planner, question) = (self.planner(Notices::default()), question.clone());
-        let mut work = self.spawn(async move { planner.describe(&question, types).await });
+        let mut work =
+            self.spawn(planner.cancellation.clone(), async move { planner.describe(&question, types).await });
         async move { work.finish().await }
     }
 
@@ -204,7 +209,11 @@ impl Session {
         Planner::new(shared, cluster, Arc::clone(&self.catalog), self.settings.clone(), notices)
     }
 
-    fn spawn<T: Send + 'static>(&self, work: impl Future<Output = Result<T>> + Send + 'static) -> Work<T> {
+    fn spawn<T: Send + 'static>(
+        &self,
+        cancellation: Cancellation,
+        work: impl Future<Output = Result<T>> + Send + 'static,
+    ) -> Work<T> {
         let shared = Arc::clone(&self.engine.shared);
         let limit = self.settings.timeout.unwrap_or(Duration::MAX).min(shared.limits.timeout);
         let deadline = Instant::now() + limit.min(Duration::from_secs(u32::MAX.into()));
@@ -216,7 +225,7 @@ impl Session {
         // This timer frees what the question of a client holds that has stopped to read.
         let timed = async move { timeout_at(deadline, limited).await.map_err(|_| timed_out())? };
         let runtime = self.engine.threads.0.as_ref().expect("the runtime is taken only when it is dropped");
-        Work { task: runtime.spawn(timed), deadline }
+        Work { task: runtime.spawn(timed), deadline, cancellation, runtime: runtime.handle().clone() }
     }
 }
 

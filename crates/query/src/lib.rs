@@ -10,6 +10,7 @@
 //! - [`postgres`] is the listener for PostgreSQL's clients.
 
 mod answer;
+mod cancellation;
 mod catalog;
 mod cells;
 mod dialect;

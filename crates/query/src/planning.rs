@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 use pgwire::api::Type;
 
 use crate::answer::AnswerColumn;
+use crate::cancellation::Cancellation;
 use crate::catalog::{Catalog, Library};
 use crate::cells::{Cell, Cells, postgres_type};
 use crate::dialect::{self, Parameter, TableCall};
@@ -42,12 +43,14 @@ pub(crate) struct Planner {
     moment: Arc<Moment>,
     catalog: Arc<Catalog>,
     settings: Settings,
+    pub(crate) cancellation: Cancellation,
 }
 
 pub(crate) struct Plan {
     state: SessionState,
     logical: LogicalPlan,
     notices: Notices,
+    cancellation: Cancellation,
 }
 
 /// What a client learns of a question before it has given the parameters.
@@ -82,7 +85,7 @@ impl Planner {
         notices: Notices,
     ) -> Self {
         let moment = Arc::new(Moment::new(Arc::clone(&shared), cluster, settings.zone.clone(), notices));
-        Self { shared, moment, catalog, settings }
+        Self { shared, moment, catalog, settings, cancellation: Cancellation::default() }
     }
 
     pub(crate) async fn plan(&self, question: &Question, parameters: &[Parameter]) -> Result<Plan> {
@@ -182,7 +185,12 @@ impl Planner {
             (_, planned) => planned?,
         };
         Ok((
-            Plan { state, logical, notices: self.moment.notices.clone() },
+            Plan {
+                state,
+                logical,
+                notices: self.moment.notices.clone(),
+                cancellation: self.cancellation.clone(),
+            },
             OpenParameters { times: open_times, arrays },
         ))
     }
@@ -190,7 +198,12 @@ impl Planner {
     /// The value of a `latest`'s time, in microseconds since 1970.
     async fn instant(&self, state: &SessionState, time: &ast::Expr) -> Result<i64> {
         let logical = logical_plan(state, dialect::select_instant(time)?).await?;
-        let plan = Plan { state: state.clone(), logical, notices: Notices::default() };
+        let plan = Plan {
+            state: state.clone(),
+            logical,
+            notices: Notices::default(),
+            cancellation: self.cancellation.clone(),
+        };
         let batches: Vec<_> = plan.execute().await?.try_collect().await?;
         let batch = batches.iter().find(|batch| batch.num_rows() > 0);
         let cells = batch.map(|batch| Cells::new(batch.column(0))).transpose()?;
@@ -241,7 +254,8 @@ impl Planner {
 
 impl Plan {
     pub(crate) async fn execute(&self) -> Result<SendableRecordBatchStream> {
-        let physical = self.state.create_physical_plan(&self.logical).await?;
+        let watched = self.cancellation.watch(self.state.optimize(&self.logical)?)?;
+        let physical = self.state.query_planner().create_physical_plan(&watched, &self.state).await?;
         Ok(execute_stream(physical, self.state.task_ctx())?)
     }
 

@@ -105,7 +105,22 @@ async fn fields_become_columns() {
         select itemId, stock.itemId, _offset, _value from shop.stock where price > '2.2'
         select sum((tag->>'n')::int) from shop.stock s, jsonb_array_elements(s.tags) tag where _offset = 0
         select column_name, data_type from information_schema.columns where table_name = 'shop.stock' and ordinal_position < 3",
-        expect![[r#""#]],
+        expect![[r#"
+            itemId int8 | price float8 | at timestamptz | tags text | day date | _key_field text | _key text | _time timestamptz
+            1 | 2 | 2026-12-22 10:00:00+00 | [{"n":1},{"n":2}] | null | null | a | 1970-01-01 00:00:01+00
+            2 | 2.5 | null | null | 2026-12-22 | own | b | 1970-01-01 00:00:02+00
+            null | null | null | null | null | null | null | 1970-01-01 00:00:03+00
+            values of shop.stock are no JSON objects, so their fields are null: 1 record, partition 0 at offset 2
+
+            42000: Projections require unique expression names but the expression "stock.itemId" at position 0 and "stock.itemId" at position 1 have the same name. Consider aliasing ("AS") one of them.
+
+            sum int8
+            3
+
+            column_name text | data_type text
+            itemId | bigint
+            price | double precision
+        "#]],
     )
     .await;
 }
@@ -134,14 +149,35 @@ async fn latest_follows_offsets_tombstones_and_moved_keys() {
         "select _key, n from latest('shop.stock') order by 1
         select _key, n from latest('shop.stock', to_timestamp(25)) order by 1
         select count(*) from latest('shop.stock', now()) where n < 3",
-        expect![[r#""#]],
+        expect![[r#"
+            _key text | n int8
+            late | 2
+            moved | 5
+            latest() leaves out records of shop.stock without a key: 1 record, partition 1 at offset 1
+
+            _key text | n int8
+            gone | 3
+            late | 2
+            moved | 4
+
+            count int8
+            1
+            latest() leaves out records of shop.stock without a key: 1 record, partition 1 at offset 1
+        "#]],
     )
     .await;
     let before = [(TopicPartition::new("shop.stock", 0), Offset(1))].into();
     assert!(shop.login.admin(&[]).unwrap().delete_records(before).await.values().all(Result::is_ok));
     shop.check(
         "select count(*) from latest('shop.stock')\nselect * from latest('shop.stock', '1970-01-02')",
-        expect![[r#""#]],
+        expect![[r#"
+            count int8
+            2
+            retention has removed the first records of shop.stock, so keys without a later record are missing
+            latest() leaves out records of shop.stock without a key: 1 record, partition 1 at offset 1
+
+            72000: retention has removed the first records of shop.stock, so its state at that time is not known; SELECT DISTINCT ON (_key) * FROM history('shop.stock') WHERE _time <= … ORDER BY _key, _time DESC uses what is left
+        "#]],
     )
     .await;
 }
@@ -166,7 +202,14 @@ async fn latest_unwraps_change_events() {
         (0, 4, "2", &events[2]),
     ])
     .await;
-    shop.check("select _key, price from latest('shop.stock')", expect![[r#""#]]).await;
+    shop.check(
+        "select _key, price from latest('shop.stock')",
+        expect![[r#"
+        _key text | price numeric
+        1 | -1.50
+    "#]],
+    )
+    .await;
     shop.produce(&[(0, 5, "", &events[3])]).await;
     assert_eq!(shop.answer("select * from latest('shop.stock')").await.unwrap_err().code, "0A000");
 }
@@ -202,7 +245,50 @@ async fn results_of_postgresql() {
         select percentile_cont(array[0.3333333, 1]) within group (order by n), interval '1 day -6:30', 'P1M2D'::interval from shop.stock
         select 1 except all select 1
         select n from generate_series(1, 3) n where n = any('{2,3}') order by n desc fetch first 1 row only",
-        expect![[r#""#]],
+        expect![[r#"
+            int int4 | float8 int4 | ?column? int8 | round numeric | ?column? float8 | float8 text | coalesce float8
+            3 | 2 | 3 | 0.666667 | 8 | 1 | 1e+30
+
+            sum numeric | ?column? numeric | avg numeric
+            9223372036854775809 | 4611686018427387904.50000000000000 | 4611686018427387904.50000000000000
+
+            22000: integer out of range; cast one side to numeric (Arithmetic overflow: Overflow happened on: 2147483647 * 2)
+
+            22012: division by zero
+
+            is_longer bool | ?column? interval
+            t | 1 day 12:00:00
+
+            t timestamptz | t date | t timestamp | to_char text
+            2026-12-22 23:30:00-01 | 2026-12-22 | 2026-12-22 23:30:00 | 2026-12-22 23:30 Tue Q4
+
+            d date
+            2026-01-31
+            2026-02-28
+            2026-03-28
+
+            n int8 | ?column? bool | ?column? bool | ?column? bool | exists bool
+            1 | f | t | f | t
+            2 | f | t | t | t
+            3 | t | f | t | f
+
+            ?column? bool | ?column? bool | ?column? bool | substring text
+            t | t | t | b
+
+            age interval | width_bucket int4 | to_char text | to_char text
+            35 years 9 mons 17 days | 4 | 1,234.50 | -007
+
+            percentile_disc int8 | mode int8
+            2 | 1
+
+            percentile_cont _float8 | interval interval | interval interval
+            {1.6666666,3} | 1 day -06:30:00 | 1 mon 2 days
+
+            0A000: EXCEPT ALL and INTERSECT ALL are not supported; leave out ALL, or number equal rows with row_number()
+
+            n int8
+            3
+        "#]],
     )
     .await;
 }
@@ -214,7 +300,7 @@ async fn no_question_writes_or_reads_a_file() {
     for (question, code) in [
         (format!("select * from '{path}'"), "42P01"),
         (format!("select * from \"file://{path}\""), "42P01"),
-        (format!("explain analyze copy (select 1) to '{path}'"), "42601"),
+        (format!("explain analyze copy (select 1) to '{path}'"), "25006"),
         ("with t as (select 1) insert into shop.stock select * from t".to_owned(), "25006"),
         ("select 1 into t".to_owned(), "25006"),
         ("select repeat('x', 2000000000)".to_owned(), "54000"),

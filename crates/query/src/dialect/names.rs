@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, JoinConstraint, JoinOperator, ObjectName, ObjectNamePart, Select, SelectItem, Statement,
-    TableAlias, TableFactor, VisitMut, VisitorMut,
+    DataType, Expr, Ident, JoinConstraint, JoinOperator, ObjectName, ObjectNamePart, Select, SelectItem,
+    Statement, TableAlias, TableFactor, VisitMut, VisitorMut,
 };
 
 use super::syntax::{expressions, folded, last_name, text_of};
@@ -201,13 +201,22 @@ pub(crate) fn name_columns(statement: &mut Statement) {
             let has_wildcard = select.projection.iter().any(|item| matches!(item, SelectItem::Wildcard(_)));
             // Plain columns keep their names, since other clauses may use them with their tables.
             let mut names = HashSet::new();
-            let mut columns = HashSet::new();
+            let mut columns: HashMap<String, Vec<Option<String>>> = HashMap::new();
             for (index, item) in select.projection.iter_mut().enumerate() {
                 if let SelectItem::UnnamedExpr(expr) = item
                     && let Some(name) = column_name(expr)
                 {
                     names.insert(folded(name));
-                    if !columns.insert(expr.to_string()) || has_wildcard {
+                    let table = if let Expr::CompoundIdentifier(parts) = &*expr {
+                        parts.iter().nth_back(1).map(folded)
+                    } else {
+                        None
+                    };
+                    let tables = columns.entry(folded(name)).or_default();
+                    let is_repeated =
+                        tables.iter().any(|other| other.is_none() || table.is_none() || *other == table);
+                    tables.push(table);
+                    if is_repeated || has_wildcard {
                         *item = SelectItem::ExprWithAlias { alias: unique(name, index), expr: expr.clone() };
                     }
                 }
@@ -257,7 +266,7 @@ fn expression_name(expr: &Expr) -> Ident {
         }
         Expr::Nested(inner) => return expression_name(inner),
         Expr::Cast { expr, data_type, .. } => match expression_name(expr) {
-            name if name.value == UNKNOWN => data_type.to_string().to_lowercase(),
+            name if name.value == UNKNOWN => type_name(data_type),
             name => return name,
         },
         Expr::Subquery(query) => match query.body.as_select().and_then(|select| select.projection.first()) {
@@ -266,7 +275,7 @@ fn expression_name(expr: &Expr) -> Ident {
             _ => UNKNOWN.to_owned(),
         },
         Expr::Function(function) => last_name(&function.name),
-        Expr::TypedString(typed) => typed.data_type.to_string().to_lowercase(),
+        Expr::TypedString(typed) => type_name(&typed.data_type),
         Expr::Case { .. } => "case".to_owned(),
         Expr::Extract { .. } => "extract".to_owned(),
         Expr::Exists { .. } => "exists".to_owned(),
@@ -280,4 +289,17 @@ fn expression_name(expr: &Expr) -> Ident {
         Expr::AtTimeZone { .. } => "timezone".to_owned(),
         _ => UNKNOWN.to_owned(),
     })
+}
+
+fn type_name(data_type: &DataType) -> String {
+    let name = data_type.to_string().to_lowercase();
+    let short = match name.split('(').next().unwrap_or_default() {
+        "int" | "integer" => "int4",
+        "bigint" => "int8",
+        "double precision" => "float8",
+        "boolean" => "bool",
+        "decimal" => "numeric",
+        other => other,
+    };
+    short.to_owned()
 }

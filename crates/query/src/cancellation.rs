@@ -1,0 +1,82 @@
+//! Ends the joins of a question that is cancelled.
+//!
+//! A task ends when it next gives way to others, which it does as it reads a topic. But a join can make rows of one batch for hours.
+
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::tree_node::Transformed;
+use datafusion::error::Result;
+use datafusion::logical_expr::{
+    ColumnarValue, Filter, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+};
+
+use crate::error::{QueryError, code};
+
+/// Whether a question is still wanted. Clones share that.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Cancellation(Arc<AtomicBool>);
+
+/// A function that is true, or fails once the question is cancelled.
+#[derive(Debug)]
+struct Check(Cancellation, Signature);
+
+impl Cancellation {
+    pub(crate) fn cancel(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets each join of an optimised plan check for each batch that it compares or returns.
+    pub(crate) fn watch(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        let check = ScalarUDF::new_from_impl(Check(self.clone(), Signature::nullary(Volatility::Volatile)))
+            .call(Vec::new());
+        let watched = plan.transform_up_with_subqueries(|plan| {
+            let LogicalPlan::Join(mut join) = plan else { return Ok(Transformed::no(plan)) };
+            Ok(Transformed::yes(match join.filter.take() {
+                Some(filter) => {
+                    join.filter = Some(check.clone().and(filter));
+                    LogicalPlan::Join(join)
+                }
+                None => {
+                    LogicalPlan::Filter(Filter::try_new(check.clone(), Arc::new(LogicalPlan::Join(join)))?)
+                }
+            }))
+        });
+        Ok(watched?.data)
+    }
+}
+
+impl PartialEq for Check {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0.0, &other.0.0)
+    }
+}
+
+impl Eq for Check {}
+
+impl Hash for Check {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
+}
+
+impl ScalarUDFImpl for Check {
+    fn name(&self) -> &'static str {
+        "is_not_cancelled"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.1
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(DataType::Boolean)
+    }
+
+    fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if self.0.0.load(Ordering::Relaxed) {
+            return Err(QueryError::new(code::CANCELLED, "the question is cancelled").into());
+        }
+        Ok(ColumnarValue::Scalar(true.into()))
+    }
+}
