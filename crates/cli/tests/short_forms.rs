@@ -243,3 +243,57 @@ fn ctrl_c_ends_follow_without_error() {
     child.stderr.take().expect("a pipe").read_to_string(&mut err).expect("text");
     assert_eq!((line.as_str(), status.code(), err.as_str()), ("one\n", Some(0), ""));
 }
+
+#[test]
+fn tables_go_in_and_out() {
+    let node = Node::start();
+    let directory = TempDir::new().expect("a directory");
+    let folder = format!("{}/", directory.path().display());
+    let ask = |line: &str| node.ask(&line.replace("DIR/", &folder), "").replace(&folder, "");
+    let write =
+        |name: &str, text: &str| std::fs::write(directory.path().join(name), text).expect("it is written");
+    node.ask("topics --create --topic orders --config retention.ms=-1", "");
+
+    write("broken.csv", "id;price\n1;0,5\n2;1,5\n3;n/a\n");
+    write("in.csv", "id;at;price;note\n007;14.03.2026 09:30;1.234,5;=1+1\n8;13.03.2026 09:30;0,5;\n");
+    let transcript = [
+        "produce orders --file DIR/broken.csv",
+        "produce orders --file DIR/in.csv --key id --time at --time-zone +01:00",
+        "consume orders --format csv --metadata",
+        // The later record has the earlier time.
+        "consume orders --until 2026-03-14T00:00Z --format jsonl",
+        "consume absent --output DIR/absent.csv",
+    ];
+    expect![[""]].assert_eq(&transcript.map(ask).concat());
+    assert_eq!(
+        std::fs::read_dir(directory.path()).expect("a directory").count(),
+        2,
+        "a failure leaves no file"
+    );
+
+    let original = ask("consume orders");
+    for format in ["csv", "jsonl", "parquet"] {
+        ask(&format!("topics --create --topic {format}"));
+        assert_eq!(ask(&format!("consume orders --output DIR/out.{format}")), "exit 0\n");
+        assert_eq!(ask(&format!("produce {format} --file DIR/out.{format}")), "exit 0\n");
+        assert_eq!(ask(&format!("consume {format}")), original, "{format}");
+    }
+}
+
+#[test]
+fn follow_starts_over_in_a_topic_that_is_created_again() {
+    let node = Node::start();
+    node.ask("topics --create --topic orders", "");
+    node.ask("produce orders", "old\n");
+    let mut child = node.command("consume orders --follow --count 3").spawn().expect("it starts");
+    let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines().map_while(Result::ok);
+    assert_eq!(lines.next().as_deref(), Some("old"));
+    kill_process(Pid::from_child(&child), Signal::STOP).expect("it runs");
+    node.ask("topics --delete --topic orders", "");
+    node.ask("topics --create --topic orders", "");
+    node.ask("produce orders", "first\nsecond\nthird\n");
+    kill_process(Pid::from_child(&child), Signal::CONT).expect("it runs");
+    assert_eq!(lines.collect::<Vec<_>>(), ["first", "second"]);
+    let output = child.wait_with_output().expect("it ends");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("orders was deleted and created again"));
+}

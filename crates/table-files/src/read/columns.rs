@@ -280,13 +280,13 @@ impl<'a> Survey<'a> {
         self.is_german |= date.has_points;
     }
 
-    /// The sort of at least half of the cells, unless that is text.
+    /// The sort of more than half of the cells, unless that is text.
     fn main_sort(&self) -> Option<Sort> {
         if self.is_declared_number {
             return Some(Sort::Number);
         }
         let all: u64 = self.sorts.iter().map(|(count, _)| count).sum();
-        let main = Sort::ALL.into_iter().find(|sort| self.sorts[*sort as usize].0 * 2 >= all.max(1));
+        let main = Sort::ALL.into_iter().find(|sort| self.sorts[*sort as usize].0 * 2 > all);
         main.filter(|sort| *sort != Sort::Text && !self.has_literal)
     }
 
@@ -311,7 +311,10 @@ impl<'a> Survey<'a> {
             );
             return Err(self.refuse(cell, &why));
         }
-        let Some(sort) = self.main_sort() else { return Ok(Reading::Text) };
+        let Some(sort) = self.main_sort() else {
+            notes.extend(self.note_of_mixed_text());
+            return Ok(Reading::Text);
+        };
         let others = Sort::ALL.into_iter().filter(|other| *other != sort);
         if let Some(cell) =
             others.filter_map(|other| self.sorts[other as usize].1.as_ref()).min_by_key(|cell| cell.line)
@@ -340,6 +343,18 @@ impl<'a> Survey<'a> {
                 if self.has_time { Reading::DateTime(order) } else { Reading::Date(order) }
             }
         })
+    }
+
+    /// A column may be text only because a word such as `n/a` fills most of it.
+    fn note_of_mixed_text(&self) -> Option<String> {
+        let (texts, first) = &self.sorts[Sort::Text as usize];
+        let first = first.as_ref().filter(|_| !self.has_literal)?;
+        let is_common = |sort: &Sort| *sort != Sort::Text && self.sorts[*sort as usize].0 * 10 >= *texts;
+        let sort = Sort::ALL.into_iter().find(is_common)?.plural();
+        let (name, text, line) = (shown(self.name), shown(&first.text), first.line);
+        Some(format!(
+            "the {sort} in {name} stay text, as most cells there are, such as {text} in line {line}"
+        ))
     }
 
     fn decimal_mark(&self, file: &Conventions, notes: &mut Vec<String>) -> Result<DecimalMark, ReadError> {

@@ -52,9 +52,7 @@ impl Header {
             |(text, kind): (&str, Kind)| (!text.is_empty() && kind != Kind::Null).then(|| text.to_owned());
         let mut names: Vec<Option<String>> = row.cells().map(name).collect();
         while names.pop_if(|name| name.is_none()).is_some() {}
-        // pandas and R write their row numbers so.
-        let has_index = sample.iter().any(|below| below.line > row.line && !below.cell(0).0.is_empty());
-        if let Some(name @ None) = names.first_mut().filter(|_| has_index) {
+        if let Some(name) = names.first_mut().filter(|_| is_above_index(row, sample)) {
             *name = Some("column_1".to_owned());
             notes.push("the first column has no name, and is called column_1".to_owned());
         }
@@ -82,7 +80,12 @@ fn likely_header(sample: &[Row]) -> Option<&Row> {
         block_end
             .is_some_and(|end| sample[index..=end].iter().all(|row| row.filled() < sample[end + 1].filled()))
     };
-    (0..sample.len())
-        .find(|index| sample[*index].filled() * 2 > width && !is_note(*index))
-        .map(|index| &sample[index])
+    let is_wide = |row: &Row| (row.filled() + usize::from(is_above_index(row, sample))) * 2 > width;
+    sample.iter().enumerate().find(|(index, row)| is_wide(row) && !is_note(*index)).map(|(_, row)| row)
+}
+
+/// Whether a row has no name for a first column that has values, as pandas and R write their row numbers.
+fn is_above_index(row: &Row, sample: &[Row]) -> bool {
+    row.cell(0).0.is_empty()
+        && sample.iter().any(|below| below.line > row.line && !below.cell(0).0.is_empty())
 }

@@ -241,7 +241,9 @@ impl Source {
                 return refuse_grid_options(options).map(|()| Self::Parquet);
             }
             ([b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..], _) => {
-                grid::Cells::Workbook(Box::new(workbook::Sheet::open(path, options)?))
+                let mut sheet = workbook::Sheet::open(path, options)?;
+                sheet.check(options, notes)?;
+                grid::Cells::Workbook(Box::new(sheet))
             }
             ([0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [0xfd, b'7', b'z', ..], _) => {
                 return refused("the file is compressed; unpack it first");

@@ -5,11 +5,11 @@ use std::io::BufReader;
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use calamine::{Data, ExcelDateTime, Reader, SheetType, SheetVisible, Sheets, open_workbook};
+use calamine::{Data, DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Sheets, open_workbook};
 use jiff::SignedDuration;
 
 use super::grid::{Kind, Row};
-use super::{Flow, Progress, ReadError, ReadOptions, argument};
+use super::{Flow, Place, Progress, ReadError, ReadOptions, argument};
 
 pub(super) struct Sheet {
     workbook: Sheets<BufReader<File>>,
@@ -50,6 +50,30 @@ impl Sheet {
             (Some(name), _) => format!("the workbook has no sheet \"{name}\"; use {choices}"),
             (None, _) => format!("the workbook has several sheets; choose with {choices}"),
         }))
+    }
+
+    /// Looks for values that the rows would lack without anybody noticing.
+    pub(super) fn check(&mut self, options: &ReadOptions, notes: &mut Vec<String>) -> Result<(), ReadError> {
+        let Sheets::Xlsx(workbook) = &mut self.workbook else {
+            notes.push(
+                "formats of numbers, such as 00000 for leading zeros, are read only from .xlsx and CSV"
+                    .to_owned(),
+            );
+            return Ok(());
+        };
+        let lines = options.header_line.unwrap_or(0)..=options.last_line.unwrap_or(u64::MAX);
+        let mut cells = workbook.worksheet_cells_reader(&self.name).map_err(broken)?;
+        while let Some(cell) = cells.next_cell_with_formula().map_err(broken)? {
+            let line = u64::from(cell.pos.0) + 1;
+            // Libraries write formulas without computing them.
+            if cell.formula.is_some() && cell.value == DataRef::Empty && lines.contains(&line) {
+                return Err(Place::Row(line).refuse(format!(
+                    "the formula in column {} has no result yet; open the file in a spreadsheet, and save it",
+                    cell.pos.1 + 1
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn has_cells(&mut self) -> Result<bool, ReadError> {

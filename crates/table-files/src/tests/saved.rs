@@ -1,5 +1,5 @@
-//! Files that other programs have saved: one table from LibreOffice 7.4 in a German and an English locale, and Parquet
-//! from pyarrow.
+//! Files that other programs have saved: one table from LibreOffice 7.4 in a German and an English locale, a workbook
+//! from openpyxl, and Parquet from pyarrow.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +17,11 @@ fn fixture(name: &str) -> PathBuf {
 #[test]
 fn libreoffice_gives_the_same_records_in_all_formats() {
     let (records, notes) = read(&fixture("de.xlsx"), ReadOptions::default()).unwrap();
-    expect![[""]].assert_eq(&(values(&records) + &notes.join("\n")));
+    expect![[r#"
+        {"id":1,"name":"Müller","zip":"01067","card":"01234567890123456789","price":1234.5,"share":0.15,"day":"2026-03-14","at":"2026-03-14T09:30:00","paid":true,"note":"two\nlines"}
+        {"id":2,"name":"Smith, \"J\"","zip":"10115","card":"12345678901234567890","price":-7.25,"share":0.075,"day":"2026-11-02","at":"2026-11-02T21:05:10","paid":false,"note":null}
+        {"id":3,"name":"Zoë; Ann","zip":"80331","card":"98765432109876543210","price":1000000,"share":1,"day":"2026-01-31","at":"2026-01-31T00:00:00","paid":true,"note":"50 €"}
+        the header is line 3; what is above it, from "Orders of the shop" on, is left out; --header-line names another"#]].assert_eq(&(values(&records) + &notes.join("\n")));
     let objects = |name: &str, options: ReadOptions| {
         let (records, _) = read(&fixture(name), options).unwrap();
         let objects =
@@ -28,18 +32,18 @@ fn libreoffice_gives_the_same_records_in_all_formats() {
     for name in ["de-comma.csv", "en-comma.csv", "de-semicolon-1252.csv", "en-semicolon-1252.csv"] {
         assert_eq!(objects(name, ReadOptions::default()), expected, "{name}");
     }
-    // These have the postal code without the format that adds its zero.
-    let without_zip = |mut objects: Vec<Json>| {
+    // These lack the formats that add the postal code's zero, and that show the .ods file's 1 as true.
+    let without_formats = |mut objects: Vec<Json>| {
         for object in &mut objects {
             let Json::Object(fields) = object else { panic!("{object}") };
-            fields.shift_remove("zip");
+            fields.retain(|name, _| name != "zip" && name != "paid");
         }
         objects
     };
     for name in ["de.ods", "en.xls", "de-tab-utf16.csv", "en-tab-utf16.csv"] {
         assert_eq!(
-            without_zip(objects(name, ReadOptions::default())),
-            without_zip(expected.clone()),
+            without_formats(objects(name, ReadOptions::default())),
+            without_formats(expected.clone()),
             "{name}"
         );
     }
@@ -51,13 +55,27 @@ fn workbook_names_its_sheets_errors_and_cut_numbers() {
         let options = ReadOptions { sheet: sheet.map(str::to_owned), ..ReadOptions::default() };
         format!("{}\n", read(&fixture("faults.xlsx"), options).unwrap_err())
     };
-    expect![[""]].assert_eq(&[None, Some("Errors"), Some("Long ids")].map(error).concat());
+    expect![[r##"
+        the workbook has several sheets; choose with --sheet Errors or --sheet 'Long ids'
+        row 3: "#DIV/0!" in "b" is an error of the spreadsheet; mend the cell, or --null='#DIV/0!' makes it null
+        row 2: "1.23456789012346E+19" in "id" is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them as they are with --number id
+    "##]].assert_eq(&[None, Some("Errors"), Some("Long ids")].map(error).concat());
+}
+
+#[test]
+fn formula_without_a_result_is_no_null() {
+    let options = ReadOptions { sheet: Some("Errors".to_owned()), ..ReadOptions::default() };
+    let error = read(&fixture("openpyxl.xlsx"), options).unwrap_err().to_string();
+    assert!(error.starts_with("row 2: the formula in column 2 has no result yet"), "{error}");
 }
 
 #[test]
 fn parquet_of_pyarrow_keeps_its_logical_types() {
     let (records, _) = read(&fixture("pyarrow.parquet"), ReadOptions::default()).unwrap();
-    expect![[""]].assert_eq(&values(&records));
+    expect![[r#"
+        {"u":18446744073709551615,"f":0.1,"d":-12345678901234567890.10,"ns":"2026-03-14T09:30:00.123456789","utc":"2026-03-14T09:30:00Z","local":"2026-03-14T09:30:00","day":"2026-03-14","clock":"09:30:00","id":"00000000-0000-0000-0000-000000000007","list":["2026-03-14T09:30:00.000000001Z",null],"struct":{"a":"007","b":[1]},"map":{"1":"x"},"none":null}
+        {"u":null,"f":null,"d":null,"ns":null,"utc":null,"local":null,"day":null,"clock":null,"id":null,"list":[],"struct":null,"map":{},"none":null}
+    "#]].assert_eq(&values(&records));
 }
 
 #[test]

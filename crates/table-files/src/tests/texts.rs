@@ -68,7 +68,19 @@ fn later_rows_and_other_columns_decide() {
             "\"a\",\"b\"\n\"1\",2\n\"\",\"\"\n",
             ",a\n0,x\n",
         ],
-        expect![[""]],
+        expect![[r#"
+            {"a":1234,"b":"2026-02-01"}
+            {"a":0.5,"b":"2026-02-13"}
+            {"a":1234,"b":0.5}
+            {"a":1.234,"b":2}
+            {"a":1.5}
+            {"a":2.5}
+            {"a":"2026-03-14T00:00:00","b":"12"}
+            {"a":"2026-03-14T09:30:00","b":"+4930"}
+            {"a":1,"b":null}
+            {"a":"1","b":2}
+            {"column_1":0,"a":"x"}
+        "#]],
     );
 }
 
@@ -94,8 +106,40 @@ fn ambiguous_and_broken_rows_are_refused_by_line() {
             "a,b;c\nx,y;z\n",
             "",
         ],
-        expect![[""]],
+        expect![[r##"
+            line 3: "1.234" in "b" may have a decimal point or a decimal comma; say which with --decimal-mark point or --decimal-mark comma
+            line 2: "1.234" in "b" may have a decimal point or a decimal comma; say which with --decimal-mark point or --decimal-mark comma
+            line 3: "1.5" in "a" has a decimal point, but "1,5" in line 2 has a decimal comma; write them alike, or keep the column as text with --text a
+            line 4: "01/02/2026" in "b" may have the day first or the month first; say which with --date-order dmy or --date-order mdy
+            line 4: "n/a" in "a" is among numbers; --null='n/a' makes it null, --text a keeps the column as text
+            line 2: "#DIV/0!" in "b" is an error of the spreadsheet; mend the cell, or --null='#DIV/0!' makes it null
+            line 2: "1,23457E+15" in "id" is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them as they are with --number id
+            line 3: "€2" in "a" has another currency than the cells above; --text a keeps the column as text
+            line 3: "Total" seems to sum up the rows above it; --last-line 2 leaves it out, --last-line 3 sends it
+            line 4: the row has 1 of 2 fields; complete it, or end before it with --last-line 3
+            line 4: "7" is in column 3, which has no name; put quotes around a field that contains the delimiter, name the column, or name the header with --header-line
+            line 2: a quote opens a field, and none closes it
+            line 3: a field goes on after its closing quote; a quote within quotes is written twice
+            line 1: two columns are called "a"; rename one, or give all names with --header-line 1 --columns a,b,c
+            line 1: "1" does not look like the name of a column; name the line that has the names, as with --header-line 1, or give names with --columns a,b,c
+            both ',' and ';' split the rows evenly; name one with --delimiter
+            the file is empty
+        "##]],
     );
+}
+
+#[test]
+fn assumptions_are_named() {
+    let file = b"Shop\n\na,b,c,d\n1.234,n/a,14 Mar 26,\xa35\n2,n/a,,\xa36\n3,7,,\n";
+    let (_, notes) = read_bytes("t.csv", file, ReadOptions::default()).unwrap();
+    expect![[r#"
+        read as Windows-1252, which gives "£"; --encoding names another encoding
+        the header is line 3; what is above it, from "Shop" on, is left out; --header-line names another
+        "1.234" in "a" is read with a decimal point; --decimal-mark comma reads thousands
+        the numbers in "b" stay text, as most cells there are, such as "n/a" in line 4
+        years in "c", as in "14 Mar 26", are taken as 1930 to 2029
+        the numbers in "d" lose their £; --text d keeps it
+    "#]].assert_eq(&(notes.join("\n") + "\n"));
 }
 
 #[test]
@@ -111,7 +155,11 @@ fn options_decide() {
         ..ReadOptions::default()
     };
     let file = "1.234;01/02/2026;12;007\n#NV;;13;1,5E+15\nSumme\n";
-    expect![[""]].assert_eq(&outcome("t.csv", file.as_bytes(), options));
+    expect![[r#"
+        {"a":1234,"b":"2026-01-02","c":"12","d":7}
+        {"a":null,"b":null,"c":"13","d":1.5E+15}
+    "#]]
+    .assert_eq(&outcome("t.csv", file.as_bytes(), options));
 }
 
 #[test]
@@ -126,7 +174,13 @@ fn other_code_pages_need_their_name() {
         &mac,
         ReadOptions { encoding: Some("macintosh".to_owned()), ..ReadOptions::default() },
     );
-    expect![[""]].assert_eq(&outcomes);
+    expect![[r#"
+        line 3: the file is not UTF-8, and as Windows-1252 it has "MŸller"; name its encoding, such as --encoding macintosh, windows-1250 or windows-1252
+        line 2: the file is not UTF-8, and as Windows-1252 it has "Èâàíîâ"; name its encoding, such as --encoding macintosh, windows-1250 or windows-1252
+        line 3: a byte is not UTF-8, unlike the text before it; save the file in one encoding, or name it with --encoding
+        {"name":"Ann"}
+        {"name":"Müller"}
+    "#]].assert_eq(&outcomes);
 }
 
 #[test]
@@ -147,7 +201,16 @@ fn json_lists_and_lines() {
         "[{\"a\":1},\n",
         "[1]",
     ];
-    expect![[""]]
+    expect![[r#"
+        {"a":1.10,"b":"}\""}
+        {"a":12345678901234567890}
+        {"a":1}
+        {"b":{"c":[]}}
+        line 2: the object that starts here does not end, or has more than 16 MiB
+        line 2: the object that starts here is no JSON, in its line 1, column 2: a key in quotes should be here
+        line 2: the file ends before its list does
+        line 1: a row must be an object, such as {"id": 7}
+    "#]]
         .assert_eq(&files.map(|file| outcome("t.json", file.as_bytes(), ReadOptions::default())).concat());
 }
 
@@ -176,7 +239,16 @@ fn keys_and_times() {
         ("46217", None),
         ("", None),
     ];
-    expect![[""]].assert_eq(&cases.map(|(time, zone)| read(time, zone)).concat());
+    expect![[r#"
+        Some("007") Some(2026-07-14T07:30:00Z)
+        Some("007") Some(2026-07-14T07:30:00Z)
+        Some("007") Some(2026-07-14T07:30:00Z)
+        Some("007") Some(2026-07-14T07:30:00Z)
+        line 2: "2026-07-14T09:30:00" in "at" names no time zone; add one, such as --time-zone Europe/Berlin, UTC or local
+        line 2: "2026-10-25T02:30:00" in "at" comes twice or never in this time zone, since the clocks change; add its offset, or use one such as --time-zone +01:00
+        line 2: 46217 in "at" is no time in seconds or milliseconds since 1970
+        line 2: no value in "at", which --time names
+    "#]].assert_eq(&cases.map(|(time, zone)| read(time, zone)).concat());
 }
 
 #[test]

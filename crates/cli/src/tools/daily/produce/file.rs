@@ -109,8 +109,8 @@ impl Import<'_> {
         let age_ms = u64::try_from(Time::now().as_millisecond() - oldest.as_millisecond()).ok()?;
         (value("cleanup.policy")?.contains("delete") && age_ms > retention_ms).then(|| {
             format!(
-                "its times go back to {oldest}, beyond the retention of {topic}, which may delete them within minutes; to keep \
-                 them: ottla configs --alter --topic {topic} --add-config retention.ms=-1"
+                "its times go back to {oldest}, so retention may delete records within minutes, unless you run \
+                 \"ottla configs --alter --topic {topic} --add-config retention.ms=-1\" now"
             )
         })
     }

@@ -109,3 +109,27 @@ fn cell(value: &Json, column_type: ColumnType) -> Option<Cell<'_>> {
         _ => Some(Cell::of_json(value)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ottla_schema::Comments;
+
+    use super::*;
+
+    #[test]
+    fn values_of_the_server_get_their_types() {
+        for (sql_type, value, expected) in [
+            ("DATE", "20526", "\"2026-03-14\""),
+            ("TIME", "34200000", "\"09:30:00\""),
+            ("TIMESTAMP", "1773480600123", "\"2026-03-14T09:30:00.123Z\""),
+            ("DECIMAL(30, 2)", "12345678901234567890.10", "12345678901234567890.10"),
+            ("DOUBLE", "\"-Infinity\"", "\"-inf\""),
+            ("ARRAY<INTEGER>", "[1,null]", "[1,null]"),
+            ("DATE", "null", "null"),
+        ] {
+            let value = Json::parse(value, Comments::Refused).unwrap();
+            assert_eq!(cell(&value, column_type(sql_type)).unwrap().to_json().to_string(), expected);
+        }
+        assert_eq!(column_type("DECIMAL(30, 2)"), ColumnType::Decimal { precision: 30, scale: 2 });
+    }
+}
