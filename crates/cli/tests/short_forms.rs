@@ -264,7 +264,20 @@ fn tables_go_in_and_out() {
         "consume orders --until 2026-03-14T00:00Z --format jsonl",
         "consume absent --output DIR/absent.csv",
     ];
-    expect![[""]].assert_eq(&transcript.map(ask).concat());
+    expect![[r#"
+        broken.csv: line 4: "n/a" in "price" is among numbers; --null='n/a' makes it null, --text price keeps the column as text.
+        No record was sent.
+        exit 1
+        exit 0
+        _key,_time,_partition,_offset,id,at,price,note
+        "007",2026-03-14T08:30:00Z,0,0,"007","2026-03-14T09:30:00",1234.5,'=1+1
+        "8",2026-03-13T08:30:00Z,0,1,"8","2026-03-13T09:30:00",0.5,
+        exit 0
+        {"id":"8","at":"2026-03-13T09:30:00","price":0.5,"note":null}
+        exit 0
+        There is no topic absent. To create it: ottla topics --bootstrap-server NODE --create --topic absent
+        exit 1
+    "#]].assert_eq(&transcript.map(ask).concat());
     assert_eq!(
         std::fs::read_dir(directory.path()).expect("a directory").count(),
         2,

@@ -180,6 +180,8 @@ pub(super) struct Survey<'a> {
     sorts: [(u64, Option<Example>); 6],
     /// Whether a cell is certainly text, such as `007`. Then all are.
     has_literal: bool,
+    /// Whether a number is not stored as text. If all are, that is on purpose.
+    has_real_number: bool,
     has_time: bool,
     is_german: bool,
     marks: Evidence,
@@ -201,6 +203,7 @@ impl<'a> Survey<'a> {
             is_declared_number: options.number_columns.iter().any(|column| column == name),
             sorts: Default::default(),
             has_literal: false,
+            has_real_number: false,
             has_time: false,
             is_german: false,
             marks: Evidence::default(),
@@ -221,13 +224,7 @@ impl<'a> Survey<'a> {
             Kind::Error => Spelling::Error,
             _ if self.is_declared_number => Spelling::of(without_padding(text)),
             Kind::Literal => Spelling::Code,
-            // People store digits as text on purpose. A word among numbers is rather a slip.
-            Kind::Text => match Spelling::of(text) {
-                Spelling::Code | Spelling::Number(_) => Spelling::Code,
-                nested @ Spelling::Nested(_) => nested,
-                _ => Spelling::Text,
-            },
-            Kind::Plain | Kind::Number | Kind::Null => Spelling::of(text),
+            Kind::Plain | Kind::Text | Kind::Number | Kind::Null => Spelling::of(text),
         };
         let sort = match spelling {
             Spelling::Error => return keep_first(&mut self.error, line, text),
@@ -257,6 +254,7 @@ impl<'a> Survey<'a> {
     }
 
     fn add_number(&mut self, number: &NumberText<'_>, kind: Kind, line: u64, text: &str) {
+        self.has_real_number |= kind != Kind::Text;
         if kind != Kind::Number && number.has_marks() {
             self.marks.add(MARKS.readings.map(|(mark, ..)| number.fits(mark)), line, text);
         }
@@ -287,7 +285,9 @@ impl<'a> Survey<'a> {
         }
         let all: u64 = self.sorts.iter().map(|(count, _)| count).sum();
         let main = Sort::ALL.into_iter().find(|sort| self.sorts[*sort as usize].0 * 2 > all);
-        main.filter(|sort| *sort != Sort::Text && !self.has_literal)
+        main.filter(|sort| {
+            *sort != Sort::Text && !self.has_literal && (*sort != Sort::Number || self.has_real_number)
+        })
     }
 
     fn refuse(&self, cell: &Example, why: &str) -> ReadError {
@@ -312,7 +312,7 @@ impl<'a> Survey<'a> {
             return Err(self.refuse(cell, &why));
         }
         let Some(sort) = self.main_sort() else {
-            notes.extend(self.note_of_mixed_text());
+            notes.extend(self.note_of_mixed_text().or_else(|| self.note_of_numbers_as_text()));
             return Ok(Reading::Text);
         };
         let others = Sort::ALL.into_iter().filter(|other| *other != sort);
@@ -355,6 +355,13 @@ impl<'a> Survey<'a> {
         Some(format!(
             "the {sort} in {name} stay text, as most cells there are, such as {text} in line {line}"
         ))
+    }
+
+    fn note_of_numbers_as_text(&self) -> Option<String> {
+        let is_of_numbers = !self.has_real_number && self.sorts[Sort::Text as usize].0 == 0;
+        let first = self.sorts[Sort::Number as usize].1.as_ref().filter(|_| is_of_numbers)?;
+        let (name, text, column) = (shown(self.name), shown(&first.text), argument(self.name));
+        Some(format!("{name} stays text, as the file stores {text}; --number {column} makes numbers of it"))
     }
 
     fn decimal_mark(&self, file: &Conventions, notes: &mut Vec<String>) -> Result<DecimalMark, ReadError> {

@@ -20,7 +20,7 @@ const SAMPLE_BYTES: usize = 1 << 20;
 pub(super) enum Kind {
     /// Nothing: the text decides.
     Plain,
-    /// A text, in a file that marks all texts.
+    /// A text, in a file that marks all texts. People type dates and amounts there, too.
     Text,
     /// A text that is marked so that nobody takes it for something else.
     Literal,

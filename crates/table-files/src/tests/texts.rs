@@ -139,7 +139,19 @@ fn assumptions_are_named() {
         the numbers in "b" stay text, as most cells there are, such as "n/a" in line 4
         years in "c", as in "14 Mar 26", are taken as 1930 to 2029
         the numbers in "d" lose their £; --text d keeps it
-    "#]].assert_eq(&(notes.join("\n") + "\n"));
+    "#]]
+    .assert_eq(&(notes.join("\n") + "\n"));
+}
+
+#[test]
+fn numbers_stored_as_text_stay_text_only_if_all_are() {
+    let file = b"\"id\",\"price\",\"day\"\n\"1\",2.5,\"14.03.2026\"\n\"2\",\"(7.25)\",\"\"\n";
+    let (records, notes) = read_bytes("t.csv", file, ReadOptions::default()).unwrap();
+    assert_eq!(
+        values(&records),
+        "{\"id\":\"1\",\"price\":2.5,\"day\":\"2026-03-14\"}\n{\"id\":\"2\",\"price\":-7.25,\"day\":null}\n"
+    );
+    assert_eq!(notes, ["\"id\" stays text, as the file stores \"1\"; --number id makes numbers of it"]);
 }
 
 #[test]
