@@ -352,9 +352,7 @@ impl<'a> Survey<'a> {
         let is_common = |sort: &Sort| *sort != Sort::Text && self.sorts[*sort as usize].0 * 10 >= *texts;
         let sort = Sort::ALL.into_iter().find(is_common)?.plural();
         let (name, text, line) = (shown(self.name), shown(&first.text), first.line);
-        Some(format!(
-            "the {sort} in {name} stay text, as most cells there are, such as {text} in line {line}"
-        ))
+        Some(format!("the {sort} in {name} stay text, since it has many texts such as {text} in line {line}"))
     }
 
     fn note_of_numbers_as_text(&self) -> Option<String> {

@@ -136,7 +136,7 @@ fn assumptions_are_named() {
         read as Windows-1252, which gives "£"; --encoding names another encoding
         the header is line 3; what is above it, from "Shop" on, is left out; --header-line names another
         "1.234" in "a" is read with a decimal point; --decimal-mark comma reads thousands
-        the numbers in "b" stay text, as most cells there are, such as "n/a" in line 4
+        the numbers in "b" stay text, since it has many texts such as "n/a" in line 4
         years in "c", as in "14 Mar 26", are taken as 1930 to 2029
         the numbers in "d" lose their £; --text d keeps it
     "#]]
