@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::admin::OffsetSpec;
 use ottla_service::{AclOperation, QuotaKind};
 use tokio::time::Instant;
 
@@ -14,12 +15,16 @@ use super::statements::Request;
 use crate::parser::ast::{Query, SourceKind};
 use crate::plan::{Plan, Pull, at_time, plan_pull};
 use crate::rights::Rights;
-use crate::tasks::{PullError, Pulled, Stores, Summary, TopicPull, pull};
+use crate::tasks::{PullError, Pulled, RunError, Stores, Summary, TopicPull, pull};
+use crate::topics::{list_offsets, partitions_of};
 use crate::types::{base64, from_base64};
 
 /// How long a pull query waits for partitions that no process has, for example until they are restored after a crash.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(15);
 const PARTITION_RETRY: Duration = Duration::from_millis(100);
+
+/// How long a summary waits for the stores of a `SOURCE TABLE` to get its records, before it reads the topic itself.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The stores of a table, and the query that fills them.
 struct Materialized {
@@ -55,9 +60,11 @@ pub(super) async fn run(
         };
         let answer = match materialized(engine, &planned)? {
             Some(table) if is_forwarded => answer_other_server(engine, planned, table).await,
-            Some(table) => read_stores(engine, rights, planned, table, &request.text, now).await,
             None if is_forwarded => Err(PullError::NotMaterialized.into()),
-            None => read_topic(engine, rights, planned).await,
+            Some(table) if !is_behind(engine, &planned, &table.group).await? => {
+                read_stores(engine, rights, planned, table, &request.text, now).await
+            }
+            _ => read_topic(engine, rights, planned).await,
         };
         let is_moving = answer.as_ref().is_err_and(|error| error.code == forward::MISDIRECTED);
         if !is_moving || is_forwarded || Instant::now() >= deadline {
@@ -86,6 +93,26 @@ fn materialized(engine: &Engine, query: &Pull) -> Result<Option<Materialized>, A
     }
     let (plan, stores) = (Arc::clone(&maker.plan), maker.stores.clone());
     Ok(Some(Materialized { plan, stores, partitions: maker.partitions, group: maker.group.clone() }))
+}
+
+/// Whether a summary would lack records of a `SOURCE TABLE` that its stores do not get soon, as after its `CREATE`.
+async fn is_behind(engine: &Engine, query: &Pull, group: &str) -> Result<bool, RunError> {
+    if !query.is_summary || !query.source.is_source {
+        return Ok(false);
+    }
+    let (admin, group, deadline) = (engine.admin(), group.into(), Instant::now() + CATCH_UP_TIMEOUT);
+    let partitions = partitions_of(admin, &query.source.topic).await?;
+    let starts = list_offsets(admin, &partitions, OffsetSpec::Earliest).await?;
+    let mut ends = list_offsets(admin, &partitions, OffsetSpec::Latest).await?;
+    ends.retain(|partition, end| starts.get(partition) != Some(end));
+    loop {
+        let committed = admin.list_group_offsets(&group, Some(&partitions), false).await?;
+        ends.retain(|partition, end| !matches!(committed.get(partition), Some(Ok(Some(found))) if found.offset >= *end));
+        if ends.is_empty() || Instant::now() >= deadline {
+            return Ok(!ends.is_empty());
+        }
+        tokio::time::sleep(PARTITION_RETRY).await;
+    }
 }
 
 fn answer(query: &Pull, rows: impl Iterator<Item = String> + Send + 'static) -> Answer {
