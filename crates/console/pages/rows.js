@@ -20,10 +20,10 @@ export function isNumber(type) {
 
 export class Rows {
   /**
-   * @param {{columns: string[], types: string[], isLive?: boolean}} head
+   * @param {{columns: string[], types: string[], isLive?: boolean, notices?: string[]}} head
    * @param {number} limit how many rows are kept
    */
-  constructor({ columns, types, isLive }, limit) {
+  constructor({ columns, types, isLive, notices }, limit) {
     this.columns = columns;
     this.limit = limit;
     /** Whether they come from a push query, whose later rows replace earlier ones. */
@@ -40,7 +40,7 @@ export class Rows {
     /** Whether the result has rows that were not sent. */
     this.hasMore = false;
     /** @type {string[]} */
-    this.notices = [];
+    this.notices = notices ?? [];
     const numbers = this.indexes("number");
     // Of numbers alone, the first one says what the others belong to.
     /** The columns that a chart draws. */

@@ -122,7 +122,7 @@ impl Run<'_> {
             }
             self.send(line).await;
         }
-        self.send(json!({"end": {"hasMore": count > ROWS_MAX, "notices": []}})).await;
+        self.send(json!({"end": {"hasMore": count > ROWS_MAX}})).await;
         Ok(())
     }
 

@@ -182,7 +182,11 @@ pub(super) fn row(line: &str, shown: Option<&str>) -> Result<String, ApiError> {
     }
     let line = match serde_json::from_str::<Value>(line) {
         Ok(head) if head.get("columnNames").is_some() => {
+            let warnings = head["warnings"].as_array();
             let mut head = json!({"columns": head["columnNames"], "types": head["columnTypes"]});
+            if let Some(warnings) = warnings {
+                head["notices"] = warnings.iter().map(|warning| warning["message"].clone()).collect();
+            }
             if let Some(sql) = shown {
                 (head["sql"], head["isLive"]) = (sql.into(), is_push_query(sql).into());
             }
@@ -228,6 +232,8 @@ mod tests {
             |shown| row(r#"{"queryId":"q","columnNames":["A"],"columnTypes":["BIGINT"]}"#, shown).unwrap();
         assert_eq!(head(None), r#"{"columns":["A"],"types":["BIGINT"]}"#);
         assert!(head(Some("SELECT a FROM b EMIT CHANGES;")).ends_with(r#"EMIT CHANGES;","isLive":true}"#));
+        let warned = row(r#"{"columnNames":[],"columnTypes":[],"warnings":[{"message":"2 skipped"}]}"#, None);
+        assert_eq!(warned.unwrap(), r#"{"columns":[],"types":[],"notices":["2 skipped"]}"#);
         assert_eq!(row("[1], key: 7", None).unwrap(), r#"{"text":"[1], key: 7"}"#);
         let refusal = row(r#"{"@type":"generic_error","error_code":50000,"message":"it broke"}"#, None);
         assert_eq!(refusal, Err(ApiError::bad_request("it broke")));
