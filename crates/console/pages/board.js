@@ -223,6 +223,7 @@ class TileBox {
     const word = isLive ? "live" : rows ? pace : "query";
     if (this.pace.textContent !== word) this.pace.textContent = word;
     this.pace.classList.toggle("live", Boolean(isLive));
+    this.pace.classList.toggle("repeated", rows?.isLive === false);
     refresh(this.body, problem ? failure(problem) : rows ? view(tile.view, rows) : blank("Running…"));
   }
 

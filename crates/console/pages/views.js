@@ -2,7 +2,7 @@
 
 import { svg } from "./chart.js";
 import { h } from "./dom.js";
-import { amount, number } from "./format.js";
+import { amount, number, time } from "./format.js";
 import { plot } from "./plot.js";
 
 /** @typedef {import("./rows.js").Rows} Rows */
@@ -56,8 +56,11 @@ function table(rows) {
   const shown = (rows.isLive ? rows.last().reverse() : rows.last()).slice(0, TABLE_ROWS_MAX);
   const style = (/** @type {number} */ index) => (rows.kinds[index] === "number" ? "number" : null);
   const titles = rows.columns.map((name, index) => h("th", { scope: "col", class: style(index) }, name));
-  const cells = (/** @type {Row} */ row) =>
-    row.map((_, index) => h("td", { class: style(index) }, rows.text(row, index) ?? h("small", null, "null")));
+  // A column of today's times needs no dates, for which a phone has little room.
+  const today = time(Date.now()).slice(0, 11);
+  const ofToday = rows.indexes("time").filter((index) => shown.every((row) => rows.text(row, index)?.startsWith(today)));
+  const text = (/** @type {Row} */ row, /** @type {number} */ index) => rows.text(row, index)?.slice(ofToday.includes(index) ? today.length : 0);
+  const cells = (/** @type {Row} */ row) => row.map((_, index) => h("td", { class: style(index) }, text(row, index) ?? h("small", null, "null")));
   const body = shown.map((row) => h("tr", null, cells(row)));
   const element = h("table", null, h("thead", null, h("tr", null, titles)), h("tbody", null, body));
   const all = `${rows.hasMore ? "more than " : ""}${number(rows.count)}`;

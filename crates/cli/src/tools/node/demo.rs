@@ -13,7 +13,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use serde_json::Value;
 use tokio::runtime::Builder;
 
-use super::server::{LOG_FORMAT, LOG_LEVEL, OVERRIDE};
+use super::server::{self, LOG_FORMAT, LOG_LEVEL};
 use super::start::{self, Guest, run_alone};
 use crate::frame::{
     Arguments, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool, tls_of,
@@ -47,6 +47,8 @@ const PORT: OptionSpec = OptionSpec {
     description: "The port for clients of a new node. Its controller uses the next one.",
     ..start::PORT
 };
+const OVERRIDE: OptionSpec =
+    OptionSpec { description: "A setting of a new node. Repeat it for more.", ..server::OVERRIDE.repeated() };
 
 /// How long a port may take to show whether it is a console.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);

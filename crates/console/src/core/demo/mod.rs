@@ -26,19 +26,23 @@ const MONTH: (&str, &str) = ("retention.ms", "2592000000");
 pub(crate) struct Source {
     pub(crate) name: &'static str,
     pub(crate) config: (&'static str, &'static str),
-    /// What follows `CREATE`.
-    kind: &'static str,
-    /// None for the result of a query.
-    columns: Option<&'static str>,
-    query: &'static str,
+    definition: Definition,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Definition {
+    /// A stream with these columns.
+    Stream(&'static str),
+    /// A table that this query fills.
+    Table(&'static str),
 }
 
 const fn stream(name: &'static str, columns: &'static str) -> Source {
-    Source { name, config: MONTH, kind: "STREAM", columns: Some(columns), query: "" }
+    Source { name, config: MONTH, definition: Definition::Stream(columns) }
 }
 
-const fn result(name: &'static str, query: &'static str) -> Source {
-    Source { name, config: MONTH, kind: "TABLE", columns: None, query }
+const fn table(name: &'static str, query: &'static str) -> Source {
+    Source { name, config: MONTH, definition: Definition::Table(query) }
 }
 
 /// Each comes after those that it reads.
@@ -54,20 +58,17 @@ pub(crate) const SOURCES: [Source; 7] = [
         config: ("retention.ms", "-1"),
         ..stream(STOCK, "product VARCHAR, quantity INT, reason VARCHAR, order_id BIGINT")
     },
-    Source {
-        kind: "SOURCE TABLE",
-        ..stream(
-            TRUCKS,
-            "truck VARCHAR PRIMARY KEY, destination VARCHAR, km_left INT, speed INT, latitude DOUBLE, longitude DOUBLE",
-        )
-    },
-    result(
+    stream(
+        TRUCKS,
+        "truck VARCHAR KEY, destination VARCHAR, km_left INT, speed INT, latitude DOUBLE, longitude DOUBLE",
+    ),
+    table(
         "demo_sales",
         "SELECT status, COUNT(*) AS payments, SUM(amount) AS amount FROM demo_payments \
          WINDOW TUMBLING (SIZE 1 MINUTE, RETENTION 2 HOURS, GRACE PERIOD 1 MINUTE) GROUP BY status",
     ),
     // The fraud rule.
-    result(
+    table(
         "demo_fraud",
         "SELECT card, COUNT(*) AS attempts FROM demo_payments \
          WINDOW TUMBLING (SIZE 1 MINUTE, RETENTION 2 HOURS, GRACE PERIOD 1 MINUTE) \
@@ -77,16 +78,21 @@ pub(crate) const SOURCES: [Source; 7] = [
 
 impl Source {
     pub(crate) fn create_statement(&self) -> String {
-        let Self { name, kind, query, .. } = self;
+        let name = self.name;
         let with = format!("WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='JSON')");
-        match self.columns {
-            Some(columns) => format!("CREATE {kind} IF NOT EXISTS {name} ({columns}) {with};"),
-            None => format!("CREATE {kind} IF NOT EXISTS {name} {with} AS {query} EMIT CHANGES;"),
+        match self.definition {
+            Definition::Stream(columns) => format!("CREATE STREAM IF NOT EXISTS {name} ({columns}) {with};"),
+            Definition::Table(query) => {
+                format!("CREATE TABLE IF NOT EXISTS {name} {with} AS {query} EMIT CHANGES;")
+            }
         }
     }
 
     pub(crate) fn drop_statement(&self) -> String {
-        format!("DROP {} IF EXISTS {};", self.kind.trim_start_matches("SOURCE "), self.name)
+        match self.definition {
+            Definition::Stream(_) => format!("DROP STREAM IF EXISTS {};", self.name),
+            Definition::Table(_) => format!("DROP TABLE IF EXISTS {};", self.name),
+        }
     }
 }
 
@@ -94,12 +100,8 @@ impl Source {
 pub(crate) fn foreign_query(description: &Value) -> Option<&str> {
     let lists = [&description["readQueries"], &description["writeQueries"]];
     let is_own = |id: &str| {
-        let is_of = |name: &str| {
-            ["CTAS", "CST"]
-                .iter()
-                .any(|kind| id.rsplit_once('_').is_some_and(|(start, _)| start == format!("{kind}_{name}")))
-        };
-        SOURCES.iter().any(|source| is_of(&source.name.to_uppercase()))
+        let table = id.strip_prefix("CTAS_").and_then(|rest| rest.rsplit_once('_'));
+        table.is_some_and(|(table, _)| SOURCES.iter().any(|source| source.name.to_uppercase() == table))
     };
     lists
         .into_iter()
@@ -172,7 +174,8 @@ const TILES: [(&str, &str, &str, &str); 10] = [
         "demo-trucks",
         "Trucks",
         "table",
-        "SELECT truck, destination, km_left, speed FROM demo_trucks ORDER BY truck;",
+        "SELECT truck, LATEST_BY_OFFSET(destination) AS destination,\n  LATEST_BY_OFFSET(km_left) AS km_left, LATEST_BY_OFFSET(speed) AS speed\n\
+         FROM demo_trucks WHERE ROWTIME > NOW() - INTERVAL '1 minute'\nGROUP BY truck ORDER BY truck;",
     ),
 ];
 
@@ -248,7 +251,7 @@ mod tests {
     fn queries_of_users_are_foreign() {
         let description =
             |id| json!({"readQueries": [{"id": "CTAS_DEMO_SALES_9"}], "writeQueries": [{"id": id}]});
-        assert_eq!(foreign_query(&description("CST_DEMO_TRUCKS_7")), None);
+        assert_eq!(foreign_query(&description("CTAS_DEMO_FRAUD_7")), None);
         for id in ["INSERTQUERY_4", "CTAS_DEMO_SALES_EU_12"] {
             assert_eq!(foreign_query(&description(id)), Some(id));
         }

@@ -186,7 +186,7 @@ fn wave(time_ms: i64, period_ms: i64) -> f64 {
 /// Each truck drives between the warehouse and its city.
 fn truck(number: usize, time_ms: i64) -> Event {
     let (city, latitude, longitude, km) = CITIES[number];
-    let driven = (time_ms as f64 / HOUR_MS as f64 * 80.0) % (2.0 * km);
+    let driven = (time_ms as f64 / HOUR_MS as f64 * 80.0 + 37.0 * number as f64) % (2.0 * km);
     let (destination, km_left, share) = if driven < km {
         (city, km - driven, driven / km)
     } else {

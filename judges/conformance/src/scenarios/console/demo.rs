@@ -110,7 +110,7 @@ fn watch(site: &Site<'_>, browser: &Browser, began: Instant) -> anyhow::Result<(
     };
     until(is_full).with_context(|| format!("the tiles have {:?}", texts(browser, ".tile .view")))?;
     let first = texts(browser, ".figure")?;
-    until(|| Ok(texts(browser, ".figure")?[..2] != first[..2]))?;
+    until(|| Ok(texts(browser, ".figure")? != first))?;
     ensure!(began.elapsed() < TIME_MAX, "it took {:?}", began.elapsed());
     let views = texts(browser, "[aria-label=VIEWS] dd")?;
     let views: Vec<u64> = views.iter().map(|text| text.replace(',', "").parse()).collect::<Result<_, _>>()?;
