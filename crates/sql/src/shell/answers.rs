@@ -39,6 +39,16 @@ pub(super) fn text(entity: &Value, width: usize) -> String {
             sources.map(|description| source(description, width)).collect::<Vec<_>>().join("\n")
         }
         "queryDescription" => query(&entity["queryDescription"]),
+        "connector_info" => format!("Created connector {}\n", cell(&entity["info"]["name"])),
+        "drop_connector" => format!("Dropped connector {}\n", cell(&entity["connectorName"])),
+        "connector_list" => list(
+            "connectors",
+            &[("Connector", "name"), ("Type", "type"), ("Class", "className"), ("State", "state")],
+        ),
+        "connector_plugins_list" => {
+            list("connectorsPlugins", &[("Class", "className"), ("Type", "type"), ("Version", "version")])
+        }
+        "connector_description" => connector(entity, width),
         _ => format!("{entity}\n"),
     }
 }
@@ -103,6 +113,20 @@ fn types(entity: &Value, width: usize) -> String {
     let types = entity["types"].as_object().into_iter().flatten();
     rows.extend(types.map(|(name, sql_type)| vec![name.clone(), schema(sql_type)]));
     table(&rows, width)
+}
+
+fn connector(entity: &Value, width: usize) -> String {
+    let (status, class) = (&entity["status"], cell(&entity["connectorClass"]));
+    let (name, state) = (cell(&status["name"]), cell(&status["connector"]["state"]));
+    let tasks = list(&status["tasks"], &[("Task", "id"), ("State", "state"), ("Worker", "worker_id")], width);
+    let mut text = format!("{name}: {class}, {state}\n{tasks}");
+    for topic in entity["topics"].as_array().into_iter().flatten() {
+        text.push_str(&format!("Topic: {}\n", cell(topic)));
+    }
+    for part in status["tasks"].as_array().into_iter().flatten().chain([&status["connector"]]) {
+        text.extend(part["trace"].as_str().map(|trace| format!("Does not run: {}\n", trace.trim_end())));
+    }
+    text
 }
 
 fn model(entity: &Value, width: usize) -> String {
@@ -197,7 +221,10 @@ impl Rows {
             self.widths = names.iter().map(|name| name.chars().count().max(COLUMN_WIDTH)).collect();
             fit(&mut self.widths, self.window);
             let rule: Vec<String> = self.widths.iter().map(|width| "-".repeat(*width)).collect();
-            return format!("{}{}", line(&names, &self.widths), line(&rule, &self.widths));
+            let warnings = value.get("warnings").and_then(Json::as_array).unwrap_or_default().iter();
+            let warnings = warnings.filter_map(|warning| warning.get("message")?.as_str());
+            let warnings: String = warnings.map(|message| format!("Warning: {message}\n")).collect();
+            return format!("{warnings}{}{}", line(&names, &self.widths), line(&rule, &self.widths));
         }
         let cells: Vec<String> = value.as_array().unwrap_or_default().iter().map(cell).collect();
         if cells.is_empty() { String::new() } else { line(&cells, &self.widths) }
