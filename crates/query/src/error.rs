@@ -10,6 +10,7 @@ pub(crate) mod code {
     pub(crate) const CONNECTION: &str = "08006";
     pub(crate) const PROTOCOL: &str = "08P01";
     pub(crate) const UNSUPPORTED: &str = "0A000";
+    pub(crate) const CARDINALITY: &str = "21000";
     pub(crate) const DATA: &str = "22000";
     pub(crate) const DIVISION_BY_ZERO: &str = "22012";
     pub(crate) const INVALID_SETTING: &str = "22023";

@@ -151,7 +151,7 @@ impl Planner {
                 .register(&schemas, library, &self.moment, &self.settings, question, &statement)
                 .await?;
         }
-        let state = self.state(library, schemas);
+        let mut state = self.state(library, schemas);
 
         let (mut columns, mut open_times) = (Vec::new(), Vec::new());
         let references = dialect::name_tables(&mut statement, &self.settings.database)?;
@@ -174,6 +174,12 @@ impl Planner {
                 columns.extend(table.schema().fields().iter().map(|field| field.name().clone()));
             }
         }
+        // Sorts and groups hold several batches before they can spill.
+        let batch_rows = self.shared.limits.memory_bytes
+            / 64
+            / self.shared.thread_count
+            / self.moment.record_bytes().max(128);
+        *state.config_mut() = state.config().clone().with_batch_size(batch_rows.clamp(16, 8192));
         dialect::match_case(&mut statement, &columns);
         dialect::name_columns(&mut statement);
 
@@ -226,6 +232,7 @@ impl Planner {
         options.execution.time_zone = Some(zone.name().to_owned());
         options.execution.sort_spill_reservation_bytes = (self.shared.limits.memory_bytes / 64).min(10 << 20);
         options.sql_parser.dialect = Dialect::PostgreSQL;
+        options.sql_parser.enable_subquery_sort_elimination = false;
         options.sql_parser.parse_float_as_decimal = true;
         options.sql_parser.map_string_types_to_utf8view = false;
         // Readers of a topic run side by side already, and one reader keeps the order of its records.

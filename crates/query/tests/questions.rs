@@ -112,7 +112,9 @@ async fn fields_become_columns() {
             null | null | null | null | null | null | null | 1970-01-01 00:00:03+00
             values of shop.stock are no JSON objects, so their fields are null: 1 record, partition 0 at offset 2
 
-            42000: Projections require unique expression names but the expression "stock.itemId" at position 0 and "stock.itemId" at position 1 have the same name. Consider aliasing ("AS") one of them.
+            itemId int8 | itemId int8 | _offset int8 | _value text
+            2 | 2 | 1 | {"itemId":2,"price":2.5,"day":"2026-12-22","_key":"own"}
+            values of shop.stock are no JSON objects, so their fields are null: 1 record, partition 0 at offset 2
 
             sum int8
             3
@@ -243,10 +245,15 @@ async fn results_of_postgresql() {
         select age(date '2026-05-01', date '1990-07-15'), width_bucket(35, 0, 100, 10), to_char(1234.5, 'FM999,990.00'), to_char(-7, '000')
         select percentile_disc(0.5) within group (order by n), mode() within group (order by n / 2) from shop.stock
         select percentile_cont(array[0.3333333, 1]) within group (order by n), interval '1 day -6:30', 'P1M2D'::interval from shop.stock
+        select n, (select n from shop.stock u where u.n = stock.n + 1), (select n from shop.stock u where u.n / 2 = stock.n / 2 order by n desc limit 1) from shop.stock order by 1
+        select count(*), array_agg(distinct -n) from shop.stock where n = 1 or n not in (select nullif(n, 2) from shop.stock)
+        select n from (select n from shop.stock order by n desc) s where (n, 1) in (select n, 1 from shop.stock) order by 1 limit 1
+        select extract(hour from timestamp '2026-01-02 10:04' - timestamp '2026-01-01'), round(2.5::float8), 1.005::float8::numeric(4, 2), '12.5'::numeric, date '2026-01-31' + interval '12 hours'
+        select j, t.item, number from (values ('[]'), ('[7]')) s(j) left join lateral jsonb_array_elements_text(j) with ordinality t(item, number) on true order by 1
         select 1 except all select 1
         select n from generate_series(1, 3) n where n = any('{2,3}') order by n desc fetch first 1 row only",
         expect![[r#"
-            int int4 | float8 int4 | ?column? int8 | round numeric | ?column? float8 | float8 text | coalesce float8
+            int4 int4 | float8 int4 | ?column? int8 | round numeric | ?column? float8 | float8 text | coalesce float8
             3 | 2 | 3 | 0.666667 | 8 | 1 | 1e+30
 
             sum numeric | ?column? numeric | avg numeric
@@ -283,6 +290,21 @@ async fn results_of_postgresql() {
 
             percentile_cont _float8 | interval interval | interval interval
             {1.6666666,3} | 1 day -06:30:00 | 1 mon 2 days
+
+            0A000: a subquery or LATERAL is not supported in this form; write it as a join, with DISTINCT ON or with a window function
+
+            count int8 | array_agg _int8
+            1 | {-1}
+
+            n int8
+            1
+
+            extract int4 | round float8 | float8 numeric | numeric numeric | ?column? timestamp
+            10 | 2 | 1.01 | 12.5 | 2026-01-31 12:00:00
+
+            j text | item text | number int8
+            [7] | 7 | 1
+            [] | null | null
 
             0A000: EXCEPT ALL and INTERSECT ALL are not supported; leave out ALL, or number equal rows with row_number()
 

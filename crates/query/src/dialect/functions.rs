@@ -9,7 +9,7 @@ use datafusion::arrow::array::{
 };
 use datafusion::arrow::compute::kernels::numeric;
 use datafusion::arrow::datatypes::{
-    DataType, Field, Float64Type, Int64Type, IntervalMonthDayNano, IntervalUnit,
+    DataType, Decimal128Type, Field, Float64Type, Int64Type, IntervalMonthDayNano, IntervalUnit,
 };
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
@@ -34,6 +34,9 @@ pub(super) const SUMMAND: &str = "as_summand";
 pub(super) const AVERAGED: &str = "as_averaged";
 pub(super) const ROUNDED: &str = "as_rounded";
 pub(super) const TYPED_LIKE: &str = "typed_like";
+pub(super) const JUSTIFIED: &str = "as_justified";
+pub(super) const ONLY_VALUE: &str = "only_value";
+pub(super) const TO_NUMERIC: &str = "as_numeric";
 pub(super) const TO_TEXT: &str = "as_text";
 pub(super) const TO_BYTES: &str = "as_bytea";
 pub(super) const TO_TIMESTAMP: &str = "as_timestamp";
@@ -42,6 +45,9 @@ pub(super) const TIMEZONE: &str = "timezone";
 pub(super) const SPAN_LENGTH: &str = "interval_length";
 pub(super) const SPAN_TIMES: &str = "interval_multiply";
 pub(super) const SPAN_OVER: &str = "interval_divide";
+
+/// The digits after the point of a `numeric` without a precision.
+const NUMERIC_SCALE: i8 = 10;
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
@@ -72,7 +78,7 @@ const fn define(
     Definition { name, arity, result, run }
 }
 
-static DEFINITIONS: [Definition; 32] = [
+static DEFINITIONS: [Definition; 35] = [
     define(ADD, 2, wider_integer, |call| call.checked(numeric::add)),
     define(SUBTRACT, 2, wider_integer, |call| call.checked(numeric::sub)),
     define(MULTIPLY, 2, wider_integer, |call| call.checked(numeric::mul)),
@@ -102,6 +108,14 @@ static DEFINITIONS: [Definition; 32] = [
     ),
     define(series::LIST, 3, series::list_type, series::list),
     define(calculations::INTERPOLATED, 2, calculations::interpolated_type, calculations::interpolated),
+    define(
+        JUSTIFIED,
+        1,
+        |types, _| if matches!(types[0], DataType::Duration(_)) { INTERVAL } else { types[0].clone() },
+        justified,
+    ),
+    define(ONLY_VALUE, 2, |types, _| types[0].clone(), only_value),
+    define(TO_NUMERIC, 1, numeric_type, to_numeric),
     define("age", 2, |_, _| INTERVAL, calculations::age),
     define("width_bucket", 4, |_, _| DataType::Int32, calculations::width_bucket),
     define(calculations::MODE_POSITION, 1, |_, _| DataType::Int64, calculations::mode_position),
@@ -262,6 +276,61 @@ fn rounded(call: &Call<'_>) -> Result<ArrayRef> {
         Some(doubles) => Arc::new(doubles.unary::<_, Float64Type>(f64::round_ties_even)),
         None => values,
     })
+}
+
+fn numeric_type(types: &[DataType], _: &Zone) -> DataType {
+    match &types[0] {
+        exact @ DataType::Decimal128(..) => exact.clone(),
+        whole if whole.is_integer() => DataType::Decimal128(20, 0),
+        _ => DataType::Decimal128(38, NUMERIC_SCALE),
+    }
+}
+
+/// A double counts with 15 digits, so that 1.005 is rounded up, although its bits are a little less.
+fn to_numeric(call: &Call<'_>) -> Result<ArrayRef> {
+    let Some(doubles) = call.arguments[0].as_primitive_opt::<Float64Type>() else { return call.converted(0) };
+    let digits = |double: f64| {
+        let text = format!("{double:.14e}").replace('.', "");
+        let (digits, exponent) = text.split_once('e')?;
+        let (digits, shift) =
+            (digits.parse::<i128>().ok()?, exponent.parse::<i32>().ok()? - 14 + i32::from(NUMERIC_SCALE));
+        let unit = 10i128.checked_pow(shift.unsigned_abs());
+        if shift >= 0 {
+            digits.checked_mul(unit?)
+        } else {
+            Some(unit.map_or(0, |unit| (digits + digits.signum() * unit / 2) / unit))
+        }
+    };
+    let unfit = |double| ArrowError::CastError(format!("{double} does not fit the type numeric"));
+    let decimals =
+        doubles.try_unary::<_, Decimal128Type, _>(|double| digits(double).ok_or_else(|| unfit(double)))?;
+    Ok(Arc::new(decimals.with_data_type(call.result.clone())))
+}
+
+/// The difference of two times has days, and fewer than 24 hours.
+fn justified(call: &Call<'_>) -> Result<ArrayRef> {
+    if call.arguments[0].data_type() == call.result {
+        return call.converted(0);
+    }
+    let interval = |cell| {
+        if let Cell::Interval(months, days, micros) = cell {
+            Some(IntervalMonthDayNano::new(months, days, micros * 1000))
+        } else {
+            None
+        }
+    };
+    Ok(Arc::new(call.cells(0)?.iter().map(interval).collect::<IntervalMonthDayNanoArray>()))
+}
+
+/// Returns the values, unless one of the counts is above 1.
+fn only_value(call: &Call<'_>) -> Result<ArrayRef> {
+    if call.cells(1)?.iter().any(|count| matches!(count, Cell::Integer(2..))) {
+        return Err(QueryError::new(
+            code::CARDINALITY,
+            "more than one row returned by a subquery used as an expression",
+        ));
+    }
+    call.converted(0)
 }
 
 fn divisor(call: &Call<'_>) -> Result<ArrayRef> {

@@ -5,6 +5,7 @@
 
 mod calculations;
 mod format;
+mod from;
 mod functions;
 mod json;
 mod names;

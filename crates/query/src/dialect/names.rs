@@ -281,7 +281,7 @@ fn expression_name(expr: &Expr) -> Ident {
         Expr::Exists { .. } => "exists".to_owned(),
         Expr::Array(_) => "array".to_owned(),
         Expr::Interval(_) => "interval".to_owned(),
-        Expr::Substring { .. } => "substring".to_owned(),
+        Expr::Substring { shorthand, .. } => if *shorthand { "substr" } else { "substring" }.to_owned(),
         Expr::Position { .. } => "position".to_owned(),
         Expr::Trim { .. } => "btrim".to_owned(),
         Expr::Floor { .. } => "floor".to_owned(),

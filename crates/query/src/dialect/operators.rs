@@ -56,6 +56,9 @@ impl Postgres {
             DataType::Timestamp(_, None) if own == &DataType::Date32 => {
                 self.call(own::TO_TIMESTAMP, vec![expr])
             }
+            DataType::Interval(_) | DataType::Duration(_) if own == &DataType::Date32 => {
+                self.call(own::TO_TIMESTAMP, vec![expr])
+            }
             DataType::Decimal128(..) if is_text => cast(expr, DataType::Decimal128(38, DIVIDEND_SCALE)),
             _ if is_text && (other.is_numeric() || other == &DataType::Boolean) => cast(expr, other.clone()),
             _ if own.is_decimal() && other.is_floating() => cast(expr, DataType::Float64),

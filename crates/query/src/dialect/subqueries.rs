@@ -3,9 +3,11 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator as Op, Expr, GroupByExpr, Query, Select, SelectItem, visit_expressions_mut,
+    BinaryOperator as Op, Expr, GroupByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, VisitMut,
+    VisitorMut,
 };
 
+use super::functions::ONLY_VALUE;
 use super::syntax::expression;
 use crate::error::{QueryError, Result, code};
 
@@ -52,21 +54,112 @@ fn as_scalars(left: &Expr, op: &Op, query: &Query, is_any: bool) -> Result<Expr>
     ))
 }
 
-/// DataFusion has `EXISTS` and `IN` with a subquery only in conditions.
-pub(super) fn mend_projection(select: &mut Select) -> Result<()> {
-    let flow = visit_expressions_mut(&mut select.projection, |expr| {
+/// DataFusion has `EXISTS` and `IN` with a subquery only in conditions. There it minds the nulls of `NOT IN` only if that is a whole
+/// term of them.
+pub(super) fn mend(select: &mut Select) -> Result<()> {
+    Scalars { has_exists: true, depth: 0 }.apply(&mut select.projection)?;
+    select.selection.iter_mut().chain(&mut select.having).try_for_each(mend_condition)
+}
+
+fn mend_condition(condition: &mut Expr) -> Result<()> {
+    match condition {
+        Expr::BinaryOp { left, op: Op::And, right } => {
+            mend_condition(left).and_then(|()| mend_condition(right))
+        }
+        Expr::Nested(inner) => mend_condition(inner),
+        Expr::InSubquery { expr, subquery, negated: false } if let Expr::Tuple(values) = &**expr => {
+            let names: Vec<String> = (0..values.len()).map(|index| format!("compared_{index}")).collect();
+            let terms: Vec<String> =
+                names.iter().zip(values).map(|(name, value)| format!("{name} = ({value})")).collect();
+            *condition = expression(&format!(
+                "EXISTS (SELECT 1 FROM ({subquery}) AS compared({}) WHERE {})",
+                names.join(", "),
+                terms.join(" AND ")
+            ))?;
+            Ok(())
+        }
+        Expr::InSubquery { .. } => Ok(()),
+        Expr::BinaryOp { op: Op::Or, .. } if !condition.to_string().contains("NOT ") => Ok(()),
+        other => Scalars { has_exists: false, depth: 0 }.apply(other),
+    }
+}
+
+/// Rewrites `IN`, and `EXISTS` if asked to, but not those within subqueries.
+struct Scalars {
+    has_exists: bool,
+    depth: usize,
+}
+
+impl Scalars {
+    fn apply(mut self, node: &mut impl VisitMut) -> Result<()> {
+        node.visit(&mut self).break_value().map_or(Ok(()), Err)
+    }
+}
+
+impl VisitorMut for Scalars {
+    type Break = QueryError;
+
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<QueryError> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<QueryError> {
+        self.depth -= 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<QueryError> {
         let scalar = match expr {
+            _ if self.depth > 0 => return ControlFlow::Continue(()),
             Expr::InSubquery { expr, subquery, negated: false } => as_scalars(expr, &Op::Eq, subquery, true),
             Expr::InSubquery { expr, subquery, negated: true } => {
                 as_scalars(expr, &Op::NotEq, subquery, false)
             }
-            Expr::Exists { subquery, negated } => count(subquery)
+            Expr::Exists { subquery, negated } if self.has_exists => count(subquery)
                 .and_then(|count| expression(&format!("(({count}) {} 0)", if *negated { "=" } else { ">" }))),
             _ => return ControlFlow::Continue(()),
         };
         scalar.map(|scalar| *expr = scalar).map_or_else(ControlFlow::Break, ControlFlow::Continue)
-    });
-    flow.break_value().map_or(Ok(()), Err)
+    }
+}
+
+/// A subquery that uses columns from outside must be an aggregate. So a lookup of one column, also with `ORDER BY … LIMIT 1`, becomes one.
+pub(super) fn aggregated(query: Box<Query>) -> Result<Box<Query>> {
+    let is_column = |expr: &Expr| matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
+    let is_lookup = |select: &&Select| {
+        select.selection.is_some()
+            && select.distinct.is_none()
+            && is_ungrouped(select)
+            && query.with.is_none()
+    };
+    let Some(select) = query.body.as_select().filter(is_lookup) else { return Ok(query) };
+    let [SelectItem::UnnamedExpr(column)] = &select.projection[..] else { return Ok(query) };
+    let order = match query.order_by.as_ref().map(|order| &order.kind) {
+        None => String::new(),
+        Some(OrderByKind::Expressions(terms)) if terms.iter().all(|term| is_column(&term.expr)) => {
+            format!(" ORDER BY {}", terms.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
+        }
+        Some(_) => return Ok(query),
+    };
+    let value = match query.limit_clause.as_ref().map(ToString::to_string) {
+        _ if !is_column(column) => return Ok(query),
+        None => format!("{ONLY_VALUE}(first_value({column}), count(*))"),
+        Some(limit) if limit.trim() == "LIMIT 1" => format!("first_value({column}{order})"),
+        Some(_) => return Ok(query),
+    };
+    let select = Select { projection: vec![SelectItem::UnnamedExpr(expression(&value)?)], ..select.clone() };
+    Ok(Box::new(Query {
+        body: Box::new(SetExpr::Select(Box::new(select))),
+        order_by: None,
+        limit_clause: None,
+        ..*query
+    }))
+}
+
+fn is_ungrouped(select: &Select) -> bool {
+    select.having.is_none()
+        && matches!(&select.group_by, GroupByExpr::Expressions(groups, _) if groups.is_empty())
 }
 
 /// A question for the number of a query's rows. A plain query stays one level deep, since it may use columns from outside.
@@ -79,8 +172,7 @@ fn count(query: &Query) -> Result<String> {
     };
     let is_plain = |select: &&Select| {
         select.projection.iter().all(is_constant)
-            && select.having.is_none()
-            && matches!(&select.group_by, GroupByExpr::Expressions(groups, _) if groups.is_empty())
+            && is_ungrouped(select)
             && query.limit_clause.is_none()
             && query.with.is_none()
     };

@@ -4,16 +4,17 @@ use std::mem::replace;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Array, BinaryOperator as Op, DataType, DateTimeField, Expr, FunctionArguments, Ident, JoinConstraint,
-    JoinOperator, LimitClause, ObjectName, Query, Select, SetExpr, SetOperator, SetQuantifier, Statement,
-    TableFactor, TableFunctionArgs, TableWithJoins, TimezoneInfo, UnaryOperator, Value, VisitMut, VisitorMut,
+    Array, BinaryOperator as Op, CharacterLength, DataType, DateTimeField, DuplicateTreatment,
+    ExactNumberInfo, Expr, FunctionArgumentClause, FunctionArguments, Ident, LimitClause, ObjectName,
+    OrderByExpr, OrderByOptions, Query, Select, SetExpr, SetOperator, SetQuantifier, Statement, TableFactor,
+    TimezoneInfo, UnaryOperator, Value, VisitMut, VisitorMut,
 };
 
 use super::functions::{self as own};
 use super::syntax::{
     self, array_items, binary, call, cast, expressions, folded, last_name, null, number, text, text_of,
 };
-use super::{calculations, format, json, series, subqueries};
+use super::{calculations, format, from, json, series, subqueries};
 use crate::error::{QueryError, Result, code};
 use crate::settings::{SERVER_VERSION, Settings};
 use crate::statement::refusal;
@@ -35,10 +36,14 @@ const RENAMED: [(&str, &str); 7] = [
 struct Translator<'a> {
     settings: &'a Settings,
     depth: usize,
+    moved: Vec<from::MovedColumn>,
 }
 
 pub(crate) fn translate(statement: &mut Statement, settings: &Settings) -> Result<()> {
-    statement.visit(&mut Translator { settings, depth: 0 }).break_value().map_or(Ok(()), Err)
+    statement
+        .visit(&mut Translator { settings, depth: 0, moved: Vec::new() })
+        .break_value()
+        .map_or(Ok(()), Err)
 }
 
 fn flow(result: Result<()>) -> ControlFlow<QueryError> {
@@ -83,15 +88,15 @@ impl VisitorMut for Translator<'_> {
             return ControlFlow::Break(refusal("into"));
         }
         super::names::name_after_expression(select);
-        flow(unnest_in_from(&mut select.from))
+        flow(from::move_items(&mut select.from).map(|moved| self.moved.extend(moved)))
     }
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<QueryError> {
-        flow(subqueries::mend_projection(select))
+        flow(subqueries::mend(select))
     }
 
     fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<QueryError> {
-        flow(function_in_from(table))
+        flow(from::translate_table(table))
     }
 
     fn pre_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<QueryError> {
@@ -116,6 +121,14 @@ impl Translator<'_> {
         Ok(match expr {
             Expr::Function(_) => self.function(expr)?,
             Expr::Cast { .. } => conversion(expr),
+            Expr::CompoundIdentifier(parts) => {
+                let moved = self
+                    .moved
+                    .iter()
+                    .rfind(|moved| parts.iter().map(folded).eq(moved.written.iter().cloned()));
+                moved.map_or(Expr::CompoundIdentifier(parts), |moved| Expr::Identifier(moved.name.clone()))
+            }
+            Expr::Subquery(query) => Expr::Subquery(subqueries::aggregated(query)?),
             // The parser takes all that follows for the right side of these two. The next two mend what that leaves.
             Expr::IsDistinctFrom(left, right) => {
                 leftmost(*right, &[Op::And, Op::Or], |right| Expr::IsDistinctFrom(left, right))
@@ -185,8 +198,13 @@ impl Translator<'_> {
             }
             Expr::AtTimeZone { timestamp, time_zone } => call(own::TIMEZONE, [*time_zone, *timestamp]),
             // DataFusion leaves out the fraction.
-            Expr::Extract { field: DateTimeField::Second | DateTimeField::Seconds, expr, .. } => {
-                binary(call("date_part", [text("microsecond"), *expr]), Op::Divide, number("1000000.0"))
+            Expr::Extract { field: DateTimeField::Second | DateTimeField::Seconds, expr, .. } => binary(
+                call("date_part", [text("microsecond"), call(own::JUSTIFIED, [*expr])]),
+                Op::Divide,
+                number("1000000.0"),
+            ),
+            Expr::Extract { field, syntax, expr } if field != DateTimeField::Epoch => {
+                Expr::Extract { field, syntax, expr: Box::new(call(own::JUSTIFIED, [*expr])) }
             }
             Expr::Value(value) => match value.value {
                 Value::Number(digits, _) if digits.contains(['e', 'E']) => {
@@ -262,6 +280,18 @@ impl Translator<'_> {
             (&*name, &mut function.args)
         {
             match_fractions(syntax::expressions_mut(&mut list.args));
+        }
+        // PostgreSQL sorts the values to find the distinct ones, and questions rely on it.
+        if let ("array_agg" | "string_agg", FunctionArguments::List(list)) = (&*name, &mut function.args)
+            && list.duplicate_treatment == Some(DuplicateTreatment::Distinct)
+            && list.clauses.is_empty()
+        {
+            let order = expressions(&list.args).into_iter().take(1).map(|expr| OrderByExpr {
+                expr: expr.clone(),
+                options: OrderByOptions::default(),
+                with_fill: None,
+            });
+            list.clauses.push(FunctionArgumentClause::OrderBy(order.collect()));
         }
         let arguments = if let FunctionArguments::List(list) = &function.args {
             expressions(&list.args)
@@ -346,6 +376,10 @@ impl Translator<'_> {
             {
                 syntax::expression(&format!("(SELECT array_agg(item) FROM ({query}) AS items(item))"))?
             }
+            ("round", [value]) => call("round", [call(own::ROUNDED, [copy(value)])]),
+            ("date_part", [field, value]) if text_of(field) != Some("epoch") => {
+                call(&name, [copy(field), call(own::JUSTIFIED, [copy(value)])])
+            }
             ("mod", [left, right]) => binary(copy(left), Op::Modulo, copy(right)),
             ("power" | "pow", [left, right]) => {
                 call("power", [cast(copy(left), "double precision")?, cast(copy(right), "double precision")?])
@@ -387,31 +421,6 @@ fn match_fractions(mut alternatives: Vec<&mut Expr>) {
             **expr = call(own::TYPED_LIKE, [replace(&mut **expr, null()), other.clone()]);
         }
     }
-}
-
-/// Gives the one column of a function in `FROM` the name that PostgreSQL gives it. Unless the function is DataFusion's series of
-/// numbers, it becomes a subquery.
-fn function_in_from(table: &mut TableFactor) -> Result<()> {
-    let TableFactor::Table { name, args: Some(arguments), alias, with_ordinality: false, .. } = &*table
-    else {
-        return Ok(());
-    };
-    let (function, arguments) = (last_name(name), expressions(&arguments.args));
-    let is_series = function == "generate_series";
-    if !is_series && json::list_function(&function).is_none() {
-        return Ok(());
-    }
-    let table_alias = alias.as_ref().map_or_else(|| Ident::new(&function), |alias| alias.name.clone());
-    let unnamed = if is_series { table_alias.clone() } else { Ident::new("value") };
-    let column = alias.iter().flat_map(|alias| &alias.columns).next().map_or(&unnamed, |column| &column.name);
-    let call =
-        format!("{function}({})", arguments.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "));
-    let is_whole = |expr: &&Expr| matches!(syntax::value(expr), Some(Value::Number(digits, _)) if digits.parse::<i64>().is_ok());
-    *table = syntax::table(&match is_series && arguments.iter().all(is_whole) {
-        true => format!("{call} AS {table_alias}({column})"),
-        false => format!("(SELECT {call} AS {column}) AS {table_alias}"),
-    })?;
-    Ok(())
 }
 
 /// Applies `wrap` to the first operand of a chain of these operators.
@@ -482,6 +491,20 @@ fn conversion(mut cast: Expr) -> Expr {
         | DataType::Int4(_) => own::ROUNDED,
         DataType::BigInt(_) | DataType::Int8(_) => own::ROUNDED,
         DataType::Text | DataType::Varchar(None) | DataType::CharacterVarying(None) => own::TO_TEXT,
+        DataType::Varchar(Some(CharacterLength::IntegerLength { length, .. })) => {
+            return call(
+                "left",
+                [call(own::TO_TEXT, [replace(&mut **expr, null())]), number(length.to_string())],
+            );
+        }
+        // Without a precision, an exact number keeps its digits.
+        DataType::Numeric(ExactNumberInfo::None) | DataType::Decimal(ExactNumberInfo::None) => {
+            let digits = text_of(expr).filter(|text| {
+                text.bytes().all(|byte| b"-.0123456789".contains(&byte)) && text.parse::<f64>().is_ok()
+            });
+            return call(own::TO_NUMERIC, [digits.map_or_else(|| (**expr).clone(), number)]);
+        }
+        DataType::Numeric(_) | DataType::Decimal(_) if syntax::value(expr).is_none() => own::TO_NUMERIC,
         DataType::Bytea => own::TO_BYTES,
         DataType::Interval { .. } => {
             if let Some(written) = text_of(expr) {
@@ -501,64 +524,4 @@ fn conversion(mut cast: Expr) -> Expr {
         **expr = call(function, [replace(&mut **expr, null())]);
     }
     cast
-}
-
-/// DataFusion has no functions of a row in `FROM`. So `orders o, jsonb_array_elements(o.items) item` becomes a subquery of `orders`
-/// with one more column.
-fn unnest_in_from(from: &mut Vec<TableWithJoins>) -> Result<()> {
-    let mut index = 0;
-    while index < from.len() {
-        let is_cross =
-            |operator: &JoinOperator| matches!(operator, JoinOperator::CrossJoin(JoinConstraint::None));
-        let joined =
-            from[index].joins.first().filter(|join| is_cross(&join.join_operator)).map(|join| &join.relation);
-        let next = from.get(index + 1).filter(|_| from[index].joins.is_empty()).map(|next| &next.relation);
-        let Some(merged) = joined.or(next).and_then(|function| with_items(&from[index].relation, function))
-        else {
-            index += 1;
-            continue;
-        };
-        if joined.is_some() {
-            from[index].joins.remove(0);
-        } else {
-            from[index].joins = from.remove(index + 1).joins;
-        }
-        from[index].relation = syntax::table(&merged)?;
-    }
-    Ok(())
-}
-
-/// The text of `table` with the items that `function` gives; `None` if that is no function of arrays.
-fn with_items(table: &TableFactor, function: &TableFactor) -> Option<String> {
-    let is_of_arrays = |name| json::list_function(&last_name(name)).is_some();
-    let (name, array, alias) = match function {
-        TableFactor::Table {
-            name,
-            args: Some(TableFunctionArgs { args, .. }),
-            alias,
-            with_ordinality: false,
-            ..
-        }
-        | TableFactor::Function { name, args, alias, .. }
-            if is_of_arrays(name) =>
-        {
-            (last_name(name), *expressions(args).first()?, alias)
-        }
-        TableFactor::UNNEST { alias, array_exprs, with_ordinality: false, .. } if array_exprs.len() == 1 => {
-            ("unnest".to_owned(), &array_exprs[0], alias)
-        }
-        _ => return None,
-    };
-    let column = alias.as_ref().map_or_else(
-        || Ident::new("value"),
-        |alias| alias.columns.first().map_or(&alias.name, |column| &column.name).clone(),
-    );
-    let table_alias = match table {
-        TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
-            alias.name.to_string()
-        }
-        TableFactor::Table { name, args: None, .. } => name.0.last()?.to_string(),
-        _ => "items".to_owned(),
-    };
-    Some(format!("(SELECT *, {name}({array}) AS {column} FROM {table}) AS {table_alias}"))
 }

@@ -72,6 +72,7 @@ pub(super) struct Layout {
     /// Streaming SQL reads and writes names in upper case, whatever case their members have.
     pub(super) ignores_case: bool,
     pub(super) lacks_keys: bool,
+    pub(super) record_bytes: usize,
     /// Why columns may be missing.
     pub(super) problems: Vec<String>,
 }
@@ -98,6 +99,7 @@ impl Layout {
             unwraps_changes: changed.is_some(),
             ignores_case: declared.is_some(),
             lacks_keys: sample.lacks_keys,
+            record_bytes: sample.record_bytes,
             problems: sample.problem.iter().cloned().collect(),
         };
         let fields = changed.unwrap_or(&sample.fields);

@@ -86,6 +86,11 @@ impl Moment {
             .collect())
     }
 
+    /// The usual size of the records of the widest table so far.
+    pub(crate) fn record_bytes(&self) -> usize {
+        self.topics.lock().values().map(|(_, layout, _)| layout.record_bytes).max().unwrap_or(0)
+    }
+
     pub(crate) async fn table(
         &self,
         name: &str,

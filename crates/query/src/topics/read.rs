@@ -20,14 +20,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// How often a reader that gets nothing looks whether its topic still exists.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 7] = [
     CLIENT_ID,
     ("isolation.level", "read_committed"),
     // Records that retention removes under the reader must be an error.
     ("auto.offset.reset", "none"),
     ("enable.auto.commit", "false"),
     ("allow.auto.create.topics", "false"),
-    ("max.poll.records", "8192"),
     ("fetch.max.bytes", "4194304"),
     ("fetch.max.wait.ms", "10"),
 ];
@@ -44,14 +43,23 @@ pub(super) struct RangeReader {
 }
 
 impl RangeReader {
-    pub(super) async fn open(cluster: &Arc<Cluster>, topic: &Arc<Topic>, offsets: Offsets) -> Result<Self> {
+    /// `records_max` is the size of what [`next`](Self::next) returns.
+    pub(super) async fn open(
+        cluster: &Arc<Cluster>,
+        topic: &Arc<Topic>,
+        offsets: Offsets,
+        records_max: usize,
+    ) -> Result<Self> {
         let ranges = offsets.iter().filter(|(_, range)| !range.is_empty());
         let unread: Vec<_> = ranges
             .map(|(index, range)| (TopicPartition::new(topic.name.clone(), *index), range.start))
             .collect();
         let mut consumer = None;
         if !unread.is_empty() {
-            let opened = cluster.source.login.consumer(&SETTINGS);
+            let opened = cluster
+                .source
+                .login
+                .consumer(&[&SETTINGS[..], &[("max.poll.records", &*records_max.to_string())]].concat());
             let consumer = consumer
                 .insert(opened.map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?);
             let partitions: Vec<_> = unread.iter().map(|(partition, _)| partition.clone()).collect();

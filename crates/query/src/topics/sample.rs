@@ -46,6 +46,8 @@ pub(super) struct Sample {
     pub(super) has_key_schemas: bool,
     /// Whether it has records, and none of them a key.
     pub(super) lacks_keys: bool,
+    /// The mean size of its values.
+    pub(super) record_bytes: usize,
     /// Why the schemas of values are not known.
     pub(super) problem: Option<String>,
 }
@@ -74,6 +76,7 @@ struct Sampler {
     keys_with_schema: usize,
     values: usize,
     changes: usize,
+    bytes: usize,
 }
 
 impl SampleCache {
@@ -111,7 +114,7 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
         (Sampler::default(), WriterSchemas::new(cluster.source.registry.clone()));
     let mut key_schemas = WriterSchemas::new(cluster.source.registry.clone());
     for offsets in [first, last] {
-        let mut reader = RangeReader::open(cluster, topic, offsets).await?;
+        let mut reader = RangeReader::open(cluster, topic, offsets, RECORDS_AT_END as usize).await?;
         while let Some(records) = reader.next().await? {
             if sampler.sample.problem.is_none() {
                 let ids = schemas.missing(reader.within(&records), Part::Value);
@@ -135,6 +138,7 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
             .then_some(sampler.changed_fields),
         has_key_schemas: sampler.keys > 0 && sampler.keys == sampler.keys_with_schema,
         lacks_keys: sampler.records > 0 && sampler.keys == 0,
+        record_bytes: sampler.bytes / sampler.values.max(1),
         ..sampler.sample
     })
 }
@@ -173,6 +177,7 @@ impl Sampler {
             return;
         }
         self.values += 1;
+        self.bytes += json.len();
         self.sample.fields.add(json);
         if let (Some(after), Some(_), Some(_)) =
             (member(json, "after"), member(json, "op"), member(json, "source"))

@@ -317,11 +317,12 @@ impl ExecutionPlan for TopicScan {
         Ok(Arc::new(Statistics::new_unknown(&self.table.schema).with_num_rows(rows)))
     }
 
-    fn execute(&self, part: usize, _: Arc<TaskContext>) -> FusionResult<SendableRecordBatchStream> {
-        let scan = self.clone();
+    fn execute(&self, part: usize, context: Arc<TaskContext>) -> FusionResult<SendableRecordBatchStream> {
+        let (scan, rows_max) = (self.clone(), context.session_config().batch_size());
         let opened = async move {
             let TopicTable { cluster, topic, layout, columns, schema, .. } = &scan.table;
-            let records = Box::pin(RangeReader::open(cluster, topic, scan.parts[part].clone())).await?;
+            let records =
+                Box::pin(RangeReader::open(cluster, topic, scan.parts[part].clone(), rows_max)).await?;
             let schemas = WriterSchemas::new(cluster.source.registry.clone());
             let decoder = Decoder::new(Arc::clone(layout), columns, Arc::clone(schema), schemas);
             let next = |mut reader: Box<Reader>| async move {
