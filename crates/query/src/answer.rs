@@ -69,6 +69,11 @@ impl AnswerColumn {
         Self { name: shown_name(field.name()).to_owned(), postgres_type, digits }
     }
 
+    /// Precision and scale, as PostgreSQL packs them.
+    pub(crate) fn type_modifier(&self) -> i32 {
+        self.digits.map_or(-1, |(precision, scale)| (i32::from(precision) << 16 | i32::from(scale)) + 4)
+    }
+
     /// PostgreSQL's short name of its type, such as `int8`, `timestamptz`, or `_text` for an array.
     pub fn type_name(&self) -> &str {
         self.postgres_type.name()

@@ -183,13 +183,8 @@ impl Planner {
         dialect::match_case(&mut statement, &columns);
         dialect::name_columns(&mut statement);
 
-        let logical = match (
-            question.is_about_keys().then(|| dialect::without_rows(&statement)).flatten(),
-            logical_plan(&state, statement).await,
-        ) {
-            (Some(empty), Err(_)) => logical_plan(&state, empty).await?,
-            (_, planned) => planned?,
-        };
+        let empty = question.is_about_keys().then(|| dialect::without_rows(&statement)).flatten();
+        let logical = logical_plan(&state, empty.unwrap_or(statement)).await?;
         Ok((
             Plan {
                 state,
@@ -244,6 +239,7 @@ impl Planner {
             .with_config(config)
             .with_runtime_env(Arc::clone(&self.shared.environment))
             .with_catalog_list(Arc::new(catalogs))
+            .with_optimizer_rules(dialect::optimizer_rules())
             .with_expr_planners(planners)
             .with_type_planner(dialect::types(zone))
             .with_scalar_functions(

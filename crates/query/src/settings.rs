@@ -115,10 +115,12 @@ impl Settings {
         Ok(())
     }
 
-    /// Gives a setting the value that it has in `first`.
-    pub(crate) fn reset(&mut self, name: &str, first: &Self) -> Result<()> {
-        self.values.remove(&name.to_ascii_lowercase());
-        first.get(name).map_or(Ok(()), |value| self.set(name, value))
+    /// Without a value, the setting gets the one that it has in `first`.
+    pub(crate) fn change(&mut self, name: &str, value: Option<&str>, first: &Self) -> Result<()> {
+        if value.is_none() {
+            self.values.remove(&name.to_ascii_lowercase());
+        }
+        value.or_else(|| first.get(name).ok()).map_or(Ok(()), |value| self.set(name, value))
     }
 }
 
@@ -147,7 +149,7 @@ mod tests {
         }
         settings.set("Statement_Timeout", "1.5s").unwrap();
         assert_eq!(settings.timeout, Some(Duration::from_millis(1500)));
-        settings.reset("statement_timeout", &Settings::new("ann")).unwrap();
+        settings.change("statement_timeout", None, &Settings::new("ann")).unwrap();
         assert_eq!(settings.timeout, None);
     }
 }

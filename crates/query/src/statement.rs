@@ -32,6 +32,8 @@ pub(crate) enum Statement {
     Question(Question),
     /// Without a value, it resets the setting.
     Set(String, Option<String>),
+    /// `SET LOCAL`, which lasts until the transaction ends.
+    Local(Box<Self>),
     ResetAll,
     Show(String),
     /// Whether the client expects all questions of the transaction to see the same moment.
@@ -110,7 +112,7 @@ impl Question {
         self.words.iter().any(|word| word == name)
     }
 
-    /// Whether each of its rows would be about a key or an index, which no topic has. DataFusion cannot plan those of JDBC.
+    /// Whether its rows may all be about a key or an index, which no topic has. DataFusion cannot plan those of JDBC.
     pub(crate) fn is_about_keys(&self) -> bool {
         let mentions_any = |names: &[&str]| names.iter().any(|name| self.mentions(name));
         self.is_about_catalog()
@@ -158,7 +160,8 @@ impl Statement {
             ["unlisten", _] => Self::Ignored("UNLISTEN"),
             ["set", "transaction", ..] | ["set", "session", "characteristics", ..] => Self::Ignored("SET"),
             ["set", "session", "authorization", user] => set(&["role", user])?,
-            ["set", "session" | "local", ref rest @ ..] | ["set", ref rest @ ..] => set(rest)?,
+            ["set", "local", ref rest @ ..] => Self::Local(Box::new(set(rest)?)),
+            ["set", "session", ref rest @ ..] | ["set", ref rest @ ..] => set(rest)?,
             ["reset", "all"] => Self::ResetAll,
             ["reset", ref name @ ..] => Self::Set(name.concat(), None),
             ["show", "transaction", "isolation", "level"] => Self::Show("transaction_isolation".to_owned()),

@@ -240,16 +240,18 @@ async fn results_of_postgresql() {
         select timestamp '2026-12-23 12:00' - timestamp '2026-12-22 10:00' > interval '1 day' as is_longer, 1.5 * interval '1 day'
         select t, t::date, t::timestamp, to_char(t, 'YYYY-MM-DD HH24:MI Dy \"Q\"Q') from (select timestamptz '2026-12-23 00:30Z' as t) s
         select d::date from generate_series(date '2026-01-31', (select date '2026-03-31'), '1 month') d
-        select n, n >= all (select n from shop.stock), n < any (select n from shop.stock), n in (select n + 1 from shop.stock), exists (select 1 from shop.stock u where u.n = stock.n + 1) from shop.stock order by 1
+        select n, n >= all (select n from shop.stock where n > 1), n < any (select n from shop.stock), n in (select n + 1 from shop.stock), exists (select 1 from shop.stock u where u.n = stock.n + 1) from shop.stock order by 1
         select not 1 is distinct from 2 and false or true, 'red mug' similar to '(red|big) %', 'Mug' ilike any (array['x', 'm%']), substring('a=bc' from '=(.)')
         select age(date '2026-05-01', date '1990-07-15'), width_bucket(35, 0, 100, 10), to_char(1234.5, 'FM999,990.00'), to_char(-7, '000')
         select percentile_disc(0.5) within group (order by n), mode() within group (order by n / 2) from shop.stock
         select percentile_cont(array[0.3333333, 1]) within group (order by n), interval '1 day -6:30', 'P1M2D'::interval from shop.stock
-        select n, (select n from shop.stock u where u.n = stock.n + 1), (select n from shop.stock u where u.n / 2 = stock.n / 2 order by n desc limit 1) from shop.stock order by 1
+        select n, (select n from shop.stock u where u.n = stock.n + 1), (select n from shop.stock u where u._partition = stock._partition order by n desc limit 1) from shop.stock order by 1
         select count(*), array_agg(distinct -n) from shop.stock where n = 1 or n not in (select nullif(n, 2) from shop.stock)
         select n from (select n from shop.stock order by n desc) s where (n, 1) in (select n, 1 from shop.stock) order by 1 limit 1
         select extract(hour from timestamp '2026-01-02 10:04' - timestamp '2026-01-01'), round(2.5::float8), 1.005::float8::numeric(4, 2), '12.5'::numeric, date '2026-01-31' + interval '12 hours'
         select j, t.item, number from (values ('[]'), ('[7]')) s(j) left join lateral jsonb_array_elements_text(j) with ordinality t(item, number) on true order by 1
+        select n from (values (1), (3)) a(n) full join (values (2), (3)) b(n) using (n) order by n
+        select a, count(*) from (select a, b, count(*) from (select distinct n / 9 as a from shop.stock) s, (select n as b from shop.stock) t group by 1, 2) u group by a, b
         select 1 except all select 1
         select n from generate_series(1, 3) n where n = any('{2,3}') order by n desc fetch first 1 row only",
         expect![[r#"
@@ -299,12 +301,22 @@ async fn results_of_postgresql() {
             n int8
             1
 
-            extract int4 | round float8 | float8 numeric | numeric numeric | ?column? timestamp
+            extract numeric | round float8 | float8 numeric | numeric numeric | ?column? timestamp
             10 | 2 | 1.01 | 12.5 | 2026-01-31 12:00:00
 
             j text | item text | number int8
             [7] | 7 | 1
             [] | null | null
+
+            n int8
+            1
+            2
+            3
+
+            a int8 | count int8
+            0 | 1
+            0 | 1
+            0 | 1
 
             0A000: EXCEPT ALL and INTERSECT ALL are not supported; leave out ALL, or number equal rows with row_number()
 

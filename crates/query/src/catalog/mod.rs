@@ -7,7 +7,10 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::arrow::array::{Int32Array, RecordBatch};
+use datafusion::arrow::compute::concat_batches;
+use datafusion::arrow::datatypes::{FieldRef, Schema, SchemaRef};
+use datafusion::catalog::MemTable;
 use datafusion::catalog::{
     CatalogProvider, MemoryCatalogProvider, SchemaProvider, TableFunction, TableProvider,
 };
@@ -22,6 +25,7 @@ use datafusion_pg_catalog::sql::PostgresCompatibilityParser;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 
+use crate::answer::AnswerColumn;
 use crate::error::Result;
 use crate::settings::Settings;
 use crate::statement::Question;
@@ -59,6 +63,7 @@ struct Listing(Arc<Mutex<(String, BTreeMap<String, SchemaRef>)>>);
 struct PgCatalog {
     tables: Arc<dyn SchemaProvider>,
     settings: Arc<dyn TableProvider>,
+    listing: Listing,
 }
 
 #[async_trait]
@@ -68,15 +73,41 @@ impl SchemaProvider for PgCatalog {
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
-        if name == "pg_settings" {
-            Ok(Some(Arc::clone(&self.settings)))
-        } else {
-            self.tables.table(name).await
+        match (name, self.tables.table(name).await?) {
+            ("pg_settings", _) => Ok(Some(Arc::clone(&self.settings))),
+            ("pg_attribute", Some(columns)) => self.with_modifiers(columns).await.map(Some),
+            (_, table) => Ok(table),
         }
     }
 
     fn table_exist(&self, name: &str) -> bool {
         self.tables.table_exist(name)
+    }
+}
+
+impl PgCatalog {
+    /// Adds precision and scale to `pg_attribute`, whose rows are in the order of the listing.
+    async fn with_modifiers(
+        &self,
+        columns: Arc<dyn TableProvider>,
+    ) -> Result<Arc<dyn TableProvider>, DataFusionError> {
+        let schema = columns.schema();
+        let batches = SessionContext::new().read_table(columns)?.collect().await?;
+        let mut arrays = concat_batches(&schema, &batches)?.columns().to_vec();
+        let modifier = |field: &FieldRef| AnswerColumn::new(field).type_modifier();
+        let modifiers = self
+            .listing
+            .0
+            .lock()
+            .1
+            .values()
+            .flat_map(|table| table.fields().iter().map(modifier))
+            .collect::<Vec<_>>();
+        arrays[schema.index_of("atttypmod")?] = Arc::new(Int32Array::from(modifiers));
+        Ok(Arc::new(MemTable::try_new(
+            Arc::clone(&schema),
+            vec![vec![RecordBatch::try_new(schema, arrays)?]],
+        )?))
     }
 }
 
@@ -136,6 +167,7 @@ impl Catalog {
             settings.all().map(|(name, value)| vec![name.to_owned(), value.to_owned()]).collect::<Vec<_>>();
         let pg_catalog = PgCatalog {
             tables: Arc::clone(self.pg_catalog.get_or_init(|| Arc::new(provider))),
+            listing: self.listing.clone(),
             settings: information::table(
                 "name setting unit category short_desc context vartype source",
                 &rows,

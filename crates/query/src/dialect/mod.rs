@@ -4,6 +4,7 @@
 //! plan of an operator. Both call [`functions`] of our own. [`names`] matches tables and columns.
 
 mod calculations;
+mod dependencies;
 mod format;
 mod from;
 mod functions;
@@ -15,9 +16,11 @@ mod series;
 mod subqueries;
 mod syntax;
 mod translate;
+mod using;
 
 use datafusion::sql::sqlparser::ast::{Expr, Statement};
 
+pub(crate) use self::dependencies::optimizer_rules;
 pub(crate) use self::functions::functions;
 pub(crate) use self::names::{
     TableCall, is_table_function, match_case, name_columns, name_tables, shown_name, without_rows,

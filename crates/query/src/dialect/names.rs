@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    DataType, Expr, Ident, JoinConstraint, JoinOperator, ObjectName, ObjectNamePart, Select, SelectItem,
-    Statement, TableAlias, TableFactor, VisitMut, VisitorMut,
+    DataType, Expr, Ident, JoinConstraint, ObjectName, ObjectNamePart, Select, SelectItem, Statement,
+    TableAlias, TableFactor, TableWithJoins, VisitMut, VisitorMut,
 };
 
 use super::syntax::{expressions, folded, last_name, text_of};
@@ -155,10 +155,7 @@ pub(crate) fn match_case(statement: &mut Statement, columns: &[String]) {
                 }
             }
             for join in select.from.iter_mut().flat_map(|from| &mut from.joins) {
-                use JoinOperator::{FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
-                if let Join(on) | Inner(on) | Left(on) | LeftOuter(on) | Right(on) | RightOuter(on)
-                | FullOuter(on) = &mut join.join_operator
-                    && let JoinConstraint::Using(names) = on
+                if let Some(JoinConstraint::Using(names)) = super::using::constraint(&mut join.join_operator)
                 {
                     for part in names.iter_mut().flat_map(|name| &mut name.0) {
                         if let ObjectNamePart::Identifier(name) = part {
@@ -234,9 +231,13 @@ pub(crate) fn name_columns(statement: &mut Statement) {
     let _ = statement.visit(&mut Namer);
 }
 
-/// A question with the same names of columns, and no rows.
+/// A question with the same names of columns and no rows, if this one selects from indexes or constraints.
 pub(crate) fn without_rows(statement: &Statement) -> Option<Statement> {
     let Statement::Query(query) = statement else { return None };
+    let reads_keys = |from: &TableWithJoins| {
+        ["pg_index", "pg_constraint"].iter().any(|table| from.to_string().contains(table))
+    };
+    query.body.as_select()?.from.iter().find(|from| reads_keys(from))?;
     let column = |item: &SelectItem| match item {
         SelectItem::UnnamedExpr(expr) => Some(format!("CAST(NULL AS text) AS {}", column_name(expr)?)),
         SelectItem::ExprWithAlias { alias, .. } => Some(format!("CAST(NULL AS text) AS {alias}")),

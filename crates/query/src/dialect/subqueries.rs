@@ -14,17 +14,26 @@ use crate::error::{QueryError, Result, code};
 /// The subquery is copied, so its size counts for each one around it.
 const TEXT_BYTES_MAX: usize = 20_000;
 
+/// Writes the subquery of `ANY` or `ALL` as `EXISTS`, so that it is not translated as a scalar one.
+pub(super) fn mark_quantified(expr: &mut Expr) {
+    if let Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } = expr
+        && let Expr::Subquery(subquery) = &**right
+    {
+        **right = Expr::Exists { subquery: subquery.clone(), negated: false };
+    }
+}
+
 pub(super) const fn is_subquery(expr: &Expr) -> bool {
-    matches!(expr, Expr::Subquery(_))
+    matches!(expr, Expr::Exists { .. })
 }
 
 /// `left op ALL (query)` or, with `is_any`, `left op ANY (query)`. DataFusion confuses the tables if both sides read the same one.
 pub(super) fn quantified(left: Expr, op: &Op, right: Expr, is_any: bool) -> Result<Expr> {
     match (op, is_any, right) {
-        (Op::Eq, true, Expr::Subquery(subquery)) | (Op::NotEq, false, Expr::Subquery(subquery)) => {
+        (Op::Eq, true, Expr::Exists { subquery, .. }) | (Op::NotEq, false, Expr::Exists { subquery, .. }) => {
             Ok(Expr::InSubquery { expr: Box::new(left), subquery, negated: !is_any })
         }
-        (_, _, Expr::Subquery(query)) => as_scalars(&left, op, &query, is_any),
+        (_, _, Expr::Exists { subquery: query, .. }) => as_scalars(&left, op, &query, is_any),
         (_, _, other) => Ok(other),
     }
 }

@@ -5,16 +5,16 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Array, BinaryOperator as Op, CharacterLength, DataType, DateTimeField, DuplicateTreatment,
-    ExactNumberInfo, Expr, FunctionArgumentClause, FunctionArguments, Ident, LimitClause, ObjectName,
-    OrderByExpr, OrderByOptions, Query, Select, SetExpr, SetOperator, SetQuantifier, Statement, TableFactor,
-    TimezoneInfo, UnaryOperator, Value, VisitMut, VisitorMut,
+    ExactNumberInfo, Expr, FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident, LimitClause,
+    ObjectName, OrderByExpr, OrderByOptions, Query, Select, SelectItem, SetExpr, SetOperator, SetQuantifier,
+    Statement, TableFactor, TimezoneInfo, UnaryOperator, Value, VisitMut, VisitorMut,
 };
 
 use super::functions::{self as own};
 use super::syntax::{
     self, array_items, binary, call, cast, expressions, folded, last_name, null, number, text, text_of,
 };
-use super::{calculations, format, from, json, series, subqueries};
+use super::{calculations, format, from, json, series, subqueries, using};
 use crate::error::{QueryError, Result, code};
 use crate::settings::{SERVER_VERSION, Settings};
 use crate::statement::refusal;
@@ -88,6 +88,8 @@ impl VisitorMut for Translator<'_> {
             return ControlFlow::Break(refusal("into"));
         }
         super::names::name_after_expression(select);
+        number_groups(select);
+        flow(using::merge_columns(select))?;
         flow(from::move_items(&mut select.from).map(|moved| self.moved.extend(moved)))
     }
 
@@ -99,7 +101,8 @@ impl VisitorMut for Translator<'_> {
         flow(from::translate_table(table))
     }
 
-    fn pre_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<QueryError> {
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<QueryError> {
+        subqueries::mark_quantified(expr);
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             let message =
@@ -203,9 +206,10 @@ impl Translator<'_> {
                 Op::Divide,
                 number("1000000.0"),
             ),
-            Expr::Extract { field, syntax, expr } if field != DateTimeField::Epoch => {
-                Expr::Extract { field, syntax, expr: Box::new(call(own::JUSTIFIED, [*expr])) }
-            }
+            Expr::Extract { field, syntax, expr } if field != DateTimeField::Epoch => call(
+                own::TO_NUMERIC,
+                [Expr::Extract { field, syntax, expr: Box::new(call(own::JUSTIFIED, [*expr])) }],
+            ),
             Expr::Value(value) => match value.value {
                 Value::Number(digits, _) if digits.contains(['e', 'E']) => {
                     cast(text(digits), "double precision")?
@@ -315,8 +319,13 @@ impl Translator<'_> {
             ("pg_function_is_visible" | "pg_type_is_visible", [_]) => Expr::value(Value::Boolean(true)),
             ("pg_is_in_recovery", []) => Expr::value(Value::Boolean(false)),
             (
-                "obj_description" | "col_description" | "shobj_description" | "pg_get_viewdef"
-                | "pg_size_pretty",
+                "obj_description"
+                | "col_description"
+                | "shobj_description"
+                | "pg_get_viewdef"
+                | "pg_size_pretty"
+                | "pg_get_function_result"
+                | "pg_get_function_arguments",
                 _,
             ) => cast(null(), "text")?,
             ("localtimestamp", []) => call(own::TO_TIMESTAMP, [call("now", [])]),
@@ -378,8 +387,12 @@ impl Translator<'_> {
             }
             ("round", [value]) => call("round", [call(own::ROUNDED, [copy(value)])]),
             ("date_part", [field, value]) if text_of(field) != Some("epoch") => {
-                call(&name, [copy(field), call(own::JUSTIFIED, [copy(value)])])
+                cast(call(&name, [copy(field), call(own::JUSTIFIED, [copy(value)])]), "double precision")?
             }
+            // The library's own forgets that capitals need quotes.
+            ("quote_ident", [name]) if !is_long(name) => syntax::expression(&format!(
+                "CASE WHEN ({name}) <> lower({name}) THEN '\"' || replace({name}, '\"', '\"\"') || '\"' ELSE quote_ident({name}) END"
+            ))?,
             ("mod", [left, right]) => binary(copy(left), Op::Modulo, copy(right)),
             ("power" | "pow", [left, right]) => {
                 call("power", [cast(copy(left), "double precision")?, cast(copy(right), "double precision")?])
@@ -419,6 +432,25 @@ fn match_fractions(mut alternatives: Vec<&mut Expr>) {
     for expr in &mut alternatives {
         if matches!(syntax::value(expr), Some(Value::Number(..))) {
             **expr = call(own::TYPED_LIKE, [replace(&mut **expr, null()), other.clone()]);
+        }
+    }
+}
+
+/// DataFusion takes a number for a position only outside `ROLLUP`, `CUBE` and `GROUPING SETS`.
+fn number_groups(select: &mut Select) {
+    let GroupByExpr::Expressions(groups, _) = &mut select.group_by else { return };
+    for group in groups {
+        let (Expr::Rollup(sets) | Expr::Cube(sets) | Expr::GroupingSets(sets)) = group else { continue };
+        for expr in sets.iter_mut().flatten() {
+            if let Some(Value::Number(digits, _)) = syntax::value(expr)
+                && let Some(item) = digits
+                    .parse::<usize>()
+                    .ok()
+                    .and_then(|number| select.projection.get(number.checked_sub(1)?))
+                && let SelectItem::UnnamedExpr(column) | SelectItem::ExprWithAlias { expr: column, .. } = item
+            {
+                *expr = column.clone();
+            }
         }
     }
 }

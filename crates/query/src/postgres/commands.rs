@@ -19,9 +19,18 @@ impl Connection<'_> {
         parameters: Vec<Parameter>,
     ) -> Result<&'static str> {
         Ok(match command {
-            Statement::Set(name, Some(value)) => self.session.set(&name, &value).map(|()| "SET")?,
-            Statement::Set(name, None) => {
-                self.session.settings.reset(&name, &self.first_settings).map(|()| "RESET")?
+            Statement::Set(name, value) => {
+                let committed = self.later_settings.iter_mut().map(|[_, committed]| committed);
+                for settings in committed.chain([&mut self.session.settings]) {
+                    settings.change(&name, value.as_deref(), &self.first_settings)?;
+                }
+                "SET"
+            }
+            Statement::Local(set) => {
+                if let (Statement::Set(name, value), Some(_)) = (*set, &self.later_settings) {
+                    self.session.settings.change(&name, value.as_deref(), &self.first_settings)?;
+                }
+                "SET"
             }
             Statement::ResetAll => {
                 self.session.settings = self.first_settings.clone();
@@ -34,13 +43,18 @@ impl Connection<'_> {
                     );
                 }
                 self.transaction = TransactionStatus::Transaction;
+                self.later_settings.get_or_insert_with(|| [(); 2].map(|()| self.session.settings.clone()));
                 "BEGIN"
             }
             Statement::End(tag) => {
                 self.portals.retain(|_, portal| portal.is_held);
                 let has_failed = std::mem::replace(&mut self.transaction, TransactionStatus::Idle)
                     == TransactionStatus::Error;
-                if has_failed { "ROLLBACK" } else { tag }
+                let tag = if has_failed { "ROLLBACK" } else { tag };
+                if let Some([rolled_back, committed]) = self.later_settings.take() {
+                    self.session.settings = if tag == "COMMIT" { committed } else { rolled_back };
+                }
+                tag
             }
             Statement::RollbackToSavepoint => {
                 self.transaction = TransactionStatus::Transaction;

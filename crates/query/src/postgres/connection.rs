@@ -43,6 +43,8 @@ pub(super) struct Connection<'a> {
     pub(super) statements: HashMap<String, Prepared>,
     pub(super) portals: HashMap<String, Portal>,
     pub(super) transaction: TransactionStatus,
+    /// The settings after a rollback of the open transaction, and those after its commit.
+    pub(super) later_settings: Option<[Settings; 2]>,
     key: (i32, i32),
     cancel: Arc<Notify>,
 }
@@ -84,6 +86,7 @@ impl<'a> Connection<'a> {
             statements: HashMap::new(),
             portals: HashMap::new(),
             transaction: TransactionStatus::Idle,
+            later_settings: None,
             key,
             cancel,
         }
@@ -397,9 +400,7 @@ impl<'a> Connection<'a> {
 
     fn send_columns(&mut self, columns: Option<&[AnswerColumn]>, formats: &[i16]) {
         let field = |(index, column): (usize, &AnswerColumn)| {
-            let modifier = column
-                .digits
-                .map_or(-1, |(precision, scale)| (i32::from(precision) << 16 | i32::from(scale)) + 4);
+            let modifier = column.type_modifier();
             FieldDescription::new(
                 column.name.replace('\0', ""),
                 0,

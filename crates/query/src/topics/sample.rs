@@ -250,8 +250,11 @@ fn connect_kind(field: &Value) -> Kind {
         MILLIS
     };
     match (name, field["type"].as_str().unwrap_or_default()) {
-        // Later records may have a column of greater precision.
-        ("Decimal", _) => Kind::decimal(38, parameter("scale").unwrap_or(0), true),
+        ("Decimal", _) => Kind::decimal(
+            parameter("connect.decimal.precision").unwrap_or(38),
+            parameter("scale").unwrap_or(0),
+            true,
+        ),
         ("Date", _) => Kind::Date,
         ("Time" | "MicroTime" | "NanoTime", _) => Kind::Time { unit },
         ("Timestamp" | "MicroTimestamp" | "NanoTimestamp", _) => Kind::Timestamp { unit },

@@ -198,8 +198,12 @@ impl ColumnBuilder {
         let is_quoted = json.starts_with('"') && self.kind != Kind::Json;
         let text = if is_quoted { text_of(json) } else { Some(Cow::Borrowed(json)) };
         let appended = match (self.kind, &mut self.values, text) {
-            (Kind::Decimal { is_base64: true, .. }, Values::Decimal(values), Some(text)) if is_quoted => {
-                base64_digits(&text).map(|digits| values.append_value(digits))
+            (Kind::Decimal { is_base64: true, precision, .. }, Values::Decimal(values), Some(text))
+                if is_quoted =>
+            {
+                base64_digits(&text)
+                    .filter(|digits| digits.unsigned_abs() < 10u128.pow(precision.into()))
+                    .map(|digits| values.append_value(digits))
             }
             (_, _, text) => text.and_then(|text| self.append(&text)),
         };
