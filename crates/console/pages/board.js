@@ -80,7 +80,8 @@ export class BoardPage extends Part {
     fill(this.actions, isEdited ? tools : [], mayChange && button(isEdited ? "Done" : "Edit", toggle, { id: "edit" }));
     this.boxes = new Map(tiles.map((tile) => [tile.id, this.boxes.get(tile.id) ?? new TileBox(tile)]));
     tiles.forEach((tile, index) => this.boxes.get(tile.id)?.show(tile, isEdited ? this.tools(tile, index, tiles.length) : []));
-    const none = h("p", { class: "hint" }, "No tiles yet. Run a query on the page ", h("a", { href: "#/sql" }, "SQL"), ", and pin it here.");
+    const link = h("a", { href: "#/sql" }, "SQL");
+    const none = h("p", { class: "hint" }, "No tiles yet. Run a query on the page ", link, ", and pin it here.");
     fill(this.grid, tiles.length ? [...this.boxes.values()].map((box) => box.element) : none);
     // Keys move a tile several times in a row.
     if (focused) document.getElementById(focused)?.focus();
@@ -102,8 +103,8 @@ export class BoardPage extends Part {
         "aria-label": `Move ${tile.title} ${name}`,
         disabled: index + step < 0 || index + step >= count,
       });
-    const remove = () =>
-      ask({ title: `Remove ${tile.title}`, body: [h("pre", null, tile.sql)], action: "Remove", isDangerous: true, run: () => change("DELETE", path) });
+    const run = () => change("DELETE", path);
+    const remove = () => ask({ title: `Remove ${tile.title}`, body: [h("pre", null, tile.sql)], action: "Remove", isDangerous: true, run });
     return [
       move(-1, "←", "earlier"),
       move(1, "→", "later"),

@@ -83,8 +83,7 @@ function linesOf(rows, along) {
   }
   for (const line of lines.values()) line.sort((one, other) => one.x - other.x);
   // The order of rows may change from one run to the next, and the colours must not.
-  const byName = (/** @type {[string, Point[]]} */ [one], /** @type {[string, Point[]]} */ [other]) => one.localeCompare(other, "en", { numeric: true });
-  return splits.length ? new Map([...lines].sort(byName)) : lines;
+  return splits.length ? new Map([...lines].sort(([one], [other]) => one.localeCompare(other, "en", { numeric: true }))) : lines;
 }
 
 /**

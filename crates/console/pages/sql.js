@@ -2,7 +2,7 @@
 
 import { address, change, lines, session } from "./api.js";
 import { commandLine, ottla, quote } from "./command.js";
-import { button, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
+import { button, concern, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
 import { downloadRows } from "./download.js";
 import { number, plural } from "./format.js";
 import { isLost } from "./live.js";
@@ -212,15 +212,13 @@ export class SqlPage extends Part {
 customElements.define("sql-page", SqlPage);
 
 function noEngine() {
-  const isOwn = session.hasNode;
-  return h(
-    "div",
-    { class: "concern" },
-    h("strong", null, isOwn ? "This build of Ottla lacks the feature full, which questions need." : "Only the console of a node answers questions."),
-    isOwn
-      ? [h("p", null, "Released binaries have it. To build it from the sources:"), commandLine("cargo build --release --features full")]
-      : h("p", null, "For any other cluster, use the command ottla query of a build with the feature full."),
-  );
+  if (!session.hasNode) {
+    const remedy = "For any other cluster, use the command ottla query of a build with the feature full.";
+    return concern({ isUrgent: false, text: "Only the console of a node answers questions.", remedy });
+  }
+  const text = "This build of Ottla lacks the feature full, which questions need.";
+  const remedy = "Released binaries have it. To build it from the sources:";
+  return concern({ isUrgent: false, text, remedy }, commandLine("cargo build --release --features full"));
 }
 
 /**
@@ -391,7 +389,8 @@ class Output {
       ...(this.chart.hidden ? (this.rows?.notices ?? []) : []),
     ];
     const rows = this.box ? `${plural(this.count, "row")}${rest}. ` : "";
-    fill(this.status, `${rows}${text}`, notes.map((note) => note && h("span", { class: "warn" }, ` ${note}`)), this.problem);
+    const warnings = notes.map((note) => note && h("span", { class: "warn" }, ` ${note}`));
+    fill(this.status, `${rows}${text}`, warnings, this.problem);
   }
 }
 

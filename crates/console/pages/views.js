@@ -59,8 +59,10 @@ function table(rows) {
   // A column of today's times needs no dates, for which a phone has little room.
   const today = time(Date.now()).slice(0, 11);
   const ofToday = rows.indexes("time").filter((index) => shown.every((row) => rows.text(row, index)?.startsWith(today)));
-  const text = (/** @type {Row} */ row, /** @type {number} */ index) => rows.text(row, index)?.slice(ofToday.includes(index) ? today.length : 0);
-  const cells = (/** @type {Row} */ row) => row.map((_, index) => h("td", { class: style(index) }, text(row, index) ?? h("small", null, "null")));
+  const text = (/** @type {Row} */ row, /** @type {number} */ index) =>
+    rows.text(row, index)?.slice(ofToday.includes(index) ? today.length : 0);
+  const cells = (/** @type {Row} */ row) =>
+    row.map((_, index) => h("td", { class: style(index) }, text(row, index) ?? h("small", null, "null")));
   const body = shown.map((row) => h("tr", null, cells(row)));
   const element = h("table", null, h("thead", null, h("tr", null, titles)), h("tbody", null, body));
   const all = `${rows.hasMore ? "more than " : ""}${number(rows.count)}`;

@@ -1,9 +1,10 @@
 //! `demo`: starts, stops and removes the shop that a node's console runs. If no node is there, it runs one.
 
 use std::io::{self, ErrorKind, Write};
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
 use ottla_client::ClientConfig;
@@ -52,6 +53,7 @@ const OVERRIDE: OptionSpec =
 
 /// How long a port may take to show whether it is a console.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+const PROBE_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long the console may take to create or delete everything.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(120);
@@ -70,8 +72,9 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         _ => Action::Start,
     };
     let client = client(arguments)?;
-    if is_console(&client)? {
-        if let Some((option, _)) = arguments.in_order(&[&DIRECTORY, &PORT, &OVERRIDE]).first() {
+    let node_options = arguments.in_order(&[&DIRECTORY, &PORT, &OVERRIDE]);
+    if is_console(&client)? || node_options.is_empty() && is_opening(&client, arguments)? {
+        if let Some((option, _)) = node_options.first() {
             let url = client.url();
             return Err(anyhow!("--{option} is for a new node, but one answers at {url}; leave it out, or choose a free port with --console").into());
         }
@@ -158,6 +161,26 @@ fn is_console(client: &ServiceClient) -> anyhow::Result<bool> {
             ),
         },
     }
+}
+
+/// Whether a node has the port that a new one would take, and opens its console a moment later, as one does that has just started.
+fn is_opening(client: &ServiceClient, arguments: &Arguments) -> anyhow::Result<bool> {
+    let port = arguments.integer(&PORT)?.and_then(|port| u16::try_from(port).ok()).unwrap_or_default();
+    if !client.is_loopback() || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
+        return Ok(false);
+    }
+    let deadline = Instant::now() + PROBE_TIMEOUT;
+    while Instant::now() < deadline {
+        if is_console(client)? {
+            return Ok(true);
+        }
+        thread::sleep(PROBE_PAUSE);
+    }
+    bail!(
+        "port {port} is in use, but no console answers at {}; name that node's console with --console, give it one with \
+         ottla.console.listener, or start another node with --port",
+        client.url()
+    )
 }
 
 /// Returns what to tell the user.
