@@ -33,7 +33,9 @@ pub(super) fn are_comparable(left: &SqlType, right: &SqlType, operator: Operator
         operator,
         Operator::Less | Operator::LessOrEqual | Operator::Greater | Operator::GreaterOrEqual
     );
-    common_type(left, right).is_some() && (has_order || is_equality)
+    let are_points_in_time =
+        [left, right].iter().all(|side| matches!(side, SqlType::Date | SqlType::Timestamp));
+    are_points_in_time || common_type(left, right).is_some() && (has_order || is_equality)
 }
 
 /// Compiles an arithmetic operator or `||`. The error says why the operands do not fit.

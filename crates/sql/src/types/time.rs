@@ -1,5 +1,7 @@
 //! Formats and parses dates and times in ISO 8601.
 
+use std::borrow::Cow;
+
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
@@ -39,9 +41,18 @@ pub(crate) fn timestamp_text(milliseconds: i64) -> Option<String> {
     ))
 }
 
-/// Days since 1970 of `2020-01-31`.
+/// Completes a year or a month to its first day.
+fn with_day(text: &str) -> Cow<'_, str> {
+    match text.len() {
+        4 => format!("{text}-01-01").into(),
+        7 => format!("{text}-01").into(),
+        _ => text.into(),
+    }
+}
+
+/// Days since 1970 of `2020-01-31`. Only the year is required.
 pub(crate) fn parse_date(text: &str) -> Option<i32> {
-    let date: Date = text.trim().parse().ok()?;
+    let date: Date = with_day(text.trim()).parse().ok()?;
     Some(date.since(Date::constant(1970, 1, 1)).ok()?.get_days())
 }
 
@@ -58,12 +69,7 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<i64> {
     if let Ok(time) = text.parse::<Timestamp>() {
         return Some(time.as_millisecond());
     }
-    let padded = match text.len() {
-        4 => format!("{text}-01-01"),
-        7 => format!("{text}-01"),
-        _ => text.to_owned(),
-    };
-    let time = padded.parse::<DateTime>().ok()?;
+    let time = with_day(text).parse::<DateTime>().ok()?;
     Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond())
 }
 
@@ -82,5 +88,12 @@ mod tests {
         assert_eq!(parse_timestamp("2020-01-31T12:05:30+02:00"), Some(1_580_465_130_000));
         assert_eq!(parse_timestamp("2020-02"), parse_timestamp("2020-02-01T00:00"));
         assert_eq!(parse_timestamp("soon"), None);
+    }
+
+    #[test]
+    fn year_or_month_is_its_first_day() {
+        assert_eq!(parse_date("2020-02"), Some(18_293));
+        assert_eq!(parse_date("2020"), Some(18_262));
+        assert_eq!(parse_date("2020-13"), None);
     }
 }

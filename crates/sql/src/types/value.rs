@@ -85,6 +85,9 @@ impl Value {
                 Some(left.cmp(right))
             }
             (Self::Timestamp(left), Self::Timestamp(right)) => Some(left.cmp(right)),
+            // A date is its midnight in UTC, as in a cast.
+            (Self::Date(days), Self::Timestamp(time)) => Some((i64::from(*days) * 86_400_000).cmp(time)),
+            (Self::Timestamp(_), Self::Date(_)) => other.compare(self).map(Ordering::reverse),
             (Self::Double(double), Self::Decimal(decimal)) => compare_decimal(*double, decimal),
             (Self::Decimal(decimal), Self::Double(double)) => {
                 compare_decimal(*double, decimal).map(Ordering::reverse)
