@@ -44,7 +44,8 @@ fn variance(state: &Value) -> f64 {
 
 /// What a value adds to the sum of squares.
 fn share(others: f64, sum: f64, value: f64) -> f64 {
-    let distance = others * value - sum;
+    // From the sum with the value, as Youngs and Cramer have it. Another order changes the last digit.
+    let distance = (others + 1.0) * value - (sum + value);
     if others > 0.0 { distance * distance / (others * (others + 1.0)) } else { 0.0 }
 }
 

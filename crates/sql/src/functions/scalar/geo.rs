@@ -34,10 +34,12 @@ pub(super) const ALL: &[Function] = &[Function {
             unit => return Err(Fault::new(format!("{unit} is no unit of distance: KM or MILES"))),
         };
         let [latitude, longitude, other_latitude, other_longitude] =
-            std::array::from_fn(|index| degrees[index].to_radians());
-        let half = |angle: f64| (angle / 2.0).sin().powi(2);
+            std::array::from_fn(|index| degrees[index]);
+        // Degrees are subtracted before they are converted, so that places near each other lose no digits.
+        let half = |angle: f64| (angle.to_radians() / 2.0).sin().powi(2);
+        let cosine = |angle: f64| angle.to_radians().cos();
         let haversine = half(other_latitude - latitude)
-            + latitude.cos() * other_latitude.cos() * half(other_longitude - longitude);
+            + half(other_longitude - longitude) * cosine(latitude) * cosine(other_latitude);
         Ok(Value::Double(2.0 * radius * haversine.sqrt().asin()))
     }),
 }];
