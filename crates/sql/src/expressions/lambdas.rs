@@ -1,7 +1,10 @@
 //! `TRANSFORM`, `FILTER` and `REDUCE`: functions that take lambdas.
 
+use std::collections::BTreeSet;
+
 use super::compile::{Compiled, compile, condition};
 use super::scope::{Cells, Scope, ScopeColumn, Slot};
+use crate::formats::json_text;
 use crate::functions::Fault;
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
@@ -57,7 +60,8 @@ fn transform_array(collection: Compiled, body: Compiled) -> Compiled {
 }
 
 fn transform_map(collection: Compiled, key: Compiled, value: Compiled) -> Compiled {
-    let result = SqlType::Map(Box::new(key.type_or_text()), Box::new(value.type_or_text()));
+    let key_type = key.type_or_text();
+    let result = SqlType::Map(Box::new(key_type.clone()), Box::new(value.type_or_text()));
     Compiled::new(result, move |cells| {
         let Value::Map(entries) = collection.eval(cells)? else { return Ok(Value::Null) };
         let entry = |(old_key, old): &(Value, Value)| {
@@ -65,7 +69,15 @@ fn transform_map(collection: Compiled, key: Compiled, value: Compiled) -> Compil
             let cells = Cells { locals: &locals, ..*cells };
             Ok((key.eval(&cells)?, value.eval(&cells)?))
         };
-        Ok(Value::Map(entries.iter().map(entry).collect::<std::result::Result<_, Fault>>()?))
+        let entries = entries.iter().map(entry).collect::<std::result::Result<Vec<_>, Fault>>()?;
+        let mut keys = BTreeSet::new();
+        for (key, _) in &entries {
+            let key = json_text(key, &key_type);
+            if let Some(key) = keys.replace(key) {
+                return Err(Fault::new(format!("TRANSFORM gives two entries the key {key}")));
+            }
+        }
+        Ok(Value::Map(entries))
     })
 }
 

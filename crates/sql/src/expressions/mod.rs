@@ -7,6 +7,8 @@ mod lambdas;
 mod like;
 mod models;
 mod scope;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use self::coercion::fitted;
 pub(crate) use self::compile::{Compiled, compile, condition, no_signature, slot_of};

@@ -102,6 +102,9 @@ impl Scope {
             Some(source) if !is_source(source) => {
                 format!("'{source}' is not a source or alias of this query")
             }
+            _ if WINDOW_COLUMNS.iter().any(|(window, ..)| *window == name) => format!(
+                "column {name} cannot be resolved: only a windowed source has it, and the result of a WINDOW, but not its WHERE or aggregate functions"
+            ),
             Some(source) => format!("column {source}.{name} cannot be resolved: there is no such column"),
             None => format!("column {name} cannot be resolved: there is no such column"),
         };
