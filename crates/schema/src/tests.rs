@@ -567,3 +567,17 @@ fn protobuf_values_without_an_index() {
     assert_eq!(decode(text, Some("B.C")).as_deref(), Ok(r#"{"c":"hi"}"#));
     assert_eq!(decode(text, Some("D")), Err("the schema has no message D".to_owned()));
 }
+
+#[test]
+fn named_message_is_written_with_its_index() {
+    let text =
+        "syntax = \"proto3\"; package shop; message Item { int32 n = 1; } message Order { string id = 1; }";
+    let schema = read(SchemaType::Protobuf, text);
+    let encode =
+        |text, name| schema.encode_message(text, Some(name), Form::Plain).map_err(|error| error.to_string());
+    assert_eq!(encode(r#"{"n":1}"#, "Item"), Ok(vec![0, 8, 1]));
+    let order = encode(r#"{"id":"a"}"#, "shop.Order").unwrap();
+    assert_eq!(order, [2, 2, 10, 1, b'a']);
+    assert_eq!(schema.decode(&order, Form::Plain).as_deref(), Ok(r#"{"id":"a"}"#));
+    assert_eq!(encode("{}", "Cart"), Err("the schema has no message Cart".to_owned()));
+}

@@ -76,12 +76,22 @@ impl Schema {
     ///
     /// The text is no JSON, or does not match the schema.
     pub fn encode(&self, text: &str, form: Form) -> Result<Vec<u8>> {
+        self.encode_message(text, None, form)
+    }
+
+    /// The same for the Protobuf message with this name, with or without its package; by default it is the schema's first. Other
+    /// languages ignore the name.
+    ///
+    /// # Errors
+    ///
+    /// The text is no JSON or does not match the schema, or that has no such message.
+    pub fn encode_message(&self, text: &str, message: Option<&str>, form: Form) -> Result<Vec<u8>> {
         let json =
             Json::parse(text, Comments::Refused).map_err(|error| InvalidData::new(error.to_string()))?;
         match self {
             Self::Avro(schema) => avro::encode(schema, &json, form),
             Self::Json(_) => Ok(json.to_string().into_bytes()),
-            Self::Protobuf(schema) => protobuf::encode(schema, &json, form),
+            Self::Protobuf(schema) => protobuf::encode(schema, message, &json, form),
         }
     }
 

@@ -5,21 +5,35 @@ use std::cell::OnceCell;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 
-use super::{Data, Form, InvalidData, Result, entries_of, float, integer, nested, well_known};
+use super::{Data, Form, InvalidData, Result, entries_of, float, integer, nested, put_avro_long, well_known};
 use crate::json::Json;
 use crate::protobuf::{
     Declaration, Field, FieldType, Label, Message, Protobuf, Raw, TypeRef, Types, Value, is_scalar,
     json_name_of, put, scope_of, take, take_varint,
 };
 
-/// Writes a value as the first message of the schema, after the index `[0]`.
-pub(super) fn encode(schema: &Protobuf, json: &Json, form: Form) -> Result<Vec<u8>> {
-    let message =
-        schema.file.messages.first().ok_or_else(|| InvalidData::new("the schema declares no message"))?;
-    let codec = Codec::new(schema, form);
-    let mut out = vec![0];
-    codec.write_message(message, &scope_of(&schema.file), json, 0, &mut out)?;
+/// Writes the index of a message, then its value.
+pub(super) fn encode(schema: &Protobuf, message: Option<&str>, json: &Json, form: Form) -> Result<Vec<u8>> {
+    let place = place_of(schema, message)?;
+    let (scope, message) = schema.at(&place).map_err(|error| InvalidData::new(error.to_string()))?;
+    let mut out = Vec::new();
+    // The index of the first message is written as an empty one.
+    let index = if place == [0] { &[] } else { &place[..] };
+    put_avro_long(index.len() as i64, &mut out);
+    index.iter().for_each(|position| put_avro_long(i64::from(*position), &mut out));
+    Codec::new(schema, form).write_message(message, &scope, json, 0, &mut out)?;
     Ok(out)
+}
+
+/// The place of the message with this name, with or without its package, or else of the first one.
+fn place_of(schema: &Protobuf, message: Option<&str>) -> Result<Vec<u32>> {
+    let Some(name) = message else {
+        let first = schema.file.messages.first().map(|_| vec![0]);
+        return first.ok_or_else(|| InvalidData::new("the schema declares no message"));
+    };
+    let full = || format!("{}{name}", scope_of(&schema.file));
+    let place = schema.position(name).or_else(|| schema.position(&full()));
+    place.ok_or_else(|| InvalidData::new(format!("the schema has no message {name}")))
 }
 
 /// Reads the index of the message, then its value.
@@ -35,14 +49,7 @@ pub(super) fn decode_bare<'a>(
     bytes: &'a [u8],
     form: Form,
 ) -> Result<Data<'a>> {
-    let place = match message {
-        None => vec![0],
-        Some(name) => {
-            let full = || format!("{}{name}", scope_of(&schema.file));
-            let place = schema.position(name).or_else(|| schema.position(&full()));
-            place.ok_or_else(|| InvalidData::new(format!("the schema has no message {name}")))?
-        }
-    };
+    let place = place_of(schema, message)?;
     let (scope, message) = schema.at(&place).map_err(|error| InvalidData::new(error.to_string()))?;
     Codec::new(schema, form).read_message(message, &scope, bytes, 0)
 }

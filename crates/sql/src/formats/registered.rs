@@ -9,7 +9,7 @@ use ottla_schema::{Form, Schema};
 
 use super::data::columns_of;
 use super::{Format, FormatError, Layout, json, schema};
-use crate::types::Value;
+use crate::types::{SqlType, Value};
 
 /// A schema to write records with.
 #[derive(Debug)]
@@ -25,6 +25,44 @@ impl RecordSchema {
         let schema_type = layout.format.schema_type().unwrap_or_default();
         let schema = schema::read(schema_type, &schema::text_of(layout, name)?)?;
         Ok(Self { id: None, schema: Arc::new(schema) })
+    }
+
+    /// Whether the schema has exactly the columns of a layout as its fields, in any order, and with their types.
+    pub(crate) fn fits(&self, layout: &Layout) -> bool {
+        let Ok(data_type) = self.schema.data_type(layout.options.name.as_deref()) else { return false };
+        let written = match &layout.columns[..] {
+            [column] if !layout.is_wrapped => column.sql_type.clone(),
+            columns => SqlType::Struct(
+                columns.iter().map(|column| (column.name.clone(), column.sql_type.clone())).collect(),
+            ),
+        };
+        Some(self.schema.schema_type()) == layout.format.schema_type()
+            && is_written_as(&written, &SqlType::from(&data_type), layout.format)
+    }
+}
+
+/// Whether values of a column's type can be written as a field of this type.
+fn is_written_as(column: &SqlType, field: &SqlType, format: Format) -> bool {
+    match (column, field) {
+        (SqlType::Array(column), SqlType::Array(field))
+        | (SqlType::Map(_, column), SqlType::Map(_, field)) => is_written_as(column, field, format),
+        (SqlType::Map(key, value), SqlType::Array(entry)) if format != Format::JsonSr => {
+            let fields = vec![("key".to_owned(), (**key).clone()), ("value".to_owned(), (**value).clone())];
+            is_written_as(&SqlType::Struct(fields), entry, format)
+        }
+        (SqlType::Struct(columns), SqlType::Struct(fields)) => {
+            // JSON has the names of the columns, whatever its schema says.
+            let is_named = |name: &str, other: &str| {
+                name == other || format != Format::JsonSr && name.eq_ignore_ascii_case(other)
+            };
+            let has_field = |(name, column): &(String, SqlType)| {
+                fields
+                    .iter()
+                    .any(|(other, field)| is_named(name, other) && is_written_as(column, field, format))
+            };
+            columns.len() == fields.len() && columns.iter().all(has_field)
+        }
+        _ => column == field,
     }
 }
 
@@ -65,7 +103,10 @@ pub(super) fn encode(values: &[Value], layout: &Layout) -> Result<Option<Vec<u8>
         Format::JsonSr => text,
         _ => {
             let text = String::from_utf8_lossy(&text);
-            schema.encode(&text, Form::Plain).map_err(|error| FormatError(error.to_string()))?
+            let message = layout.options.name.as_deref();
+            schema
+                .encode_message(&text, message, Form::Plain)
+                .map_err(|error| FormatError(error.to_string()))?
         }
     };
     Ok(Some(match id {
@@ -78,7 +119,7 @@ pub(super) fn encode(values: &[Value], layout: &Layout) -> Result<Option<Vec<u8>
 mod tests {
     use super::super::Column;
     use super::*;
-    use crate::types::{Decimal, SqlType};
+    use crate::types::Decimal;
 
     #[test]
     fn round_trip() {
