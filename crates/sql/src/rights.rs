@@ -320,6 +320,7 @@ pub(crate) mod tests {
             sink: "SUMS".to_owned(),
             sink_topic: "t-sums".to_owned(),
             creates_sink: true,
+            rules: crate::plan::Rules::LATEST,
             is_paused: false,
             origin,
         };

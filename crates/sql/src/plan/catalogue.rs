@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_service::Caller;
 
-use super::RowTime;
+use super::{RowTime, Rules};
 use crate::formats::{Column, Columns, Layout};
 use crate::models::Definition;
 use crate::parser::ast::{Name, SourceKind};
@@ -79,6 +79,7 @@ pub(crate) struct PersistentQuery {
     /// Whether the same statement created the sink.
     pub(crate) creates_sink: bool,
     pub(crate) is_paused: bool,
+    pub(crate) rules: Rules,
     pub(crate) origin: Origin,
 }
 

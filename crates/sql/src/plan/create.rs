@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::records::headers_type;
 use super::select::{Planned, Purpose, plan};
 use super::with::With;
-use super::{Catalogue, RowTime, Source};
+use super::{Catalogue, RowTime, Rules, Settings, Source};
 use crate::expressions::{fitted, is_pseudo_column};
-use crate::formats::{Column, DEBEZIUM_IS_READ_ONLY, Format};
+use crate::formats::{Column, DEBEZIUM_IS_READ_ONLY, Format, Layout, SchemaOptions};
 use crate::parser::ast::{
     ColumnDefinition, ColumnRole, CreateAs, CreateSource, Emit, Name, Properties, Query, SelectItem,
     SourceKind,
@@ -110,16 +110,21 @@ fn declared_columns(catalogue: &Catalogue, create: &CreateSource) -> Result<Decl
     Ok(columns)
 }
 
-/// The query of a `CREATE … AS SELECT`, and the source that it creates. The default name of the topic starts with `prefix`.
+/// The query of a `CREATE … AS SELECT`, and the source that it creates.
 pub(crate) fn plan_create_as(
     catalogue: &Catalogue,
     create: &CreateAs,
     statement: &str,
-    prefix: &str,
+    settings: &Settings,
 ) -> Result<(Planned, Sink)> {
-    let with = With::new(&create.properties)?;
+    let mut with = With::new(&create.properties)?;
     refuse_debezium([with.key_format, with.value_format], with.at)?;
-    let purpose = Purpose::Topic { key_format: with.key_format, is_view: create.kind.is_none() };
+    let purpose = Purpose::Topic {
+        name: &create.name.text,
+        key_format: with.key_format,
+        is_view: create.kind.is_none(),
+        settings,
+    };
     let planned = persistent(catalogue, &create.query, purpose)?;
     if create.kind.is_some_and(|kind| kind != planned.kind) {
         let message = match planned.kind {
@@ -131,8 +136,16 @@ pub(crate) fn plan_create_as(
         };
         return Err(StatementError::new(create.name.at, message));
     }
+    let prefix = settings.topic_prefix.as_deref().unwrap_or_default();
     let topic = with.topic.clone().unwrap_or_else(|| format!("{prefix}{}", create.name.text));
     let value_format = with.value_format.unwrap_or_else(|| planned.from.value.format.written());
+    if settings.unwraps(value_format, planned.value.len()) {
+        with.wrap_single_value.get_or_insert(false);
+    }
+    if settings.rules >= Rules::Second {
+        inherit_message_name(&mut with.key_schema, planned.key.format, &planned.from.key);
+        inherit_message_name(&mut with.value_schema, value_format, &planned.from.value);
+    }
     let source = Source {
         name: create.name.text.clone(),
         kind: planned.kind,
@@ -148,12 +161,20 @@ pub(crate) fn plan_create_as(
     Ok((planned, Sink { source, with }))
 }
 
+/// As in ksqlDB, the Protobuf message of a result has the name that the statement of its source has set.
+fn inherit_message_name(options: &mut SchemaOptions, format: Format, source: &Layout) {
+    if [format, source.format] == [Format::Protobuf; 2] && options.id.is_none() && options.name.is_none() {
+        options.name.clone_from(&source.options.name);
+    }
+}
+
 /// The query of an `INSERT INTO … SELECT`, and where it writes.
 pub(crate) fn plan_insert(
     catalogue: &Catalogue,
     target: &Name,
     properties: &Properties,
     query: &Query,
+    settings: &Settings,
 ) -> Result<(Planned, Sink)> {
     let sink: Arc<Source> = Arc::clone(catalogue.source(target)?);
     let error = |at, message: String| Err(StatementError::new(at, message));
@@ -167,7 +188,8 @@ pub(crate) fn plan_insert(
         return error(target.at, format!("{} was declared as SOURCE, which is read-only", target.text));
     }
     refuse_debezium([Some(sink.key.format), Some(sink.value.format)], target.at)?;
-    let purpose = Purpose::Topic { key_format: Some(sink.key.format), is_view: false };
+    let purpose =
+        Purpose::Topic { name: &sink.name, key_format: Some(sink.key.format), is_view: false, settings };
     let planned = persistent(catalogue, &fitted_to(&sink, query), purpose)?;
     let types = |columns: &[Column]| columns.iter().map(|column| column.sql_type.clone()).collect::<Vec<_>>();
     if planned.kind == SourceKind::Table
@@ -209,7 +231,7 @@ fn refuse_debezium(written: [Option<Format>; 2], at: usize) -> Result<()> {
 }
 
 /// Plans a query that runs until it is terminated.
-fn persistent(catalogue: &Catalogue, query: &Query, purpose: Purpose) -> Result<Planned> {
+fn persistent(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -> Result<Planned> {
     if query.limit.is_some() {
         return Err(StatementError::new(
             query.at,

@@ -1,5 +1,6 @@
 //! `GROUP BY`: separates expressions into parts that are computed before and after the aggregation.
 
+use super::Settings;
 use super::projection::{Item, qualified};
 use crate::expressions::{
     Compiled, LAMBDA_FUNCTIONS, PSEUDO_COLUMNS, Scope, ScopeColumn, Slot, WINDOW_COLUMNS, compile,
@@ -38,6 +39,7 @@ pub(super) struct Grouping<'a> {
     key_types: Vec<SqlType>,
     has_window: bool,
     grouped: Grouped,
+    pub(super) settings: &'a Settings,
     /// The arguments of all aggregates, one after the other.
     pub(super) arguments: Vec<Compiled>,
     pub(super) aggregates: Vec<AggregateColumn>,
@@ -56,7 +58,17 @@ impl<'a> Grouping<'a> {
         let types = keys.iter().map(|key| Ok(compile(key, scope)?.type_or_text()));
         let key_types = types.collect::<Result<_>>()?;
         let (arguments, aggregates, calls) = (Vec::new(), Vec::new(), Vec::new());
-        Ok(Self { scope, keys, key_types, has_window, grouped, arguments, aggregates, calls })
+        Ok(Self {
+            scope,
+            keys,
+            key_types,
+            has_window,
+            grouped,
+            settings: Settings::DEFAULT,
+            arguments,
+            aggregates,
+            calls,
+        })
     }
 
     /// Rewrites an expression to use the columns after the aggregation.
@@ -126,6 +138,9 @@ impl<'a> Grouping<'a> {
         let first = self.arguments.len();
         let cast = compiled.into_iter().zip(&found.parameters).map(|(argument, to)| argument.cast_to(to));
         self.arguments.extend(cast);
+        if let Some(limit) = self.settings.limit_of(function.name) {
+            self.arguments.push(compile(&Expr::new(ExprKind::Integer(limit.into()), call.at()), self.scope)?);
+        }
         let arguments = first..self.arguments.len();
         self.aggregates.push(AggregateColumn {
             function,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::projection::qualified;
 use super::select::{Rows, source};
-use super::{Catalogue, Plan, Source};
+use super::{Catalogue, Plan, Rules, Settings, Source};
 use crate::expressions::{Compiled, Scope, ScopeColumn, Slot, compile, condition};
 use crate::formats::{Column, Format, Layout};
 use crate::operators::{
@@ -49,6 +49,7 @@ pub(super) fn join(
     mut left: Rows,
     join: &Join,
     keeps_old: bool,
+    settings: &Settings,
 ) -> Result<(Rows, Arc<Source>)> {
     let from = Arc::clone(catalogue.source(&join.right.name)?);
     let error = |message: &str| Err(StatementError::new(join.at, message));
@@ -85,7 +86,7 @@ pub(super) fn join(
     let is_written = catalogue.maker(&from.name).is_some() && from.key.format == from.key.format.internal();
     let written = (pairs.len() > 1 && is_written).then(|| from.key.clone());
     let key = JoinKey { sides: pairs.into_iter().unzip::<_, _, Vec<_>, Vec<_>>().into(), written };
-    Ok((join_by_key(plan, join, (left, left_tail), (right, right_tail), &key, condition)?, from))
+    Ok((join_by_key(plan, join, (left, left_tail), (right, right_tail), &key, condition, settings)?, from))
 }
 
 /// The expressions of the left and of the right side by which rows are joined. Of several conditions, these are the comparisons
@@ -149,6 +150,7 @@ fn join_by_key(
     (right, right_tail): (Rows, Option<usize>),
     key: &JoinKey,
     mut condition: Option<JoinCondition>,
+    settings: &Settings,
 ) -> Result<Rows> {
     let [left_on, right_on] = &key.sides;
     let is_single = left_on.len() == 1;
@@ -189,9 +191,16 @@ fn join_by_key(
     let topic_format =
         [left.topic_format, right.topic_format].into_iter().find(|format| *format != Format::None);
     // The bytes of several columns have their names, so a later GROUP BY cannot count on the partitions.
-    let rows =
-        joined(plan, left_side, right_side, join.kind, &left, if is_single { format } else { Format::None });
-    Ok(Rows { topic_format: topic_format.unwrap_or(format), ..rows })
+    let rows = joined(
+        plan,
+        left_side,
+        right_side,
+        join.kind,
+        &left,
+        if is_single { format } else { Format::None },
+        settings.rules,
+    );
+    Ok(Rows { topic_format: topic_format.or(settings.key_format).unwrap_or(format), ..rows })
 }
 
 /// Names of the repartition topics of both sides. Those of the first join are ksqlDB's.
@@ -280,16 +289,35 @@ fn add_join(
 }
 
 /// The joined rows, with the columns of both sides.
-fn joined(plan: Plan, left: Side, right: Side, kind: JoinKind, before: &Rows, key_format: Format) -> Rows {
+fn joined(
+    plan: Plan,
+    left: Side,
+    right: Side,
+    kind: JoinKind,
+    before: &Rows,
+    key_format: Format,
+    rules: Rules,
+) -> Rows {
     let is_column = |expression: &Expr| matches!(expression.kind, ExprKind::Column { .. });
     let mut columns = side_by_side(left.columns, right.columns);
     let (mut keys, mut same_keys) = (Vec::new(), Vec::new());
     if kind != JoinKind::Outer && left.key_types.len() > 1 {
         keys = if left.keys.iter().all(is_column) { left.keys } else { right.keys };
     } else if kind != JoinKind::Outer {
-        let mut all = left.keys.into_iter().chain(right.keys).filter(is_column);
+        let (of_columns, computed): (Vec<_>, Vec<_>) =
+            left.keys.into_iter().chain(right.keys).partition(is_column);
+        let mut all = of_columns.into_iter();
         keys.extend(all.next());
         same_keys.extend(all);
+        if rules >= Rules::Second && kind == JoinKind::Inner && !keys.is_empty() {
+            same_keys.extend(computed);
+        }
+    }
+    if rules >= Rules::Second {
+        // The ROWKEY of an earlier join belongs to no source. It stays only if it is still the key.
+        let is_key =
+            |name: &str| keys.iter().chain(&same_keys).any(|key| *key == Expr::column(name.to_owned(), 0));
+        columns.retain(|column| column.source.is_some() || is_key(&column.name));
     }
     if keys.is_empty() {
         for (index, sql_type) in left.key_types.into_iter().enumerate() {

@@ -12,6 +12,9 @@ mod pull;
 mod records;
 mod row_time;
 mod select;
+mod settings;
+#[cfg(test)]
+mod settings_tests;
 mod table_functions;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -29,6 +32,7 @@ pub(crate) use self::pull::{Groups, Pull, is_summary, plan_pull};
 pub(crate) use self::records::{Record, decode, encode_key};
 pub(crate) use self::row_time::RowTime;
 pub(crate) use self::select::{Planned, plan_source_table, plan_transient};
+pub(crate) use self::settings::{Rules, Settings};
 pub(crate) use self::time_range::{TimeRange, at_time};
 pub(crate) use self::with::With;
 use crate::expressions::ModelCall;

@@ -8,7 +8,7 @@ use super::grouping::{Grouped, Grouping, has_aggregate, is_grouped};
 use super::joins::join;
 use super::projection::{Item, Projection, qualified, with_resolved_groups};
 use super::table_functions::{explode, has_table_function};
-use super::{Catalogue, Input, KeyWindow, Plan, Port, Source};
+use super::{Catalogue, Input, KeyWindow, Plan, Port, Settings, Source};
 use crate::expressions::{Compiled, Scope, Slot, compile, condition, model_request, slot_of};
 use crate::formats::{Column, Format, Layout};
 use crate::operators::{
@@ -44,11 +44,20 @@ pub(crate) struct Planned {
 
 /// Where the result of a query goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    /// To a topic. `key_format` is the one in the statement, if any. In a view, `GROUP BY 1` means the first item and not a constant.
-    Topic { key_format: Option<Format>, is_view: bool },
+pub(super) enum Purpose<'a> {
+    /// To the stream or table `name`. `key_format` is the one in the statement, if any. In a view, `GROUP BY 1` means the first item and not a constant.
+    Topic { name: &'a str, key_format: Option<Format>, is_view: bool, settings: &'a Settings },
     /// To the client.
     Client,
+}
+
+impl<'a> Purpose<'a> {
+    const fn settings(self) -> &'a Settings {
+        match self {
+            Self::Topic { settings, .. } => settings,
+            Self::Client => Settings::DEFAULT,
+        }
+    }
 }
 
 /// Plans a query whose rows are sent to a client.
@@ -107,12 +116,17 @@ impl Rows {
 }
 
 /// Plans a `SELECT`, clause by clause.
-pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose) -> Result<Planned> {
+pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -> Result<Planned> {
     check_clauses(query)?;
     let total = (is_grouped(query) && query.group_by.is_empty()).then(|| with_one_group(query, purpose));
     let query = total.as_ref().unwrap_or(query);
     let from = Arc::clone(catalogue.source(&query.from.name)?);
-    let (mut rows, reads) = read_sources(catalogue, query, &from)?;
+    let (mut rows, reads) = read_sources(catalogue, query, &from, purpose.settings())?;
+    let gets_key =
+        !query.group_by.is_empty() || query.partition_by.as_ref().is_some_and(|keys| !keys.is_empty());
+    if gets_key && rows.topic_format == Format::None {
+        rows.topic_format = purpose.settings().key_format.unwrap_or(Format::None);
+    }
     let passes_whole_rows = passes_whole_rows(&rows.plan);
     if let Some(filter) = &query.filter {
         if (rows.kind == SourceKind::Table || is_grouped(query)) && filter.calls(|name| name == "NOW") {
@@ -140,7 +154,7 @@ pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose) -> Re
                 "table functions cannot be used with GROUP BY: use them in a stream, and group that";
             return Err(StatementError::new(item.expression.at(), message));
         }
-        items = group(&mut rows, query, items, key_format)?;
+        items = group(&mut rows, query, items, key_format, purpose.settings())?;
     } else {
         refuse_without_group(query)?;
         items = explode(&mut rows, items)?;
@@ -174,7 +188,7 @@ fn check_clauses(query: &Query) -> Result<()> {
 }
 
 /// A query without `GROUP BY` as one in which all rows have the same key.
-fn with_one_group(query: &Query, purpose: Purpose) -> Query {
+fn with_one_group(query: &Query, purpose: Purpose<'_>) -> Query {
     let (name, value) = TOTAL_KEY;
     // With the cast, it differs from the same text in the SELECT list.
     let text = Box::new(Expr::new(ExprKind::Text(value.to_owned()), query.at));
@@ -214,14 +228,19 @@ pub(super) fn skip_unused_columns(source: &mut Arc<Source>, query: &Query, items
 }
 
 /// The rows of `FROM` and all joins, with the names of the sources.
-fn read_sources(catalogue: &Catalogue, query: &Query, from: &Arc<Source>) -> Result<(Rows, Vec<String>)> {
+fn read_sources(
+    catalogue: &Catalogue,
+    query: &Query,
+    from: &Arc<Source>,
+    settings: &Settings,
+) -> Result<(Rows, Vec<String>)> {
     let mut rows = source(Plan::default(), from, query.from.alias(), query.joins.is_empty());
     let mut reads = vec![from.name.clone()];
     for (index, part) in query.joins.iter().enumerate() {
         // Only the last join must keep old rows for the next operators: each join stores what it needs itself.
         let is_last = index + 1 == query.joins.len();
         let keeps_old = is_last && (query.filter.is_some() || !query.group_by.is_empty());
-        let (joined, right) = join(catalogue, rows, part, keeps_old)?;
+        let (joined, right) = join(catalogue, rows, part, keeps_old, settings)?;
         rows = joined;
         reads.push(right.name.clone());
     }
@@ -244,7 +263,7 @@ pub(super) fn where_condition(filter: &Expr, scope: &Scope) -> Result<Compiled> 
 }
 
 /// The items of the `SELECT` list. `new_keys` are the expressions of `PARTITION BY`.
-fn select_items(rows: &Rows, query: &Query, new_keys: &[Expr], purpose: Purpose) -> Result<Vec<Item>> {
+fn select_items(rows: &Rows, query: &Query, new_keys: &[Expr], purpose: Purpose<'_>) -> Result<Vec<Item>> {
     // A star includes all columns anyway.
     let is_column = |key: &&Expr| matches!(slot_of(key, &rows.scope), Some(Slot::Key(_) | Slot::Value(_)));
     let computed: Vec<Expr> = new_keys.iter().filter(|key| !is_column(key)).cloned().collect();
@@ -312,7 +331,13 @@ fn format_of_key(asked: Option<Format>, before: Format, columns: usize) -> Forma
 }
 
 /// `GROUP BY`: moves rows to the partition of their group, and aggregates them there. Returns the items over the result.
-fn group(rows: &mut Rows, query: &Query, items: Vec<Item>, key_format: Option<Format>) -> Result<Vec<Item>> {
+fn group(
+    rows: &mut Rows,
+    query: &Query,
+    items: Vec<Item>,
+    key_format: Option<Format>,
+    settings: &Settings,
+) -> Result<Vec<Item>> {
     let over_table = rows.kind == SourceKind::Table;
     if let (Some(window), true) = (&query.window, over_table) {
         return Err(StatementError::new(window.at, "WINDOW is for streams, and the source is a table"));
@@ -324,6 +349,7 @@ fn group(rows: &mut Rows, query: &Query, items: Vec<Item>, key_format: Option<Fo
     let scope = std::mem::take(&mut rows.scope);
     let grouped = if over_table { Grouped::Table } else { Grouped::Stream };
     let mut grouping = Grouping::new(&scope, &query.group_by, query.window.is_some(), grouped)?;
+    grouping.settings = settings;
     let items = grouping.items_after(items)?;
     let having = query.having.as_ref().map(|having| grouping.after(having)).transpose()?;
     if grouping.aggregates.is_empty() && query.emit != Emit::Once {
@@ -430,7 +456,7 @@ fn finish(
     mut rows: Rows,
     query: &Query,
     items: Vec<Item>,
-    purpose: Purpose,
+    purpose: Purpose<'_>,
     key_format: Option<Format>,
     from: Arc<Source>,
 ) -> Result<Planned> {
@@ -480,7 +506,8 @@ fn finish(
 /// The key of joined rows is a column of each side. Takes the one that is selected.
 fn prefer_selected_key(rows: &mut Rows, items: &[Item]) {
     let is_selected = |key: &Expr| items.iter().any(|item| item.expression == *key);
-    if let Some(same) = rows.same_keys.iter().find(|same| is_selected(same))
+    if let Some(same) =
+        rows.same_keys.iter().find(|same| matches!(same.kind, ExprKind::Column { .. }) && is_selected(same))
         && !is_selected(&rows.keys[0])
     {
         rows.keys = vec![same.clone()];
@@ -491,7 +518,7 @@ fn prefer_selected_key(rows: &mut Rows, items: &[Item]) {
 fn split_items<'a>(
     rows: &Rows,
     items: &'a [Item],
-    purpose: Purpose,
+    purpose: Purpose<'_>,
 ) -> Result<(Vec<Option<&'a str>>, Vec<&'a Item>)> {
     let (mut key_names, mut values) = (vec![None; rows.keys.len()], Vec::new());
     for item in items {
@@ -512,14 +539,19 @@ fn split_items<'a>(
 }
 
 /// The key columns of the result, with the selected names. In a topic, all of them must be selected.
-fn key_columns(rows: &Rows, query: &Query, names: &[Option<&str>], purpose: Purpose) -> Result<Vec<Column>> {
+fn key_columns(
+    rows: &Rows,
+    query: &Query,
+    names: &[Option<&str>],
+    purpose: Purpose<'_>,
+) -> Result<Vec<Column>> {
     let mut columns = Vec::new();
     for (index, expression) in rows.keys.iter().enumerate() {
         let sql_type = compile(expression, &rows.scope)?.type_or_text();
         columns.push(match (names[index], purpose) {
             (Some(name), _) => Column::new(name, sql_type),
             (None, Purpose::Client) => Column::new(format!("KEY_{index}"), sql_type),
-            (None, Purpose::Topic { .. }) => return Err(missing_key(query, expression, index)),
+            (None, Purpose::Topic { name, .. }) => return Err(missing_key(name, query, expression, index)),
         });
     }
     Ok(columns)
@@ -546,7 +578,7 @@ fn compile_values(rows: &mut Rows, values: &[&Item]) -> Result<Vec<(String, Comp
     Ok(compiled)
 }
 
-fn missing_key(query: &Query, key: &Expr, index: usize) -> StatementError {
+fn missing_key(result: &str, query: &Query, key: &Expr, index: usize) -> StatementError {
     let written =
         query.group_by.get(index).or_else(|| query.partition_by.as_ref()?.get(index)).unwrap_or(key);
     let at = match query.select.first() {
@@ -555,9 +587,9 @@ fn missing_key(query: &Query, key: &Expr, index: usize) -> StatementError {
         None => query.at,
     };
     let name = written.to_string();
-    let what = if query.joins.is_empty() { "" } else { " of the JOIN" };
+    let what = if query.joins.is_empty() { "" } else { ", which is that of the JOIN," };
     // In a join, the name of the source is needed if both sides have the column.
     let is_short = query.joins.is_empty() && matches!(written.kind, ExprKind::Column { .. });
     let name = name.rsplit('.').next().filter(|_| is_short).unwrap_or(&name);
-    StatementError::new(at, format!("the key{what} is missing in the SELECT list: add {name}"))
+    StatementError::new(at, format!("the key of {result}{what} is missing in the SELECT list: add {name}"))
 }

@@ -17,7 +17,7 @@ pub(crate) fn catalogue(statements: &[&str]) -> Catalogue {
         let source = match parse(text).unwrap().pop() {
             Some(Statement::CreateSource(create)) => create_source(&catalogue, &create, text).unwrap().0,
             Some(Statement::CreateAs(create)) => {
-                plan_create_as(&catalogue, &create, text, "").unwrap().1.source
+                plan_create_as(&catalogue, &create, text, Settings::DEFAULT).unwrap().1.source
             }
             other => panic!("{other:?}"),
         };
@@ -34,7 +34,9 @@ fn outcome(text: &str) -> String {
     };
     match parse(text).map(|mut statements| statements.pop()) {
         Err(error) => error.with_place(text),
-        Ok(Some(Statement::CreateAs(create))) => planned(plan_create_as(&catalogue, &create, text, "")),
+        Ok(Some(Statement::CreateAs(create))) => {
+            planned(plan_create_as(&catalogue, &create, text, Settings::DEFAULT))
+        }
         Ok(Some(Statement::Query(query))) => match plan_transient(&catalogue, &query) {
             Ok(planned) => planned.plan.describe(),
             Err(error) => error.with_place(text),
@@ -53,7 +55,7 @@ fn old_values_are_kept_for_later_operators() {
     let keeps_old = |select: &str, more: &str| {
         let text = format!("CREATE TABLE t AS SELECT {select} FROM page_views GROUP BY page_url {more};");
         let Some(Statement::CreateAs(create)) = parse(&text).unwrap().pop() else { panic!("{text}") };
-        let plan = plan_create_as(&catalogue, &create, &text, "").unwrap().0.plan;
+        let plan = plan_create_as(&catalogue, &create, &text, Settings::DEFAULT).unwrap().0.plan;
         let is_aggregate =
             |node: &Node| matches!(&node.step, Step::Run(operator) if operator.store().is_some());
         plan.uses_old_after(plan.nodes.iter().position(is_aggregate).unwrap())
@@ -92,7 +94,7 @@ fn errors_have_position_and_reason() {
         ),
         (
             "CREATE TABLE a AS SELECT COUNT(*) FROM page_views GROUP BY page_url;",
-            expect!["line 1:26: the key is missing in the SELECT list: add PAGE_URL"],
+            expect!["line 1:26: the key of A is missing in the SELECT list: add PAGE_URL"],
         ),
         (
             "CREATE STREAM a AS SELECT page_url, COUNT(*) FROM page_views GROUP BY page_url;",
@@ -134,7 +136,7 @@ fn impossible_joins_are_refused() {
     let catalogue = catalogue(&sources);
     let refusal = |text: &str| {
         let Some(Statement::CreateAs(create)) = parse(text).unwrap().pop() else { panic!("{text}") };
-        plan_create_as(&catalogue, &create, text, "").unwrap_err().message
+        plan_create_as(&catalogue, &create, text, Settings::DEFAULT).unwrap_err().message
     };
     for (joined, expected) in [
         ("a JOIN b ON a.n = b.id", "the join compares A.N with B.ID: A.N is INTEGER, B.ID is STRING"),
@@ -170,7 +172,7 @@ fn query_is_replaced_if_its_state_stays_valid() {
     let plan = |rest: &str| {
         let text = format!("CREATE TABLE t AS SELECT page_url, {rest};");
         let Some(Statement::CreateAs(create)) = parse(&text).unwrap().pop() else { panic!("{text}") };
-        plan_create_as(&catalogue, &create, &text, "").unwrap().0.plan
+        plan_create_as(&catalogue, &create, &text, Settings::DEFAULT).unwrap().0.plan
     };
     let name = crate::parser::ast::Name { text: "T".to_owned(), at: 0 };
     let old = plan("COUNT(*) AS n FROM page_views GROUP BY page_url");
@@ -228,5 +230,5 @@ fn nulls_fit_columns_of_every_type() {
     let Some(Statement::InsertSelect { target, properties, query }) = parse(text).unwrap().pop() else {
         panic!("{text}")
     };
-    assert!(plan_insert(&catalogue, &target, &properties, &query).is_ok());
+    assert!(plan_insert(&catalogue, &target, &properties, &query, Settings::DEFAULT).is_ok());
 }

@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 use super::config::ServerConfig;
 use super::engine::Engine;
 use super::error::ApiError;
+use crate::parser::StatementError;
+use crate::plan::{Rules, Settings};
 use crate::topics::list_offsets_with;
 
 /// The version of the record format.
@@ -33,6 +35,7 @@ pub(super) struct Command {
     pub(super) columns: Option<String>,
     /// The user who has sent it. Earlier releases store none, and ignore it.
     pub(super) caller: Option<Caller>,
+    pub(super) rules: Rules,
 }
 
 impl Command {
@@ -41,10 +44,14 @@ impl Command {
         self.caller.clone().unwrap_or_else(Caller::local_anonymous)
     }
 
+    pub(super) fn settings(&self) -> Result<Settings, StatementError> {
+        Settings::new(self.rules, &self.properties)
+    }
+
     fn to_bytes(&self) -> Vec<u8> {
-        let Self { statement, properties, columns, caller } = self;
+        let Self { statement, properties, columns, caller, rules } = self;
         let owner = caller.as_ref().map(Caller::to_string);
-        json!({ "version": VERSION, "statement": statement, "properties": properties, "columns": columns, "owner": owner })
+        json!({ "version": VERSION, "statement": statement, "properties": properties, "columns": columns, "owner": owner, "rules": *rules as u8 })
             .to_string()
             .into()
     }
@@ -58,7 +65,9 @@ impl Command {
         let properties = value["properties"].as_object()?.iter().map(text).collect::<Option<_>>()?;
         let columns = value["columns"].as_str().map(str::to_owned);
         let caller = value["owner"].as_str().map(str::parse).transpose().ok()?;
-        Some(Self { statement: value["statement"].as_str()?.to_owned(), properties, columns, caller })
+        let rules =
+            if value["rules"].as_u64() >= Some(Rules::Second as u64) { Rules::Second } else { Rules::First };
+        Some(Self { statement: value["statement"].as_str()?.to_owned(), properties, columns, caller, rules })
     }
 }
 
@@ -149,7 +158,13 @@ mod tests {
         let properties = BTreeMap::from([("auto.offset.reset".to_owned(), "earliest".to_owned())]);
         let columns = Some("`A` INTEGER".to_owned());
         let caller = Some(ottla_service::testing::caller("ann"));
-        let command = Command { statement: "DROP STREAM a;".to_owned(), properties, columns, caller };
+        let command = Command {
+            statement: "DROP STREAM a;".to_owned(),
+            properties,
+            columns,
+            caller,
+            rules: Rules::LATEST,
+        };
         assert_eq!(Command::from_bytes(&command.to_bytes()), Some(command));
         assert_eq!(Command::from_bytes(br#"{"statement":"DROP STREAM a;","plan":null}"#), None);
     }
@@ -165,5 +180,11 @@ mod tests {
         assert_eq!(owner("").as_deref(), Some("User:ANONYMOUS@127.0.0.1"));
         assert_eq!(owner(r#","owner":"User:ann@::1""#).as_deref(), Some("User:ann@::1"));
         assert_eq!(owner(r#","owner":"ann""#), None);
+    }
+
+    #[test]
+    fn command_of_earlier_release_keeps_its_rules() {
+        let record = br#"{"version":1,"statement":"DROP TYPE a;","properties":{},"columns":null}"#;
+        assert_eq!(Command::from_bytes(record).map(|command| command.rules), Some(Rules::First));
     }
 }

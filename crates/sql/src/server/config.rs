@@ -57,6 +57,10 @@ pub(super) const STATEMENT_PROPERTIES: &[&str] = &[
     "cache.max.bytes.buffering",
     "ksql.persistence.default.format.key",
     "ksql.persistence.default.format.value",
+    "ksql.persistence.wrap.single.values",
+    "ksql.output.topic.name.prefix",
+    "ksql.functions.collect_list.limit",
+    "ksql.functions.collect_set.limit",
 ];
 
 /// Whether a property affects statements.

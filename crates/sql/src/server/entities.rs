@@ -14,8 +14,8 @@ use crate::models::Definition;
 use crate::parser::ast::{Emit, Explained, Listing, Name, SourceKind, Statement};
 use crate::parser::{StatementError, Variables};
 use crate::plan::{
-    Catalogue, KeyWindow, PersistentQuery, Pull, Source, is_summary, plan_create_as, plan_insert, plan_pull,
-    plan_transient,
+    Catalogue, KeyWindow, PersistentQuery, Pull, Settings, Source, is_summary, plan_create_as, plan_insert,
+    plan_pull, plan_transient,
 };
 use crate::rights::Rights;
 use crate::tasks::Health;
@@ -404,11 +404,11 @@ fn explain_statement(
         }
         Statement::Query(query) => (plan_transient(catalogue, query)?, None),
         Statement::CreateAs(create) => {
-            let (planned, sink) = plan_create_as(catalogue, create, text, "")?;
+            let (planned, sink) = plan_create_as(catalogue, create, text, Settings::DEFAULT)?;
             (planned, Some(sink.source))
         }
         Statement::InsertSelect { target, properties, query } => {
-            let (planned, sink) = plan_insert(catalogue, target, properties, query)?;
+            let (planned, sink) = plan_insert(catalogue, target, properties, query, Settings::DEFAULT)?;
             (planned, Some(sink.source))
         }
         _ => return Err(StatementError::new(0, "EXPLAIN takes a query")),
@@ -513,6 +513,7 @@ mod tests {
             sink: "T".to_owned(),
             sink_topic: "T".to_owned(),
             creates_sink: true,
+            rules: crate::plan::Rules::LATEST,
             is_paused: false,
             origin: Origin { owner: caller("ann"), inputs: vec!["s".to_owned()] },
         };

@@ -126,9 +126,18 @@ fn with_default_formats(create: &CreateSource, properties: &BTreeMap<String, Str
     create
 }
 
-/// Adds the default formats and the columns that the statement of a command omits.
+/// Adds the default formats, the default wrapping and the columns that the statement of a command omits.
 pub(super) fn complete(create: &CreateSource, command: &Command) -> Result<CreateSource> {
     let mut complete = with_default_formats(create, &command.properties);
+    let with = With::new(&complete.properties)?;
+    let declared = create.columns.iter().filter(|column| column.role == ColumnRole::Value).count();
+    let settings = command.settings()?;
+    if with.wrap_single_value.is_none()
+        && with.value_format.is_some_and(|format| settings.unwraps(format, declared))
+    {
+        let name = Name { text: "WRAP_SINGLE_VALUE".to_owned(), at: create.name.at };
+        complete.properties.push((name, PropertyValue::Boolean(false)));
+    }
     if let Some(text) = &command.columns {
         complete.columns.extend(parse_columns(text)?);
     }

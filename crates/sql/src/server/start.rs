@@ -49,19 +49,21 @@ pub(super) fn plan_query(
     catalogue: &Catalogue,
     offset: i64,
     statement: &Statement,
-    text: &str,
+    command: &Command,
 ) -> Result<PlannedQuery> {
     let number = query_number(offset);
+    let mut settings = command.settings()?;
+    settings.topic_prefix.get_or_insert_with(|| config.topic_prefix.clone());
     let (planned, sink, id) = match statement {
         Statement::CreateAs(create) => {
-            let (planned, sink) = plan_create_as(catalogue, create, text, &config.topic_prefix)?;
+            let (planned, sink) = plan_create_as(catalogue, create, &command.statement, &settings)?;
             let kind = if planned.kind == SourceKind::Table { "CTAS" } else { "CSAS" };
             // A query that replaces another one keeps its id, and so finds its state.
             let replaced = catalogue.maker(&create.name.text).map(|query| query.id.clone());
             (planned, sink, replaced.unwrap_or_else(|| format!("{kind}_{}_{number}", create.name.text)))
         }
         Statement::InsertSelect { target, query, properties } => {
-            let (planned, sink) = plan_insert(catalogue, target, properties, query)?;
+            let (planned, sink) = plan_insert(catalogue, target, properties, query, &settings)?;
             (planned, sink, format!("INSERTQUERY_{number}"))
         }
         _ => return Err(StatementError::new(0, "the statement has no persistent query")),
@@ -297,7 +299,7 @@ pub(super) async fn start(
     statement: &Statement,
 ) -> std::result::Result<String, String> {
     let text = &command.statement;
-    let new_query = plan_query(engine.config(), &engine.catalogue.lock(), offset, statement, text);
+    let new_query = plan_query(engine.config(), &engine.catalogue.lock(), offset, statement, command);
     run(engine, command, new_query.map_err(|error| error.with_place(text))?).await
 }
 
@@ -357,6 +359,7 @@ async fn run(
         sink_topic: job.sink.topic.clone(),
         creates_sink,
         is_paused: replaced.is_some_and(|query| query.is_paused),
+        rules: command.rules,
         origin,
     };
     let (status, stores, group) = (job.status.clone(), job.stores.clone(), job.group.clone());
@@ -450,7 +453,9 @@ mod tests {
         let catalogue = crate::rights::tests::shop();
         let text = "CREATE TABLE t AS SELECT n, COUNT(*) FROM orders GROUP BY n;";
         let statement = crate::parser::parse(text).unwrap().pop().unwrap();
-        let query = plan_query(&ServerConfig::new(""), &catalogue, 8, &statement, text).unwrap();
+        let (properties, rules) = (BTreeMap::new(), crate::plan::Rules::LATEST);
+        let command = Command { statement: text.to_owned(), properties, columns: None, caller: None, rules };
+        let query = plan_query(&ServerConfig::new(""), &catalogue, 8, &statement, &command).unwrap();
         let grants = query.grants(&[query.names.transactional_id("host-8088", 0)], "log".to_owned());
         let prefix = "_confluent-ksql-default_query_CTAS_T_7";
         let expected = [

@@ -20,7 +20,7 @@ use super::validation::{KafkaChange, ValidStatement, validate};
 use super::{connectors, inference, sample};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Parsed, Variables, parse_all};
-use crate::plan::{Source, With, insert_values};
+use crate::plan::{Rules, Source, With, insert_values};
 use crate::rights::Rights;
 
 /// How long a request waits until its command has run.
@@ -117,7 +117,8 @@ async fn run_statement(
                 properties.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
             }
             let caller = Some(rights.caller().clone());
-            let command = Command { statement: text, properties, columns: None, caller };
+            let command =
+                Command { statement: text, properties, columns: None, caller, rules: Rules::LATEST };
             run_command(engine, rights, &statement, command).await?
         }
     }))
@@ -140,9 +141,15 @@ async fn run_command(
     // Other servers may have changed the catalogue since the first check.
     rights.check(&engine.catalogue.lock(), statement).map_err(ApiError::from)?;
     engine.clients.forget_schemas();
+    add_planning_defaults(config, &mut command);
+    if let Statement::CreateAs(create) = statement
+        && let Some(replaced) = engine.catalogue.lock().maker(&create.name.text)
+    {
+        // The new query goes on with the topics and the state of this one.
+        command.rules = replaced.rules;
+    }
     let mut guessed = None;
     if let Statement::CreateSource(create) = statement {
-        add_default_formats(config, &mut command);
         let schemas = engine.clients.schemas(rights.caller())?;
         command.columns = inference::columns(&schemas, create, &command.properties).await?;
         guessed = sample::add_columns(engine, rights.caller(), create, &mut command).await?;
@@ -166,12 +173,10 @@ async fn run_command(
     Ok(entities::command_status(&command.statement, &key, offset, outcome.as_ref(), &warnings))
 }
 
-/// Adds this server's default formats to the command, since other servers may have different ones.
-fn add_default_formats(config: &ServerConfig, command: &mut Command) {
-    for (_, default) in inference::DEFAULT_FORMATS {
-        if let Some(format) = config.properties.get(default) {
-            command.properties.entry(default.to_owned()).or_insert_with(|| format.clone());
-        }
+/// Adds this server's defaults for formats and functions to the command, since other servers may have different ones.
+fn add_planning_defaults(config: &ServerConfig, command: &mut Command) {
+    for (name, value) in config.properties.iter().filter(|(name, _)| name.starts_with("ksql.")) {
+        command.properties.entry(name.clone()).or_insert_with(|| value.clone());
     }
 }
 

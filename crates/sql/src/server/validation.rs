@@ -41,18 +41,18 @@ pub(super) fn validate(
     offset: i64,
 ) -> Result<Option<ValidStatement>> {
     let catalogue = engine.catalogue.lock().clone();
-    let text = command.statement.as_str();
+
     match statement {
         Statement::CreateSource(create) => validate_create_source(&catalogue, create, command),
         Statement::CreateAs(create) => {
             if !may_create(&catalogue, &create.name, create.if_taken)? {
                 return Ok(None);
             }
-            let query = plan_query(engine.config(), &catalogue, offset, statement, text)?;
+            let query = plan_query(engine.config(), &catalogue, offset, statement, command)?;
             validate_create_as(engine, &catalogue, create, query).map(Some)
         }
         Statement::InsertSelect { target, .. } => {
-            let query = Box::new(plan_query(engine.config(), &catalogue, offset, statement, text)?);
+            let query = Box::new(plan_query(engine.config(), &catalogue, offset, statement, command)?);
             check_models(engine, &query, target)?;
             let change = KafkaChange::PrepareQuery { query, replaces_query: false };
             Ok(Some(source_command(SourceKind::Stream, target, "create", change)))

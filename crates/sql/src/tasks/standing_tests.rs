@@ -11,7 +11,7 @@ use super::tests::{Cluster, Random, planned, run};
 use crate::parser::ast::Statement;
 use crate::parser::parse;
 use crate::plan::tests::catalogue;
-use crate::plan::{check_upgrade, plan_create_as};
+use crate::plan::{Settings, check_upgrade, plan_create_as};
 use crate::state::{KeyValues, Memory};
 
 const PAYMENTS: &str = "CREATE STREAM payments (card VARCHAR KEY, shop VARCHAR, n INT) WITH (KAFKA_TOPIC='payments', VALUE_FORMAT='JSON');";
@@ -252,7 +252,7 @@ fn refusals_name_their_cause() {
     ] {
         let text = format!("CREATE MATERIALIZED VIEW v {rest};");
         let Some(Statement::CreateAs(create)) = parse(&text).unwrap().pop() else { panic!("{text}") };
-        let message = plan_create_as(&catalogue, &create, &text, "").unwrap_err().message;
+        let message = plan_create_as(&catalogue, &create, &text, Settings::DEFAULT).unwrap_err().message;
         assert!(message.contains(cause), "{text}: {message}");
     }
 }

@@ -13,7 +13,7 @@ use super::task::{Destination, Partition, PlanOutput, QueuedRecord, Task};
 use crate::formats::{Format, FormatError, Layout, RecordSchema, WriterSchema};
 use crate::parser::ast::Statement;
 use crate::parser::parse;
-use crate::plan::{Catalogue, Plan, Record, create_source, decode, plan_create_as};
+use crate::plan::{Catalogue, Plan, Record, Settings, create_source, decode, plan_create_as};
 use crate::state::{Batch, KeyValues, Order, StateDirectory, StoreError, Stored};
 
 /// A record of an input topic.
@@ -72,7 +72,8 @@ impl LocalQuery {
                     catalogue.sources.insert(source.name.clone(), Arc::new(source));
                 }
                 Statement::CreateAs(create) => {
-                    planned = Some(plan_create_as(&catalogue, &create, "", "").map_err(failed)?);
+                    planned =
+                        Some(plan_create_as(&catalogue, &create, "", Settings::DEFAULT).map_err(failed)?);
                 }
                 _ => return Err("only CREATE statements can be run".to_owned()),
             }

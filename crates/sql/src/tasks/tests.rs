@@ -11,7 +11,7 @@ use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord
 use crate::parser::ast::Statement;
 use crate::parser::parse;
 use crate::plan::tests::catalogue;
-use crate::plan::{Plan, Source, plan_create_as};
+use crate::plan::{Plan, Settings, Source, plan_create_as};
 use crate::state::tests::TombstoneStore;
 use crate::state::{KeyValues, Memory};
 
@@ -20,7 +20,7 @@ pub(super) fn planned(statements: &[&str]) -> (Arc<Plan>, Arc<Source>) {
     let (query, sources) = statements.split_last().unwrap();
     let catalogue = catalogue(sources);
     let Some(Statement::CreateAs(create)) = parse(query).unwrap().pop() else { panic!("{query}") };
-    let (planned, sink) = plan_create_as(&catalogue, &create, query, "").unwrap();
+    let (planned, sink) = plan_create_as(&catalogue, &create, query, Settings::DEFAULT).unwrap();
     (Arc::new(planned.plan), Arc::new(sink.source))
 }
 
