@@ -72,6 +72,16 @@ impl Compiled {
         self.eval(cells).unwrap_or(Value::Null)
     }
 
+    /// The same expression, but null for a row without value columns.
+    pub(crate) fn null_without_values(self) -> Self {
+        if matches!(self.column(), Some(Slot::Value(_))) {
+            return self;
+        }
+        Self::new(self.type_or_text(), move |cells| {
+            if cells.value.is_empty() { Ok(Value::Null) } else { self.eval(cells) }
+        })
+    }
+
     /// Whether the condition is true. Null is not.
     pub(crate) fn holds(&self, cells: &Cells<'_>) -> std::result::Result<bool, Fault> {
         Ok(self.eval(cells)? == Value::Boolean(true))
@@ -244,8 +254,14 @@ fn map(entries: &[(Expr, Expr)], scope: &Scope, at: usize) -> Result<Compiled> {
     let (keys, values) = (coercion::unified(&keys, scope, at)?, coercion::unified(&values, scope, at)?);
     let sql_type = SqlType::Map(Box::new(keys[0].type_or_text()), Box::new(values[0].type_or_text()));
     Ok(Compiled::new(sql_type, move |cells| {
-        let entry = |(key, value): (&Compiled, &Compiled)| Ok((key.eval(cells)?, value.or_null(cells)));
-        Ok(Value::Map(keys.iter().zip(&values).map(entry).collect::<std::result::Result<_, Fault>>()?))
+        let mut entries: Vec<(Value, Value)> = Vec::with_capacity(keys.len());
+        for (key, value) in keys.iter().zip(&values) {
+            let key = key.eval(cells)?;
+            // Of equal keys, the last counts.
+            entries.retain(|(other, _)| *other != key);
+            entries.push((key, value.or_null(cells)));
+        }
+        Ok(Value::Map(entries))
     }))
 }
 

@@ -37,3 +37,8 @@ fn distance_of_near_places_keeps_its_digits() {
     let distance: f64 = outcome(&format!("GEO_DISTANCE(60, 9, 60 + {degrees:e}, 9)")).parse().unwrap();
     assert!((distance / (6371.0 * degrees.to_radians()) - 1.0).abs() < 1e-12, "{distance}");
 }
+
+#[test]
+fn map_has_each_key_once() {
+    assert_eq!(outcome("MAP('a' := 1, 'b' := 2, LCASE('A') := 3)"), r#"{"b":2,"a":3}"#);
+}

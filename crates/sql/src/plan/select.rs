@@ -474,7 +474,7 @@ fn finish(
         compiled.iter().map(|(name, column)| Column::new(name, column.type_or_text())).collect();
     // The keys of alerts have no window, so that any consumer can read them.
     if query.partition_by.is_some() || query.emit == Emit::Once {
-        let key = rows.keys.iter().map(|key| compile(key, &rows.scope)).collect::<Result<_>>()?;
+        let key = rows.keys.iter().map(|key| new_key(key, &rows.scope)).collect::<Result<_>>()?;
         let written = if query.emit == Emit::Once { &query.group_by } else { &rows.keys };
         let text = written.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let columns = compiled.into_iter().map(|(_, column)| column).collect();
@@ -501,6 +501,20 @@ fn finish(
         from,
         limit: query.limit,
     })
+}
+
+/// Compiles a column of a new key. A null record has only its old key, so a column that needs more is null for it.
+fn new_key(key: &Expr, scope: &Scope) -> Result<Compiled> {
+    let compiled = compile(key, scope)?;
+    let mut needs_row = false;
+    key.walk(&mut |part| {
+        needs_row |= matches!(
+            slot_of(part, scope),
+            Some(Slot::Value(_) | Slot::RowTime | Slot::RowPartition | Slot::RowOffset)
+        );
+    });
+    let has_values = scope.columns.iter().any(|column| matches!(column.slot, Slot::Value(_)));
+    Ok(if needs_row && has_values { compiled.null_without_values() } else { compiled })
 }
 
 /// The key of joined rows is a column of each side. Takes the one that is selected.

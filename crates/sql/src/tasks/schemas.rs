@@ -109,12 +109,11 @@ impl SchemaStore {
         bytes: Option<Bytes>,
         header: Option<&[u8]>,
     ) -> Result<(Option<Bytes>, Option<WriterSchema>), SchemaError> {
-        let is_read = !layout.columns.is_empty() || layout.format == Format::Debezium;
-        let Some(bytes) = bytes.filter(|_| is_read) else { return Ok((None, None)) };
+        let Some(bytes) = bytes else { return Ok((None, None)) };
         if layout.format == Format::ProtobufNosr {
             return Ok((Some(bytes), layout.writer.as_ref().map(|writer| Ok(Arc::clone(&writer.schema)))));
         }
-        if !layout.format.is_registered() {
+        if !layout.format.is_registered() || layout.columns.is_empty() {
             return Ok((Some(bytes), None));
         }
         let Ok((id, payload)) = unframe_record(&bytes, header) else { return Ok((Some(bytes), None)) };
@@ -353,5 +352,13 @@ mod tests {
         assert!(error.is_temporary());
         let none = SchemaStore::default().read_part(&written.value, bytes, None).await.unwrap_err();
         assert_eq!(none.to_string(), "the format AVRO needs a schema registry: set ksql.schema.registry.url");
+    }
+
+    #[tokio::test]
+    async fn value_without_columns_is_no_tombstone() {
+        let keys = source("k INT KEY", "");
+        let (bytes, _) =
+            SchemaStore::default().read_part(&keys.value, Some(Bytes::from("?")), None).await.unwrap();
+        assert_eq!(keys.value.decode(bytes.as_deref(), None), Ok(Some(Vec::new())));
     }
 }

@@ -32,14 +32,12 @@ pub(crate) struct QueuedRecord {
 impl QueuedRecord {
     /// A record of a topic, without schemas. Repartition topics have no source.
     pub(super) fn new(record: &ConsumerRecord<'_>, source: Option<&Source>) -> Self {
-        let is_read = |layout: Option<&Layout>| {
-            // Even without columns, a change event tells whether its row was deleted.
-            layout.is_none_or(|layout| !layout.columns.is_empty() || layout.format == Format::Debezium)
-        };
+        let has_key = source.is_none_or(|source| !source.key.columns.is_empty());
         let headers = record.headers().map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec)));
         Self {
-            key: is_read(source.map(|source| &source.key)).then(|| record.key_bytes()).flatten(),
-            value: is_read(source.map(|source| &source.value)).then(|| record.value_bytes()).flatten(),
+            key: has_key.then(|| record.key_bytes()).flatten(),
+            // Even without columns, a value tells a row from a tombstone.
+            value: record.value_bytes(),
             headers: headers.collect(),
             schemas: [None, None],
             time: record.timestamp().0,
@@ -394,7 +392,11 @@ impl Task {
         let stored = read_record(queued.value.as_deref().unwrap_or_default());
         let stored = stored.map_err(|error| FormatError(error.to_string()))?;
         let origin = match stored.values[..] {
-            [_, _, Value::Integer(partition), Value::Bigint(time)] => Some(Origin { partition, time }),
+            [_, _, Value::Integer(partition), Value::Bigint(time), ..] => Some(Origin { partition, time }),
+            _ => None,
+        };
+        let window = match stored.values[..] {
+            [_, _, _, _, Value::Bigint(start), Value::Bigint(end)] => Some((start, end)),
             _ => None,
         };
         let mut sides = stored
@@ -403,7 +405,7 @@ impl Task {
             .map(|side| if let Value::Struct(values) = side { Some(values) } else { None });
         let values = repartition.key.decode(queued.key.as_deref(), None)?.unwrap_or_default();
         let (old, new) = (sides.next().flatten(), sides.next().flatten());
-        let key = Key { values, window: None };
+        let key = Key { values, window };
         let row =
             Row { key, old, new, time: stored.time, partition: queued.partition, offset: queued.offset };
         Ok((row, origin))
@@ -447,16 +449,29 @@ impl Task {
     }
 
     /// Adds an output record for a repartition topic. Its values are the old and the new row, and before a window also the
-    /// partition and time of its [`Origin`]. Earlier releases ignore these two.
+    /// partition and time of its [`Origin`]. The start and end of a windowed key follow them. Earlier releases ignore all but the rows.
     fn write_repartition(&mut self, number: usize, row: Row) -> Result<(), Failure> {
         let key = self.plan.repartitions[number].key.encode(&row.key.values);
         let key = key.map_err(|error| Failure(error.to_string()))?;
         let side = |values: Option<Vec<Value>>| values.map_or(Value::Null, Value::Struct);
         // Rows that have come through a repartition are out of order already: only the watermark is a promise.
         let reached = row.time.min(self.progress.closed);
-        let values = [side(row.old), side(row.new), Value::Integer(self.partition), Value::Bigint(reached)];
+        let (start, end) = row.key.window.unwrap_or_default();
+        let values = [
+            side(row.old),
+            side(row.new),
+            Value::Integer(self.partition),
+            Value::Bigint(reached),
+            Value::Bigint(start),
+            Value::Bigint(end),
+        ];
         let needs_origin = self.watermarks.needs_origin(self.plan.inputs.len() + number);
-        let value = record(row.time, if needs_origin { &values[..] } else { &values[..2] });
+        let length = match row.key.window {
+            Some(_) => values.len(),
+            None if needs_origin => 4,
+            None => 2,
+        };
+        let value = record(row.time, &values[..length]);
         let to = Destination::Repartition(number);
         let partition_by = key.as_ref().map(Vec::len);
         self.outputs.push(OutputRecord {

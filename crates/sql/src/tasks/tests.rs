@@ -664,3 +664,37 @@ fn unused_columns_are_checked() {
         "#]],
     );
 }
+
+#[test]
+fn window_stays_in_a_repartition() {
+    let source = |name: &str, key: &str| {
+        format!(
+            "CREATE STREAM {name} (id VARCHAR KEY, v INT) WITH (KAFKA_TOPIC='{name}', KEY_FORMAT='{key}', VALUE_FORMAT='JSON', \
+             WINDOW_TYPE='TUMBLING', WINDOW_SIZE='1 SECOND');"
+        )
+    };
+    let query =
+        "CREATE STREAM c AS SELECT a.id, a.v AS a, b.v AS b FROM a JOIN b WITHIN 1 HOUR ON a.id = b.id;";
+    check(
+        &[&source("a", "KAFKA"), &source("b", "JSON"), query],
+        &[
+            ("a", Some("x\0\0\0\0\0\0\0\u{1}"), Some(r#"{"v":1}"#), 1),
+            ("b", Some("\"x\"\0\0\0\0\0\0\0\u{2}"), Some(r#"{"v":2}"#), 2),
+            ("b", Some("\"x\"\0\0\0\0\0\0\0\u{1}"), Some(r#"{"v":3}"#), 3),
+        ],
+        expect![[r#"
+            x\x00\x00\x00\x00\x00\x00\x00\x01 = {"A":1,"B":3} @3
+        "#]],
+    );
+}
+
+#[test]
+fn null_record_gets_only_keys_from_its_key() {
+    let source = "CREATE STREAM a (id VARCHAR KEY, v VARCHAR) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON');";
+    let keyed = |key: &str| {
+        let query = format!("CREATE STREAM b AS SELECT {key} AS k, v FROM a PARTITION BY {key};");
+        run(&[source, &query], &[("a", Some("x"), None, 1), ("a", Some("y"), Some("{}"), 2)])
+    };
+    assert_eq!(keyed("IFNULL(v, 'none')"), "null = null @1\nnone = {\"V\":null} @2\n");
+    assert_eq!(keyed("UCASE(id)"), "X = null @1\nY = {\"V\":null} @2\n");
+}
