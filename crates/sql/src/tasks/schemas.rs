@@ -17,6 +17,9 @@ use crate::plan::Source;
 /// Confluent's error code for a subject that does not exist.
 const SUBJECT_NOT_FOUND: i64 = 40401;
 
+/// The error codes for a schema that is incompatible with those of its subject.
+const INCOMPATIBLE: [i64; 2] = [409, 40901];
+
 /// The namespace of ksqlDB's Avro schemas.
 const NAMESPACE: &str = "io.confluent.ksql.avro_schemas";
 
@@ -141,36 +144,49 @@ impl SchemaStore {
         let sides = [(Part::Key, &mut source.key, key_name), (Part::Value, &mut source.value, value_name)];
         for (part, layout, name) in sides {
             if layout.format.is_registered() && !layout.columns.is_empty() {
-                let writer = self.writer(&subject(&source.topic, part), layout, &name).await?;
+                let writer = self.writer(&source.topic, part, layout, &name).await?;
                 layout.writer = Some(Arc::new(writer));
             }
         }
         Ok(source)
     }
 
-    /// The schema to write keys or values: the one that the statement names, or else one for the columns.
-    async fn writer(&self, subject: &str, layout: &Layout, name: &str) -> Result<RecordSchema, SchemaError> {
+    /// The schema to write keys or values: the one that the statement names, or else one for the columns. If the registry refuses
+    /// that as incompatible, the latest schema of the topic is used if it has the same fields.
+    async fn writer(
+        &self,
+        topic: &str,
+        part: Part,
+        layout: &Layout,
+        name: &str,
+    ) -> Result<RecordSchema, SchemaError> {
+        let subject = &subject(topic, part);
         let failed = |error: FetchError| SchemaError::Fetch { subject: subject.to_owned(), error };
         if let Some(id) = layout.options.id {
             let schema = self.schemas(layout.format)?.get(SchemaId::Id(id)).await.map_err(failed)?;
-            check_columns(&schema, layout, id)?;
+            check_columns(&schema, layout, part, id)?;
             return Ok(RecordSchema { id: Some(id), schema });
         }
         let writer = RecordSchema::of_columns(layout, name)?;
         let text = SchemaText::new(writer.schema.schema_type().name(), schema::text_of(layout, name)?);
         let schemas = self.schemas(layout.format)?;
-        let id =
-            schemas.registry().id(subject, &text, true, false).await.map_err(|error| failed(error.into()))?;
-        Ok(RecordSchema { id: Some(id), ..writer })
+        let error = match schemas.registry().id(subject, &text, true, false).await {
+            Ok(id) => return Ok(RecordSchema { id: Some(id), ..writer }),
+            Err(error) => error,
+        };
+        let is_incompatible =
+            matches!(error, RegistryError::Refused { code, .. } if INCOMPATIBLE.contains(&code));
+        let latest = if is_incompatible { self.latest(topic, part, layout.format).await? } else { None };
+        latest.filter(|latest| latest.fits(layout)).ok_or_else(|| failed(error.into()))
     }
 
-    /// Registers the schemas of a source, unless its topic already has schemas.
+    /// Registers the schemas of a source, unless its topic already has schemas. Those that it names by their ids must have its columns.
     pub(crate) async fn register_missing_schemas(&self, source: &Source) -> Result<(), SchemaError> {
         let mut missing = source.clone();
         for (part, layout) in [(Part::Key, &mut missing.key), (Part::Value, &mut missing.value)] {
             let exists = !layout.format.is_registered()
-                || layout.options.id.is_some()
-                || self.latest(&source.topic, part, layout.format).await?.is_some();
+                || layout.options.id.is_none()
+                    && self.latest(&source.topic, part, layout.format).await?.is_some();
             if exists {
                 layout.columns.clear();
             }
@@ -179,11 +195,19 @@ impl SchemaStore {
     }
 
     /// The latest schema of a topic's keys or values; `None` if there is none.
-    async fn latest(&self, topic: &str, part: Part, format: Format) -> Result<Option<Schema>, SchemaError> {
+    async fn latest(
+        &self,
+        topic: &str,
+        part: Part,
+        format: Format,
+    ) -> Result<Option<RecordSchema>, SchemaError> {
         let subject = subject(topic, part);
         let schemas = self.schemas(format)?;
         let found = match schemas.registry().version(&subject, "latest").await {
-            Ok(found) => schemas.read(&found.schema).await,
+            Ok(found) => {
+                let schema = schemas.read(&found.schema).await;
+                schema.map(|schema| RecordSchema { id: Some(found.id), schema: Arc::new(schema) })
+            }
             Err(RegistryError::Refused { code: SUBJECT_NOT_FOUND, .. }) => return Ok(None),
             Err(error) => Err(error.into()),
         };
@@ -206,7 +230,7 @@ impl SchemaStore {
                 schema.data_type(name)
             }
             None => match self.latest(topic, part, layout.format).await? {
-                Some(schema) => schema.data_type(name),
+                Some(latest) => latest.schema.data_type(name),
                 None => {
                     let message = format!(
                         "the schema registry has no {subject}: name the columns, or register their schema"
@@ -220,15 +244,19 @@ impl SchemaStore {
 }
 
 /// Checks that a schema named by the statement has all columns.
-fn check_columns(schema: &Schema, layout: &Layout, id: i32) -> Result<(), FormatError> {
+fn check_columns(schema: &Schema, layout: &Layout, part: Part, id: i32) -> Result<(), FormatError> {
     let data_type = schema.data_type(layout.options.name.as_deref());
     let Ok(DataType::Record(fields)) = data_type else { return Ok(()) };
     let has_field = |name: &str| fields.iter().any(|(field, _)| field.eq_ignore_ascii_case(name));
     match layout.columns.iter().find(|column| layout.is_wrapped && !has_field(&column.name)) {
         Some(column) => {
             let names: Vec<&str> = fields.iter().map(|(name, _)| name.as_str()).collect();
-            let message =
-                format!("the schema {id} has no column {}, it has {}", column.name, names.join(", "));
+            let property = if part == Part::Key { "KEY_SCHEMA_ID" } else { "VALUE_SCHEMA_ID" };
+            let message = format!(
+                "{property}: the schema {id} has no column {}, it has {}",
+                column.name,
+                names.join(", ")
+            );
             Err(FormatError(message))
         }
         None => Ok(()),
@@ -335,7 +363,11 @@ mod tests {
         let option = format!(", VALUE_SCHEMA_ID={id}");
         assert!(store.with_registered_schemas(&source("b INT", &option)).await.is_ok());
         let error = store.with_registered_schemas(&source("c INT", &option)).await.unwrap_err();
-        assert_eq!(error.to_string(), format!("the schema {id} has no column C, it has A, B"));
+        assert_eq!(
+            error.to_string(),
+            format!("VALUE_SCHEMA_ID: the schema {id} has no column C, it has A, B")
+        );
+        assert!(store.register_missing_schemas(&source("c INT", &option)).await.is_err());
         assert!(!error.is_temporary());
     }
 
@@ -360,5 +392,24 @@ mod tests {
         let (bytes, _) =
             SchemaStore::default().read_part(&keys.value, Some(Bytes::from("?")), None).await.unwrap();
         assert_eq!(keys.value.decode(bytes.as_deref(), None), Ok(Some(Vec::new())));
+    }
+
+    #[tokio::test]
+    async fn schema_of_a_producer_is_used_if_the_own_is_incompatible() {
+        let (_server, store) = start();
+        let text = r#"{"type":"record","name":"Reading","fields":[{"name":"unit","type":"string"},{"name":"n","type":"int"}]}"#;
+        let id = store
+            .registry()
+            .unwrap()
+            .id("t-value", &SchemaText::new("AVRO", text.to_owned()), true, false)
+            .await
+            .unwrap();
+        let written = store.with_registered_schemas(&source("n INT, unit VARCHAR", "")).await.unwrap();
+        let bytes = written.value.encode(&[Value::Integer(1), Value::text("m")]).unwrap();
+        assert_eq!(bytes, Some(frame(id, &[2, b'm', 2])));
+        for columns in ["n BIGINT, unit VARCHAR", "n INT", "n INT, unit VARCHAR, more INT"] {
+            let error = store.with_registered_schemas(&source(columns, "")).await.unwrap_err();
+            assert!(error.to_string().contains("incompatible"), "{columns}: {error}");
+        }
     }
 }
