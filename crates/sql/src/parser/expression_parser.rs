@@ -297,6 +297,12 @@ impl Cursor<'_> {
         let distinct_at = self.at();
         let is_distinct = self.is_distinct() && self.takes(&["DISTINCT"]);
         let has_none = !is_distinct && (self.is_symbol(")") || name == "COUNT" && self.takes_symbol("*"));
+        if !has_none && self.is_symbol("*") {
+            return Err(StatementError::new(
+                self.at(),
+                format!("* cannot be an argument of {name}: name the columns"),
+            ));
+        }
         let mut arguments = if has_none { Vec::new() } else { self.list(Self::expression)? };
         if is_distinct {
             let first = Box::new(arguments.remove(0));

@@ -14,7 +14,7 @@ impl Cursor<'_> {
                 "INT" | "INTEGER" => SqlType::Integer,
                 "BIGINT" => SqlType::Bigint,
                 "DOUBLE" => SqlType::Double,
-                "VARCHAR" | "STRING" => SqlType::Varchar,
+                "VARCHAR" | "STRING" => cursor.text_type(&name)?,
                 "BYTES" => SqlType::Bytes,
                 "TIME" => SqlType::Time,
                 "DATE" => SqlType::Date,
@@ -70,6 +70,20 @@ impl Cursor<'_> {
             }
             _ => sql_type,
         })
+    }
+
+    /// The rest of `VARCHAR`, or of ksqlDB's `VARCHAR(STRING)`.
+    fn text_type(&mut self, name: &str) -> Result<SqlType> {
+        if self.takes_symbol("(") {
+            if !self.takes(&["STRING"]) {
+                return Err(StatementError::new(
+                    self.at(),
+                    format!("{name} holds texts of any length: leave the parentheses out"),
+                ));
+            }
+            self.symbol(")")?;
+        }
+        Ok(SqlType::Varchar)
     }
 
     fn decimal(&mut self, at: usize) -> Result<SqlType> {

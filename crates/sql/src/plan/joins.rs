@@ -55,7 +55,7 @@ pub(super) fn join(
     let error = |message: &str| Err(StatementError::new(join.at, message));
     let alias = join.right.alias();
     if left.scope.columns.iter().any(|column| column.source.as_deref() == Some(alias)) {
-        return error("both sides have the same name: give one an alias, as in FROM a AS x");
+        return error(&format!("both sides have the name {alias}: give one an alias, as in FROM a AS x"));
     }
     let left_tail = left.plan.tail.take();
     let mut right = source(std::mem::take(&mut left.plan), &from, alias, false);
@@ -362,13 +362,20 @@ fn sides_of(on: &Expr, left: &Scope, right: &Scope) -> Result<(Expr, Expr)> {
     both.columns.extend(right.columns.iter().cloned());
     let (one, other) = (qualified(one, &both), qualified(other, &both));
     // An error about an unknown column is more useful than those below.
-    compile(&one, &both)?;
-    compile(&other, &both)?;
+    // Of two errors, that of a column with a source comes first: a wrong source is the surer mistake.
+    let mut sides = [&one, &other];
+    sides.sort_by_key(|side| !matches!(side.kind, ExprKind::Column { source: Some(_), .. }));
+    sides.into_iter().try_for_each(|side| compile(side, &both).map(drop))?;
     let is_of = |expression: &Expr, scope: &Scope| compile(expression, scope).is_ok();
     match () {
         () if is_of(&one, left) && is_of(&other, right) => Ok((one, other)),
         () if is_of(&other, left) && is_of(&one, right) => Ok((other, one)),
-        () => error("each side of = in ON must use only one source"),
+        () => {
+            let joined = right.columns.iter().find_map(|column| column.source.as_deref()).unwrap_or_default();
+            error(&format!(
+                "one side of = in ON must use only {joined}, and the other only the sources before it"
+            ))
+        }
     }
 }
 
@@ -432,9 +439,9 @@ fn check_windows(join: &Join, left: &Rows, right: &Rows, left_on: &Expr, right_o
                 "{with} belongs to a windowed key and {without} does not: such sources cannot be joined"
             ))
         }
-        (left, right) if left != right => {
-            error(format!("{left_on} and {right_on} have different windows: type and size must be the same"))
-        }
+        (left, right) if left != right => error(format!(
+            "{left_on} and {right_on} have different windows: a JOIN needs the same type and size"
+        )),
         _ if !left.is_key(left_on) || !right.is_key(right_on) => {
             error("sources with windows can only be joined by their keys".to_owned())
         }

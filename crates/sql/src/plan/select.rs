@@ -8,7 +8,7 @@ use super::grouping::{Grouped, Grouping, has_aggregate, is_grouped};
 use super::joins::join;
 use super::projection::{Item, Projection, qualified, with_resolved_groups};
 use super::table_functions::{explode, has_table_function};
-use super::{Catalogue, Input, KeyWindow, Plan, Port, Settings, Source};
+use super::{Catalogue, Input, KeyWindow, Plan, Port, Rules, Settings, Source};
 use crate::expressions::{Compiled, Scope, Slot, compile, condition, model_request, slot_of};
 use crate::formats::{Column, Format, Layout};
 use crate::operators::{
@@ -134,6 +134,9 @@ pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -
             return Err(StatementError::new(filter.at(), message));
         }
         add_filter(&mut rows, filter)?;
+        if purpose.settings().rules >= Rules::Second {
+            refuse_wrong_truth_values(filter, &rows.scope)?;
+        }
     }
     let new_keys: Vec<Expr> =
         query.partition_by.iter().flatten().map(|key| qualified(key, &rows.scope)).collect();
@@ -260,6 +263,26 @@ pub(super) fn where_condition(filter: &Expr, scope: &Scope) -> Result<Compiled> 
         return Err(StatementError::new(filter.at(), "WHERE cannot have aggregate functions; HAVING can"));
     }
     condition(filter, scope)
+        .map_err(|error| StatementError { message: format!("in WHERE, {}", error.message), ..error })
+}
+
+/// Refuses a text in a list of truth values that is none. Its cast would be false.
+fn refuse_wrong_truth_values(filter: &Expr, scope: &Scope) -> Result<()> {
+    let is_wrong = |item: &&Expr| {
+        let ExprKind::Text(text) = &item.kind else { return false };
+        let text = text.trim().to_ascii_lowercase();
+        text.is_empty() || !["true", "false", "yes", "no"].iter().any(|word| word.starts_with(&text))
+    };
+    let mut error = None;
+    filter.walk(&mut |part| {
+        if let ExprKind::In { of, list, .. } = &part.kind
+            && compile(of, scope).is_ok_and(|of| of.sql_type == Some(SqlType::Boolean))
+            && let Some(item) = list.iter().find(is_wrong)
+        {
+            error = Some(StatementError::new(item.at(), format!("{item} is not a BOOLEAN like {of}")));
+        }
+    });
+    error.map_or(Ok(()), Err)
 }
 
 /// The items of the `SELECT` list. `new_keys` are the expressions of `PARTITION BY`.
@@ -389,7 +412,9 @@ fn move_to_groups(
     let named = |(index, key): (usize, &Compiled)| Column::new(format!("KEY_{index}"), key.type_or_text());
     let key_columns: Vec<Column> = key.iter().enumerate().map(named).collect();
     let format = format_of_key(key_format, rows.topic_format, key_columns.len());
-    super::with::check(format, &key_columns, "key", query.group_by[0].at())?;
+    let written = |(key, column): (&Expr, &Column)| Column::new(key.to_string(), column.sql_type.clone());
+    let written: Vec<Column> = query.group_by.iter().zip(&key_columns).map(written).collect();
+    super::with::check(format, &written, "key", query.group_by[0].at())?;
     let internal = format.internal();
     let layout = Layout::key(internal, key_columns);
     let stays =

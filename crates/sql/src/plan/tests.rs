@@ -113,7 +113,7 @@ fn errors_have_position_and_reason() {
         ),
         (
             "SELECT * FROM page_views WHERE timestamp EMIT CHANGES;",
-            expect!["line 1:32: TIMESTAMP is a BIGINT, where a condition (BOOLEAN) is needed"],
+            expect!["line 1:32: in WHERE, TIMESTAMP is a BIGINT, where a condition (BOOLEAN) is needed"],
         ),
         (
             "CREATE STREAM a AS SELECT MAP(timestamp := user_id) AS m FROM page_views;",
@@ -231,4 +231,42 @@ fn nulls_fit_columns_of_every_type() {
         panic!("{text}")
     };
     assert!(plan_insert(&catalogue, &target, &properties, &query, Settings::DEFAULT).is_ok());
+}
+
+#[test]
+fn refusals_name_what_is_wrong() {
+    let joined = |on: &str| {
+        format!("SELECT * FROM page_views a JOIN page_views b WITHIN 1 HOUR ON {on} EMIT CHANGES;")
+    };
+    for (text, expected) in [
+        (
+            "SELECT COALESCE(*) FROM page_views EMIT CHANGES;".to_owned(),
+            "* cannot be an argument of COALESCE",
+        ),
+        (
+            "SELECT CAST(1 AS VARCHAR(20)) FROM page_views EMIT CHANGES;".to_owned(),
+            "VARCHAR holds texts of any length",
+        ),
+        (
+            "SELECT * FROM page_views WHERE (timestamp > 0) IN ('y', 'maybe') EMIT CHANGES;".to_owned(),
+            "'maybe' is not a BOOLEAN",
+        ),
+        (
+            "SELECT * FROM page_views WHERE WINDOWEND > 0 EMIT CHANGES;".to_owned(),
+            "only a windowed source has it",
+        ),
+        (
+            "CREATE TABLE t AS SELECT timestamp > 0, COUNT(*) FROM page_views GROUP BY timestamp > 0;"
+                .to_owned(),
+            "TIMESTAMP > 0",
+        ),
+        (joined("a.user_id = a.page_url"), "one side of = in ON must use only B"),
+        (joined("user_id = c.user_id"), "'C' is not a source or alias"),
+    ] {
+        let outcome = outcome(&text);
+        assert!(outcome.starts_with("line 1:") && outcome.contains(expected), "{text}: {outcome}");
+    }
+    assert!(
+        outcome("SELECT CAST(1 AS VARCHAR(STRING)) FROM page_views EMIT CHANGES;").starts_with("> PROJECT")
+    );
 }

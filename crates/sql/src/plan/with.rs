@@ -143,6 +143,11 @@ impl With {
         }
     }
 
+    /// Refuses a delimiter for values of a format that has none.
+    pub(crate) fn check_value_delimiter(&self, format: Format) -> Result<()> {
+        self.delimited(format, self.value_delimiter).map(drop)
+    }
+
     /// The format of the keys of a declared stream or table.
     pub(crate) fn source_key_format(&self) -> Format {
         let default =

@@ -2,6 +2,7 @@
 
 mod accept;
 mod asserts;
+mod checks;
 mod clients;
 mod commands;
 mod config;

@@ -54,6 +54,8 @@ pub(super) async fn add_columns(
     let (Some(topic), Some(format), true) = (&with.topic, with.value_format, is_missing) else {
         return Ok(None);
     };
+    // A mistake in the statement is reported before any record is read.
+    with.check_value_delimiter(format)?;
     let mut guess = Guess::new(with.source_key_format(), format);
     if has_topic(&engine.clients.admin(caller)?, topic).await? {
         Box::pin(read_sample(engine, caller, topic, &mut guess)).await?;

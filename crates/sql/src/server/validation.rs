@@ -1,10 +1,11 @@
 //! Checks a statement before it is written to the command topic. Nothing is created or deleted here.
 
+use super::checks::{check_properties, check_result, check_source};
 use super::commands::Command;
 use super::engine::{Engine, Running};
 use super::inference;
 use super::start::{PlannedQuery, plan_query};
-use crate::expressions::is_pseudo_column;
+
 use crate::models::Definition;
 use crate::parser::ast::{CreateAs, CreateModel, CreateSource, IfTaken, Name, SourceKind, Statement};
 use crate::parser::{Result, StatementError};
@@ -93,12 +94,14 @@ fn validate_create_source(
     if !may_create(catalogue, name, create.if_taken)? {
         return Ok(None);
     }
+    check_properties(&create.properties)?;
     let create = inference::complete(create, command)?;
     let replaced = catalogue.sources.get(&name.text);
     if replaced.is_some_and(|replaced| !replaced.is_source) {
         refuse_result_of_query(catalogue, name)?;
     }
     let (source, with) = create_source(catalogue, &create, &command.statement)?;
+    check_source(&create, &source)?;
     if let Some(replaced) = replaced {
         check_replacement(replaced, &source, name)?;
     }
@@ -112,7 +115,8 @@ fn validate_create_as(
     create: &CreateAs,
     query: PlannedQuery,
 ) -> Result<ValidStatement> {
-    check_result(&query.sink.source, &create.name)?;
+    check_properties(&create.properties)?;
+    check_result(create, &query.sink.source)?;
     check_models(engine, &query, &create.name)?;
     let replaced = catalogue.sources.get(&create.name.text);
     if let Some(replaced) = replaced {
@@ -259,22 +263,6 @@ fn may_create(catalogue: &Catalogue, name: &Name, if_taken: IfTaken) -> Result<b
             Err(StatementError::new(name.at, message))
         }
     }
-}
-
-/// Refuses results that ksqlDB refuses, too. This is not checked when commands run, since the command topic may have
-/// such statements from earlier versions.
-fn check_result(result: &Source, name: &Name) -> Result<()> {
-    let mut columns = result.key.columns.iter().chain(&result.value.columns).map(|column| &column.name);
-    if let Some(column) = columns.find(|column| is_pseudo_column(column)) {
-        let message = format!("every source has a column {column}: rename the column of the result with AS");
-        return Err(StatementError::new(name.at, message));
-    }
-    if result.kind == SourceKind::Table && result.value.columns.is_empty() {
-        let message =
-            "the result has no value columns: select another column besides the key, or AS_VALUE of the key";
-        return Err(StatementError::new(name.at, message));
-    }
-    Ok(())
 }
 
 /// Refuses to replace the result of a query by a statement without a query.
