@@ -4,9 +4,12 @@
 //! sends the key of each to the partition of its right row. [`Subscriptions`] stores these keys there, and answers with the right row:
 //! at once, and after each change. [`Answers`] runs where the left rows are again, and joins them with the answers.
 //!
-//! Answers of different partitions may overtake each other. So each change of a left row has a number, and only answers to the last
-//! change count. An answer that is dropped may be the one that removes a row from the result. So the left side knows which of its rows
-//! are in the result, and requests an answer for those in any case.
+//! Answers of different partitions may overtake each other. So each change of a left row has a number, and an answer is dropped once a
+//! later change has got its own. An answer that is dropped may be the one that removes a row from the result. So the left side knows
+//! which of its rows are in the result, and requests an answer for those in any case.
+//!
+//! A row may change again before its answer arrives. The left side keeps such versions until they are answered, or else a row that
+//! changes all the time would never reach the result.
 
 use super::{Context, Failure, Key, Operator, Row};
 use crate::expressions::Compiled;
@@ -16,6 +19,9 @@ use crate::types::Value;
 
 /// The store key for the number of the last change. No row has an empty key.
 const LAST_CHANGE: &[u8] = &[];
+
+/// The most earlier versions of a row that wait for their answers. Further ones are left out of the result.
+const VERSIONS_MAX: usize = 16;
 
 /// What a left row requests from the partition of its foreign key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,30 +55,47 @@ struct RowState {
     change: Value,
     /// Whether the row is, or may be, in the result.
     is_in_result: bool,
+    /// Whether an answer to `change` is sure to come, and has not yet.
+    is_awaited: bool,
+    /// The changes before it whose columns are stored until an answer comes, oldest first. There are none unless `is_awaited`.
+    earlier: Vec<Value>,
 }
 
 impl RowState {
-    /// A left join stores only the number, as all joins did in older versions.
-    fn to_value(&self, keeps_unmatched: bool) -> Value {
-        let change = self.change.clone();
-        if keeps_unmatched { change } else { Value::Struct(vec![change, Value::Boolean(self.is_in_result)]) }
+    fn to_value(&self) -> Value {
+        let flags = [self.is_in_result, self.is_awaited].map(Value::Boolean);
+        Value::Struct(
+            [self.change.clone()].into_iter().chain(flags).chain(self.earlier.iter().cloned()).collect(),
+        )
     }
 
+    /// Earlier releases have stored only the first field, or the first two.
     fn of(values: &[Value]) -> Option<Self> {
-        Some(match values.first()? {
-            Value::Struct(fields) => Self {
-                change: fields.first()?.clone(),
-                is_in_result: fields.get(1) != Some(&Value::Boolean(false)),
-            },
-            change => Self { change: change.clone(), is_in_result: true },
+        let fields = match values.first()? {
+            Value::Struct(fields) => fields,
+            change => std::slice::from_ref(change),
+        };
+        Some(Self {
+            change: fields.first()?.clone(),
+            is_in_result: fields.get(1) != Some(&Value::Boolean(false)),
+            is_awaited: fields.get(2) == Some(&Value::Boolean(true)),
+            earlier: fields.get(3..).unwrap_or_default().to_vec(),
         })
     }
+}
+
+/// The store key for an earlier version of a row.
+fn version_key(row_key: &[u8], change: &Value) -> Vec<u8> {
+    let mut key = row_key.to_vec();
+    write_values(&mut key, std::slice::from_ref(change));
+    key
 }
 
 /// Stores the left rows, and sends their keys to the partitions of their foreign keys.
 #[derive(Debug)]
 pub(crate) struct Subscribe {
     /// By key: the [`RowState`], the foreign key, and the columns. A deleted row keeps its [`RowState`] until it has left the result.
+    /// Earlier versions of a row have the same under their [`version_key`].
     pub(crate) store: StoreId,
     pub(crate) foreign_key: Compiled,
     pub(crate) columns: Vec<Compiled>,
@@ -140,28 +163,36 @@ impl Operator for Subscribe {
             return Ok(());
         }
         let store_key = row.key.bytes();
-        let before = context.state.get(self.store, &store_key).map(|stored| stored.values);
-        let row_state = before.as_deref().and_then(RowState::of);
-        let old_key = before.and_then(|values| values.into_iter().nth(1));
+        let before = context.state.get(self.store, &store_key);
+        let old_key = before.as_ref().and_then(|stored| stored.values.get(1).cloned());
         let new = row.new.take().map(|values| self.evaluated(context, &row, &values));
         if old_key.is_none() && new.is_none() {
             return Ok(());
         }
-        let is_in_result = row_state.as_ref().is_some_and(|row_state| row_state.is_in_result);
-        let requests = self.requests(old_key, new.as_ref().map(|(key, _)| key.clone()), is_in_result);
-        let change = match row_state {
-            // The answer to the previous change may still arrive, and removes the row from the result.
-            Some(row_state) if requests.is_empty() => row_state.change,
-            _ if self.keeps_unmatched && new.is_none() => Value::Null,
-            _ => next_change(context.state, self.store),
-        };
-        let is_awaited = !self.keeps_unmatched && (is_in_result || !requests.is_empty());
-        let row_state = RowState { change: change.clone(), is_in_result }.to_value(self.keeps_unmatched);
+        let unknown =
+            || RowState { change: Value::Null, is_in_result: false, is_awaited: false, earlier: Vec::new() };
+        let mut row_state =
+            before.as_ref().and_then(|stored| RowState::of(&stored.values)).unwrap_or_else(unknown);
+        // An awaited answer may put the row into the result.
+        row_state.is_in_result |= row_state.is_awaited;
+        let has_row = old_key.is_some();
+        let requests =
+            self.requests(old_key, new.as_ref().map(|(key, _)| key.clone()), row_state.is_in_result);
+        // Without a request, the answer to the previous change may still arrive, and removes the row from the result.
+        if let Some((_, request)) = requests.last() {
+            if has_row && row_state.is_awaited && row_state.earlier.len() < VERSIONS_MAX {
+                context.state.put(self.store, version_key(&store_key, &row_state.change), before);
+                row_state.earlier.push(row_state.change);
+            }
+            row_state.change = next_change(context.state, self.store);
+            row_state.is_awaited = *request != SubscriptionRequest::AnswerIfFound;
+        }
+        let change = row_state.change.clone();
         let values = match new {
             Some((foreign_key, columns)) => {
-                Some([row_state, foreign_key].into_iter().chain(columns).collect())
+                Some([row_state.to_value(), foreign_key].into_iter().chain(columns).collect())
             }
-            None => is_awaited.then(|| vec![row_state]),
+            None => (row_state.is_in_result || row_state.is_awaited).then(|| vec![row_state.to_value()]),
         };
         let stored = values.map(|values| Stored { time: row.time, values });
         context.state.put(self.store, store_key, stored);
@@ -265,28 +296,48 @@ impl Operator for Answers {
             return Ok(());
         };
         let store_key = row.key.bytes();
-        let left = context.state.get(self.store, &store_key);
-        let row_state = left.as_ref().and_then(|stored| RowState::of(&stored.values));
-        if row_state.as_ref().map_or(&Value::Null, |row_state| &row_state.change) != &change {
+        let Some(mut left) = context.state.get(self.store, &store_key) else {
+            // Earlier releases have stored nothing for a deleted row of a left join, and given its change no number.
+            context.out.extend(change.is_null().then_some(row));
             return Ok(());
-        }
+        };
+        let Some(before) = RowState::of(&left.values) else { return Ok(()) };
         let right = match right {
             Value::Struct(values) => Some(values),
             _ if self.keeps_unmatched => Some(vec![Value::Null; self.right_columns]),
             _ => None,
         };
-        let columns = left.as_ref().and_then(|stored| stored.values.get(2..));
-        let new = columns.zip(right).map(|(left, right)| [left, &right].concat());
-        if !self.keeps_unmatched
-            && let Some((mut stored, row_state)) = left.zip(row_state)
-        {
-            let is_in_result = new.is_some();
-            let is_gone = stored.values.len() == 1;
-            if is_gone || row_state.is_in_result != is_in_result {
-                stored.values[0] = RowState { is_in_result, ..row_state }.to_value(false);
-                context.state.put(self.store, store_key, (!is_gone).then_some(stored));
-            }
+        let joined = |left: &Stored| Some([left.values.get(2..)?, right.as_ref()?].concat());
+        let mut row_state = before.clone();
+        // The new row, unless the answer is dropped.
+        let mut answered = None;
+        if change == row_state.change {
+            let new = joined(&left);
+            (row_state.is_in_result, row_state.is_awaited) = (new.is_some(), false);
+            row_state.earlier.clear();
+            answered = Some(new);
+        } else if let Some(index) = row_state.earlier.iter().position(|earlier| *earlier == change) {
+            row_state.earlier.drain(..=index);
+            answered = context
+                .state
+                .get(self.store, &version_key(&store_key, &change))
+                .map(|version| joined(&version));
+        } else {
+            // The row had a match. From now on its changes are sure of an answer, so that their versions are kept.
+            row_state.is_in_result |= right.is_some()
+                && !row_state.is_awaited
+                && left.values.get(1).is_some_and(|key| !key.is_null());
         }
+        for done in &before.earlier[..before.earlier.len() - row_state.earlier.len()] {
+            context.state.put(self.store, version_key(&store_key, done), None);
+        }
+        if left.values.len() == 1 && change == row_state.change {
+            context.state.put(self.store, store_key, None);
+        } else if row_state != before {
+            left.values[0] = row_state.to_value();
+            context.state.put(self.store, store_key, Some(left));
+        }
+        let Some(new) = answered else { return Ok(()) };
         context.out.push(Row { old: None, new, ..row });
         Ok(())
     }
@@ -313,5 +364,16 @@ mod tests {
         let mut state = crate::state::tests::state(1);
         let numbers: Vec<Value> = (0..3).map(|_| next_change(&mut state, 0)).collect();
         assert_eq!(numbers, [1, 2, 3].map(Value::Bigint));
+    }
+
+    #[test]
+    fn row_states_of_earlier_releases() {
+        let read = |value: Value| {
+            RowState::of(&[value])
+                .map(|state| (state.change, state.is_in_result, state.is_awaited, state.earlier))
+        };
+        assert_eq!(read(Value::Bigint(7)), Some((Value::Bigint(7), true, false, Vec::new())));
+        let of_inner_join = Value::Struct(vec![Value::Bigint(7), Value::Boolean(false)]);
+        assert_eq!(read(of_inner_join), Some((Value::Bigint(7), false, false, Vec::new())));
     }
 }

@@ -698,3 +698,33 @@ fn null_record_gets_only_keys_from_its_key() {
     assert_eq!(keyed("IFNULL(v, 'none')"), "null = null @1\nnone = {\"V\":null} @2\n");
     assert_eq!(keyed("UCASE(id)"), "X = null @1\nY = {\"V\":null} @2\n");
 }
+
+#[test]
+fn row_that_changes_faster_than_its_answers_reaches_the_result() {
+    for kind in ["", "LEFT"] {
+        let query =
+            format!("CREATE TABLE r AS SELECT c.id, n FROM counters c {kind} JOIN towns t ON c.town = t.id;");
+        let counters = "CREATE TABLE counters (id VARCHAR PRIMARY KEY, n INT, town VARCHAR) WITH (KAFKA_TOPIC='counters', VALUE_FORMAT='JSON');";
+        let towns = "CREATE TABLE towns (id VARCHAR PRIMARY KEY, mayor INT) WITH (KAFKA_TOPIC='towns', VALUE_FORMAT='JSON');";
+        let (mut cluster, mut random) = (Cluster::new(&[counters, towns, &query], 1), Random(1));
+        cluster.write("towns", "t", Some("{}".to_owned()));
+        let count = |cluster: &mut Cluster, n: i32| {
+            cluster.write("counters", "c", Some(format!(r#"{{"n":{n},"town":"t"}}"#)))
+        };
+        let shown = |cluster: &Cluster| {
+            cluster.result.get("c").map(|row| row[5..row.len() - 1].parse::<i32>().unwrap())
+        };
+        (0..3).for_each(|n| count(&mut cluster, n));
+        for n in 3..40 {
+            // A change takes two deliveries, so some are always under way.
+            let before = shown(&cluster);
+            count(&mut cluster, n);
+            assert!(cluster.deliver(&mut random) && cluster.deliver(&mut random));
+            assert!(shown(&cluster) >= before);
+        }
+        assert!(shown(&cluster) > Some(30), "{kind}: {:?}", cluster.result);
+        cluster.write("counters", "c", None);
+        while cluster.deliver(&mut random) {}
+        assert_eq!(shown(&cluster), None);
+    }
+}
