@@ -11,7 +11,7 @@ use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord
 use crate::parser::ast::Statement;
 use crate::parser::parse;
 use crate::plan::tests::catalogue;
-use crate::plan::{Plan, Source, plan_create_as};
+use crate::plan::{Plan, Settings, Source, plan_create_as};
 use crate::state::tests::TombstoneStore;
 use crate::state::{KeyValues, Memory};
 
@@ -20,7 +20,7 @@ pub(super) fn planned(statements: &[&str]) -> (Arc<Plan>, Arc<Source>) {
     let (query, sources) = statements.split_last().unwrap();
     let catalogue = catalogue(sources);
     let Some(Statement::CreateAs(create)) = parse(query).unwrap().pop() else { panic!("{query}") };
-    let (planned, sink) = plan_create_as(&catalogue, &create, query, "").unwrap();
+    let (planned, sink) = plan_create_as(&catalogue, &create, query, Settings::DEFAULT).unwrap();
     (Arc::new(planned.plan), Arc::new(sink.source))
 }
 
@@ -663,4 +663,68 @@ fn unused_columns_are_checked() {
             ! the record of topic s at offset 2 is skipped: column C: "one" is not a valid INTEGER
         "#]],
     );
+}
+
+#[test]
+fn window_stays_in_a_repartition() {
+    let source = |name: &str, key: &str| {
+        format!(
+            "CREATE STREAM {name} (id VARCHAR KEY, v INT) WITH (KAFKA_TOPIC='{name}', KEY_FORMAT='{key}', VALUE_FORMAT='JSON', \
+             WINDOW_TYPE='TUMBLING', WINDOW_SIZE='1 SECOND');"
+        )
+    };
+    let query =
+        "CREATE STREAM c AS SELECT a.id, a.v AS a, b.v AS b FROM a JOIN b WITHIN 1 HOUR ON a.id = b.id;";
+    check(
+        &[&source("a", "KAFKA"), &source("b", "JSON"), query],
+        &[
+            ("a", Some("x\0\0\0\0\0\0\0\u{1}"), Some(r#"{"v":1}"#), 1),
+            ("b", Some("\"x\"\0\0\0\0\0\0\0\u{2}"), Some(r#"{"v":2}"#), 2),
+            ("b", Some("\"x\"\0\0\0\0\0\0\0\u{1}"), Some(r#"{"v":3}"#), 3),
+        ],
+        expect![[r#"
+            x\x00\x00\x00\x00\x00\x00\x00\x01 = {"A":1,"B":3} @3
+        "#]],
+    );
+}
+
+#[test]
+fn null_record_gets_only_keys_from_its_key() {
+    let source = "CREATE STREAM a (id VARCHAR KEY, v VARCHAR) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON');";
+    let keyed = |key: &str| {
+        let query = format!("CREATE STREAM b AS SELECT {key} AS k, v FROM a PARTITION BY {key};");
+        run(&[source, &query], &[("a", Some("x"), None, 1), ("a", Some("y"), Some("{}"), 2)])
+    };
+    assert_eq!(keyed("IFNULL(v, 'none')"), "null = null @1\nnone = {\"V\":null} @2\n");
+    assert_eq!(keyed("UCASE(id)"), "X = null @1\nY = {\"V\":null} @2\n");
+}
+
+#[test]
+fn row_that_changes_faster_than_its_answers_reaches_the_result() {
+    for kind in ["", "LEFT"] {
+        let query =
+            format!("CREATE TABLE r AS SELECT c.id, n FROM counters c {kind} JOIN towns t ON c.town = t.id;");
+        let counters = "CREATE TABLE counters (id VARCHAR PRIMARY KEY, n INT, town VARCHAR) WITH (KAFKA_TOPIC='counters', VALUE_FORMAT='JSON');";
+        let towns = "CREATE TABLE towns (id VARCHAR PRIMARY KEY, mayor INT) WITH (KAFKA_TOPIC='towns', VALUE_FORMAT='JSON');";
+        let (mut cluster, mut random) = (Cluster::new(&[counters, towns, &query], 1), Random(1));
+        cluster.write("towns", "t", Some("{}".to_owned()));
+        let count = |cluster: &mut Cluster, n: i32| {
+            cluster.write("counters", "c", Some(format!(r#"{{"n":{n},"town":"t"}}"#)))
+        };
+        let shown = |cluster: &Cluster| {
+            cluster.result.get("c").map(|row| row[5..row.len() - 1].parse::<i32>().unwrap())
+        };
+        (0..3).for_each(|n| count(&mut cluster, n));
+        for n in 3..40 {
+            // A change takes two deliveries, so some are always under way.
+            let before = shown(&cluster);
+            count(&mut cluster, n);
+            assert!(cluster.deliver(&mut random) && cluster.deliver(&mut random));
+            assert!(shown(&cluster) >= before);
+        }
+        assert!(shown(&cluster) > Some(30), "{kind}: {:?}", cluster.result);
+        cluster.write("counters", "c", None);
+        while cluster.deliver(&mut random) {}
+        assert_eq!(shown(&cluster), None);
+    }
 }
