@@ -26,6 +26,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         "console",
         "registry",
         "sql",
+        "questions",
         "connectors",
         "mirror",
         "mqtt",

@@ -4,10 +4,12 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use bytes::{Bytes, BytesMut};
 use ottla_rival::Node;
 use ottla_wire::Message;
+use ottla_wire::api::create_topics::{CreatableTopic, CreateTopicsRequest};
+use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use ottla_wire::api::{RequestBody, ResponseBody, encode_request};
 use ottla_wire::header::{RequestHeader, ResponseHeader};
 
@@ -16,6 +18,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The longest accepted response.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+/// Topics created by one request.
+const TOPICS_EACH: usize = 500;
 
 #[derive(Debug)]
 pub(crate) struct Connection {
@@ -51,6 +56,61 @@ impl Connection {
         let mut answer = self.receive()?;
         ResponseHeader::decode_prefix(&mut answer, key.response_header_version(version))?;
         Ok(ResponseBody::decode(key, version, answer)?)
+    }
+
+    pub(crate) fn create_topics(
+        &mut self,
+        mut names: impl Iterator<Item = String>,
+        partitions: i32,
+    ) -> anyhow::Result<()> {
+        loop {
+            let topic = |name: String| CreatableTopic {
+                name: name.as_str().into(),
+                num_partitions: partitions,
+                replication_factor: 1,
+                ..CreatableTopic::default()
+            };
+            let topics: Vec<_> = names.by_ref().take(TOPICS_EACH).map(topic).collect();
+            if topics.is_empty() {
+                return Ok(());
+            }
+            let create = CreateTopicsRequest { topics, timeout_ms: 60_000, ..CreateTopicsRequest::default() };
+            match self.ask(7, &RequestBody::CreateTopics(create))? {
+                ResponseBody::CreateTopics(answer) => {
+                    let error = answer.topics.iter().find(|topic| topic.error_code != 0);
+                    ensure!(error.is_none(), "{error:?}");
+                }
+                other => bail!("{other:?}"),
+            }
+        }
+    }
+
+    /// Sends one batch, and waits until the leader has it.
+    pub(crate) fn produce(&mut self, topic: &str, partition: i32, batch: Bytes) -> anyhow::Result<()> {
+        let data = PartitionProduceData {
+            index: partition,
+            records: Some(batch),
+            ..PartitionProduceData::default()
+        };
+        let data = TopicProduceData {
+            name: topic.into(),
+            partition_data: vec![data],
+            ..TopicProduceData::default()
+        };
+        let request = ProduceRequest {
+            acks: 1,
+            timeout_ms: 30_000,
+            topic_data: vec![data],
+            ..ProduceRequest::default()
+        };
+        match self.ask(9, &RequestBody::Produce(request))? {
+            ResponseBody::Produce(answer) => {
+                let error = answer.responses[0].partition_responses[0].error_code;
+                ensure!(error == 0, "{topic}-{partition} has refused a batch with error {error}");
+                Ok(())
+            }
+            other => bail!("{other:?}"),
+        }
     }
 }
 

@@ -15,12 +15,10 @@ use anyhow::{bail, ensure};
 use clap::Args;
 use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord, Timestamp};
 use ottla_rival::{Node, Product, ports};
-use ottla_wire::api::create_topics::{CreatableTopic, CreateTopicsRequest};
 use ottla_wire::api::find_coordinator::FindCoordinatorRequest;
 use ottla_wire::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use ottla_wire::api::{RequestBody, ResponseBody};
 
 use crate::connection::Connection;
@@ -34,9 +32,6 @@ const PARTITIONS: i32 = 4;
 
 /// Orders in a batch; together they have half a MiB.
 const BATCH: usize = 5000;
-
-/// Topics created by one request.
-const TOPICS_EACH: usize = 500;
 
 /// Options for measuring the console.
 #[derive(Debug, Args)]
@@ -69,7 +64,7 @@ pub fn run(options: &ConsoleOptions) -> anyhow::Result<()> {
     let mut node = Node::formatted_with(&pair, Product::Ottla, "bench-console", &settings)?;
     node.start()?;
     let mut connection = Connection::open(&node)?;
-    create_topics(&mut connection, [TOPIC.to_owned()].into_iter(), PARTITIONS)?;
+    connection.create_topics([TOPIC.to_owned()].into_iter(), PARTITIONS)?;
     fill(&mut connection, options.orders)?;
 
     println!("# console: {} orders", options.orders);
@@ -102,7 +97,7 @@ pub fn run(options: &ConsoleOptions) -> anyhow::Result<()> {
     println!("{:<44} {time:>9.0} ms", format!("{} groups with their lag", options.groups));
 
     begun = Instant::now();
-    create_topics(&mut connection, (0..options.topics).map(|index| format!("topic-{index}")), 1)?;
+    connection.create_topics((0..options.topics).map(|index| format!("topic-{index}")), 1)?;
     eprintln!("{} topics after {:?}", options.topics, begun.elapsed());
     for (what, target) in [("topics", "/api/topics"), ("topics in the overview", "/api/overview")] {
         let (time, answer) = get(port, target)?;
@@ -203,33 +198,6 @@ fn read_files(data: &Path) -> anyhow::Result<Spread> {
     Ok(times)
 }
 
-fn create_topics(
-    connection: &mut Connection,
-    mut names: impl Iterator<Item = String>,
-    partitions: i32,
-) -> anyhow::Result<()> {
-    loop {
-        let topic = |name: String| CreatableTopic {
-            name: name.as_str().into(),
-            num_partitions: partitions,
-            replication_factor: 1,
-            ..CreatableTopic::default()
-        };
-        let topics: Vec<_> = names.by_ref().take(TOPICS_EACH).map(topic).collect();
-        if topics.is_empty() {
-            return Ok(());
-        }
-        let create = CreateTopicsRequest { topics, timeout_ms: 60_000, ..CreateTopicsRequest::default() };
-        match connection.ask(7, &RequestBody::CreateTopics(create))? {
-            ResponseBody::CreateTopics(answer) => {
-                let error = answer.topics.iter().find(|topic| topic.error_code != 0);
-                ensure!(error.is_none(), "{error:?}");
-            }
-            other => bail!("{other:?}"),
-        }
-    }
-}
-
 /// Produces the orders, each batch to the next partition.
 fn fill(connection: &mut Connection, orders: usize) -> anyhow::Result<()> {
     let now = Timestamp(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as i64);
@@ -242,29 +210,7 @@ fn fill(connection: &mut Connection, orders: usize) -> anyhow::Result<()> {
             let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
             batch.append(&NewRecord { timestamp: now, key, value, headers: &[] })?;
         }
-        let partition = PartitionProduceData {
-            index: index as i32 % PARTITIONS,
-            records: Some(batch.build(&mut Compressor::new())?.into()),
-            ..PartitionProduceData::default()
-        };
-        let topic = TopicProduceData {
-            name: TOPIC.into(),
-            partition_data: vec![partition],
-            ..TopicProduceData::default()
-        };
-        let request = ProduceRequest {
-            acks: 1,
-            timeout_ms: 30_000,
-            topic_data: vec![topic],
-            ..ProduceRequest::default()
-        };
-        match connection.ask(9, &RequestBody::Produce(request))? {
-            ResponseBody::Produce(answer) => {
-                let error = answer.responses[0].partition_responses[0].error_code;
-                ensure!(error == 0, "the orders from {first} on were refused with error {error}");
-            }
-            other => bail!("{other:?}"),
-        }
+        connection.produce(TOPIC, index as i32 % PARTITIONS, batch.build(&mut Compressor::new())?.into())?;
     }
     Ok(())
 }

@@ -10,6 +10,7 @@
 //! schema registries, [`partitions`] what idle partitions cost, [`sql`] streaming SQL with Kafka Streams, [`connectors`] the connector for
 //! PostgreSQL with Debezium, [`mirror`] the mirror with `MirrorMaker` 2. [`hostile`] and [`console`] measure a node under disturbing load.
 //! [`production`] has the loads of services, with TLS and a warm JVM, and [`isolation`] what clients notice of the work for other partitions.
+//! [`questions`] compares SQL over a topic with a plain read of it.
 
 pub mod allocations;
 mod benches;
@@ -29,6 +30,7 @@ pub mod mqtt;
 pub mod node;
 pub mod partitions;
 pub mod production;
+pub mod questions;
 pub mod registry;
 mod session;
 mod spread;

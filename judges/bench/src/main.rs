@@ -17,6 +17,7 @@ use ottla_bench::mqtt::{self, MqttOptions};
 use ottla_bench::node::{self, NodeOptions};
 use ottla_bench::partitions::{self, PartitionsOptions};
 use ottla_bench::production::{self, ProductionOptions};
+use ottla_bench::questions::{self, QuestionsOptions};
 use ottla_bench::registry::{self, RegistryOptions};
 use ottla_bench::sql::{self, SqlOptions};
 use ottla_bench::transactions::{self, TransactionsOptions};
@@ -69,6 +70,8 @@ enum SideBySide {
     Registry(RegistryOptions),
     /// Streaming SQL, compared with the same topologies in Kafka Streams
     Sql(SqlOptions),
+    /// Questions over a topic, compared with a plain read; their memory, and their effect on a producer
+    Questions(QuestionsOptions),
     /// The built-in connector for PostgreSQL, compared with Debezium
     Connectors(ConnectorsOptions),
     /// The mirror of another cluster, compared with `MirrorMaker` 2
@@ -98,6 +101,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Mqtt(options) => mqtt::run(options),
             SideBySide::Registry(options) => registry::run(options),
             SideBySide::Sql(options) => sql::run(options),
+            SideBySide::Questions(options) => questions::run(options),
             SideBySide::Connectors(options) => connectors::run(options),
             SideBySide::Mirror(options) => mirror::run(options),
         };

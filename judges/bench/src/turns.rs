@@ -26,7 +26,14 @@ impl Products {
         self.pair_with(None)
     }
 
-    /// The same with our own Java sources compiled.
+    /// Ottla alone, for which nothing is downloaded.
+    pub(crate) fn without_kafka(&self) -> anyhow::Result<Pair> {
+        // The work directory stands in for that of the jars.
+        let kafka = Kafka::prepare(&self.work, Some(&self.work), None)?;
+        Ok(Pair { kafka, ottla: self.ottla.clone(), machine: Machine::AsShipped })
+    }
+
+    /// Both products with our own Java sources compiled.
     pub(crate) fn pair_with(&self, sources: Option<&Path>) -> anyhow::Result<Pair> {
         let kafka = Kafka::prepare(&self.work, self.libs.as_deref(), sources)?;
         Ok(Pair { kafka, ottla: self.ottla.clone(), machine: Machine::AsShipped })
