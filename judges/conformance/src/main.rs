@@ -52,7 +52,7 @@ struct Options {
     /// Run only the tests of suites, or the parts of a scenario, whose names contain this
     #[arg(long, value_name = "PART OF A NAME")]
     test: Option<String>,
-    /// The seed of the scenarios `copy` and `platform`, or the first of several
+    /// The seed of the scenarios `copy`, `platform` and `questions`, or the first of several
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// How many seeds the scenarios `copy` and `platform` run

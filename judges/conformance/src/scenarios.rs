@@ -21,6 +21,7 @@ mod moves;
 mod mqtt;
 mod platform;
 mod programs;
+mod questions;
 mod recipes;
 mod registries;
 mod replacement;
@@ -42,8 +43,8 @@ use crate::report::Report;
 use crate::suites;
 use crate::test_bed::TestBed;
 
-/// The scenarios that use neither Java nor a client of another project, so that nothing is downloaded for them.
-pub(crate) const WITHOUT_CLIENTS: &[&str] = &[copy::SCENARIO.name];
+/// The scenarios that use neither Kafka's jars nor the common clients, so that these are not downloaded for them.
+pub(crate) const WITHOUT_CLIENTS: &[&str] = &[copy::SCENARIO.name, questions::SCENARIO.name];
 
 /// The scenarios that need Python alone.
 pub(crate) const WITH_PYTHON_ALONE: &[&str] = &[platform::SCENARIO.name];
@@ -96,6 +97,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     transactions::SCENARIO,
     streams::SCENARIO,
     sql::SCENARIO,
+    questions::SCENARIO,
     console::SCENARIO,
     console::LARGE,
     console::RIGHTS,

@@ -1,0 +1,212 @@
+//! Questions over topics, asked as users of PostgreSQL ask them.
+//!
+//! Each part has a node of its own and a program in `python/questions`, which reports its checks. PostgreSQL, DuckDB or a model says
+//! what is right.
+
+mod secured;
+
+use std::fs;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, ensure};
+use ottla_rival::files::see;
+use ottla_rival::{Database, Kind, Product, fetch_jars, ports};
+use serde_json::Value;
+
+use self::secured::SecuredNode;
+use super::Scenario;
+use crate::clients;
+use crate::process::{TIMEOUT, execute, follow, until};
+use crate::report::Report;
+use crate::test_bed::TestBed;
+
+pub(super) const SCENARIO: Scenario = Scenario {
+    name: "questions",
+    about: "SQL over topics beside PostgreSQL and DuckDB; PostgreSQL's clients; limits and rights",
+    is_of_our_tools: true,
+    run,
+};
+
+const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python/questions");
+
+/// The project that names PostgreSQL's JDBC driver.
+const POM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/java/questions/pom.xml");
+
+/// How long the program of a part may run.
+const PATIENCE: Duration = Duration::from_secs(3600);
+
+#[derive(Debug)]
+struct Part {
+    name: &'static str,
+    /// The argument of `main.py`.
+    program: &'static str,
+    node: NodeKind,
+}
+
+#[derive(Debug)]
+enum NodeKind {
+    /// With these further settings.
+    Plain(&'static [(&'static str, &'static str)]),
+    Secured,
+}
+
+/// The parts of a row run one after the other, and the rows side by side.
+const PARTS: [&[Part]; 3] = [
+    &[
+        Part { name: "analysts", program: "analysts", node: NodeKind::Plain(&[]) },
+        Part { name: "tpch", program: "tpch", node: NodeKind::Plain(&[]) },
+    ],
+    &[
+        Part { name: "clients", program: "clients", node: NodeKind::Plain(&[]) },
+        Part { name: "limits/files", program: "limits.files", node: NodeKind::Plain(&[]) },
+        Part { name: "limits/rights", program: "limits.rights", node: NodeKind::Secured },
+    ],
+    &[
+        Part {
+            name: "analysts/latest",
+            program: "state",
+            node: NodeKind::Plain(&[("log.cleaner.backoff.ms", "100")]),
+        },
+        Part { name: "limits/cancel", program: "limits.cancel", node: NodeKind::Plain(&[]) },
+        Part {
+            name: "limits/timeout",
+            program: "limits.timeout",
+            node: NodeKind::Plain(&[("ottla.query.timeout.ms", "2000")]),
+        },
+        Part {
+            name: "limits/memory",
+            program: "limits.memory",
+            node: NodeKind::Plain(&[("ottla.query.memory", "16777216")]),
+        },
+    ],
+];
+
+/// What all parts share.
+#[derive(Debug)]
+struct Shared<'a> {
+    bed: &'a TestBed,
+    python: PathBuf,
+    jars: PathBuf,
+    pgx: PathBuf,
+    postgres: Database,
+    seed: u64,
+}
+
+/// Where a program finds its node.
+#[derive(Debug)]
+struct Place<'a> {
+    dir: &'a Path,
+    bootstrap: String,
+    query_port: u16,
+}
+
+fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
+    ensure!(bed.subject == Product::Ottla, "only Ottla answers questions");
+    must_be_full(bed)?;
+    let is_wanted = |part: &&Part| bed.only.as_ref().is_none_or(|only| part.name.contains(only));
+    ensure!(PARTS.iter().copied().flatten().any(|part| is_wanted(&part)), "no part has such a name");
+
+    let work = bed.work().join("questions");
+    fs::create_dir_all(&work)?;
+    let python =
+        clients::virtual_environment(&work.join("venv"), &Path::new(PROGRAMS).join("requirements.txt"), &[])?;
+    let jars = work.join("jars");
+    fetch_jars(Path::new(POM), &jars)?;
+    let (pgx, postgres) = (clients::go(bed.work(), "questions")?, Database::start(Kind::Postgres)?);
+    let shared = Shared { bed, python, jars, pgx, postgres, seed: bed.seed.unwrap_or(1) };
+    report.at_once(&PARTS, |parts, report| {
+        for part in parts.iter().filter(is_wanted) {
+            if let Err(error) = shared.run(part, report) {
+                report.check(&format!("{}: to its end", part.name), || Err(error));
+            }
+        }
+    });
+    Ok(())
+}
+
+/// A full build asks for its question, and any other one names the feature.
+fn must_be_full(bed: &TestBed) -> anyhow::Result<()> {
+    let mut query = Command::new(&bed.pair.ottla);
+    query.arg("query");
+    let said = execute(query, "", TIMEOUT)?.stderr;
+    ensure!(!said.contains("feature full"), "{} needs the feature full: {said}", bed.pair.ottla.display());
+    Ok(())
+}
+
+impl Shared<'_> {
+    fn run(&self, part: &Part, report: &mut Report) -> anyhow::Result<()> {
+        let name = format!("questions-{}", part.name.replace('/', "-"));
+        let [query_port, registry_port] = ports::free()?;
+        let mut program = Command::new(&self.python);
+        let NodeKind::Plain(further) = part.node else {
+            let node = SecuredNode::start(self.bed, &name, query_port)?;
+            return self.follow(
+                part,
+                program,
+                &Place { dir: &node.dir, bootstrap: node.bootstrap(), query_port },
+                report,
+            );
+        };
+        let (listener, registry) = (format!("127.0.0.1:{query_port}"), format!("127.0.0.1:{registry_port}"));
+        let spill = self.bed.work().join("nodes").join(&name).join("spill").display().to_string();
+        let mut settings = vec![
+            ("ottla.query.listener", &*listener),
+            ("ottla.query.spill.dir", &spill),
+            ("ottla.registry.listener", &registry),
+            // Records have the times of their rows.
+            ("log.retention.ms", "-1"),
+        ];
+        settings.extend(further);
+        let mut node = self.bed.fresh_with(&name, &settings)?;
+        until_listening(registry_port)?;
+        program
+            .env("REGISTRY", format!("http://{registry}"))
+            .env("NODE_PID", node.server()?.pid().to_string());
+        self.follow(
+            part,
+            program,
+            &Place { dir: node.dir(), bootstrap: node.bootstrap(), query_port },
+            report,
+        )?;
+        node.must_run()?;
+        node.stop()
+    }
+
+    /// Runs the program of a part, and reports its checks.
+    fn follow(
+        &self,
+        part: &Part,
+        mut program: Command,
+        place: &Place<'_>,
+        report: &mut Report,
+    ) -> anyhow::Result<()> {
+        until_listening(place.query_port)?;
+        program.arg("-B").arg(Path::new(PROGRAMS).join("main.py")).arg(part.program);
+        program.env("OTTLA", &self.bed.pair.ottla).env("WORK", place.dir).env("BOOTSTRAP", &place.bootstrap);
+        program.env("QUERY_PORT", place.query_port.to_string());
+        program.env("POSTGRES_PORT", self.postgres.client().port().to_string());
+        program.env("JDBC_JARS", self.jars.join("*")).env("PGX", &self.pgx);
+        program.env("SEED", self.seed.to_string()).env("QUICK", self.bed.pick("0", "1"));
+        let log = place.dir.join("program.log");
+        let followed = follow(&program, self.bed.pick(PATIENCE, PATIENCE / 6), &log)?;
+        for line in followed.lines {
+            let line = line?;
+            let result: Value =
+                serde_json::from_str(&line).with_context(|| format!("the program has printed {line}"))?;
+            let what = format!("{}: {}", part.name, result["check"].as_str().unwrap_or_default());
+            let took = Duration::from_secs_f64(result["seconds"].as_f64().unwrap_or_default());
+            let failure =
+                result["failure"].as_str().map(|failure| anyhow!("{failure}\n(seed {})", self.seed));
+            report.test(&what, took, None, failure.map_or(Ok(()), Err));
+        }
+        followed.process.finish().with_context(|| see(&log))
+    }
+}
+
+fn until_listening(port: u16) -> anyhow::Result<()> {
+    until(|| Ok(TcpStream::connect(("127.0.0.1", port)).is_ok()))
+        .with_context(|| format!("the node does not listen on port {port}"))
+}
