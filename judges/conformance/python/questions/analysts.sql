@@ -438,6 +438,46 @@ select sku, case when stock > 0 then 1000 / stock end as days, price / nullif(st
 -- paging by a pair
 select id from orders where (quantity, id) > (12, 100) and id < '500' order by quantity, id limit 20;
 
+-- the first rows of a sorted subquery, as tools wrap a question
+select * from (select id, total from orders order by total desc, id) as question limit 5;
+
+-- a list from a sorted subquery
+with largest as (select id from orders where id < 30 order by total desc, id) select array_agg(id) from largest;
+
+-- lists of distinct values
+select string_agg(distinct status, ', '), array_agg(distinct channel) from orders;
+
+-- days, hours and minutes of a duration
+select id, extract(day from shipped_at - placed_at) as days, extract(hour from shipped_at - placed_at) as hours, extract(minute from shipped_at - placed_at) as minutes
+from orders order by id limit 30;
+
+-- dates that become times
+select id, due + interval '12 hours' as noon, date_trunc('month', due) as month from payments order by id limit 30;
+
+-- halves of fractions round to even numbers
+select quantity, round(quantity / 2::float) from orders group by 1 order by 1;
+
+-- fractions as exact numbers in text
+select id, total::numeric || ' EUR' as label, (shipping ->> 'fee')::numeric::text as fee from orders order by id limit 30;
+
+-- names of casts, and a column twice
+select 1::int, 't'::boolean, 2.25::numeric(6, 1), (id / 3)::numeric::text, substr(status, 2), status, status from orders where id = 3;
+
+-- NOT IN with a null, beside another condition
+select id from customers where id < 3 or id not in (select customer_id from orders) order by id;
+
+-- a lookup by a subquery
+select id, (select status from orders o where o.id = p.order_id) from payments p order by id limit 30;
+
+-- the last order by a pair in a subquery
+select id from orders where (customer_id, placed_at) in (select customer_id, max(placed_at) from orders group by 1) order by id;
+
+-- tags, also of customers who have none
+select id, tag from customers left join lateral jsonb_array_elements_text(tags) as tag on true order by id, tag limit 100;
+
+-- the lines of orders with their numbers
+select id, line.number, line.item ->> 'sku' as sku from orders, jsonb_array_elements(items) with ordinality as line (item, number) order by 1, 2 limit 100;
+
 -- mistake: division by zero
 select 1000 / (stock - stock) from products;
 

@@ -127,12 +127,15 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A full build asks for its question, and any other one names the feature.
+/// Without a question, a full build asks for one, and other builds name the feature. Older ones lack the tool.
 fn must_be_full(bed: &TestBed) -> anyhow::Result<()> {
-    let mut query = Command::new(&bed.pair.ottla);
-    query.arg("query");
-    let said = execute(query, "", TIMEOUT)?.stderr;
-    ensure!(!said.contains("feature full"), "{} needs the feature full: {said}", bed.pair.ottla.display());
+    let query = |arguments: &[&str]| {
+        let mut query = Command::new(&bed.pair.ottla);
+        query.arg("query").args(arguments);
+        execute(query, "", TIMEOUT)
+    };
+    let is_full = query(&["--help"])?.status == Some(0) && !query(&[])?.stderr.contains("feature full");
+    ensure!(is_full, "{} answers no questions; build it with --features full", bed.pair.ottla.display());
     Ok(())
 }
 
