@@ -478,6 +478,20 @@ select id, tag from customers left join lateral jsonb_array_elements_text(tags) 
 -- the lines of orders with their numbers
 select id, line.number, line.item ->> 'sku' as sku from orders, jsonb_array_elements(items) with ordinality as line (item, number) order by 1, 2 limit 100;
 
+-- a full join with USING has the keys of both sides
+select order_id, total, paid from (select id as order_id, total from orders) o
+full join (select order_id, sum(amount) as paid from payments group by 1) p using (order_id) order by order_id desc limit 40;
+
+-- parts of dates divide with a rest
+select extract(month from placed_at) / 2 as half, count(*) from orders group by 1 order by 1;
+
+-- the states of orders of regular customers
+select r.customer_id, o.status, count(*) from (select customer_id from orders group by 1 having count(*) > 10) r join orders o on o.customer_id = r.customer_id
+group by 1, 2 order by 1, 2;
+
+-- ROLLUP by positions
+select channel, status, count(*) from orders group by rollup (1, 2) order by 1, 2;
+
 -- mistake: division by zero
 select 1000 / (stock - stock) from products;
 
