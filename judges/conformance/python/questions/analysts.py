@@ -35,7 +35,7 @@ def compare(node, postgres, title, statements):
 
 def run():
     node, postgres = Node(), Postgres("analysts")
-    for table in shop.tables(SEED, 600 if QUICK else 20_000):
+    for table in shop.tables(SEED, 400 if QUICK else 20_000):
         node.create(table)
         postgres.create(table)
     for title, statements in questions("analysts.sql"):

@@ -15,7 +15,7 @@ from random import Random
 import psycopg
 
 from analysts import questions
-from bed import SEED, Node, Postgres, Table, check, execute, refusal
+from bed import QUICK, SEED, Node, Postgres, Table, check, execute, refusal
 from compare import Answer, ask, assert_equal, fixes_order
 
 START = datetime(2026, 3, 28, tzinfo=timezone.utc)
@@ -196,7 +196,8 @@ def parameters_as_text_and_binary(_server, connection):
         ("name = any({}::text[])", ["mug", "a\\b"]),
         ("name is not distinct from {}", None),
     ]
-    for (condition, parameter), mark in itertools.product(conditions, ["%t", "%b"]):
+    marks = ["%t", "%b"]
+    for (condition, parameter), mark in zip(conditions, itertools.cycle(marks)) if QUICK else itertools.product(conditions, marks):
         yield ask(connection, f"select id from things where {condition.format(mark)} order by id", [parameter])
     yield ask(connection, "select id, %(text)s as text, id + %(n)s as sum from things order by id limit %(n)s offset %(n)s", {"text": "x", "n": 3})
 

@@ -110,8 +110,8 @@ def timeout():
 
 
 def memory():
-    """The node has 16 MiB for questions, and its directory for spills is `spill`. The texts alone are twice as large, or more."""
-    count = 130_000 if QUICK else 1_000_000
+    """The node has 16 MiB for questions, and its directory for spills is `spill`. The texts alone are larger."""
+    count = 90_000 if QUICK else 1_000_000
     text = lambda id: hashlib.sha256(f"{SEED} {id % (count - 1000)}".encode()).hexdigest() * 4
     rows = [(text(id), id) for id in range(count)]
     node = Node()

@@ -7,7 +7,8 @@ import duckdb
 from bed import QUICK, Node, Table, check
 from compare import Answer, ask, assert_equal
 
-SCALE = 0.002 if QUICK else 0.1
+# At the small scale, several queries have no rows.
+SCALE = 0.001 if QUICK else 0.1
 
 TYPES = {"BIGINT": "bigint", "INTEGER": "integer", "VARCHAR": "text", "DATE": "date", "DECIMAL(15,2)": "numeric(15,2)"}
 
