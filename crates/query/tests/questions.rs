@@ -293,7 +293,10 @@ async fn results_of_postgresql() {
             percentile_cont _float8 | interval interval | interval interval
             {1.6666666,3} | 1 day -06:30:00 | 1 mon 2 days
 
-            0A000: a subquery or LATERAL is not supported in this form; write it as a join, with DISTINCT ON or with a window function
+            n int8 | n int8 | n int8
+            1 | 2 | 2
+            2 | 3 | 2
+            3 | null | 3
 
             count int8 | array_agg _int8
             1 | {-1}
