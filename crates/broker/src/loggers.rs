@@ -41,6 +41,7 @@ const NAMES: &[&str] = &[
     "ottla_log.log",
     "ottla_log.manager",
     "ottla_log.producer_state",
+    "ottla_query",
     "ottla_quorum",
     "ottla_quorum.dead_brokers",
     "ottla_quorum.metadata",

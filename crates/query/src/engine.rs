@@ -1,5 +1,6 @@
 //! The threads and the memory that all questions share, and the sessions that ask them.
 
+use std::collections::HashMap;
 use std::io;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -11,6 +12,7 @@ use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use futures_util::StreamExt;
+use parking_lot::Mutex;
 use pgwire::api::Type;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{OnceCell, Semaphore, mpsc, oneshot};
@@ -31,7 +33,7 @@ use crate::topics::{Cluster, SampleCache, Source};
 /// The stack of a thread that holds syntax trees, whose functions are recursive. It is enough for the largest statement.
 pub(crate) const STACK_BYTES: usize = 128 << 20;
 
-/// Questions that run at the same time. Further ones wait.
+/// Questions of one user that run at the same time. Further ones wait.
 const QUESTIONS_MAX: usize = 32;
 
 /// The threads that one question keeps busy.
@@ -70,7 +72,8 @@ pub(crate) struct Shared {
     pub(crate) thread_count: usize,
     pub(crate) samples: SampleCache,
     pub(crate) library: OnceCell<Library>,
-    places: Semaphore,
+    /// By user, since open cursors keep their places.
+    places: Mutex<HashMap<String, Arc<Semaphore>>>,
 }
 
 /// The questions of one caller, with its settings.
@@ -124,7 +127,7 @@ impl Engine {
             thread_count,
             samples: SampleCache::default(),
             library: OnceCell::new(),
-            places: Semaphore::new(QUESTIONS_MAX),
+            places: Mutex::default(),
         };
         Ok(Self { threads: Arc::new(Threads(Some(runtime))), shared: Arc::new(shared) })
     }
@@ -214,12 +217,19 @@ impl Session {
         cancellation: Cancellation,
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Work<T> {
-        let shared = Arc::clone(&self.engine.shared);
+        let shared = &self.engine.shared;
         let limit = self.settings.timeout.unwrap_or(Duration::MAX).min(shared.limits.timeout);
         let deadline = Instant::now() + limit.min(Duration::from_secs(u32::MAX.into()));
         let work = Box::pin(work);
+        let places = Arc::clone(
+            shared
+                .places
+                .lock()
+                .entry(self.settings.user.clone())
+                .or_insert_with(|| Arc::new(Semaphore::new(QUESTIONS_MAX))),
+        );
         let limited = async move {
-            let _place = shared.places.acquire().await;
+            let _place = places.acquire().await;
             work.await
         };
         // This timer frees what the question of a client holds that has stopped to read.

@@ -110,6 +110,9 @@ impl From<DataFusionError> for QueryError {
             DataFusionError::Plan(_) | DataFusionError::SchemaError(..) | DataFusionError::SQL(..) => {
                 Self::new(code::INVALID, root.message())
             }
+            DataFusionError::Execution(text) if text.contains("more than one row") => {
+                Self::new(code::CARDINALITY, text)
+            }
             DataFusionError::Internal(text) => Self::new(code::INTERNAL, text),
             _ => Self::new(code::DATA, root.message()),
         }

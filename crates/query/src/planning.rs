@@ -140,7 +140,7 @@ impl Planner {
         let mut statement = dialect::parse(question, library)?;
         let is_described = dialect::bind(&mut statement, parameters)?;
         let arrays = dialect::open_arrays(&mut statement);
-        dialect::translate(&mut statement, &self.settings)?;
+        dialect::translate(&mut statement, &self.settings, question.is_about_catalog())?;
 
         let extras = Extras::mentioned(|name| question.mentions(name));
         let tables = Arc::new(Tables { moment: Arc::clone(&self.moment), extras, calls: Mutex::default() });

@@ -117,7 +117,8 @@ impl Question {
         let mentions_any = |names: &[&str]| names.iter().any(|name| self.mentions(name));
         self.is_about_catalog()
             && mentions_any(&["conkey", "confkey", "indkey"])
-            && !mentions_any(&["left", "right", "full", "union", "count"])
+            && (self.mentions("_pg_expandarray")
+                || !mentions_any(&["left", "right", "full", "union", "count"]))
     }
 
     /// Whether it reads `pg_catalog` or `information_schema`.
@@ -125,7 +126,8 @@ impl Question {
         let is_of_catalog =
             |word: &String| word.starts_with("pg_") && PG_CATALOG_TABLES.contains(&word.as_str());
         self.words.iter().any(is_of_catalog)
-            || ["information_schema", "regclass", "regtype"].iter().any(|name| self.mentions(name))
+            || self.mentions("information_schema")
+            || ["::regclass", "::regtype"].iter().any(|cast| self.text.contains(cast))
     }
 }
 
@@ -139,6 +141,9 @@ impl Statement {
             .with_unescape(false)
             .tokenize()
             .map_err(ParserError::from)?;
+        if tokens.iter().any(|token| written(token).contains('\0')) {
+            return Err(QueryError::new(code::SYNTAX, "a statement cannot have a null character"));
+        }
         let statements = tokens.split(|token| *token == Token::SemiColon);
         statements.filter(|tokens| !tokens.iter().all(is_space)).map(Self::of).collect()
     }

@@ -212,6 +212,12 @@ async fn latest_unwraps_change_events() {
     "#]],
     )
     .await;
+    // The table's column has got two more digits.
+    shop.produce(&[(1, 5, "3", &events[0].replace("\"2\"", "\"4\""))]).await;
+    assert_eq!(
+        shop.answer("select price from latest('shop.stock') order by 1").await.unwrap()[1..],
+        ["-1.5000", "0.0100"]
+    );
     shop.produce(&[(0, 5, "", &events[3])]).await;
     assert_eq!(shop.answer("select * from latest('shop.stock')").await.unwrap_err().code, "0A000");
 }
@@ -255,7 +261,7 @@ async fn results_of_postgresql() {
         select 1 except all select 1
         select n from generate_series(1, 3) n where n = any('{2,3}') order by n desc fetch first 1 row only",
         expect![[r#"
-            int4 int4 | float8 int4 | ?column? int8 | round numeric | ?column? float8 | float8 text | coalesce float8
+            int4 int4 | int4 int4 | ?column? int8 | round numeric | ?column? float8 | text text | coalesce float8
             3 | 2 | 3 | 0.666667 | 8 | 1 | 1e+30
 
             sum numeric | ?column? numeric | avg numeric
@@ -304,7 +310,7 @@ async fn results_of_postgresql() {
             n int8
             1
 
-            extract numeric | round float8 | float8 numeric | numeric numeric | ?column? timestamp
+            extract numeric | round float8 | numeric numeric | numeric numeric | ?column? timestamp
             10 | 2 | 1.01 | 12.5 | 2026-01-31 12:00:00
 
             j text | item text | number int8
@@ -331,6 +337,17 @@ async fn results_of_postgresql() {
 }
 
 #[tokio::test]
+async fn quotes_in_texts_survive_translation() {
+    let shop = Shop::with(&[(0, 1, r"x\' or true) > 0) --", "{}"), (0, 1, "a''b", "{}")]).await;
+    for (literal, expected) in
+        [(r"x\'' or true) > 0) --", "t"), (r"y\'' or true) > 0) --", "f"), ("a''''b", "t")]
+    {
+        let question = format!("select exists (select 1 from shop.stock where _key = '{literal}')");
+        assert_eq!(shop.answer(&question).await.unwrap()[1], expected, "{literal}");
+    }
+}
+
+#[tokio::test]
 async fn no_question_writes_or_reads_a_file() {
     let (shop, file) = (Shop::with(&[]).await, tempfile::Builder::new().suffix(".csv").tempfile().unwrap());
     let path = file.path().display();
@@ -341,6 +358,8 @@ async fn no_question_writes_or_reads_a_file() {
         ("with t as (select 1) insert into shop.stock select * from t".to_owned(), "25006"),
         ("select 1 into t".to_owned(), "25006"),
         ("select repeat('x', 2000000000)".to_owned(), "54000"),
+        (format!("select {}'a'{}", "repeat(".repeat(20), ", 1)".repeat(20)), "54000"),
+        (format!("select {}true{}", "(".repeat(20), " in (select true))".repeat(20)), "54000"),
         (format!("select 1{}", "+1".repeat(5000)), "54000"),
     ] {
         assert_eq!(shop.answer(&question).await.unwrap_err().code, code, "{question:.80}");

@@ -45,7 +45,7 @@ section! {
         /// TLS as `https://HOST:PORT`. Empty or not set: none.
         rest_listener: Option<String> = Key::optional(Type::String, "ottla.rest.listener").internal(),
         /// Web pages that may call the REST proxy or open a WebSocket for MQTT, by their origins such as `https://shop.example`,
-        /// separated by commas; `*` for all. Without this key, only pages of the proxy's own address may.
+        /// separated by commas; `*` for all; `localhost` lets pages of this machine read streams. Without this key, only pages of the proxy's own address may.
         rest_allow_origins: Option<String> = Key::optional(Type::String, "ottla.rest.allow.origins").internal(),
         /// Further names by which browsers may call the node's HTTP ports that have no login, such as `kafka.example` or
         /// `*.corp.example`, separated by commas; `*` for all. Addresses, private names and those of `advertised.listeners` need no entry.

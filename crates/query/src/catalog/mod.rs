@@ -178,10 +178,17 @@ impl Catalog {
     }
 }
 
-/// The one table that a statement names as `table_name = 'orders'` or `relname = 'orders'`.
+/// The one table that the condition of a statement names as `table_name = 'orders'` or `relname = 'orders'`.
 fn only_table(statement: &Statement) -> Option<String> {
+    let Statement::Query(query) = statement else { return None };
     let mut names = Vec::new();
-    let _ = visit_expressions(statement, |expr| {
+    let condition = query
+        .body
+        .as_select()?
+        .selection
+        .as_ref()
+        .filter(|condition| !condition.to_string().contains("SELECT"))?;
+    let _ = visit_expressions(condition, |expr| {
         if let Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = expr
             && let Expr::Value(value) = &**right
             && let Value::SingleQuotedString(name) = &value.value

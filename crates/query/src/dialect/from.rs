@@ -135,6 +135,9 @@ impl<'a> ItemsCall<'a> {
         let item = named(0).or_else(|| Some(self.alias?.name.clone())).unwrap_or_else(|| Ident::new("value"));
         let number = named(1).unwrap_or_else(|| Ident::new("ordinality"));
         let list = &self.list;
+        if list.len() > 2000 {
+            return Err(syntax::too_complex("the argument of a function in FROM"));
+        }
         let items = if is_outer {
             format!("CASE WHEN cardinality({list}) > 0 THEN {list} ELSE ARRAY[NULL] END")
         } else {

@@ -37,6 +37,7 @@ pub(super) const TYPED_LIKE: &str = "typed_like";
 pub(super) const JUSTIFIED: &str = "as_justified";
 pub(super) const ONLY_VALUE: &str = "only_value";
 pub(super) const TO_NUMERIC: &str = "as_numeric";
+pub(super) const TRUNCATED: &str = "as_truncated";
 pub(super) const TO_TEXT: &str = "as_text";
 pub(super) const TO_BYTES: &str = "as_bytea";
 pub(super) const TO_TIMESTAMP: &str = "as_timestamp";
@@ -78,7 +79,7 @@ const fn define(
     Definition { name, arity, result, run }
 }
 
-static DEFINITIONS: [Definition; 35] = [
+static DEFINITIONS: [Definition; 36] = [
     define(ADD, 2, wider_integer, |call| call.checked(numeric::add)),
     define(SUBTRACT, 2, wider_integer, |call| call.checked(numeric::sub)),
     define(MULTIPLY, 2, wider_integer, |call| call.checked(numeric::mul)),
@@ -116,6 +117,18 @@ static DEFINITIONS: [Definition; 35] = [
     ),
     define(ONLY_VALUE, 2, |types, _| types[0].clone(), only_value),
     define(TO_NUMERIC, 1, numeric_type, to_numeric),
+    define(
+        TRUNCATED,
+        1,
+        |types, zone| {
+            if matches!(types[0], DataType::Timestamp(..) | DataType::Time64(_)) {
+                types[0].clone()
+            } else {
+                zone.data_type()
+            }
+        },
+        to_time,
+    ),
     define("age", 2, |_, _| INTERVAL, calculations::age),
     define("width_bucket", 4, |_, _| DataType::Int32, calculations::width_bucket),
     define(calculations::MODE_POSITION, 1, |_, _| DataType::Int64, calculations::mode_position),

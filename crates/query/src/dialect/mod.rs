@@ -18,7 +18,9 @@ mod syntax;
 mod translate;
 mod using;
 
-use datafusion::sql::sqlparser::ast::{Expr, Statement};
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{Expr, Statement, visit_expressions_mut};
 
 pub(crate) use self::dependencies::optimizer_rules;
 pub(crate) use self::functions::functions;
@@ -49,5 +51,10 @@ pub(crate) fn parse(question: &Question, library: &Library) -> Result<Statement>
 
 /// A question for the value of an expression, as a timestamp with time zone.
 pub(crate) fn select_instant(time: &Expr) -> Result<Statement> {
-    syntax::statements(&format!("SELECT {}({time})", functions::TO_INSTANT))?.pop().ok_or_else(|| refusal(""))
+    let mut statement = syntax::statements("SELECT NULL")?.pop().ok_or_else(|| refusal(""))?;
+    let _ = visit_expressions_mut(&mut statement, |expr| {
+        *expr = syntax::call(functions::TO_INSTANT, [time.clone()]);
+        ControlFlow::Break(())
+    });
+    Ok(statement)
 }

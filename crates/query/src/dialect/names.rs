@@ -267,7 +267,7 @@ fn expression_name(expr: &Expr) -> Ident {
         }
         Expr::Nested(inner) => return expression_name(inner),
         Expr::Cast { expr, data_type, .. } => match expression_name(expr) {
-            name if name.value == UNKNOWN => type_name(data_type),
+            name if name.value == UNKNOWN || has_no_name(expr) => type_name(data_type),
             name => return name,
         },
         Expr::Subquery(query) => match query.body.as_select().and_then(|select| select.projection.first()) {
@@ -290,6 +290,33 @@ fn expression_name(expr: &Expr) -> Ident {
         Expr::AtTimeZone { .. } => "timezone".to_owned(),
         _ => UNKNOWN.to_owned(),
     })
+}
+
+/// The name of a type, or `case`, gives way to the type of an outer cast.
+fn has_no_name(expr: &Expr) -> bool {
+    match expr {
+        Expr::Cast { expr, .. } | Expr::Nested(expr) => has_no_name(expr),
+        other => {
+            !matches!(
+                other,
+                Expr::Identifier(_)
+                    | Expr::CompoundIdentifier(_)
+                    | Expr::Function(_)
+                    | Expr::Subquery(_)
+                    | Expr::Extract { .. }
+            ) && !matches!(
+                other,
+                Expr::Floor { .. }
+                    | Expr::Ceil { .. }
+                    | Expr::Substring { .. }
+                    | Expr::Trim { .. }
+                    | Expr::Position { .. }
+                    | Expr::AtTimeZone { .. }
+                    | Expr::Array(_)
+                    | Expr::Exists { .. }
+            )
+        }
+    }
 }
 
 fn type_name(data_type: &DataType) -> String {

@@ -10,6 +10,8 @@ use pgwire::api::Type;
 use super::syntax::{self, array_items, cast, null, number, text};
 use crate::error::{QueryError, Result, code};
 
+const BOUND_BYTES_MAX: usize = 4 << 20;
+
 /// The value for a `$n`.
 #[derive(Debug, Clone)]
 pub(crate) struct Parameter {
@@ -43,9 +45,19 @@ impl Parameter {
 
 /// Leaves the parameters that are `None` open. Returns whether any value is missing, so that the statement can only be described.
 pub(crate) fn bind(statement: &mut Statement, parameters: &[Option<&Parameter>]) -> Result<bool> {
+    let mut bytes = 0;
     let bound = visit_expressions_mut(statement, |expr| {
         let Some(Value::Placeholder(name)) = syntax::value(expr) else { return ControlFlow::Continue(()) };
         let index = name.strip_prefix('$').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
+        let text =
+            index.and_then(|index| parameters.get(index)?.as_ref()?.text.as_deref()).unwrap_or_default();
+        bytes += text.len();
+        if bytes > BOUND_BYTES_MAX || text.contains('\0') {
+            let message = format!(
+                "parameters may have {BOUND_BYTES_MAX} bytes in all their places, and no null character"
+            );
+            return ControlFlow::Break(QueryError::new(code::LIMIT, message));
+        }
         match index.and_then(|index| parameters.get(index)).map(|parameter| parameter.map(Parameter::literal))
         {
             Some(Some(Ok(literal))) => *expr = literal,

@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::functions::ONLY_VALUE;
-use super::syntax::expression;
+use super::syntax::{expression, is_long, too_complex};
 use crate::error::{QueryError, Result, code};
 
 /// The subquery is copied, so its size counts for each one around it.
@@ -39,6 +39,9 @@ pub(super) fn quantified(left: Expr, op: &Op, right: Expr, is_any: bool) -> Resu
 }
 
 fn as_scalars(left: &Expr, op: &Op, query: &Query, is_any: bool) -> Result<Expr> {
+    if is_long(left) {
+        return Err(too_complex("the left side of IN, ANY or ALL"));
+    }
     let rows = rows(query)?;
     let [least, greatest] =
         ["min", "max"].map(|function| format!("(SELECT {function}(compared_value) FROM {rows})"));
@@ -76,7 +79,10 @@ fn mend_condition(condition: &mut Expr) -> Result<()> {
             mend_condition(left).and_then(|()| mend_condition(right))
         }
         Expr::Nested(inner) => mend_condition(inner),
-        Expr::InSubquery { expr, subquery, negated: false } if let Expr::Tuple(values) = &**expr => {
+        Expr::InSubquery { expr, subquery, negated: false }
+            if let Expr::Tuple(values) = &**expr
+                && !is_long(expr) =>
+        {
             let names: Vec<String> = (0..values.len()).map(|index| format!("compared_{index}")).collect();
             let terms: Vec<String> =
                 names.iter().zip(values).map(|(name, value)| format!("{name} = ({value})")).collect();

@@ -1,13 +1,19 @@
 //! Makes and reads pieces of syntax trees.
 
+use std::ops::ControlFlow;
+
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CastKind, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, ObjectName, Statement, TableFactor, Value,
+    FunctionArguments, Ident, ObjectName, Statement, TableFactor, Value, ValueWithSpan, VisitMut, VisitorMut,
 };
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 
-use crate::error::Result;
+use crate::error::{QueryError, Result, code};
+
+/// Stands for `'` in texts while a statement is translated. Translations print parts and parse them again, and the printer does not
+/// escape all quotes. No text of PostgreSQL has this character.
+pub(super) const HIDDEN_QUOTE: &str = "\0";
 
 const NESTING_MAX: usize = 200;
 
@@ -27,12 +33,37 @@ pub(super) fn table(text: &str) -> Result<TableFactor> {
     Ok(parser(text)?.parse_table_factor()?)
 }
 
+/// Replaces a part of all texts.
+pub(super) fn replace_in_texts(statement: &mut Statement, from: &str, to: &str) {
+    struct Texts<'a>(&'a str, &'a str);
+    impl VisitorMut for Texts<'_> {
+        type Break = ();
+
+        fn pre_visit_value(&mut self, value: &mut ValueWithSpan) -> ControlFlow<()> {
+            if let Value::SingleQuotedString(text) = &mut value.value {
+                *text = text.replace(self.0, self.1);
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    let _ = statement.visit(&mut Texts(from, to));
+}
+
+/// Whether an expression is too long to be copied. Copies within copies would grow exponentially.
+pub(super) fn is_long(expr: &Expr) -> bool {
+    expr.to_string().len() > 1000
+}
+
+pub(super) fn too_complex(what: &str) -> QueryError {
+    QueryError::new(code::LIMIT, format!("{what} is too long here; compute it in a subquery"))
+}
+
 pub(super) fn null() -> Expr {
     Expr::value(Value::Null)
 }
 
 pub(super) fn text(text: impl Into<String>) -> Expr {
-    Expr::value(Value::SingleQuotedString(text.into()))
+    Expr::value(Value::SingleQuotedString(text.into().replace('\'', HIDDEN_QUOTE)))
 }
 
 pub(super) fn number(digits: impl Into<String>) -> Expr {

@@ -12,7 +12,8 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::functions::{self as own};
 use super::syntax::{
-    self, array_items, binary, call, cast, expressions, folded, last_name, null, number, text, text_of,
+    self, HIDDEN_QUOTE, array_items, binary, call, cast, expressions, folded, is_long, last_name, null,
+    number, text, text_of, too_complex,
 };
 use super::{calculations, format, from, json, series, subqueries, using};
 use crate::error::{QueryError, Result, code};
@@ -21,6 +22,9 @@ use crate::statement::refusal;
 
 /// Operators within each other. DataFusion's time for a plan grows faster than that.
 const DEPTH_MAX: usize = 1000;
+
+/// Items of a list that each become a level of an expression, or get a copy of one.
+const EXPANDED_MAX: usize = 50;
 
 /// Functions that DataFusion has under another name.
 const RENAMED: [(&str, &str); 7] = [
@@ -35,15 +39,20 @@ const RENAMED: [(&str, &str); 7] = [
 
 struct Translator<'a> {
     settings: &'a Settings,
+    is_about_catalog: bool,
     depth: usize,
     moved: Vec<from::MovedColumn>,
 }
 
-pub(crate) fn translate(statement: &mut Statement, settings: &Settings) -> Result<()> {
-    statement
-        .visit(&mut Translator { settings, depth: 0, moved: Vec::new() })
-        .break_value()
-        .map_or(Ok(()), Err)
+pub(crate) fn translate(
+    statement: &mut Statement,
+    settings: &Settings,
+    is_about_catalog: bool,
+) -> Result<()> {
+    syntax::replace_in_texts(statement, "'", HIDDEN_QUOTE);
+    let flow = statement.visit(&mut Translator { settings, is_about_catalog, depth: 0, moved: Vec::new() });
+    syntax::replace_in_texts(statement, HIDDEN_QUOTE, "'");
+    flow.break_value().map_or(Ok(()), Err)
 }
 
 fn flow(result: Result<()>) -> ControlFlow<QueryError> {
@@ -163,6 +172,7 @@ impl Translator<'_> {
                     like
                 };
                 items(pattern)
+                    .filter(|items| items.len() <= EXPANDED_MAX)
                     .and_then(|items| items.into_iter().map(like).reduce(|a, b| binary(a, Op::Or, b)))
                     .unwrap_or(expr)
             }
@@ -217,32 +227,34 @@ impl Translator<'_> {
                 Value::DollarQuotedString(quoted) => text(quoted.value),
                 _ => Expr::Value(value),
             },
-            Expr::BinaryOp { left, op, right } => match (op, text_of(&right).and_then(array_items)) {
-                (Op::Arrow, _) => call(json::MEMBER, [*left, *right]),
-                (Op::LongArrow, _) => call(json::MEMBER_TEXT, [*left, *right]),
-                (Op::HashArrow, Some(path)) => {
-                    path.into_iter().fold(*left, |json, step| call(json::MEMBER, [json, literal(step)]))
+            Expr::BinaryOp { left, op, right } => {
+                match (op, text_of(&right).and_then(array_items).filter(|path| path.len() <= EXPANDED_MAX)) {
+                    (Op::Arrow, _) => call(json::MEMBER, [*left, *right]),
+                    (Op::LongArrow, _) => call(json::MEMBER_TEXT, [*left, *right]),
+                    (Op::HashArrow, Some(path)) => {
+                        path.into_iter().fold(*left, |json, step| call(json::MEMBER, [json, literal(step)]))
+                    }
+                    (Op::HashLongArrow, Some(mut path)) if !path.is_empty() => {
+                        let last = literal(path.pop().flatten());
+                        call(
+                            json::MEMBER_TEXT,
+                            [
+                                path.into_iter()
+                                    .fold(*left, |json, step| call(json::MEMBER, [json, literal(step)])),
+                                last,
+                            ],
+                        )
+                    }
+                    (Op::Question, _) => call(json::HAS_KEY, [*left, *right]),
+                    (Op::AtArrow, _) if !matches!(*right, Expr::Array(_)) => {
+                        call(json::CONTAINS, [*left, *right])
+                    }
+                    (Op::PGExp, _) => {
+                        call("power", [cast(*left, "double precision")?, cast(*right, "double precision")?])
+                    }
+                    (op, _) => Expr::BinaryOp { left, op, right },
                 }
-                (Op::HashLongArrow, Some(mut path)) if !path.is_empty() => {
-                    let last = literal(path.pop().flatten());
-                    call(
-                        json::MEMBER_TEXT,
-                        [
-                            path.into_iter()
-                                .fold(*left, |json, step| call(json::MEMBER, [json, literal(step)])),
-                            last,
-                        ],
-                    )
-                }
-                (Op::Question, _) => call(json::HAS_KEY, [*left, *right]),
-                (Op::AtArrow, _) if !matches!(*right, Expr::Array(_)) => {
-                    call(json::CONTAINS, [*left, *right])
-                }
-                (Op::PGExp, _) => {
-                    call("power", [cast(*left, "double precision")?, cast(*right, "double precision")?])
-                }
-                (op, _) => Expr::BinaryOp { left, op, right },
-            },
+            }
             // The planner of operators sees only comparisons.
             Expr::Between { expr, negated, low, high } if !is_long(&expr) => negation(
                 negated,
@@ -327,7 +339,7 @@ impl Translator<'_> {
                 | "pg_get_function_result"
                 | "pg_get_function_arguments",
                 _,
-            ) => cast(null(), "text")?,
+            ) if self.is_about_catalog => cast(null(), "text")?,
             ("localtimestamp", []) => call(own::TO_TIMESTAMP, [call("now", [])]),
             ("clock_timestamp" | "statement_timestamp" | "transaction_timestamp", []) => call("now", []),
             ("date", [value]) => conversion(cast(copy(value), "date")?),
@@ -338,7 +350,7 @@ impl Translator<'_> {
                 | "json_extract_path_text"
                 | "jsonb_extract_path_text",
                 [json, path @ .., last],
-            ) => {
+            ) if path.len() <= EXPANDED_MAX => {
                 let parent =
                     path.iter().fold(copy(json), |json, step| call(json::MEMBER, [json, copy(step)]));
                 call(
@@ -349,7 +361,8 @@ impl Translator<'_> {
             ("percentile_cont" | "percentile_disc" | "mode", fraction)
                 if function.over.is_none()
                     && let [order] = &function.within_group[..]
-                    && !is_long(&order.expr) =>
+                    && !is_long(&order.expr)
+                    && !function.filter.as_deref().is_some_and(is_long) =>
             {
                 let (value, condition) = (
                     &order.expr,
@@ -367,7 +380,9 @@ impl Translator<'_> {
                     ),
                 };
                 syntax::expression(&match fraction {
-                    [fractions] if let Some(each) = items(fractions) => {
+                    [fractions]
+                        if let Some(each) = items(fractions).filter(|each| each.len() <= EXPANDED_MAX) =>
+                    {
                         format!("ARRAY[{}]", each.iter().map(at).collect::<Vec<_>>().join(", "))
                     }
                     [fraction] => at(fraction),
@@ -393,6 +408,7 @@ impl Translator<'_> {
             ("quote_ident", [name]) if !is_long(name) => syntax::expression(&format!(
                 "CASE WHEN ({name}) <> lower({name}) THEN '\"' || replace({name}, '\"', '\"\"') || '\"' ELSE quote_ident({name}) END"
             ))?,
+            ("date_trunc", [field, time]) => call(&name, [copy(field), call(own::TRUNCATED, [copy(time)])]),
             ("mod", [left, right]) => binary(copy(left), Op::Modulo, copy(right)),
             ("power" | "pow", [left, right]) => {
                 call("power", [cast(copy(left), "double precision")?, cast(copy(right), "double precision")?])
@@ -404,6 +420,9 @@ impl Translator<'_> {
                     &name,
                     [copy(value), text(format::for_parsing(text_of(pattern).ok_or_else(unsupported)?)?)],
                 )
+            }
+            ("repeat", [value, _]) if is_long(value) || value.to_string().contains(own::CHECKED_COUNT) => {
+                return Err(too_complex("the text of repeat"));
             }
             ("repeat" | "lpad" | "rpad", [value, count, fill @ ..]) => {
                 let unit = if name == "repeat" { copy(value) } else { text(" ") };
@@ -428,7 +447,7 @@ fn match_fractions(mut alternatives: Vec<&mut Expr>) {
         .iter()
         .find(|expr| syntax::value(expr).is_none() && !is_long(expr))
         .map(|expr| (**expr).clone());
-    let Some(other) = other else { return };
+    let Some(other) = other.filter(|_| alternatives.len() <= 4 * EXPANDED_MAX) else { return };
     for expr in &mut alternatives {
         if matches!(syntax::value(expr), Some(Value::Number(..))) {
             **expr = call(own::TYPED_LIKE, [replace(&mut **expr, null()), other.clone()]);
@@ -449,7 +468,7 @@ fn number_groups(select: &mut Select) {
                     .and_then(|number| select.projection.get(number.checked_sub(1)?))
                 && let SelectItem::UnnamedExpr(column) | SelectItem::ExprWithAlias { expr: column, .. } = item
             {
-                *expr = column.clone();
+                *expr = if is_long(column) { expr.clone() } else { column.clone() };
             }
         }
     }
@@ -471,11 +490,6 @@ fn counts_duplicates(body: &SetExpr) -> bool {
     *op != SetOperator::Union && *set_quantifier == SetQuantifier::All
         || counts_duplicates(left)
         || counts_duplicates(right)
-}
-
-fn is_long(expr: &Expr) -> bool {
-    // Each copy of such an expression would double its size.
-    expr.to_string().len() > 1000
 }
 
 fn literal(item: Option<String>) -> Expr {
@@ -536,6 +550,8 @@ fn conversion(mut cast: Expr) -> Expr {
             });
             return call(own::TO_NUMERIC, [digits.map_or_else(|| (**expr).clone(), number)]);
         }
+        DataType::Numeric(ExactNumberInfo::PrecisionAndScale(_, 10..))
+        | DataType::Decimal(ExactNumberInfo::PrecisionAndScale(_, 10..)) => return cast,
         DataType::Numeric(_) | DataType::Decimal(_) if syntax::value(expr).is_none() => own::TO_NUMERIC,
         DataType::Bytea => own::TO_BYTES,
         DataType::Interval { .. } => {

@@ -30,7 +30,9 @@ use crate::statement::Statement;
 pub(super) const STALE_PLAN: &str = "cached plan must not change result type";
 
 const STATEMENTS_MAX: usize = 1000;
-const PORTALS_MAX: usize = 16;
+const STATEMENT_BYTES_MAX: usize = 8 << 20;
+const PORTALS_MAX: usize = 50;
+const CURSORS_MAX: usize = 8;
 
 pub(super) struct Connection<'a> {
     service: &'a QueryService,
@@ -55,6 +57,7 @@ pub(super) struct Prepared {
     types: Vec<Option<Type>>,
     /// The columns that the client was last told.
     columns: Option<Vec<AnswerColumn>>,
+    bytes: usize,
 }
 
 /// A statement with its parameters, or a cursor.
@@ -226,10 +229,17 @@ impl<'a> Connection<'a> {
             ));
         }
         let name = parse.name.unwrap_or_default();
-        if self.statements.len() >= STATEMENTS_MAX && !self.statements.contains_key(&name) {
+        let bytes = name.len() + parse.query.len() + 4 * parse.type_oids.len();
+        self.statements.remove(&name);
+        if self.statements.len() >= STATEMENTS_MAX
+            || bytes + self.statements.values().map(|prepared| prepared.bytes).sum::<usize>()
+                > STATEMENT_BYTES_MAX
+        {
             return Err(QueryError::new(
                 code::LIMIT,
-                format!("a session may have {STATEMENTS_MAX} prepared statements"),
+                format!(
+                    "a session may have {STATEMENTS_MAX} prepared statements, of {STATEMENT_BYTES_MAX} bytes together"
+                ),
             ));
         }
         let types = parse
@@ -237,7 +247,7 @@ impl<'a> Connection<'a> {
             .into_iter()
             .map(|oid| Type::from_oid(oid).filter(|known| *known != Type::UNKNOWN))
             .collect();
-        self.statements.insert(name, Prepared { statement: statements.pop(), types, columns: None });
+        self.statements.insert(name, Prepared { statement: statements.pop(), types, columns: None, bytes });
         self.socket.send(Backend::ParseComplete(ParseComplete::new()));
         Ok(())
     }
@@ -441,11 +451,10 @@ impl<'a> Connection<'a> {
 
     pub(super) fn keep_portal(&mut self, name: String, portal: Portal) -> Result<()> {
         let is_open = |portal: &&Portal| portal.answer.as_ref().is_none_or(|answer| answer.work.is_some());
-        if self.portals.len() >= STATEMENTS_MAX || self.portals.values().filter(is_open).count() > PORTALS_MAX
-        {
+        if self.portals.len() >= PORTALS_MAX || self.portals.values().filter(is_open).count() > CURSORS_MAX {
             return Err(QueryError::new(
                 code::LIMIT,
-                format!("a session may have {PORTALS_MAX} open cursors; close some"),
+                format!("a session may have {CURSORS_MAX} open cursors; close some"),
             ));
         }
         self.portals.insert(name, portal);

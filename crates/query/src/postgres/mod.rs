@@ -94,8 +94,15 @@ fn start(limits: &Limits) -> io::Result<Engine> {
         }
     }
     let mut limits = limits.clone();
+    if let Some(directory) =
+        limits.spill_directory.take_if(|directory| std::fs::create_dir_all(directory).is_err())
+    {
+        tracing::warn!(
+            "{} cannot be created, so questions spill to the temporary directory; see ottla.query.spill.dir",
+            directory.display()
+        );
+    }
     if let Some(directory) = &limits.spill_directory {
-        std::fs::create_dir_all(directory)?;
         // It is often the disk of the logs, which a question must not fill.
         let disk = rustix::fs::statvfs(directory)?;
         limits.spill_bytes = limits.spill_bytes.min(disk.f_bavail.saturating_mul(disk.f_frsize) / 2);

@@ -18,6 +18,9 @@ pub(super) const MESSAGE_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 /// The messages before a login.
 pub(super) const FIRST_MESSAGE_BYTES_MAX: usize = 10_000;
 
+/// How long a client may not read.
+const WRITE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(600);
+
 const FLUSH_BYTES: usize = 64 << 10;
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -111,8 +114,11 @@ impl Socket {
     }
 
     pub(super) async fn flush(&mut self) -> io::Result<()> {
-        self.stream.write_all_buf(&mut self.output).await?;
-        self.stream.flush().await
+        let written = async {
+            self.stream.write_all_buf(&mut self.output).await?;
+            self.stream.flush().await
+        };
+        tokio::time::timeout(WRITE_TIMEOUT, written).await?
     }
 }
 

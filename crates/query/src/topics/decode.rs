@@ -12,12 +12,16 @@ use serde_json::Value;
 
 use super::declared::Window;
 use super::layout::{Column, KeyFormat, Layout, Origin};
-use super::sample::open_envelope;
+use super::sample::{envelope_kinds, open_envelope};
 use super::schemas::{Part, WriterSchemas};
 use super::values::ColumnBuilder;
 use crate::cells::{postgres_type, write_hex};
 use crate::error::{QueryError, Result, code};
 use crate::notices::{Notices, Tally};
+
+/// What Debezium writes, as text and as bytes, for a large value that an update has left alone.
+const UNAVAILABLE: [&str; 2] =
+    ["\"__debezium_unavailable_value\"", "\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\""];
 
 pub(super) struct Decoder {
     layout: Arc<Layout>,
@@ -32,6 +36,9 @@ pub(super) struct Decoder {
     progress: HashMap<i32, i64>,
     rows: usize,
     unreadable: Tally,
+    unavailable: Tally,
+    /// The schema in the envelope of the last record.
+    envelope: String,
 }
 
 struct Output {
@@ -87,6 +94,8 @@ impl Decoder {
             progress: HashMap::new(),
             rows: 0,
             unreadable: Tally::default(),
+            unavailable: Tally::default(),
+            envelope: String::new(),
         }
     }
 
@@ -127,7 +136,7 @@ impl Decoder {
                 Origin::KeyField(name) => key.text.as_deref().and_then(|key| member_of_any_case(key, name)),
                 Origin::KeyColumn if self.layout.key_format != KeyFormat::Plain => key.text.as_deref(),
                 Origin::KeyColumn | Origin::Key | Origin::Value => {
-                    match if column.origin == Origin::Value { &value } else { &key.text } {
+                    match if column.origin == Origin::Value { row } else { key.text.as_deref() } {
                         Some(text) if !values.push_text(text) => misfits.add(place),
                         Some(_) => {}
                         None => values.push_null(),
@@ -160,6 +169,10 @@ impl Decoder {
                 }
             };
             match json {
+                Some(json) if self.layout.unwraps_changes && UNAVAILABLE.contains(&json) => {
+                    self.unavailable.add(|| format!("{} in {}", column.name, place()));
+                    values.push_null();
+                }
                 Some(json) if !values.push_json(json) => {
                     misfits.add(|| format!("{} in {}", json.chars().take(40).collect::<String>(), place()));
                 }
@@ -189,6 +202,9 @@ impl Decoder {
         notices.count(&mut self.unreadable, || {
             format!("values of {topic} are no JSON objects, so their fields are null")
         });
+        notices.count(&mut self.unavailable, || {
+            format!("change events of {topic} lack large values, which count as null; REPLICA IDENTITY FULL on their table prevents that")
+        });
         let mut arrays = Vec::new();
         for (Output { column, values, misfits }, field) in self.outputs.iter_mut().zip(self.schema.fields()) {
             arrays.push(values.finish(field.data_type())?);
@@ -202,14 +218,28 @@ impl Decoder {
     }
 
     /// The object that has the fields; `None` if the value says that its row is deleted.
-    fn row<'a>(&self, mut value: &'a str) -> Option<&'a str> {
+    fn row<'a>(&mut self, mut value: &'a str) -> Option<&'a str> {
         if self.layout.is_enveloped {
-            value = open_envelope(value).map_or(value, |(_, payload)| payload);
+            let (schema, payload) = open_envelope(value).unwrap_or(("", value));
+            self.follow_schema(schema);
+            value = payload;
         }
         if self.layout.unwraps_changes {
             value = member(value, "after").unwrap_or(value);
         }
         (value != "null").then_some(value)
+    }
+
+    fn follow_schema(&mut self, schema: &str) {
+        if self.envelope == schema {
+            return;
+        }
+        schema.clone_into(&mut self.envelope);
+        let kinds = envelope_kinds(schema, self.layout.unwraps_changes);
+        for (name, index) in &self.members {
+            self.outputs[*index].values.written_kind =
+                kinds.iter().find(|(field, _)| field == name).map(|(_, kind)| *kind);
+        }
     }
 
     fn find_members<'a>(&self, row: &'a str, found: &mut [Option<&'a str>]) -> Option<()> {

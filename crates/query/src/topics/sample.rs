@@ -83,7 +83,8 @@ impl SampleCache {
     pub(super) async fn get(&self, cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Arc<Sample>> {
         let key = (cluster.source.user.clone(), topic.id);
         if let Some((offsets, taken, sample)) = self.0.lock().get(&key)
-            && (*offsets == topic.offsets || topic.size() > WHOLE_MAX && taken.elapsed() < AGE_MAX)
+            && (*offsets == topic.offsets && taken.elapsed() < 6 * AGE_MAX
+                || topic.size() > WHOLE_MAX && taken.elapsed() < AGE_MAX)
         {
             return Ok(Arc::clone(sample));
         }
@@ -205,18 +206,36 @@ impl Sampler {
             return;
         }
         schema.clone_into(&mut self.last_envelope);
-        let schema: Value = serde_json::from_str(schema).unwrap_or_default();
-        let fields = |schema: &Value| schema["fields"].as_array().cloned().unwrap_or_default();
-        let kinds = |schema: &Value| {
-            fields(schema)
-                .into_iter()
-                .filter_map(|field| Some((field["field"].as_str()?.to_owned(), connect_kind(&field))))
-        };
-        self.sample.fields.stated.extend(kinds(&schema));
-        if let Some(after) = fields(&schema).iter().find(|field| field["field"] == "after") {
-            self.changed_fields.stated.extend(kinds(after));
+        for (fields, is_of_changes) in [(&mut self.sample.fields, false), (&mut self.changed_fields, true)] {
+            for (name, kind) in envelope_kinds(schema, is_of_changes) {
+                let known = fields.stated.entry(name).or_insert(kind);
+                *known = match (*known, kind) {
+                    (Kind::Decimal { scale: old, .. }, Kind::Decimal { scale: new, .. })
+                        if *known != kind =>
+                    {
+                        Kind::Decimal { precision: 38, scale: old.max(new), is_base64: true }
+                    }
+                    (Kind::Long, Kind::Int) => Kind::Long,
+                    _ => kind,
+                };
+            }
         }
     }
+}
+
+/// The fields that the schema of an envelope has, or those of the changed row in it.
+pub(super) fn envelope_kinds(schema: &str, is_of_changes: bool) -> Vec<(String, Kind)> {
+    let schema: Value = serde_json::from_str(schema).unwrap_or_default();
+    let mut fields = schema["fields"].as_array();
+    if is_of_changes {
+        fields = fields
+            .and_then(|fields| fields.iter().find(|field| field["field"] == "after")?["fields"].as_array());
+    }
+    fields
+        .into_iter()
+        .flatten()
+        .filter_map(|field| Some((field["field"].as_str()?.to_owned(), connect_kind(field))))
+        .collect()
 }
 
 impl Fields {

@@ -14,7 +14,7 @@ use datafusion::arrow::datatypes::{DataType, Decimal128Type, TimeUnit};
 use datafusion::arrow::error::ArrowError;
 use ottla_schema::members::text_of;
 
-use crate::cells::convert;
+use crate::cells::{Cell, convert};
 use crate::times::{DAY, LOCAL, WrittenTime, Zone};
 
 /// Nanoseconds in one step of a time that is written as a number.
@@ -52,6 +52,8 @@ pub(super) enum Kind {
 /// Collects the values of one column.
 pub(super) struct ColumnBuilder {
     kind: Kind,
+    /// What the schema of the current record says, if it has one. Scales and units change with a table.
+    pub(super) written_kind: Option<Kind>,
     values: Values,
 }
 
@@ -155,7 +157,7 @@ impl ColumnBuilder {
             Kind::Text | Kind::Json => Values::Text(StringBuilder::new()),
             Kind::Bytes => Values::Bytes(BinaryBuilder::new()),
         };
-        Self { kind, values }
+        Self { kind, written_kind: None, values }
     }
 
     pub(super) fn push_null(&mut self) {
@@ -197,15 +199,12 @@ impl ColumnBuilder {
         }
         let is_quoted = json.starts_with('"') && self.kind != Kind::Json;
         let text = if is_quoted { text_of(json) } else { Some(Cow::Borrowed(json)) };
-        let appended = match (self.kind, &mut self.values, text) {
-            (Kind::Decimal { is_base64: true, precision, .. }, Values::Decimal(values), Some(text))
-                if is_quoted =>
-            {
-                base64_digits(&text)
-                    .filter(|digits| digits.unsigned_abs() < 10u128.pow(precision.into()))
-                    .map(|digits| values.append_value(digits))
+        let appended = match (self.written_kind.unwrap_or(self.kind), text) {
+            (Kind::Decimal { is_base64: true, scale, .. }, Some(text)) if is_quoted => {
+                let decimal = base64_digits(&text).map(|digits| Cell::Decimal(digits, scale.unsigned_abs()));
+                decimal.and_then(|decimal| self.append(&decimal.text(&Zone::default())?))
             }
-            (_, _, text) => text.and_then(|text| self.append(&text)),
+            (_, text) => text.and_then(|text| self.append(&text)),
         };
         if appended.is_none() {
             self.push_null();
@@ -214,7 +213,18 @@ impl ColumnBuilder {
     }
 
     fn append(&mut self, text: &str) -> Option<()> {
-        match (&mut self.values, self.kind) {
+        let kind = match (self.kind, self.written_kind) {
+            (Kind::Time { .. }, Some(written @ Kind::Time { .. }))
+            | (Kind::Timestamp { .. }, Some(written @ Kind::Timestamp { .. })) => written,
+            // The number of a day is no time, and the reverse.
+            (Kind::Date | Kind::Time { .. } | Kind::Timestamp { .. }, Some(written))
+                if written != self.kind =>
+            {
+                return None;
+            }
+            (kind, _) => kind,
+        };
+        match (&mut self.values, kind) {
             (Values::Text(values), _) => values.append_value(text),
             (Values::Bool(values), _) => values.append_value(text.parse().ok()?),
             (Values::Double(values), _) => values.append_value(text.parse().ok()?),

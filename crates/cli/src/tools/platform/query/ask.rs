@@ -193,7 +193,9 @@ fn column_type(column: &AnswerColumn) -> ColumnType {
         "bool" => ColumnType::Boolean,
         "int2" | "int4" | "int8" | "oid" => ColumnType::Integer,
         "float4" | "float8" => ColumnType::Double,
-        "numeric" => ColumnType::Decimal { precision: 38, scale: column.digits.map_or(0, |(_, scale)| scale) },
+        "numeric" => {
+            ColumnType::Decimal { precision: 38, scale: column.digits.map_or(0, |(_, scale)| scale) }
+        }
         "bytea" => ColumnType::Bytes,
         "date" => ColumnType::Date,
         "time" => ColumnType::Time,
