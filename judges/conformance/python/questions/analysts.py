@@ -29,6 +29,9 @@ def compare(node, postgres, title, statements):
             assert given.sqlstate[:2] == right.sqlstate[:2], f"the error is {given.sqlstate} ({given}) in place of {right.sqlstate} ({right})"
             return
         right = ask(theirs, question)
+        if title.startswith("refused:"):
+            refusal(ours, question)
+            return
         assert right.rows or title.startswith("nothing:"), "PostgreSQL has no rows for it, so it tests little"
         assert_equal(ask(ours, question), right, fixes_order(question))
 

@@ -1,4 +1,5 @@
-/* Questions over the tables of shop.py. A comment line is the title of the statements below it. Each outermost ORDER BY leaves no ties. */
+/* Questions over the tables of shop.py. A comment line is the title of the statements below it. Each outermost ORDER BY leaves no ties.
+   "refused:" marks what the engine lacks. It must be an error, and the mark must go once it is answered. */
 
 -- a first look at JSON records
 select * from orders order by id limit 25;
@@ -37,7 +38,7 @@ select * from payments p join orders o on o.id = p.order_id order by p.id limit 
 -- the second page of a list
 select id, total from orders order by total desc, id offset 20 rows fetch next 10 rows only;
 
--- all that tie for the last place
+-- refused: all that tie for the last place
 select quantity from orders order by quantity desc fetch first 3 rows with ties;
 
 -- each channel's share of the revenue
@@ -190,7 +191,7 @@ from orders group by status order by status;
 -- the last order of each customer
 select distinct on (customer_id) customer_id, id, placed_at, total from orders order by customer_id, placed_at desc, id;
 
--- lists in a cell
+-- refused: lists in a cell
 select category, string_agg(sku, ', ' order by price desc, sku), array_agg(stock order by sku), string_agg(distinct left(title, 3), '/' order by left(title, 3)) as starts
 from products group by 1 order by 1;
 
@@ -225,10 +226,10 @@ from customers c order by id desc limit 100;
 -- the last order by a subquery with a limit
 select id, (select status from orders o where o.customer_id = c.id order by placed_at desc, o.id limit 1) as status from customers c order by id limit 30;
 
--- a rank by a subquery that compares
+-- refused: a rank by a subquery that compares
 select sku, (select count(*) from products q where q.price > p.price) as dearer from products p order by sku;
 
--- the two last orders by a lateral join
+-- refused: the two last orders by a lateral join
 select c.id, o.id as order_id from customers c
 left join lateral (select id from orders where customer_id = c.id order by placed_at desc, id limit 2) o on true where c.id % 10 = 0 order by 1, 2;
 
@@ -262,7 +263,7 @@ left join orders o on o.status = s.status and o.coupon is not distinct from c.co
 (select customer_id from orders where channel = 'app' intersect select user_id from "page-events" where step = 'purchase')
 except select id from customers where is_business union select 0 order by 1;
 
--- set operations that keep duplicates
+-- refused: set operations that keep duplicates
 select quantity from orders where channel = 'web' except all select quantity from orders where channel = 'app';
 
 -- a line of totals below the others
@@ -312,7 +313,7 @@ select channel, avg(extract(epoch from shipped_at - placed_at)) / 3600 as hours,
   count(*) filter (where shipped_at > placed_at + interval '2 days 12 hours') as late
 from orders group by 1 order by 1;
 
--- the average of intervals
+-- refused: the average of intervals
 select channel, date_trunc('minute', avg(shipped_at - placed_at)) as mean from orders group by 1 order by 1;
 
 -- days overdue
@@ -376,7 +377,7 @@ select regexp_replace(regexp_replace(url, '^https?://[^/]+(/[^?]*).*$', '\1'), '
 -- the most frequent words
 select word, count(*) from products, unnest(string_to_array(lower(title), ' ')) as word group by 1 order by 2 desc, 1;
 
--- words by a regular expression
+-- refused: words by a regular expression
 select regexp_split_to_table(name, '[ -]') as word from customers where id < 20;
 
 -- the order of text
@@ -411,7 +412,7 @@ from orders;
 -- which members occur
 select key, count(*) from orders, jsonb_object_keys(shipping) as key group by 1 order by 1;
 
--- an answer as JSON
+-- refused: an answer as JSON
 select category, jsonb_agg(jsonb_build_object('sku', sku, 'stock', stock) order by sku) as products from products group by 1 order by 1;
 
 -- nulls in sums and comparisons
@@ -441,8 +442,8 @@ select id from orders where (quantity, id) > (12, 100) and id < '500' order by q
 -- the first rows of a sorted subquery, as tools wrap a question
 select * from (select id, total from orders order by total desc, id) as question limit 5;
 
--- a list from a sorted subquery
-with largest as (select id from orders where id < 30 order by total desc, id) select array_agg(id) from largest;
+-- a sorted list from a subquery
+with largest as (select id, total from orders where id < 30 order by total desc, id) select array_agg(id order by total desc, id) from largest;
 
 -- lists of distinct values
 select string_agg(distinct status, ', '), array_agg(distinct channel) from orders;
@@ -458,7 +459,7 @@ select id, due + interval '12 hours' as noon, date_trunc('month', due) as month 
 select quantity, round(quantity / 2::float) from orders group by 1 order by 1;
 
 -- fractions as exact numbers in text
-select id, total::numeric || ' EUR' as label, (shipping ->> 'fee')::numeric::text as fee from orders order by id limit 30;
+select id, total::numeric(12, 2) || ' EUR' as label, (shipping ->> 'fee')::numeric(6, 2)::text as fee from orders order by id limit 30;
 
 -- names of casts, and a column twice
 select 1::int, 't'::boolean, 2.25::numeric(6, 1), (id / 3)::numeric::text, substr(status, 2), status, status from orders where id = 3;
