@@ -216,8 +216,8 @@ function noEngine() {
     const remedy = "For any other cluster, use the command ottla query of a build with the feature full.";
     return concern({ isUrgent: false, text: "Only the console of a node answers questions.", remedy });
   }
-  const text = "This build of Ottla lacks the feature full, which questions need.";
-  const remedy = "Released binaries have it. To build it from the sources:";
+  const text = "Questions need ottla.query.listener, and a build of Ottla with the feature full.";
+  const remedy = "Released binaries have that feature. To build it from the sources:";
   return concern({ isUrgent: false, text, remedy }, commandLine("cargo build --release --features full"));
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use ottla_gateway::shared::secret_topics::{is_command_topic, is_secret_topic};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -14,7 +15,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::sql::{Server, next_line, row};
 use super::{Answer, Context, boards, questions};
 use crate::core::board::Tile;
-use crate::core::secrets::{is_command_topic, is_secret_topic};
 use crate::core::tile_query::{Language, TileQuery};
 use crate::server::error::ApiError;
 use crate::server::lines::{Ended, Lines, respond};
@@ -146,6 +146,9 @@ async fn check_hidden(context: &Context, language: Language, query: &TileQuery) 
         // A question can compute the name of a topic.
         if !context.services.masks.is_empty() {
             return refusal("a question could show hidden fields", "ottla.console.masks");
+        }
+        if query.has_escapes() {
+            return refusal("a backslash or U& could spell a topic with passwords", "ottla.console.roles");
         }
         let own = context.services.node_access.as_ref().unwrap_or(&context.access);
         let topics = own.admin.list_topics().await?;

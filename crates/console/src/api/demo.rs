@@ -162,7 +162,12 @@ async fn add_board(context: &Context, demo: &Installation) -> Result<(), ApiErro
     if board.tiles.iter().any(demo::is_own) {
         return Ok(());
     }
-    demo::tiles().try_for_each(|tile| board.add(tile)).map_err(ApiError::bad_request)?;
+    for tile in demo::tiles() {
+        // A tile that the user has changed outlasts a removal, with its id.
+        if board.tiles.iter().all(|kept| kept.id != tile.id) {
+            board.add(tile).map_err(ApiError::bad_request)?;
+        }
+    }
     board_topic::write(context, &key_of(demo::BOARD), Some(board.to_json())).await
 }
 
@@ -201,6 +206,16 @@ async fn remove(
             .any(|source| source.topic == own.name && demo.owns_source(&source.name, own.name, &existing))
     });
     check_unused(&own_sources, &server).await?;
+    let foreign = sources.iter().find(|source| {
+        demo.owns_topic(&source.topic, &existing) && !demo.owns_source(&source.name, &source.topic, &existing)
+    });
+    if let Some(source) = foreign {
+        let problem = format!(
+            "the stream or table {} uses the topic {}, so nothing is removed; drop it first",
+            source.name, source.topic
+        );
+        return Err(ApiError::new(409, problem));
+    }
     stop(context, &mut demo, writer).await?;
     while let Some(source) = own_sources.pop() {
         server.statements(&source.drop_statement()).await?;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use ottla_gateway::shared::secret_topics::is_command_topic;
 use ottla_service::ServiceClient;
 use serde_json::{Value, json};
 
 use super::Context;
-use crate::core::secrets::is_command_topic;
 use crate::core::sql_key::KeyLayout;
 
 /// How long messages wait for the SQL server. After that their keys are shown as bytes.

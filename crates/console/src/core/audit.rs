@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use super::secrets::{connector_settings, is_secret, statements};
 
 /// The topic with these records.
-pub(crate) const TOPIC: &str = "_ottla_console_changes";
+pub(crate) const TOPIC: &str = ottla_gateway::shared::secret_topics::CONSOLE_CHANGES;
 
 /// The longest text of a body that is kept.
 const TEXT_MAX: usize = 1000;

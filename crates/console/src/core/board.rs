@@ -10,7 +10,7 @@ use super::demo::{self, Installation};
 use super::tile_query::{Language, TileQuery};
 
 /// The compacted topic with all boards. It names their owners, so brokers reserve it.
-pub(crate) const TOPIC: &str = "_ottla_console_boards";
+pub(crate) const TOPIC: &str = ottla_gateway::shared::secret_topics::CONSOLE_BOARDS;
 
 pub(crate) const DEMO_KEY: &str = "demo";
 const BOARD_KEY: &str = "board/";

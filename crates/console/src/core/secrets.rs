@@ -1,11 +1,10 @@
-//! What counts as a secret: in settings, in SQL statements, and in topics.
+//! What counts as a secret: in settings and in SQL statements.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
 use super::script::tokens;
-use super::{audit, board};
 
 /// Settings with these parts in their names are secret. Names are compared in lower case, without dots, hyphens and underscores.
 const SECRET_NAMES: [&str; 18] = [
@@ -106,22 +105,6 @@ pub(crate) fn statements(script: &str, hidden: &str) -> String {
     shown
 }
 
-/// Whether a topic has secrets: the configurations of Connect, the settings of webhooks, the statements of SQL, or the console's changes.
-/// Its boards count, too: who writes there chooses the queries that tiles run.
-pub(crate) fn is_secret_topic(topic: &str) -> bool {
-    let has_word = |wanted: &str| topic.split(['-', '_', '.']).any(|word| word.eq_ignore_ascii_case(wanted));
-    // Workers choose the name: connect-configs, docker-connect-configs, my_connect_configs.
-    let is_of_connect = has_word("connect") && (has_word("configs") || has_word("config"));
-    is_of_connect
-        || is_command_topic(topic)
-        || [ottla_gateway::webhook::TOPIC, audit::TOPIC, board::TOPIC].contains(&topic)
-}
-
-/// Whether an SQL server keeps its statements in this topic.
-pub(crate) fn is_command_topic(topic: &str) -> bool {
-    topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,23 +152,5 @@ mod tests {
         let expected =
             "CREATE STREAM s WITH (kafka_topic = 'a'); \nDEFINE k = '-'; CREATE MODEL `m` WITH (URL='-'";
         assert_eq!(statements(script, "-"), expected);
-    }
-
-    #[test]
-    fn topics_with_secrets() {
-        for topic in [
-            "connect-configs",
-            "connect-configs-java",
-            "my_connect_configs",
-            "_ottla_webhooks",
-            "_ottla_console_changes",
-            "_ottla_console_boards",
-            "_confluent-ksql-default__command_topic",
-        ] {
-            assert!(is_secret_topic(topic), "{topic}");
-        }
-        for topic in ["connect-offsets", "connection-configs", "configs", "_schemas"] {
-            assert!(!is_secret_topic(topic), "{topic}");
-        }
     }
 }

@@ -59,6 +59,11 @@ impl TileQuery {
     pub(crate) fn mentions(&self, name: &str) -> bool {
         words(name).is_subset(&words(&self.sql))
     }
+
+    /// Whether it may spell a name so that [`mentions`](Self::mentions) misses it, as `E'\x63'` and `U&'\0063'` do in a question.
+    pub(crate) fn has_escapes(&self) -> bool {
+        ["\\", "U&", "u&"].into_iter().any(|sign| self.sql.contains(sign))
+    }
 }
 
 fn streaming(text: &str) -> Result<TileQuery, String> {
@@ -195,5 +200,17 @@ mod tests {
         assert!(mentions("SELECT * FROM a JOIN`customers-eu`c ON a.id = c.id;", "customers-eu"));
         assert!(mentions("DEFINE s = 'cust'; SELECT * FROM ${s}omers;", "CUSTOMERS"));
         assert!(!mentions("SELECT * FROM customers_per_day;", "CUSTOMERS"));
+    }
+
+    #[test]
+    fn escapes_are_found() {
+        let has_escapes = |name: &str| {
+            let sql = format!("select * from latest({name})");
+            TileQuery { sql, session: SqlSession::default(), is_live: false }.has_escapes()
+        };
+        assert_eq!(
+            [r"E'\x63'", r"U&'\0063'", "u&'!0063' UESCAPE '!'", "'c'"].map(has_escapes),
+            [true, true, true, false]
+        );
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod bodies;
 pub(crate) mod clients;
 pub mod fanout;
 pub(crate) mod log_limit;
+pub mod secret_topics;
 
 use std::sync::Arc;
 use std::time::Duration;

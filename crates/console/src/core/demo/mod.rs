@@ -191,9 +191,9 @@ pub(crate) fn tiles() -> impl Iterator<Item = Tile> {
     })
 }
 
-/// Whether a tile is the demo's, and not one that a user has pinned to its board.
+/// Whether a tile is the demo's, and not one that a user has changed or has pinned to its board.
 pub(crate) fn is_own(tile: &Tile) -> bool {
-    TILES.iter().any(|(id, ..)| *id == tile.id)
+    tiles().any(|own| own == *tile)
 }
 
 /// What the demo has created in a cluster. Only this is ever written to or removed.
@@ -245,6 +245,12 @@ mod tests {
         let live: Vec<String> =
             tiles().filter(|tile| tile.query().unwrap().is_live).map(|tile| tile.id).collect();
         assert_eq!(live, ["demo-new-orders"]);
+    }
+
+    #[test]
+    fn changed_tile_is_the_users() {
+        assert!(tiles().all(|tile| is_own(&tile)));
+        assert!(!tiles().any(|tile| is_own(&Tile { title: "Mine".to_owned(), ..tile })));
     }
 
     #[test]
