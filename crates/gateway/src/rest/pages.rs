@@ -7,6 +7,7 @@ use ottla_http::server::{AllowedOrigins, is_own_origin, is_this_machine};
 
 use super::error::RestError;
 use super::route::{Call, route};
+use crate::shared::secret_topics::is_secret_topic;
 
 const KEY: &str = "ottla.rest.allow.origins";
 
@@ -59,6 +60,9 @@ impl Pages {
         }
         let page = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
         let problem = match (page.is_some_and(is_this_machine), route(method, path)) {
+            (true, Ok(Call::Stream(topic))) if topic.starts_with('_') || is_secret_topic(&topic) => {
+                format!("pages from {origin} may not read {topic}, which is internal or may have passwords")
+            }
             (true, Ok(Call::Stream(_))) => return Ok(()),
             (true, _) => format!("pages from {origin} may only read /stream/TOPIC"),
             (false, _) => format!("this server refuses requests of pages from {origin}"),
@@ -100,6 +104,14 @@ mod tests {
             ("DELETE", "/stream/tickets/1.ab/orders"),
         ] {
             assert!(!allows("localhost", PageRequest { method, path, ..STREAM }), "{method} {path}");
+        }
+    }
+
+    #[test]
+    fn local_pages_read_no_secrets() {
+        for path in ["/stream/connect-configs", "/stream/_ottla_webhooks", "/stream/%5Fschemas"] {
+            assert!(!allows("localhost", PageRequest { path, ..STREAM }), "{path}");
+            assert!(allows("localhost,http://localhost:5173", PageRequest { path, ..STREAM }), "{path}");
         }
     }
 

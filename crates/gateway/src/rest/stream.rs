@@ -3,6 +3,8 @@
 //! Each event's id is the position in all partitions after it. After a lost connection the browser sends the last id in the header
 //! `Last-Event-ID`, and so goes on where it was, at any node.
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use jiff::{Span, SpanRelativeTo};
 
 use super::error::RestError;
@@ -140,6 +142,10 @@ impl KeyFilter {
     /// Whether a record has this key, as bytes or as shown in JSON.
     pub fn allows(&self, key: Option<&[u8]>, shown: &str) -> bool {
         let Some(key) = key else { return false };
+        // A part of a text in base64 says nothing about the key.
+        if self.parts.len() > 1 && shown.trim_matches('"') == BASE64_STANDARD.encode(key) {
+            return self.matches(&String::from_utf8_lossy(key));
+        }
         str::from_utf8(key).is_ok_and(|key| self.matches(key))
             || self.matches(shown)
             || serde_json::from_str::<String>(shown).is_ok_and(|text| self.matches(&text))
@@ -246,6 +252,12 @@ mod tests {
         }
         assert!(KeyFilter::new("4*").allows(Some(&42_i32.to_be_bytes()), "42"));
         assert!(!KeyFilter::new("*").allows(None, "null"));
+    }
+
+    #[test]
+    fn star_does_not_match_base64() {
+        let allows = |pattern| KeyFilter::new(pattern).allows(Some(b"truck"), "\"dHJ1Y2s=\"");
+        assert_eq!(["tr*", "dHJ1Y2s=", "d*", "*2*"].map(allows), [true, true, false, false]);
     }
 
     #[test]
