@@ -31,6 +31,8 @@ pub(super) enum ConnectAddress {
     Node(Peer, CompleteConnector),
     /// `ksql.connect.url` of a standalone server.
     Url(String),
+    /// That of the same node, which the callers of this server must not reach.
+    Closed,
 }
 
 /// Runs a statement. The result has the field names of ksqlDB.
@@ -43,6 +45,12 @@ pub(super) async fn run(
     let connect = Connect(match &engine.clients.connect {
         Some(ConnectAddress::Node(peer, _)) => ServiceClient::of_peer(peer, caller),
         Some(ConnectAddress::Url(url)) => ServiceClient::new(url),
+        Some(ConnectAddress::Closed) => {
+            let message = "ottla.connect.listener is for this machine alone, but other machines reach ottla.sql.listener, \
+                           so SQL takes no statements about connectors; use ottla connector on the node's machine, \
+                           put both listeners on loopback or neither, or set authorizer.class.name";
+            return Err(ApiError::new(40001, message));
+        }
         None => {
             let message = "this server knows no Kafka Connect: a node needs ottla.connect.listener, and a standalone server ksql.connect.url";
             return Err(ApiError::new(40001, message));

@@ -70,6 +70,12 @@ impl SqlServer {
         Self { connect: Some(ConnectAddress::Node(connect, complete)), ..self }
     }
 
+    /// With a Kafka Connect that is for this machine alone, while other machines reach this server. Statements about connectors fail.
+    #[must_use]
+    pub fn with_closed_connect(self) -> Self {
+        Self { connect: Some(ConnectAddress::Closed), ..self }
+    }
+
     /// Its configuration.
     pub const fn config(&self) -> &ServerConfig {
         &self.config

@@ -148,6 +148,8 @@ struct Site<'a> {
     protected: ProtectedFiles,
     java: Option<JavaSetup>,
     peers: Vec<(&'static str, Peer)>,
+    /// The names of the peers that listen on loopback.
+    local_peers: Vec<&'static str>,
     /// Answers the console's questions, once their service is open.
     questions: OnceCell<Arc<dyn Questions>>,
 }
@@ -193,6 +195,9 @@ impl Site<'_> {
         let (peer, metrics) = (Peer { url, tls: context.peer_tls.clone(), cluster }, context.metrics.clone());
         let (server, need) = (service.open)(self, listener, context)?;
         self.peers.push((name, peer));
+        if address.ip().is_loopback() {
+            self.local_peers.push(name);
+        }
         self.node.monitor().add_service(Box::new(move || metrics.samples()));
         Ok(OpenService { service, server, need })
     }
@@ -218,6 +223,7 @@ impl Platform {
             protected,
             java,
             peers: Vec::new(),
+            local_peers: Vec::new(),
             questions: OnceCell::new(),
         };
         let (mut platform, mut cluster) = (Self(Vec::new()), None);

@@ -27,8 +27,14 @@ pub(super) fn open(
     }
     sql.memory = site.config.keys.platform.sql_memory.unsigned_abs();
     let need = Need::Topic(sql.command_topic());
+    // Without ACLs, only its address keeps other machines away from Connect.
+    let would_expose_connect = site.local_peers.contains(&"connect")
+        && !listener.address().ip().is_loopback()
+        && !context.cluster.has_acls();
     let mut server = SqlServer::new(sql, context);
-    if let Some(connect) = site.peer("connect") {
+    if would_expose_connect {
+        server = server.with_closed_connect();
+    } else if let Some(connect) = site.peer("connect") {
         server = server.with_connect(connect, complete_connector);
     }
     Ok((listener.stand_by(server), need))
