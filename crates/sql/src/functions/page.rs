@@ -33,7 +33,7 @@ pub(crate) fn page() -> String {
     }
     let _ = write!(
         page,
-        "\n{LAMBDAS}\n\n{MODELS}\n\n## Aggregate functions\n\nThey need `GROUP BY`. The examples list the values of `X` in some rows.\n\n{head}"
+        "\n{LAMBDAS}\n\n{MODELS}\n\n## Aggregate functions\n\nWithout `GROUP BY`, all rows are one group. The examples list the values of `X` in some rows.\n\n{head}"
     );
     for function in aggregates() {
         let examples = function

@@ -37,6 +37,8 @@ pub(crate) struct Source {
     pub(crate) row_time: Option<RowTime>,
     /// `SOURCE`: read-only.
     pub(crate) is_source: bool,
+    /// Whether `CREATE … AS SELECT` has created it.
+    pub(crate) is_result: bool,
     pub(crate) statement: String,
 }
 

@@ -58,6 +58,7 @@ pub(crate) fn create_source(
         window: with.window,
         row_time,
         is_source: create.is_source,
+        is_result: false,
         statement: statement.to_owned(),
     };
     Ok((source, with))
@@ -156,6 +157,7 @@ pub(crate) fn plan_create_as(
         window: planned.window,
         row_time: RowTime::new(&with, &planned.key.columns, &planned.value)?,
         is_source: false,
+        is_result: true,
         statement: statement.to_owned(),
     };
     Ok((planned, Sink { source, with }))

@@ -17,7 +17,7 @@ use crate::types::{PRECISION_MAX, SqlType};
 const KEY: &str = "\u{1}KEY";
 const AGGREGATE: &str = "\u{1}AGGREGATE";
 
-/// How many digits the sum of decimals has more than they, in a pull query.
+/// How many digits the sum of decimals has more than they, in a pull query or a view.
 const SUM_DIGITS: u32 = 10;
 
 /// The rows that are grouped.
@@ -40,6 +40,8 @@ pub(super) struct Grouping<'a> {
     has_window: bool,
     grouped: Grouped,
     pub(super) settings: &'a Settings,
+    /// Whether a sum has a larger type than its argument.
+    pub(super) widens_sums: bool,
     /// The arguments of all aggregates, one after the other.
     pub(super) arguments: Vec<Compiled>,
     pub(super) aggregates: Vec<AggregateColumn>,
@@ -65,6 +67,7 @@ impl<'a> Grouping<'a> {
             has_window,
             grouped,
             settings: Settings::DEFAULT,
+            widens_sums: grouped == Grouped::Pulled,
             arguments,
             aggregates,
             calls,
@@ -125,7 +128,7 @@ impl<'a> Grouping<'a> {
             return Err(StatementError::new(call.at(), message));
         }
         let is_distinct = arguments.first().is_some_and(|first| matches!(first.kind, ExprKind::Distinct(_)));
-        let widens = self.grouped == Grouped::Pulled && function.name == "SUM";
+        let widens = self.widens_sums && function.name == "SUM";
         let argument = |argument: &Expr| {
             let plain = if let ExprKind::Distinct(of) = &argument.kind { of } else { argument };
             compile(plain, self.scope).map(|compiled| if widens { widened(compiled) } else { compiled })

@@ -70,8 +70,11 @@ impl Pull {
     }
 
     /// The time as of which a table is read, if not now. Its current rows would lack all that have changed since.
+    ///
+    /// The result of a query has no such time: a late record changes an aggregate without changing its `ROWTIME`.
     pub(crate) fn as_of(&self) -> Option<i64> {
-        self.times.last.filter(|_| self.source.kind == SourceKind::Table && self.source.window.is_none())
+        let is_declared_table = self.source.kind == SourceKind::Table && !self.source.is_result;
+        self.times.last.filter(|_| is_declared_table && self.source.window.is_none())
     }
 
     /// Whether the result depends on the order of the rows.

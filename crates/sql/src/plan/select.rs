@@ -45,7 +45,8 @@ pub(crate) struct Planned {
 /// Where the result of a query goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose<'a> {
-    /// To the stream or table `name`. `key_format` is the one in the statement, if any. In a view, `GROUP BY 1` means the first item and not a constant.
+    /// To the stream or table `name`. `key_format` is the one in the statement, if any. In a view, `GROUP BY 1` means the first item and not a constant,
+    /// and sums are widened.
     Topic { name: &'a str, key_format: Option<Format>, is_view: bool, settings: &'a Settings },
     /// To the client.
     Client,
@@ -157,7 +158,7 @@ pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -
                 "table functions cannot be used with GROUP BY: use them in a stream, and group that";
             return Err(StatementError::new(item.expression.at(), message));
         }
-        items = group(&mut rows, query, items, key_format, purpose.settings())?;
+        items = group(&mut rows, query, items, key_format, purpose)?;
     } else {
         refuse_without_group(query)?;
         items = explode(&mut rows, items)?;
@@ -359,8 +360,9 @@ fn group(
     query: &Query,
     items: Vec<Item>,
     key_format: Option<Format>,
-    settings: &Settings,
+    purpose: Purpose<'_>,
 ) -> Result<Vec<Item>> {
+    let settings = purpose.settings();
     let over_table = rows.kind == SourceKind::Table;
     if let (Some(window), true) = (&query.window, over_table) {
         return Err(StatementError::new(window.at, "WINDOW is for streams, and the source is a table"));
@@ -373,6 +375,7 @@ fn group(
     let grouped = if over_table { Grouped::Table } else { Grouped::Stream };
     let mut grouping = Grouping::new(&scope, &query.group_by, query.window.is_some(), grouped)?;
     grouping.settings = settings;
+    grouping.widens_sums = matches!(purpose, Purpose::Topic { is_view: true, .. });
     let items = grouping.items_after(items)?;
     let having = query.having.as_ref().map(|having| grouping.after(having)).transpose()?;
     if grouping.aggregates.is_empty() && query.emit != Emit::Once {

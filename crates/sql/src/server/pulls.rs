@@ -138,7 +138,12 @@ async fn read_topic(engine: &Engine, rights: &Rights, query: Arc<Pull>) -> Resul
         schemas: clients.schemas(caller)?,
         budget: Arc::clone(&engine.budget),
     };
-    let (summary, warnings) = Box::pin(pull.run()).await?;
+    let (summary, mut warnings) = Box::pin(pull.run()).await?;
+    if query.as_of().is_some() {
+        let table = &query.source.name;
+        warnings
+            .push(format!("these are the rows of {table} as of the bound for ROWTIME, not its current rows"));
+    }
     let (rows, header) = (in_background(move || summary.finish()).await?, query.header.clone());
     Ok(Answer { warnings, ..answer(&query, rows.map(move |values| row_text(&values, &header))) })
 }

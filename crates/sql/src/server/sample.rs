@@ -25,6 +25,8 @@ use crate::topics::{list_offsets, partitions_of};
 const OFFSETS_OF_PARTITION: std::ops::RangeInclusive<usize> = 50..=1000;
 const OFFSETS_OF_TOPIC: usize = 20_000;
 
+const FRACTIONS_NOTE: &str = "\nBIGINT cuts off fractions. If later records may have some, declare the columns, with DOUBLE or DECIMAL.";
+
 /// Adds guessed columns to the command, if its statement needs them. Since they are stored, all servers and restarts have the
 /// same. Returns them as a text for the user.
 pub(super) async fn add_columns(
@@ -82,7 +84,13 @@ pub(super) async fn add_columns(
     let columns: Vec<String> =
         keys.chain(value.iter().map(|column| column_text(&column.name, &column.sql_type, ""))).collect();
     command.columns = Some(columns.join(", ")).filter(|text| !text.is_empty());
-    Ok(Some(format!(", with columns guessed from {} records:\n  {}", guess.records, columns.join(",\n  "))))
+    let has_whole_numbers = value.iter().any(|column| column.sql_type.to_string().contains("BIGINT"));
+    let note = if has_whole_numbers { FRACTIONS_NOTE } else { "" };
+    Ok(Some(format!(
+        ", with columns guessed from {} records:\n  {}{note}",
+        guess.records,
+        columns.join(",\n  ")
+    )))
 }
 
 async fn read_sample(

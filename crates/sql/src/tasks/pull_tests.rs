@@ -263,6 +263,18 @@ fn table_now_and_as_of_a_time() {
 }
 
 #[test]
+fn only_declared_tables_are_read_as_of_a_time() {
+    let totals = "CREATE TABLE totals AS SELECT sku, SUM(qty) AS qty FROM moves GROUP BY sku;";
+    let catalogue = catalogue(&[SOURCES[0], SOURCES[1], totals]);
+    let as_of = |table: &str| {
+        let text = format!("SELECT * FROM {table} WHERE ROWTIME <= 5;");
+        let Some(Statement::Query(query)) = parse(&text).unwrap().pop() else { panic!("{text}") };
+        plan_pull(&catalogue, &query).unwrap().as_of()
+    };
+    assert_eq!(["stock", "totals"].map(as_of), [Some(5), None]);
+}
+
+#[test]
 fn history_is_checked_if_offsets_are_missing_before_later_records() {
     let query = planned("SELECT * FROM stock WHERE ROWTIME <= 5;").unwrap();
     let mut reader = TopicReader::new(query, &Arc::new(Budget::new(1 << 20)), 0..2);

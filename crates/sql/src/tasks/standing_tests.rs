@@ -223,6 +223,15 @@ fn change_events_update_and_delete_rows() {
 }
 
 #[test]
+fn sum_of_a_view_is_widened() {
+    for (kind, expected) in [("MATERIALIZED VIEW", "BIGINT"), ("TABLE", "INTEGER")] {
+        let query = format!("CREATE {kind} t AS SELECT card, SUM(n) AS s FROM payments GROUP BY card;");
+        let catalogue = catalogue(&[PAYMENTS, &query]);
+        assert_eq!(catalogue.sources["T"].value.columns[0].sql_type.to_string(), expected);
+    }
+}
+
+#[test]
 fn number_in_group_by_of_a_table_stays_a_constant() {
     let query = "CREATE TABLE t AS SELECT 2 AS k, COUNT(*) AS c FROM payments GROUP BY 2;";
     assert!(planned(&[PAYMENTS, query]).0.describe().contains("GROUP BY 2"));
