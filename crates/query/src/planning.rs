@@ -34,7 +34,7 @@ use crate::engine::Shared;
 use crate::error::{QueryError, Result, code};
 use crate::notices::Notices;
 use crate::settings::Settings;
-use crate::statement::Question;
+use crate::statement::{Question, TYPE_LOOKUP};
 use crate::topics::{Cluster, Extras, Moment, View};
 
 /// Plans one question.
@@ -102,6 +102,9 @@ impl Planner {
         question: &Question,
         mut types: Vec<Option<Type>>,
     ) -> Result<Description> {
+        if question.mentions(TYPE_LOOKUP) {
+            types = vec![Some(Type::OID_ARRAY)];
+        }
         types.resize(types.len().max(question.parameter_count), None);
         if types.contains(&None) {
             // The plan with open parameters tells their types. The plan with those types has the columns of a real run.

@@ -10,7 +10,7 @@ use crate::times::Zone;
 pub(crate) const SERVER_VERSION: &str = "16.6";
 
 /// Settings with their first values. The client is told of the first [`REPORTED`] ones without asking.
-const DEFAULTS: [(&str, &str); 24] = [
+const DEFAULTS: [(&str, &str); 25] = [
     ("server_version", SERVER_VERSION),
     ("server_encoding", "UTF8"),
     ("client_encoding", "UTF8"),
@@ -33,6 +33,7 @@ const DEFAULTS: [(&str, &str); 24] = [
     ("extra_float_digits", "1"),
     ("bytea_output", "hex"),
     ("client_min_messages", "notice"),
+    ("jit", "off"),
     ("lc_collate", "C"),
     ("lc_ctype", "C.UTF-8"),
 ];

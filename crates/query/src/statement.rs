@@ -14,8 +14,18 @@ pub(crate) const TEXT_BYTES_MAX: usize = 1 << 20;
 /// Names, keywords and operators of one statement. Each can add a level to its syntax tree.
 const WORDS_MAX: usize = 20_000;
 
+/// Parentheses within each other in a question about catalogs. The time of their parser can double with each.
+const CATALOG_DEPTH_MAX: i32 = 12;
+
 /// Joins and set operations of one statement.
 const TABLES_MAX: usize = 250;
+
+/// By a recursive question with this name, asyncpg asks for the items of array types. DataFusion cannot plan it.
+pub(crate) const TYPE_LOOKUP: &str = "typeinfo_tree";
+const TYPE_LOOKUP_TEXT: &str = "SELECT oid::int8 AS oid, 'pg_catalog' AS ns, typname AS name, 'b' AS kind, NULL::int AS basetype, \
+    typelem::int8 AS elemtype, ',' AS elemdelim, NULL::int AS range_subtype, NULL::text AS attrtypoids, NULL::text AS attrnames, \
+    0 AS depth, NULL::text AS basetype_name, NULL::text AS elemtype_name, NULL::text AS range_subtype_name \
+    FROM pg_catalog.pg_type AS typeinfo_tree WHERE array_has($1, oid::int8)";
 
 /// A statement that reads: `SELECT`, `WITH`, `VALUES`, or `EXPLAIN` of these.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,11 +110,19 @@ impl Question {
             _ => None,
         };
         let parameter_count = tokens.iter().filter_map(number).max().unwrap_or(0).into();
-        Ok(Self {
+        let question = Self {
             text: tokens.iter().map(written).collect::<String>().into(),
             words: words.into(),
             parameter_count,
-        })
+        };
+        let depths = tokens.iter().scan(0, |depth, token| {
+            *depth += i32::from(*token == Token::LParen) - i32::from(*token == Token::RParen);
+            Some(*depth)
+        });
+        if question.is_about_catalog() && depths.max() > Some(CATALOG_DEPTH_MAX) {
+            return Err(ParserError::RecursionLimitExceeded.into());
+        }
+        Ok(question)
     }
 
     /// Whether it has this name, which is in lower case.
@@ -153,6 +171,7 @@ impl Statement {
         let words: Vec<&str> = texts.iter().map(String::as_str).collect();
         let named = |name: &str| (name != "all").then(|| name.to_owned());
         Ok(match words[..] {
+            ["with", "recursive", TYPE_LOOKUP, ..] => Self::Question(Question::new(TYPE_LOOKUP_TEXT)?),
             ["select" | "with" | "values" | "explain" | "(", ..] => Self::Question(Question::of(tokens)?),
             ["begin" | "start", ..] => Self::Begin {
                 wants_snapshot: words.contains(&"repeatable") || words.contains(&"serializable"),

@@ -130,6 +130,7 @@ async fn fields_become_columns() {
 #[tokio::test]
 async fn new_field_is_a_column_at_once() {
     let shop = Shop::with(&[(0, 1, "a", r#"{"n":1}"#)]).await;
+    assert!(shop.answer("select *, n::text from shop.stock").await.unwrap()[0].ends_with("| n text"));
     assert_eq!(shop.answer("select extra from shop.stock").await.unwrap_err().code, "42703");
     shop.produce(&[(1, 2, "a", r#"{"extra":true}"#)]).await;
     assert_eq!(shop.answer("select count(extra) from shop.stock").await.unwrap()[1], "1");

@@ -8,6 +8,7 @@ mod dependencies;
 mod format;
 mod from;
 mod functions;
+mod grammar;
 mod json;
 mod names;
 mod operators;

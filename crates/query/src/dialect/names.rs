@@ -178,11 +178,19 @@ pub(crate) fn match_case(statement: &mut Statement, columns: &[String]) {
 
 /// Names computed columns as PostgreSQL does, before their expressions are translated.
 pub(super) fn name_after_expression(select: &mut Select) {
-    for item in &mut select.projection {
+    let has_wildcard = select
+        .projection
+        .iter()
+        .any(|item| matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)));
+    for (index, item) in select.projection.iter_mut().enumerate() {
         if let SelectItem::UnnamedExpr(expr) = item
             && column_name(expr).is_none_or(|name| folded(name) == "current_schema")
         {
-            *item = SelectItem::ExprWithAlias { alias: expression_name(expr), expr: expr.clone() };
+            // A cast has the name of its column, which the wildcard has, too.
+            let is_repeated = has_wildcard && matches!(expr, Expr::Cast { .. });
+            let alias =
+                if is_repeated { unique(&expression_name(expr), index) } else { expression_name(expr) };
+            *item = SelectItem::ExprWithAlias { alias, expr: expr.clone() };
         }
     }
 }
@@ -194,7 +202,6 @@ pub(crate) fn name_columns(statement: &mut Statement) {
         type Break = ();
 
         fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-            let unique = |name: &Ident, index: usize| quoted(format!("{}{UNIQUE_MARK}{index}", folded(name)));
             let has_wildcard = select.projection.iter().any(|item| matches!(item, SelectItem::Wildcard(_)));
             // Plain columns keep their names, since other clauses may use them with their tables.
             let mut names = HashSet::new();
@@ -245,6 +252,10 @@ pub(crate) fn without_rows(statement: &Statement) -> Option<Statement> {
     };
     let columns = query.body.as_select()?.projection.iter().map(column).collect::<Option<Vec<_>>>()?;
     super::syntax::statements(&format!("SELECT {} WHERE false", columns.join(", "))).ok()?.pop()
+}
+
+fn unique(name: &Ident, index: usize) -> Ident {
+    quoted(format!("{}{UNIQUE_MARK}{index}", folded(name)))
 }
 
 fn quoted(name: impl Into<String>) -> Ident {

@@ -6,9 +6,10 @@ use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CastKind, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
     FunctionArguments, Ident, ObjectName, Statement, TableFactor, Value, ValueWithSpan, VisitMut, VisitorMut,
 };
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
+use datafusion::sql::sqlparser::parser::{Parser, ParserError};
+use datafusion::sql::sqlparser::tokenizer::Token;
 
+use super::grammar::Grammar;
 use crate::error::{QueryError, Result, code};
 
 /// Stands for `'` in texts while a statement is translated. Translations print parts and parse them again, and the printer does not
@@ -17,20 +18,24 @@ pub(super) const HIDDEN_QUOTE: &str = "\0";
 
 const NESTING_MAX: usize = 200;
 
-fn parser(text: &str) -> Result<Parser<'static>> {
-    Ok(Parser::new(&PostgreSqlDialect {}).with_recursion_limit(NESTING_MAX).try_with_sql(text)?)
+fn parse<T>(text: &str, read: impl FnOnce(&mut Parser<'_>) -> Result<T, ParserError>) -> Result<T> {
+    let grammar = Grammar::for_text(text);
+    let mut parser = Parser::new(&grammar).with_recursion_limit(NESTING_MAX).try_with_sql(text)?;
+    let parsed = read(&mut parser)?;
+    parser.expect_token(&Token::EOF)?;
+    Ok(parsed)
 }
 
 pub(super) fn statements(text: &str) -> Result<Vec<Statement>> {
-    Ok(parser(text)?.parse_statements()?)
+    parse(text, |parser| parser.parse_statements())
 }
 
 pub(super) fn expression(text: &str) -> Result<Expr> {
-    Ok(parser(text)?.parse_expr()?)
+    parse(text, |parser| parser.parse_expr())
 }
 
 pub(super) fn table(text: &str) -> Result<TableFactor> {
-    Ok(parser(text)?.parse_table_factor()?)
+    parse(text, |parser| parser.parse_table_factor())
 }
 
 /// Replaces a part of all texts.
@@ -71,7 +76,7 @@ pub(super) fn number(digits: impl Into<String>) -> Expr {
 }
 
 pub(super) fn cast(expr: Expr, type_name: &str) -> Result<Expr> {
-    let data_type = parser(type_name)?.parse_data_type()?;
+    let data_type = parse(type_name, |parser| parser.parse_data_type())?;
     Ok(Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None })
 }
 

@@ -329,6 +329,7 @@ impl Translator<'_> {
                 }
             }
             ("pg_function_is_visible" | "pg_type_is_visible", [_]) => Expr::value(Value::Boolean(true)),
+            ("set_config", [setting, value, _]) if text_of(setting) == Some("jit") => copy(value),
             ("pg_is_in_recovery", []) => Expr::value(Value::Boolean(false)),
             (
                 "obj_description"

@@ -69,17 +69,6 @@ const SERVICES: [Service; 8] = [
         open: registry::open,
     },
     Service {
-        name: "query",
-        title: "questions",
-        address: |keys| &keys.query_listener,
-        schemes: POSTGRES,
-        admission: Admission::FirstListener,
-        #[cfg(feature = "full")]
-        open: query::open,
-        #[cfg(not(feature = "full"))]
-        open: |_, _, _| Err(crate::tools::platform::query::MISSING.to_owned()),
-    },
-    Service {
         name: "connect",
         title: "Kafka Connect",
         address: |keys| &keys.connect_listener,
@@ -94,6 +83,17 @@ const SERVICES: [Service; 8] = [
         schemes: HTTP,
         admission: Admission::FirstListener,
         open: sql::open,
+    },
+    Service {
+        name: "query",
+        title: "questions",
+        address: |keys| &keys.query_listener,
+        schemes: POSTGRES,
+        admission: Admission::FirstListener,
+        #[cfg(feature = "full")]
+        open: query::open,
+        #[cfg(not(feature = "full"))]
+        open: |_, _, _| Err(crate::tools::platform::query::MISSING.to_owned()),
     },
     Service {
         name: "mqtt",
@@ -295,5 +295,16 @@ impl Need {
             };
             tokio::time::sleep(pause).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn services_open_after_those_that_they_call() {
+        let position = |name| SERVICES.iter().position(|service| service.name == name).unwrap();
+        assert!(["registry", "connect", "sql", "query", "console"].map(position).is_sorted());
     }
 }
