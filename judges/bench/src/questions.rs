@@ -242,7 +242,7 @@ fn measure_memory(options: &QuestionsOptions, node: &mut Node<'_>, listener: Lis
         let share = ratio_cell(Some((peak - before) / options.memory as f64));
         let shown = time.as_ref().map_or_else(|_| "failed".to_owned(), |time| rounded(*time));
         rows.push([what.to_owned(), shown, rounded(before), rounded(peak), share]);
-        outcome = outcome.and(time.map(drop));
+        outcome = outcome.and_then(|_| time.map(drop));
     }
     let (title, limit) = (format!("{count} orders"), format!("growth / {} MiB", options.memory));
     print!("\n{}", markdown([&title, "seconds", "RSS before, MiB", "peak RSS, MiB", &limit], rows));

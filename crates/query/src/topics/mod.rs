@@ -55,8 +55,11 @@ pub(crate) struct Moment {
     pub(crate) zone: Zone,
     pub(crate) notices: Notices,
     names: OnceCell<Names>,
-    topics: Mutex<HashMap<String, (Arc<Topic>, Arc<Layout>, Arc<Layout>)>>,
+    topics: Mutex<HashMap<String, SampledTopic>>,
 }
+
+/// A topic with the layouts of its records and of its state.
+type SampledTopic = (Arc<Topic>, Arc<Layout>, Arc<Layout>);
 
 #[derive(Debug)]
 struct Names {
@@ -113,12 +116,7 @@ impl Moment {
         }
     }
 
-    /// The topic with the layouts of its records and of its state.
-    async fn topic(
-        &self,
-        name: &str,
-        declaration: Option<&Declaration>,
-    ) -> Result<(Arc<Topic>, Arc<Layout>, Arc<Layout>)> {
+    async fn topic(&self, name: &str, declaration: Option<&Declaration>) -> Result<SampledTopic> {
         let key = format!("{name} {}", declaration.map_or("", |declared| &declared.name));
         if let Some(known) = self.topics.lock().get(&key) {
             return Ok(known.clone());

@@ -63,7 +63,10 @@ pub(super) struct Fields {
 
 /// The samples of all users. Each has its own, since the names of fields are for those who may read.
 #[derive(Debug, Default)]
-pub(crate) struct SampleCache(Mutex<HashMap<(String, Uuid), (Offsets, Instant, Arc<Sample>)>>);
+pub(crate) struct SampleCache(Mutex<HashMap<(String, Uuid), TakenSample>>);
+
+/// A sample with the offsets that its topic had, and its time.
+type TakenSample = (Offsets, Instant, Arc<Sample>);
 
 #[derive(Default)]
 struct Sampler {
