@@ -1,4 +1,4 @@
-//! What a tile may run. It runs with the rights of whoever opens its board, so it must do nothing but read.
+//! What a tile may run. It runs with the rights of its board's viewer, so it must do nothing but read.
 
 use std::collections::BTreeSet;
 

@@ -22,7 +22,7 @@ pub(super) enum Kind {
     Plain,
     /// A text, in a file that marks all texts. People type dates and amounts there, too.
     Text,
-    /// A text that is marked so that nobody takes it for something else.
+    /// A text that is marked as one, so that it is not read as a number or a date.
     Literal,
     /// A number with a decimal point.
     Number,

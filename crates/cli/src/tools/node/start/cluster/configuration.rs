@@ -73,7 +73,11 @@ impl Configuration {
             (Some(listener), _) => listener.to_owned(),
             (None, None) => service.address(&self.host),
             (None, Some(_)) => {
-                let scheme = if service.name == "mqtt" { "mqtts" } else { "https" };
+                let scheme = match service.name {
+                    "mqtt" => "mqtts",
+                    "query" => "postgresql+tls",
+                    _ => "https",
+                };
                 format!("{scheme}://{}:{}", bracketed(&self.host), service.port)
             }
         }
@@ -82,8 +86,12 @@ impl Configuration {
     /// The URL of a node's service for clients on this machine, if it runs.
     pub(super) fn url(&self, name: &'static str, id: u16) -> Option<String> {
         let listener = self.services.get(&(name, id))?;
-        let (scheme, address) =
-            listener.split_once("://").unwrap_or((if name == "mqtt" { "mqtt" } else { "http" }, listener));
+        let plain = match name {
+            "mqtt" => "mqtt",
+            "query" => "postgresql",
+            _ => "http",
+        };
+        let (scheme, address) = listener.split_once("://").unwrap_or((plain, listener));
         let (host, port) = address.rsplit_once(':')?;
         Some(format!("{scheme}://{}:{port}", bracketed(reachable(host.trim_matches(['[', ']'])))))
     }
