@@ -56,6 +56,9 @@ const LEVELS: &[Level] = &[
     level("4.2", "4.2-IV1", SameRecords),
     level("4.3", "4.3-IV0", NewRecords),
     level("4.4", "4.4-IV0", SameRecords),
+    level("4.4", "4.4-IV1", NewRecords),
+    level("4.4", "4.4-IV2", NewRecords),
+    level("4.5", "4.5-IV0", SameRecords),
 ];
 
 /// A supported level of `metadata.version`.
@@ -65,9 +68,12 @@ pub struct MetadataVersion(i16);
 impl MetadataVersion {
     /// The lowest level that 4.x can read.
     pub const MINIMUM: Self = Self(FIRST);
-    /// The level of a new cluster of 4.3.
-    pub const LATEST_PRODUCTION: Self = Self(30);
-    /// The highest level that 4.3 knows. Those above [`LATEST_PRODUCTION`](Self::LATEST_PRODUCTION) may still change.
+    /// The level of a new cluster. It is that of 4.3, so that Apache Kafka 4.3 and earlier releases of Ottla can open the
+    /// cluster's directories, and be its nodes, until the user raises it.
+    pub const DEFAULT: Self = Self(30);
+    /// The highest level that 4.4 has released.
+    pub const LATEST_PRODUCTION: Self = Self(33);
+    /// The highest level that 4.4 knows. Those above [`LATEST_PRODUCTION`](Self::LATEST_PRODUCTION) may still change.
     pub const LATEST_TESTING: Self = Self(FIRST + LEVELS.len() as i16 - 1);
 
     pub(crate) const V3_9_IV0: Self = Self(21);
@@ -77,6 +83,8 @@ impl MetadataVersion {
     pub(crate) const V4_1_IV0: Self = Self(26);
     pub(crate) const V4_2_IV0: Self = Self(28);
     pub(crate) const V4_2_IV1: Self = Self(29);
+    /// The first level of 4.4.
+    pub const V4_4_IV0: Self = Self(31);
 
     /// All levels, lowest first.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {
@@ -173,6 +181,16 @@ impl MetadataVersion {
         self.0 >= 30
     }
 
+    /// Whether the host of an ACL can be an address range (KIP-1276).
+    pub fn has_acl_address_ranges(self) -> bool {
+        self.0 >= 32
+    }
+
+    /// Whether controllers can be unregistered (KIP-1312).
+    pub fn has_controller_unregistration(self) -> bool {
+        self.0 >= 33
+    }
+
     /// Version of `RegisterBrokerRecord`.
     pub fn register_broker_record_version(self) -> i16 {
         match self.0 {
@@ -220,12 +238,15 @@ mod tests {
         assert_eq!(of("4.1"), Some(27));
         assert_eq!(of("4.2"), Some(29));
         assert_eq!(of("4.3"), Some(30));
-        assert_eq!(of("4.4"), None);
+        assert_eq!(of("4.4"), Some(33));
+        assert_eq!(of("4.5"), None);
+        assert_eq!(of("4.5-IV0"), Some(34));
         assert_eq!(of("4.4-IV0"), Some(31));
         assert_eq!(of("3.2"), None);
-        assert_eq!(MetadataVersion::LATEST_PRODUCTION.name(), "4.3-IV0");
+        assert_eq!(MetadataVersion::DEFAULT.name(), "4.3-IV0");
+        assert_eq!(MetadataVersion::LATEST_PRODUCTION.name(), "4.4-IV2");
         assert_eq!(MetadataVersion::from_level(6), None);
-        assert_eq!(MetadataVersion::from_level(32), None);
+        assert_eq!(MetadataVersion::from_level(35), None);
     }
 
     #[test]
@@ -235,5 +256,7 @@ mod tests {
         assert!(!at(29).can_go_back_to(at(22)));
         assert!(!at(30).can_go_back_to(at(29)));
         assert!(at(31).can_go_back_to(at(30)));
+        assert!(!at(32).can_go_back_to(at(31)));
+        assert!(!at(33).can_go_back_to(at(32)));
     }
 }

@@ -1,4 +1,4 @@
-//! The features of Kafka 4.3 with their levels (KIP-584, KIP-1022).
+//! The features of Kafka 4.4 with their levels (KIP-584, KIP-1022).
 //!
 //! `metadata.version` determines the format of the metadata log; see [`MetadataVersion`]. The other features are
 //! [`Feature`]s.
@@ -77,7 +77,7 @@ const fn level(level: i16, bootstrap: MetadataVersion) -> FeatureLevel {
 const OFF: FeatureLevel = level(0, MetadataVersion::MINIMUM);
 
 impl Feature {
-    /// Every feature of Kafka 4.3, in the order in which its tools list them.
+    /// Every feature of Kafka 4.4, in the order in which its tools list them.
     pub const ALL: &'static [Self] = &[
         Self {
             name: KRAFT_VERSION,
@@ -129,7 +129,7 @@ impl Feature {
         reached.last().map_or(0, |level| level.level)
     }
 
-    /// The levels that a node of 4.3 supports.
+    /// The levels that a node of 4.4 supports.
     pub fn supported(&self) -> VersionRange {
         VersionRange { min: 0, max: self.latest_production }
     }
@@ -167,7 +167,7 @@ impl Feature {
     }
 }
 
-/// The levels of all features that a node of 4.3 supports. Levels that may still change are included only
+/// The levels of all features that a node of 4.4 supports. Levels that may still change are included only
 /// with `unstable_versions` (`unstable.feature.versions.enable`); only `metadata.version` has such levels.
 pub fn supported_features(unstable_versions: bool) -> BTreeMap<String, VersionRange> {
     let latest = match unstable_versions {

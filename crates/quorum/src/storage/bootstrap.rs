@@ -54,9 +54,9 @@ pub enum BootstrapError {
 }
 
 impl BootstrapMetadata {
-    /// The default without a file: only the latest `metadata.version`.
+    /// The default without a file: only the `metadata.version` of a new cluster.
     pub fn latest() -> Self {
-        let level = MetadataVersion::LATEST_PRODUCTION.level();
+        let level = MetadataVersion::DEFAULT.level();
         Self {
             records: vec![feature_level(METADATA_VERSION, level)],
             metadata_version_level: level,

@@ -54,7 +54,7 @@ impl FeatureSelection<'_> {
             }
             (None, Some(version)) => version,
             (None, None) if self.unstable_versions => MetadataVersion::LATEST_TESTING,
-            (None, None) => MetadataVersion::LATEST_PRODUCTION,
+            (None, None) => MetadataVersion::DEFAULT,
         };
         if version.is_production() || self.unstable_versions {
             Ok(version)

@@ -110,7 +110,7 @@ fn standalone_node_is_the_first_voter() {
     let voter = formatter.initial_controllers.as_ref().unwrap().voters()[&1].clone();
     assert_eq!(storage.metadata_directory_id(), voter.directory_id);
     assert_eq!(storage.directories.len(), 2);
-    assert_eq!(storage.bootstrap.metadata_version_level(), MetadataVersion::LATEST_PRODUCTION.level());
+    assert_eq!(storage.bootstrap.metadata_version_level(), MetadataVersion::DEFAULT.level());
     assert_eq!(storage.bootstrap.records().len(), 6);
     assert_eq!(rig.properties("b").node_id, Some(1));
 
@@ -199,7 +199,7 @@ fn features_are_checked_before_anything_is_written() {
         "Use --release-version instead of --feature metadata.version=X",
     );
     check(&[("metadata.version", 99)], None, "No MetadataVersion with feature level 99.");
-    check(&[], Some("4.4-IV0"), "metadata.version 4.4-IV0 is not yet stable.");
+    check(&[], Some("4.5-IV0"), "metadata.version 4.5-IV0 is not yet stable.");
     check(
         &[("nope", 1)],
         None,

@@ -112,10 +112,11 @@ mod tests {
     #[test]
     fn later_metadata_version_stops_the_node() {
         assert_eq!(check(&[metadata_version(7)]).stops(), [""; 0]);
+        assert_eq!(check(&[metadata_version(33)]).stops(), [""; 0]);
         assert_eq!(
-            check(&[metadata_version(31)]).stops(),
-            ["the cluster has metadata.version 31 (4.4-IV0), and this release supports 7-30: lower it with \
-              `ottla features downgrade --feature metadata.version=30`, or use a later release"]
+            check(&[metadata_version(34)]).stops(),
+            ["the cluster has metadata.version 34 (4.5-IV0), and this release supports 7-33: lower it with \
+              `ottla features downgrade --feature metadata.version=33`, or use a later release"]
         );
     }
 
