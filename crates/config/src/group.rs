@@ -1,6 +1,6 @@
 //! Configuration that groups can override.
 
-use crate::key::Key;
+use crate::key::{Key, Type};
 use crate::section::section;
 
 section! {
@@ -76,5 +76,56 @@ section! {
         /// Minimum time in milliseconds between two assignments of a streams group.
         streams_assignment_interval_ms: i32 = Key::int("streams.assignment.interval.ms", 1000).at_least(0)
             .inherits(&["group.streams.assignment.interval.ms"]),
+
+        /// Assignor of a streams group's tasks. There is one, `sticky`.
+        streams_assignor_name: Option<String> = Key::optional(Type::String, "streams.assignor.name").needs_4_4(),
+
+        /// Client tags by which the standby tasks of a streams group are kept apart.
+        streams_rack_aware_assignment_tags: Vec<String> = Key::list("streams.rack.aware.assignment.tags", "")
+            .distinct()
+            .low()
+            .inherits(&["group.streams.rack.aware.assignment.tags"])
+            .needs_4_4()
+            .without_effect(),
+
+        /// Milliseconds between two reports of task offsets by a member of a streams group.
+        streams_task_offset_interval_ms: i32 = Key::int("streams.task.offset.interval.ms", 60_000).at_least(1)
+            .inherits(&["group.streams.task.offset.interval.ms"])
+            .needs_4_4()
+            .internal(),
+
+        /// Lag at which a member of a streams group counts a warm-up task as ready.
+        streams_acceptable_recovery_lag: i64 = Key::long("streams.acceptable.recovery.lag", 10_000).at_least(0)
+            .inherits(&["group.streams.acceptable.recovery.lag"])
+            .needs_4_4()
+            .internal(),
+
+        /// Warm-up tasks of a streams group at a time.
+        streams_num_warmup_replicas: i32 = Key::int("streams.num.warmup.replicas", 2).at_least(0)
+            .inherits(&["group.streams.num.warmup.replicas"])
+            .needs_4_4()
+            .internal()
+            .without_effect(),
+
+        /// Whether assignments of a consumer group are computed on other threads than the coordinator's.
+        consumer_assignor_offload_enable: bool = Key::boolean("consumer.assignor.offload.enable", true)
+            .inherits(&["group.consumer.assignor.offload.enable"])
+            .needs_4_4()
+            .internal()
+            .without_effect(),
+
+        /// Whether assignments of a share group are computed on other threads than the coordinator's.
+        share_assignor_offload_enable: bool = Key::boolean("share.assignor.offload.enable", true)
+            .inherits(&["group.share.assignor.offload.enable"])
+            .needs_4_4()
+            .internal()
+            .without_effect(),
+
+        /// Whether assignments of a streams group are computed on other threads than the coordinator's.
+        streams_assignor_offload_enable: bool = Key::boolean("streams.assignor.offload.enable", true)
+            .inherits(&["group.streams.assignor.offload.enable"])
+            .needs_4_4()
+            .internal()
+            .without_effect(),
     }
 }

@@ -149,6 +149,8 @@ pub struct Key {
     pub update_mode: UpdateMode,
     /// Hidden in documentation and descriptions, because it is for tests or unfinished.
     pub internal: bool,
+    /// A key of topics or groups that nodes of 4.3 would drop, so that it needs `metadata.version` 4.4.
+    pub needs_4_4: bool,
     /// Effect of the key on a node.
     pub effect: Effect,
     /// Keys of a node from which a topic or group inherits the value if it is not set, highest precedence first.
@@ -167,6 +169,7 @@ impl Key {
             importance: Importance::Medium,
             update_mode: UpdateMode::ReadOnly,
             internal: false,
+            needs_4_4: false,
             effect: Effect::Full,
             synonyms: &[],
             documentation: &[],
@@ -305,6 +308,11 @@ impl Key {
 
     pub(crate) const fn internal(mut self) -> Self {
         self.internal = true;
+        self
+    }
+
+    pub(crate) const fn needs_4_4(mut self) -> Self {
+        self.needs_4_4 = true;
         self
     }
 

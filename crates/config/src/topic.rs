@@ -58,6 +58,26 @@ section! {
         remote_log_delete_on_disable: bool = Key::boolean("remote.log.delete.on.disable", false)
             .without_effect(),
 
+        /// Milliseconds that a segment of a tiered topic waits before it is copied. -1: as long as it stays on local disk
+        /// (KIP-1241).
+        remote_copy_lag_ms: i64 = Key::long("remote.copy.lag.ms", 0).at_least(-1)
+            .inherits(&["log.remote.copy.lag.ms"])
+            .needs_4_4()
+            .without_effect(),
+
+        /// Bytes that follow a segment of a tiered topic before it is copied. -1: as many as stay on local disk (KIP-1241).
+        remote_copy_lag_bytes: i64 = Key::long("remote.copy.lag.bytes", -1).at_least(-1)
+            .inherits(&["log.remote.copy.lag.bytes"])
+            .needs_4_4()
+            .without_effect(),
+
+        /// Maximum size in bytes of one record of a compressed batch after decompression. A producer's batch with a larger
+        /// record is refused; stored records are not checked.
+        max_decompressed_message_bytes: i32 = Key::int("max.decompressed.message.bytes", 2_147_483_639)
+            .between(1, 2_147_483_639)
+            .inherits(&["max.decompressed.message.bytes"])
+            .needs_4_4(),
+
         /// Maximum size of a record batch in bytes after compression.
         max_message_bytes: i32 = Key::int("max.message.bytes", 1_048_588).at_least(0)
             .inherits(&["message.max.bytes"]),

@@ -1,10 +1,10 @@
-//! Comparison with data that the classes of Kafka 4.3.1 have printed.
+//! Comparison with data that the classes of Kafka 4.3.1 have printed; `keys.tsv` has the keys of 4.4.0, too.
 
 use std::collections::BTreeMap;
 
 use ottla_config::{
-    AlterError, Change, Definition, Endpoint, Key, Layers, Operation, Origin, Resource, ServerConfig,
-    TopicConfig, Value, Written, validate_alter,
+    AlterError, Change, ConfigEntry, Definition, Endpoint, Key, Layers, Operation, Origin, Resource,
+    ServerConfig, TopicConfig, Value, Written, validate_alter,
 };
 use serde_json::{Map, Value as Json};
 
@@ -297,8 +297,10 @@ fn descriptions_match_kafkas() {
         }
         let all_expected = case["entries"].as_array().expect("entries").len();
         let asked_for_all = !case["file"].as_object().expect("an object").contains_key("my.own.key");
-        if asked_for_all && all_expected != described.len() {
-            wrong.push(format!("{}: {} entries, not {all_expected}", case["kind"], described.len()));
+        let is_later = |entry: &&ConfigEntry| entry.documented.is_some_and(|key| key.needs_4_4);
+        let count = described.len() - entries.iter().filter(is_later).count();
+        if asked_for_all && all_expected != count {
+            wrong.push(format!("{}: {count} entries, not {all_expected}", case["kind"]));
         }
     }
     assert!(wrong.is_empty(), "{} are not as in Kafka:\n{}", wrong.len(), wrong.join("\n"));

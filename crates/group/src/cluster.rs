@@ -42,6 +42,10 @@ pub struct StreamsGroupSettings {
     pub initial_delay_ms: i32,
     /// How many standby replicas each stateful task has.
     pub standby_replicas: i32,
+    /// How often members report the offsets of their tasks, in milliseconds.
+    pub task_offset_interval_ms: i32,
+    /// The lag at which a member counts a warm-up task as ready.
+    pub acceptable_recovery_lag: i64,
 }
 
 /// The cluster as groups see it. The topics of a view never change: a new metadata image is a new view.
@@ -66,6 +70,11 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
 
     /// The effective configuration of a streams group.
     fn streams_group_settings(&self, group: &str) -> StreamsGroupSettings;
+
+    /// Whether `metadata.version` ensures that every coordinator knows static members of streams groups.
+    fn has_static_streams_members(&self) -> bool {
+        true
+    }
 }
 
 /// The topics that a metadata update changes.
@@ -199,7 +208,13 @@ impl ClusterView for FixedCluster {
     }
 
     fn streams_group_settings(&self, _group: &str) -> StreamsGroupSettings {
-        StreamsGroupSettings { timing: self.timing, initial_delay_ms: 0, standby_replicas: 0 }
+        StreamsGroupSettings {
+            timing: self.timing,
+            initial_delay_ms: 0,
+            standby_replicas: 0,
+            task_offset_interval_ms: 60_000,
+            acceptable_recovery_lag: 10_000,
+        }
     }
 }
 

@@ -16,18 +16,21 @@ use crate::versions::NodeVersions;
 const SOFTWARE_NAME: &str = "ottla";
 const SOFTWARE_VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Asks for the node's versions, and sets them on the connection. The first request has the highest version. A node that does not know it
+/// The version of the first request. Version 5 only adds ids that this client does not send, and would cost a second request to every node
+/// of Kafka 4.3.
+const HIGHEST: i16 = 4;
+
+/// Asks for the node's versions, and sets them on the connection. The first request has a high version. A node that does not know it
 /// answers at version 0 with the versions that it knows, and gets a second request.
 pub async fn negotiate(connection: &Connection, limit: Duration) -> Result<(), ConnectionError> {
-    let highest = ApiVersionsRequest::VALID.last;
-    let mut response = ask(connection, highest, limit).await?;
+    let mut response = ask(connection, HIGHEST, limit).await?;
     if ErrorCode::from(response.error_code) == ErrorCode::UnsupportedVersion {
         let named = response.api_keys.iter().find(|entry| entry.api_key == ApiKey::ApiVersions.number());
-        let version = named.map_or(0, |entry| entry.max_version.clamp(0, highest));
+        let version = named.map_or(0, |entry| entry.max_version.clamp(0, HIGHEST));
         response = ask(connection, version, limit).await?;
     }
     ErrorCode::from(response.error_code).into_result().map_err(ConnectionError::Negotiation)?;
-    connection.heed_throttle(ApiKey::ApiVersions, highest, response.throttle_time_ms);
+    connection.heed_throttle(ApiKey::ApiVersions, HIGHEST, response.throttle_time_ms);
     connection.set_versions(NodeVersions::new(response));
     Ok(())
 }
@@ -42,14 +45,14 @@ fn question() -> ApiVersionsRequest {
 
 /// The frame of the first request, for a stream without a [`Connection`].
 pub fn first_request(client_id: &str) -> Result<Bytes, EncodeError> {
-    let frame = RequestFrame::new(&question(), ApiVersionsRequest::VALID.last, &client_id.into())?;
+    let frame = RequestFrame::new(&question(), HIGHEST, &client_id.into())?;
     Ok(frame.with_correlation_id(0))
 }
 
 /// The node's versions from the response to [`first_request`], a frame without its size. A node that does not know the request's version
 /// only names the versions of this API.
 pub fn first_answer(frame: &Bytes) -> Result<NodeVersions, ConnectionError> {
-    Ok(NodeVersions::new(decode(behind_header(frame), ApiVersionsRequest::VALID.last)?))
+    Ok(NodeVersions::new(decode(behind_header(frame), HIGHEST)?))
 }
 
 /// The version of [`login_request`].

@@ -53,7 +53,8 @@ const fn first_version(api: ApiKey) -> Option<i16> {
         | ApiKey::IncrementalAlterConfigs
         | ApiKey::ListPartitionReassignments
         | ApiKey::OffsetDelete
-        | ApiKey::UnregisterBroker => 0,
+        | ApiKey::UnregisterBroker
+        | ApiKey::UnregisterController => 0,
         ApiKey::AddOffsetsToTxn
         | ApiKey::AddPartitionsToTxn
         | ApiKey::AlterConfigs

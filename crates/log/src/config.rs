@@ -45,6 +45,8 @@ pub struct LogConfig {
     pub file_delete_delay_ms: i64,
     /// Largest batch a producer may send, in bytes with its header.
     pub max_message_bytes: u32,
+    /// Largest record of a producer's compressed batch after decompression, in bytes without its size field.
+    pub max_decompressed_message_bytes: u32,
     /// Codec in which batches are stored.
     pub compression_type: CompressionPolicy,
     /// Whether records keep the producer's timestamp or get the leader's.
@@ -112,6 +114,7 @@ impl Default for LogConfig {
             delete_retention_ms: 24 * HOUR_MS,
             file_delete_delay_ms: 60_000,
             max_message_bytes: (1 << 20) + 12,
+            max_decompressed_message_bytes: i32::MAX as u32 - 8,
             compression_type: CompressionPolicy::Producer,
             message_timestamp_type: TimestampType::CreateTime,
             message_timestamp_before_max_ms: i64::MAX,

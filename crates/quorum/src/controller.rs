@@ -113,6 +113,9 @@ fn decide(
             core.handle_expire_delegation_token(now, request, principal).map(A::ExpireDelegationToken)
         }
         Q::UnregisterBroker(request) => core.handle_unregister_broker(now, request).map(A::UnregisterBroker),
+        Q::UnregisterController(request) => {
+            core.handle_unregister_controller(now, request).map(A::UnregisterController)
+        }
         Q::UpdateFeatures(request) => {
             let outcome = core.handle_update_features(now, request, version);
             let UpdatedFeatures { kraft_version, .. } = outcome.response;

@@ -103,5 +103,6 @@ not_controller! {
     Envelope,
     ListPartitionReassignments,
     UnregisterBroker,
+    UnregisterController,
     UpdateFeatures,
 }

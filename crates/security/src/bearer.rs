@@ -19,6 +19,8 @@ pub struct BearerRules {
     pub required_scope: Vec<String>,
     /// Accepted audiences. If there are none, a token that names an audience is refused, as in Kafka.
     pub audiences: Vec<String>,
+    /// Whether any audience will do if `audiences` is empty.
+    pub allows_unverified_audience: bool,
     /// Required issuer; any, if absent.
     pub issuer: Option<String>,
     /// Tolerance for the provider's clock.
@@ -64,6 +66,7 @@ impl Default for BearerRules {
             scope_claim: "scope".to_owned(),
             required_scope: Vec::new(),
             audiences: Vec::new(),
+            allows_unverified_audience: false,
             issuer: None,
             clock_skew_ms: 0,
             is_signed: false,
@@ -163,6 +166,7 @@ impl BearerRules {
         }
         let audiences = claims.get("aud").map(texts);
         let is_meant = match &audiences {
+            _ if self.audiences.is_empty() && self.allows_unverified_audience => true,
             None => self.audiences.is_empty(),
             Some(audiences) => {
                 audiences.iter().any(|audience| self.audiences.iter().any(|own| own == audience))
@@ -284,6 +288,22 @@ mod tests {
             rules.check(NOW, &token(r#"{"alg":"RS256"}"#, claims, "x"), |_| true),
             "it is for the audience \"kafka, b\", and sasl.oauthbearer.expected.audience names none",
         );
+    }
+
+    #[test]
+    fn unverified_audience_counts_only_without_expected_ones() {
+        let accepts = |audiences: Vec<String>| {
+            let rules = BearerRules {
+                is_signed: true,
+                allows_unverified_audience: true,
+                audiences,
+                ..BearerRules::default()
+            };
+            let claims = r#"{"sub":"a","exp":101,"iat":99,"aud":"other"}"#;
+            rules.check(NOW, &token(r#"{"alg":"RS256"}"#, claims, "x"), |_| true).is_ok()
+        };
+        assert!(accepts(Vec::new()));
+        assert!(!accepts(vec!["kafka".to_owned()]));
     }
 
     #[test]

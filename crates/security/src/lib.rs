@@ -18,8 +18,8 @@ mod quota;
 mod session;
 
 pub use access::{
-    AccessFilter, AccessRule, AccessRules, AclOperation, Authorizer, Operations, PatternFilter, PatternType,
-    Permission, ResourceType, ServiceResource, UnknownFilter,
+    AccessFilter, AccessRule, AccessRules, AclOperation, AddressRange, Authorizer, MalformedAddressRange,
+    Operations, PatternFilter, PatternType, Permission, ResourceType, ServiceResource, UnknownFilter,
 };
 pub use bearer::{BearerRules, RefusedToken, TokenSignature};
 pub use caller::Caller;

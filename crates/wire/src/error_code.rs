@@ -196,6 +196,9 @@ error_codes! {
     131 StreamsInvalidTopologyEpoch STREAMS_INVALID_TOPOLOGY_EPOCH Fatal "the epoch of the topology is not valid";
     132 StreamsTopologyFenced STREAMS_TOPOLOGY_FENCED Fatal "the epoch of the topology is older than the group's";
     133 ShareSessionLimitReached SHARE_SESSION_LIMIT_REACHED Retriable "the broker serves as many share sessions as it may";
+    134 GroupDeletionFailed GROUP_DELETION_FAILED Fatal "the group could not be deleted";
+    135 StreamsTopologyDescriptionUpdateFailed STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED Fatal "the description of the topology could not be stored";
+    136 ControllerIdNotRegistered CONTROLLER_ID_NOT_REGISTERED Fatal "there is no such controller";
 }
 
 impl ErrorCode {

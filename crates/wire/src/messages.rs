@@ -157,6 +157,8 @@ messages! {
     api::describe_share_group_offsets::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
     api::alter_share_group_offsets::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
     api::delete_share_group_offsets::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
+    api::streams_group_topology_description_update::{StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse};
+    api::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
     metadata::register_broker::{RegisterBrokerRecord};
     metadata::unregister_broker::{UnregisterBrokerRecord};
     metadata::topic::{TopicRecord};
@@ -183,6 +185,7 @@ messages! {
     metadata::remove_delegation_token::{RemoveDelegationTokenRecord};
     metadata::register_controller::{RegisterControllerRecord};
     metadata::clear_elr::{ClearElrRecord};
+    metadata::unregister_controller::{UnregisterControllerRecord};
     control::record_type::{ControlRecordTypeSchema};
     control::end_txn_marker::{EndTxnMarker};
     control::leader_change::{LeaderChangeMessage};

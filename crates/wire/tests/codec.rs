@@ -323,7 +323,7 @@ fn error_codes_of_a_response_are_visited() {
 
 #[test]
 fn table_of_apis() {
-    assert_eq!(APIS.len(), 93 - 4);
+    assert_eq!(APIS.len(), 95 - 4);
     assert!(APIS.is_sorted_by_key(|api| api.key.number()));
     for api in APIS {
         assert_eq!(api.request.name, format!("{}Request", api.key));

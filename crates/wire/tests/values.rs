@@ -6,7 +6,7 @@ use ottla_wire::{ErrorCode, KafkaString, Uuid, Versions};
 #[test]
 fn error_codes_have_no_gaps() {
     let numbers: Vec<_> = ErrorCode::ALL.iter().map(|code| code.number()).collect();
-    assert_eq!(numbers, (-1..=133).collect::<Vec<_>>());
+    assert_eq!(numbers, (-1..=136).collect::<Vec<_>>());
     assert!(ErrorCode::ALL.iter().all(|&code| ErrorCode::from(code.number()) == code));
 }
 

@@ -1,7 +1,11 @@
-//! ApiVersions, versions 0 to 4: the APIs and versions that this node supports, and the cluster's feature levels.
+//! ApiVersions, versions 0 to 5: the APIs and versions that this node supports, and the cluster's feature levels.
 //!
 //! A request in an unknown version gets a response in version 0 with `UNSUPPORTED_VERSION` and the versions of
 //! ApiVersions.
+//!
+//! From version 5 on, a client may name the cluster and broker that it means to reach (KIP-1242). If another one has
+//! taken the address, as after the promotion of a mirror, `REBOOTSTRAP_REQUIRED` makes the client drop its metadata and
+//! start over from its bootstrap servers, to which it names no ids.
 
 use std::sync::Arc;
 
@@ -19,6 +23,8 @@ use crate::broker::Broker;
 const SOFTWARE_VERSION_MIN: i16 = 3;
 /// From this version on, a feature's minimum level may be 0.
 const LEVEL_0_VERSION_MIN: i16 = 4;
+/// The node id of a client that names none.
+const NO_NODE: i32 = -1;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -27,15 +33,17 @@ pub(super) async fn handle(
 ) -> ApiVersionsResponse {
     if context.api_version >= SOFTWARE_VERSION_MIN {
         let (name, version) = (&request.client_software_name, &request.client_software_version);
-        if !is_software_word(name) || !is_software_word(version) {
-            return ApiVersionsResponse {
-                error_code: ErrorCode::InvalidRequest.number(),
-                ..ApiVersionsResponse::default()
-            };
+        let has_both_ids_or_none = request.cluster_id.is_some() == (request.node_id != NO_NODE);
+        if !is_software_word(name) || !is_software_word(version) || !has_both_ids_or_none {
+            return failed(ErrorCode::InvalidRequest);
         }
         let software = ClientSoftware { name: name.detach(), version: version.detach() };
         // The first request of a connection counts.
         let _ = context.connection.software.set(software);
+    }
+    // As in Kafka, controllers do not check the ids.
+    if context.connection.listener == Listener::Broker && is_misrouted(broker, &request) {
+        return failed(ErrorCode::RebootstrapRequired);
     }
     let (finalized_features_epoch, finalized_features) = finalized_features(broker);
     let mut api_keys = served_on(context.connection.listener, broker.unstable_api_versions());
@@ -51,6 +59,17 @@ pub(super) async fn handle(
         finalized_features,
         ..ApiVersionsResponse::default()
     }
+}
+
+fn is_misrouted(broker: &Broker, request: &ApiVersionsRequest) -> bool {
+    let is_other = |cluster_id: &KafkaString| {
+        *cluster_id != broker.cluster_id || request.node_id != broker.config.node_id
+    };
+    request.cluster_id.as_ref().is_some_and(is_other)
+}
+
+fn failed(error: ErrorCode) -> ApiVersionsResponse {
+    ApiVersionsResponse { error_code: error.number(), ..ApiVersionsResponse::default() }
 }
 
 /// The feature levels that this node supports. Older clients cannot read a minimum level of 0 (KAFKA-17492).
@@ -161,5 +180,29 @@ mod tests {
         assert_eq!(offered(0, 1), (Some((0, 1)), Some((0, 4))));
         assert_eq!(offered(0, 9), (Some((0, 2)), Some((0, 4))));
         assert_eq!(offered(0, -1), (None, Some((0, 4))));
+    }
+
+    #[tokio::test]
+    async fn misrouted_client_must_start_over() {
+        let rig = crate::testing::Rig::new();
+        let own = rig.broker.config.node_id;
+        for (cluster_id, node_id, expected) in [
+            (None, NO_NODE, ErrorCode::None),
+            (Some("cluster"), own, ErrorCode::None),
+            (Some("cluster"), own + 1, ErrorCode::RebootstrapRequired),
+            (Some("another"), own, ErrorCode::RebootstrapRequired),
+            (Some("cluster"), NO_NODE, ErrorCode::InvalidRequest),
+            (None, own, ErrorCode::InvalidRequest),
+        ] {
+            let request = ApiVersionsRequest {
+                client_software_name: "a".into(),
+                client_software_version: "1".into(),
+                cluster_id: cluster_id.map(KafkaString::from),
+                node_id,
+                ..ApiVersionsRequest::default()
+            };
+            let response = handle(&rig.broker, &rig.context(ApiKey::ApiVersions, 5), request).await;
+            assert_eq!(ErrorCode::from(response.error_code), expected, "{cluster_id:?} {node_id}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! DeleteGroups, versions 0 to 2: deletes groups without members, with their offsets.
+//! DeleteGroups, versions 0 to 3: deletes groups without members, with their offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -88,10 +88,13 @@ mod sasl_handshake;
 mod share_acknowledge;
 mod share_fetch;
 mod share_group_heartbeat;
+mod streams_group_describe;
 mod streams_group_heartbeat;
+mod streams_group_topology_description_update;
 mod sync_group;
 mod txn_offset_commit;
 mod unregister_broker;
+mod unregister_controller;
 mod update_features;
 mod write_txn_markers;
 
@@ -107,7 +110,7 @@ pub(crate) use context::{ClientSoftware, Connection, RequestContext};
 pub(crate) use reply::{FilePiece, Piece, Reply};
 
 use crate::broker::Broker;
-use group_describe::{consumer_group_describe, share_group_describe, streams_group_describe};
+use group_describe::{consumer_group_describe, share_group_describe};
 use share_states::{
     delete_share_group_state, initialize_share_group_state, read_share_group_state,
     read_share_group_state_summary, write_share_group_state,
@@ -256,6 +259,7 @@ served! {
     ReadShareGroupStateSummary => read_share_group_state_summary,
     StreamsGroupHeartbeat => streams_group_heartbeat,
     StreamsGroupDescribe => streams_group_describe,
+    StreamsGroupTopologyDescriptionUpdate => streams_group_topology_description_update,
     DescribeShareGroupOffsets => describe_share_group_offsets,
     AlterShareGroupOffsets => alter_share_group_offsets,
     DeleteShareGroupOffsets => delete_share_group_offsets,
@@ -277,6 +281,7 @@ served! {
     UpdateFeatures => update_features,
     DescribeCluster => describe_cluster,
     UnregisterBroker => unregister_broker,
+    UnregisterController => unregister_controller,
     ListConfigResources => list_config_resources,
     DescribeTopicPartitions => describe_topic_partitions,
     DeleteRecords => delete_records,

@@ -1,4 +1,4 @@
-//! StreamsGroupHeartbeat, version 0: a member of a Kafka Streams application joins, stays or leaves, and gets its
+//! StreamsGroupHeartbeat, versions 0 and 1: a member of a Kafka Streams application joins, stays or leaves, and gets its
 //! tasks.
 
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
-//! TxnOffsetCommit, versions 0 to 5: stores offsets of a group that take effect when the transaction is committed.
+//! TxnOffsetCommit, versions 0 to 6: stores offsets of a group that take effect when the transaction is committed.
 //!
 //! Only offsets of existing partitions are stored. Before the first commit of a transaction, as before its first batch,
 //! the transaction coordinator is asked. From version 5 on, it adds the partition of the group's offsets to the
-//! transaction; older clients have done that before (KIP-890).
+//! transaction; older clients have done that before (KIP-890). Version 6 has topic ids (KIP-1319).
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use ottla_wire::api::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
-use ottla_wire::{ErrorCode, KafkaString};
+use ottla_wire::{ErrorCode, KafkaString, Uuid};
 
 use super::RequestContext;
 use super::by_topic::ByTopic;
@@ -26,8 +26,11 @@ use crate::coordinator::transaction::{ClientSupport, Question};
 /// First version whose clients know `COORDINATOR_LOAD_IN_PROGRESS`.
 const LOADING_VERSION: i16 = 2;
 
-/// The responses by topic name.
-type Responses = ByTopic<KafkaString, TxnOffsetCommitResponseTopic>;
+/// First version with topic ids in place of names.
+pub(super) const TOPIC_ID_VERSION: i16 = 6;
+
+/// The responses by topic id and name.
+type Responses = ByTopic<(Uuid, KafkaString), TxnOffsetCommitResponseTopic>;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -38,8 +41,10 @@ pub(super) async fn handle(
     {
         let image = broker.metadata.peek();
         let topics = std::mem::take(&mut request.topics);
-        request.topics =
-            topics.into_iter().filter_map(|topic| existing(image.topics(), topic, &mut responses)).collect();
+        request.topics = topics
+            .into_iter()
+            .filter_map(|topic| existing(image.topics(), context.api_version, topic, &mut responses))
+            .collect();
     }
     if !request.topics.is_empty() {
         let topics = match commit(broker, context, &request).await {
@@ -67,9 +72,9 @@ async fn commit(
     }
     let partition = broker.groups.partition_of(&request.group_id);
     let guard = verify(broker, context.api_version, partition, request).await.map_err(operation_error)?;
-    let request = request.clone();
+    let (request, version) = (request.clone(), context.api_version);
     let committing = broker.groups.call_verified(partition, guard, move |groups, now, token| {
-        groups.handle_txn_offset_commit(now, &request, token)
+        groups.handle_txn_offset_commit(now, version, &request, token)
     });
     match committing.await? {
         Response::TxnOffsetCommit(response) => Ok(response),
@@ -123,13 +128,19 @@ fn error_for_version(version: i16, error: ErrorCode) -> ErrorCode {
 /// The partitions of a topic that exist, if any. Adds errors for the others to `responses`.
 fn existing(
     topics: &TopicsImage,
+    version: i16,
     mut topic: TxnOffsetCommitRequestTopic,
     responses: &mut Responses,
 ) -> Option<TxnOffsetCommitRequestTopic> {
-    let Some(known) = topics.topic_by_name(&topic.name) else {
-        add(responses, failed_topic(&topic, &topic.partitions, ErrorCode::UnknownTopicOrPartition));
+    let (known, unknown) = match version {
+        TOPIC_ID_VERSION.. => (topics.topic(topic.topic_id), ErrorCode::UnknownTopicId),
+        _ => (topics.topic_by_name(&topic.name), ErrorCode::UnknownTopicOrPartition),
+    };
+    let Some(known) = known else {
+        add(responses, failed_topic(&topic, &topic.partitions, unknown));
         return None;
     };
+    topic.name = known.name.clone();
     let exists = |partition: &TxnOffsetCommitRequestPartition| {
         known.partitions.contains_key(&partition.partition_index)
     };
@@ -154,6 +165,7 @@ fn failed_topic(
     });
     TxnOffsetCommitResponseTopic {
         name: topic.name.clone(),
+        topic_id: topic.topic_id,
         partitions: partitions.collect(),
         ..TxnOffsetCommitResponseTopic::default()
     }
@@ -162,5 +174,5 @@ fn failed_topic(
 /// Adds the partitions of a topic's response to those that the topic already has.
 fn add(responses: &mut Responses, mut topic: TxnOffsetCommitResponseTopic) {
     let partitions = std::mem::take(&mut topic.partitions);
-    responses.topic(topic.name.clone(), || topic).partitions.extend(partitions);
+    responses.topic((topic.topic_id, topic.name.clone()), || topic).partitions.extend(partitions);
 }

@@ -101,8 +101,8 @@ pub(super) struct AccessPublisher(pub(super) Option<Arc<AccessControl>>);
 impl MetadataPublisher for AccessPublisher {
     fn apply(&mut self, delta: &MetadataDelta) {
         let Some(access) = &self.0 else { return };
-        if !access.has_rules() || delta.acls_changed() {
-            access.set_rules(AccessRules::new(delta.image.acls().rules()));
+        if !access.has_rules() || delta.acls_changed() || delta.features_changed() {
+            access.set_rules(AccessRules::new(delta.image.effective_acls()));
         }
     }
 }

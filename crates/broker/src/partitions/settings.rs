@@ -89,6 +89,7 @@ pub(crate) fn log_config(topic: &TopicConfig, node: &ServerConfig) -> LogConfig 
         delete_retention_ms: topic.delete_retention_ms,
         file_delete_delay_ms: topic.file_delete_delay_ms,
         max_message_bytes: topic.max_message_bytes.unsigned_abs(),
+        max_decompressed_message_bytes: topic.max_decompressed_message_bytes.unsigned_abs(),
         compression_type: compression_policy(topic),
         message_timestamp_type: match topic.stamps_at_append() {
             true => TimestampType::LogAppendTime,

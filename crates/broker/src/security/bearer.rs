@@ -44,17 +44,21 @@ impl BearerTokens {
         };
         let wrong = |problem: String| SecurityProblem::Other(format!("{KEYS_URL}={url}: {problem}"));
         check_allowed(url, config.other(ALLOWED_URLS)).map_err(|error| wrong(error.to_string()))?;
-        if keys.sasl_oauthbearer_expected_audience.is_empty() {
+        if keys.sasl_oauthbearer_expected_audience.is_empty()
+            && !keys.sasl_oauthbearer_allow_unverified_audience
+        {
             warn!(
                 listener = %endpoint.listener,
                 "sasl.oauthbearer.expected.audience is not set: tokens with an audience are refused, and those without one are \
-                 accepted, even if they were issued for another service"
+                 accepted, even if they were issued for another service; Apache Kafka 4.4 does not start without it or \
+                 sasl.oauthbearer.allow.unverified.audience=true"
             );
         }
-        if keys.sasl_oauthbearer_expected_issuer.is_none() {
+        if keys.sasl_oauthbearer_expected_issuer.is_none() && !keys.sasl_oauthbearer_allow_unverified_issuer {
             warn!(
                 listener = %endpoint.listener,
-                "sasl.oauthbearer.expected.issuer is not set: tokens of any issuer are accepted if their signature is valid"
+                "sasl.oauthbearer.expected.issuer is not set: tokens of any issuer are accepted if their signature is valid; Apache \
+                 Kafka 4.4 does not start without it or sasl.oauthbearer.allow.unverified.issuer=true"
             );
         }
         let url: ResourceUrl = url.parse().map_err(|error: ResourceUrlError| wrong(error.to_string()))?;
@@ -96,6 +100,7 @@ fn signed(keys: &OAuthBearerConfig) -> BearerRules {
         scope_claim: keys.sasl_oauthbearer_scope_claim_name.clone(),
         required_scope: Vec::new(),
         audiences: keys.sasl_oauthbearer_expected_audience.clone(),
+        allows_unverified_audience: keys.sasl_oauthbearer_allow_unverified_audience,
         issuer: keys.sasl_oauthbearer_expected_issuer.clone(),
         clock_skew_ms: i64::from(keys.sasl_oauthbearer_clock_skew_seconds) * 1000,
         is_signed: true,

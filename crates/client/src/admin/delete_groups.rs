@@ -29,7 +29,9 @@ impl Admin {
                 response.results.first().map_or(ErrorCode::None, |group| group.error_code.into())
             })
             .await?;
-        let code = response.results.first().map_or(ErrorCode::GroupIdNotFound.number(), |r| r.error_code);
-        outcome(code, None)
+        match response.results.first() {
+            Some(result) => outcome(result.error_code, result.error_message.as_ref()),
+            None => outcome(ErrorCode::GroupIdNotFound.number(), None),
+        }
     }
 }

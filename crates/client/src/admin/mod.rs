@@ -57,6 +57,7 @@ mod survey;
 #[cfg(test)]
 mod tests;
 mod unregister_broker;
+mod unregister_controller;
 
 pub use abort_transaction::HangingTransaction;
 pub use alter_configs::{AlterConfigsOptions, AlterOperation, ConfigChange};

@@ -51,6 +51,18 @@ fn check_values(current: &ServerConfig, altered: &BTreeMap<String, String>) -> R
     let limited =
         consumer(current, &group).into_iter().chain(share(current, &group)).chain(streams(current, &group));
     limited.into_iter().try_for_each(|limited| limited.check())?;
+    if let Some(other) = group.streams_assignor_name.as_ref().filter(|name| *name != "sticky") {
+        return Err(format!(
+            "streams.assignor.name '{other}' is not a registered task assignor. Registered assignors are: [sticky]."
+        ));
+    }
+    if group.streams_task_offset_interval_ms
+        < current.keys.streams_group.group_streams_min_task_offset_interval_ms
+    {
+        return Err("streams.task.offset.interval.ms must be greater than or equal to \
+                    group.streams.min.task.offset.interval.ms"
+            .to_owned());
+    }
     let pairs = [
         ("consumer", group.consumer_session_timeout_ms, group.consumer_heartbeat_interval_ms),
         ("share", group.share_session_timeout_ms, group.share_heartbeat_interval_ms),

@@ -69,5 +69,11 @@ section! {
         group_consumer_max_assignment_interval_ms: i32 =
             Key::int("group.consumer.max.assignment.interval.ms", 15_000)
             .at_least(0),
+
+        /// Whether assignments are computed on other threads than the coordinator's.
+        group_consumer_assignor_offload_enable: bool = Key::boolean("group.consumer.assignor.offload.enable", true)
+            .cluster_wide()
+            .internal()
+            .without_effect(),
     }
 }

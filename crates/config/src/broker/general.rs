@@ -16,6 +16,11 @@ section! {
         /// `max.message.bytes`.
         message_max_bytes: i32 = Key::int("message.max.bytes", 1_048_588).at_least(0).high().cluster_wide(),
 
+        /// Maximum size in bytes of one record of a compressed batch after decompression. Topics can override it.
+        max_decompressed_message_bytes: i32 = Key::int("max.decompressed.message.bytes", 2_147_483_639)
+            .between(1, 2_147_483_639)
+            .cluster_wide(),
+
         /// Threads that process requests, including disk access. In Ottla the same threads also do the work of
         /// `num.network.threads`. Their number is the sum of both keys, but at most the number of cores.
         num_io_threads: i32 = Key::int("num.io.threads", 8).at_least(1).high().cluster_wide(),

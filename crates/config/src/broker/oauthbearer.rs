@@ -53,6 +53,15 @@ section! {
             Key::optional(Type::String, "sasl.oauthbearer.expected.issuer")
             .high(),
 
+        /// Whether tokens for any audience are accepted if `sasl.oauthbearer.expected.audience` is empty.
+        sasl_oauthbearer_allow_unverified_audience: bool =
+            Key::boolean("sasl.oauthbearer.allow.unverified.audience", false),
+
+        /// Confirms that `sasl.oauthbearer.expected.issuer` is left out on purpose. Without one of the two keys a node warns,
+        /// and Apache Kafka 4.4 does not start.
+        sasl_oauthbearer_allow_unverified_issuer: bool =
+            Key::boolean("sasl.oauthbearer.allow.unverified.issuer", false),
+
         /// Class that requests tokens.
         sasl_oauthbearer_jwt_retriever_class: String =
             Key::class("sasl.oauthbearer.jwt.retriever.class", "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever")

@@ -126,6 +126,14 @@ section! {
             .at_least(-2)
             .cluster_wide(),
 
+        /// Milliseconds that a segment waits before it is copied. -1: as long as it stays on local disk. Topics override it as
+        /// `remote.copy.lag.ms`.
+        log_remote_copy_lag_ms: i64 = Key::long("log.remote.copy.lag.ms", 0).at_least(-1).cluster_wide(),
+
+        /// Bytes that follow a segment before it is copied. -1: as many as stay on local disk. Topics override it as
+        /// `remote.copy.lag.bytes`.
+        log_remote_copy_lag_bytes: i64 = Key::long("log.remote.copy.lag.bytes", -1).at_least(-1).cluster_wide(),
+
         /// Maximum bytes per second copied to remote storage.
         remote_log_manager_copy_max_bytes_per_second: i64 =
             Key::long("remote.log.manager.copy.max.bytes.per.second", i64::MAX)

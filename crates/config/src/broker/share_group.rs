@@ -39,6 +39,12 @@ section! {
             .distinct_non_empty()
             .without_effect(),
 
+        /// Whether assignments are computed on other threads than the coordinator's.
+        group_share_assignor_offload_enable: bool = Key::boolean("group.share.assignor.offload.enable", true)
+            .cluster_wide()
+            .internal()
+            .without_effect(),
+
         /// Minimum time in milliseconds between two assignments of a group. Groups override it as
         /// `share.assignment.interval.ms`.
         group_share_assignment_interval_ms: i32 = Key::int("group.share.assignment.interval.ms", 1000)

@@ -1,6 +1,6 @@
 //! Groups of the streams protocol (KIP-1071).
 
-use crate::key::Key;
+use crate::key::{Key, Type};
 use crate::section::section;
 
 section! {
@@ -66,5 +66,55 @@ section! {
         group_streams_max_assignment_interval_ms: i32 =
             Key::int("group.streams.max.assignment.interval.ms", 15_000)
             .at_least(0),
+
+        /// Assignors of tasks. There is one, `sticky`.
+        group_streams_assignors: Vec<String> = Key::list("group.streams.assignors", "sticky").distinct_non_empty(),
+
+        /// Client tags by which standby tasks are kept apart. Groups override it as `streams.rack.aware.assignment.tags`.
+        group_streams_rack_aware_assignment_tags: Vec<String> =
+            Key::list("group.streams.rack.aware.assignment.tags", "")
+            .distinct()
+            .low()
+            .without_effect_since("standby tasks are kept apart by process, not by tags"),
+
+        /// Class of the plug-in that stores descriptions of topologies (KIP-1331).
+        group_streams_topology_description_plugin_class: Option<String> =
+            Key::optional(Type::Class, "group.streams.topology.description.plugin.class")
+            .without_effect_since("a node runs no Java classes, so descriptions of topologies are not stored"),
+
+        /// Milliseconds between two reports of a member's task offsets. Groups override it as
+        /// `streams.task.offset.interval.ms`.
+        group_streams_task_offset_interval_ms: i32 = Key::int("group.streams.task.offset.interval.ms", 60_000)
+            .at_least(1)
+            .internal(),
+
+        /// Minimum interval of task offsets in milliseconds.
+        group_streams_min_task_offset_interval_ms: i32 =
+            Key::int("group.streams.min.task.offset.interval.ms", 15_000)
+            .at_least(1)
+            .internal(),
+
+        /// Lag at which a member counts a warm-up task as ready. Groups override it as `streams.acceptable.recovery.lag`.
+        group_streams_acceptable_recovery_lag: i64 = Key::long("group.streams.acceptable.recovery.lag", 10_000)
+            .at_least(0)
+            .internal(),
+
+        /// Warm-up tasks of a group at a time. Groups override it as `streams.num.warmup.replicas`.
+        group_streams_num_warmup_replicas: i32 = Key::int("group.streams.num.warmup.replicas", 2)
+            .at_least(0)
+            .internal()
+            .without_effect(),
+
+        /// Maximum for the number of warm-up tasks.
+        group_streams_max_warmup_replicas: i32 = Key::int("group.streams.max.warmup.replicas", 20)
+            .at_least(0)
+            .internal()
+            .without_effect(),
+
+        /// Whether assignments are computed on other threads than the coordinator's.
+        group_streams_assignor_offload_enable: bool = Key::boolean("group.streams.assignor.offload.enable", true)
+            .cluster_wide()
+            .internal()
+            .without_effect(),
     }
 }

@@ -113,6 +113,10 @@ fn check_share_groups(keys: &BrokerConfig) -> Result<(), String> {
     assignment.check()
 }
 
+/// The names of the assignor of tasks.
+const STICKY: [&str; 2] =
+    ["sticky", "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor"];
+
 fn check_streams_groups(keys: &BrokerConfig) -> Result<(), String> {
     let group = &keys.streams_group;
     let heartbeat = Bounded {
@@ -134,6 +138,13 @@ fn check_streams_groups(keys: &BrokerConfig) -> Result<(), String> {
     session.check()?;
     below(heartbeat.value, session.value)?;
     assignment.check()?;
+    if let Some(other) = group.group_streams_assignors.iter().find(|name| !STICKY.contains(&name.as_str())) {
+        return Err(format!("group.streams.assignors has {other}, but the only assignor of tasks is sticky"));
+    }
+    at_least(
+        ("group.streams.task.offset.interval.ms", group.group_streams_task_offset_interval_ms),
+        ("group.streams.min.task.offset.interval.ms", group.group_streams_min_task_offset_interval_ms),
+    )?;
     at_most(
         ("group.streams.num.standby.replicas", group.group_streams_num_standby_replicas),
         ("group.streams.max.standby.replicas", group.group_streams_max_standby_replicas),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use ottla_config::{
-    AlterError, Change, ConfigEntry, ConfigSource, Layers, Operation, Resource, ServerConfig, Written,
-    apply_alter, validate_alter,
+    AlterError, Change, ConfigEntry, ConfigSource, Definition, Layers, Operation, Resource, ServerConfig,
+    Written, apply_alter, validate_alter,
 };
 use ottla_wire::metadata::MetadataRecord;
 use ottla_wire::metadata::clear_elr::ClearElrRecord;
@@ -13,6 +13,7 @@ use ottla_wire::{ErrorCode, KafkaString};
 
 use super::error::ApiError;
 use super::{Controller, Via, topic_name};
+use crate::features::MetadataVersion;
 use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
 use crate::outcome::VersionedRecord;
 
@@ -174,7 +175,7 @@ impl Controller {
         via: Via,
     ) -> Result<(), ApiError> {
         if resource.resource_type != ConfigResourceType::Broker {
-            return Ok(());
+            return new.map_or(Ok(()), |_| self.check_key_is_understood(resource, name));
         }
         let refused = |message: &str| Err(ApiError::new(ErrorCode::InvalidConfig, message));
         let elr_enabled = self.image.features().is_elr_enabled();
@@ -201,6 +202,22 @@ impl Controller {
             ),
             _ => Ok(()),
         }
+    }
+
+    /// Nodes of 4.3 drop the keys of topics and groups that they do not know, so a value would hold on some nodes only.
+    fn check_key_is_understood(&self, resource: &ConfigResource, name: &str) -> Result<(), ApiError> {
+        let key = match resource.resource_type {
+            ConfigResourceType::Topic => Definition::TOPIC.key(name),
+            ConfigResourceType::Group => Definition::GROUP.key(name),
+            _ => None,
+        };
+        if key.is_some_and(|key| key.needs_4_4)
+            && let version = self.metadata_version()?
+            && version < MetadataVersion::V4_4_IV0
+        {
+            return Err(ApiError { code: ErrorCode::InvalidConfig, ..ApiError::needs_4_4(name, version) });
+        }
+        Ok(())
     }
 
     fn check_exists(&self, resource: &ConfigResource) -> Result<(), ApiError> {

@@ -2,6 +2,8 @@
 
 use ottla_wire::{ErrorCode, KafkaString};
 
+use crate::features::MetadataVersion;
+
 /// An error in a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ApiError {
@@ -11,6 +13,15 @@ pub(crate) struct ApiError {
 }
 
 impl ApiError {
+    /// The error for something that nodes of Kafka 4.3 would not understand.
+    pub(super) fn needs_4_4(what: &str, current: MetadataVersion) -> Self {
+        let message = format!(
+            "{what} needs metadata.version 4.4, and the cluster has {current}. Raise it with `ottla features upgrade \
+             --release-version 4.4`; nodes of Kafka 4.3 cannot join the cluster after that."
+        );
+        Self::new(ErrorCode::UnsupportedVersion, message)
+    }
+
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: Some(message.into()) }
     }

@@ -25,6 +25,7 @@ use std::sync::Arc;
 
 use ottla_mirror::Links;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
+use ottla_security::{AccessRule, AddressRange};
 use ottla_wire::metadata::MetadataRecord;
 use ottla_wire::metadata::producer_ids::ProducerIdsRecord;
 
@@ -189,7 +190,8 @@ impl MetadataImage {
             | R::FenceBroker(_)
             | R::UnfenceBroker(_)
             | R::BrokerRegistrationChange(_)
-            | R::RegisterController(_) => self.replay_cluster(record, touched)?,
+            | R::RegisterController(_)
+            | R::UnregisterController(_) => self.replay_cluster(record, touched)?,
             R::Topic(_) | R::Partition(_) | R::PartitionChange(_) | R::RemoveTopic(_) | R::ClearElr(_) => {
                 self.replay_topics(record, touched)?;
             }
@@ -223,6 +225,18 @@ impl MetadataImage {
         Ok(())
     }
 
+    /// The ACLs as a node applies them. Releases before 4.4 store address ranges and let them match no client. That stays
+    /// so until `metadata.version` is raised, so that all nodes decide alike and a new binary changes no rights.
+    pub fn effective_acls(&self) -> impl Iterator<Item = AccessRule> {
+        let has_ranges =
+            self.features().metadata_version().is_some_and(MetadataVersion::has_acl_address_ranges);
+        self.acls().rules().map(move |rule| match !has_ranges && AddressRange::is_meant_by(&rule.host) {
+            // It still counts as an ACL of its resource, for `allow.everyone.if.no.acl.found`.
+            true => AccessRule { host: ottla_wire::KafkaString::EMPTY, ..rule },
+            false => rule,
+        })
+    }
+
     fn replay_cluster(&mut self, record: &MetadataRecord, touched: &mut Touched) -> Result<(), ReplayError> {
         use MetadataRecord as R;
         let cluster = Arc::make_mut(&mut self.cluster);
@@ -249,6 +263,11 @@ impl MetadataImage {
             }
             R::RegisterController(record) => {
                 cluster.replay_controller(record)?;
+                touched.controllers.insert(record.controller_id);
+                return Ok(());
+            }
+            R::UnregisterController(record) => {
+                cluster.controllers.remove(&record.controller_id);
                 touched.controllers.insert(record.controller_id);
                 return Ok(());
             }

@@ -77,7 +77,7 @@ fn contradicting_records_are_refused() {
         BrokerRegistrationChangeRecord { in_controlled_shutdown: -1, ..registration_change }.into(),
         RegisterBrokerRecord { end_points: vec![wrong_protocol], ..broker(2, 1) }.into(),
         level("metadata.version", 6).into(),
-        level("metadata.version", 32).into(),
+        level("metadata.version", 35).into(),
         level("group.version", 9).into(),
         RemoveAccessControlEntryRecord::default().into(),
         MetadataRecord::BeginTransaction(Default::default()),

@@ -13,7 +13,7 @@ use crate::consumer::{Refusal, TimerChange};
 use crate::group::Group;
 use crate::outcome::{Outcome, RequestContext, Response};
 use crate::record::GroupRecord;
-use crate::streams::{StreamsGroup, StreamsMemberState, StreamsUpdate};
+use crate::streams::{AWAY, StreamsGroup, StreamsMemberState, StreamsUpdate};
 use crate::timer::Timer;
 use crate::writes::Completion;
 
@@ -21,8 +21,6 @@ use crate::writes::Completion;
 const JOINING: i32 = 0;
 /// The epoch in the request of a member that leaves for good.
 const LEAVING: i32 = -1;
-/// The epoch in the request of a static member that leaves temporarily.
-const AWAY: i32 = -2;
 
 /// A streams group whose first record is not written yet.
 struct NewGroup {
@@ -63,7 +61,8 @@ impl GroupCoordinator {
         request: &StreamsGroupHeartbeatRequest,
         token: Token,
     ) -> Outcome {
-        let response = validate(request).and_then(|()| match request.member_epoch {
+        let checked = self.check_supported(context.api_version, request).and_then(|()| validate(request));
+        let response = checked.and_then(|()| match request.member_epoch {
             LEAVING | AWAY => self.leave_streams_group(now, request),
             _ => self.streams_heartbeat(now, context, request),
         });
@@ -79,15 +78,35 @@ impl GroupCoordinator {
         self.take_outcome()
     }
 
+    /// Refuses what the request's version, or the oldest release that may coordinate the group, does not have.
+    fn check_supported(&self, version: i16, request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
+        let is_old = version < StreamsUpdate::TASK_OFFSETS_VERSION;
+        let is_static = request.instance_id.is_some();
+        let has_warmup_tasks = request.warmup_tasks.as_ref().is_some_and(|tasks| !tasks.is_empty());
+        let unsupported = [
+            (is_old && is_static, "Static membership is not yet supported."),
+            (is_old && request.task_offsets.is_some(), "TaskOffsets are not supported yet."),
+            (is_old && request.task_end_offsets.is_some(), "TaskEndOffsets are not supported yet."),
+            (is_old && has_warmup_tasks, "WarmupTasks are not supported yet."),
+            (
+                is_static && !self.cluster.has_static_streams_members(),
+                "Static membership needs metadata.version 4.4. Raise it with `ottla features upgrade \
+                 --release-version 4.4`, or remove group.instance.id.",
+            ),
+        ];
+        match unsupported.into_iter().find(|(is_used, _)| *is_used) {
+            Some((_, message)) => Err(Refusal::new(ErrorCode::InvalidRequest, message)),
+            None => Ok(()),
+        }
+    }
+
     fn leave_streams_group(
         &mut self,
         now: Now,
         request: &StreamsGroupHeartbeatRequest,
     ) -> Result<(StreamsGroupHeartbeatResponse, Vec<CreatableTopic>), Refusal> {
         let member = &request.member_id;
-        self.update_streams_group(now, &request.group_id, None, None, |update| {
-            update.leave(member, request.shutdown_application)
-        })?;
+        self.update_streams_group(now, &request.group_id, None, None, |update| update.leave(request))?;
         let response = StreamsGroupHeartbeatResponse {
             member_id: member.clone(),
             member_epoch: request.member_epoch,
@@ -115,7 +134,12 @@ impl GroupCoordinator {
             }
             Some(_) => None,
         };
-        self.update_streams_group(now, id, new_group, None, |update| update.heartbeat(context, request))
+        let answer =
+            self.update_streams_group(now, id, new_group, None, |update| update.heartbeat(context, request))?;
+        if let Some(group) = self.groups.get_mut(id).and_then(Group::streams_mut) {
+            group.note_task_offsets(request);
+        }
+        Ok(answer)
     }
 
     /// Runs an update of a streams group. If it is refused, nothing changes.
@@ -260,16 +284,13 @@ fn validate(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     let topology = request.topology.as_ref();
     let mut subtopologies = topology.into_iter().flat_map(|topology| &topology.subtopologies);
     let unsupported = [
-        (request.instance_id.is_some(), "Static membership is not yet supported."),
-        (request.task_offsets.is_some(), "TaskOffsets are not supported yet."),
-        (request.task_end_offsets.is_some(), "TaskEndOffsets are not supported yet."),
-        (has_tasks(&request.warmup_tasks), "WarmupTasks are not supported yet."),
         (
             subtopologies.any(|part| !part.source_topic_regex.is_empty()),
             "Regular expressions for source topics are not supported yet.",
         ),
         (is_blank(&request.member_id), "MemberId can't be empty."),
         (is_blank(&request.group_id), "GroupId can't be empty."),
+        (request.instance_id.as_ref().is_some_and(|id| is_blank(id)), "InstanceId can't be empty."),
         (request.rack_id.as_ref().is_some_and(|rack| is_blank(rack)), "RackId can't be empty."),
     ];
     if let Some((_, message)) = unsupported.iter().find(|(is_used, _)| *is_used) {
@@ -295,7 +316,7 @@ fn validate(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
                 return Err(Refusal::new(ErrorCode::StreamsInvalidTopology, message));
             }
         }
-        AWAY => return invalid("InstanceId can't be null."),
+        AWAY if request.instance_id.is_none() => return invalid("InstanceId can't be null."),
         epoch if epoch < AWAY => return invalid("MemberEpoch must be -2 or higher."),
         _ if topology.is_some() => return invalid("Topology can only be provided when (re-)joining."),
         _ => {}

@@ -15,17 +15,21 @@ use crate::offsets::OffsetAndMetadata;
 use crate::outcome::{Outcome, Response};
 use crate::record::GroupRecord;
 
+/// First version whose clients know `STALE_MEMBER_EPOCH` and `GROUP_ID_NOT_FOUND` (KIP-1319).
+const MEMBER_EPOCH_VERSION: i16 = 6;
+
 impl GroupCoordinator {
-    /// Stores offsets that count once the producer's transaction is committed.
+    /// Stores offsets that count once the producer's transaction is committed. The caller has set the name of each topic.
     ///
     /// The caller checks when it appends the records that the transaction is open and includes the coordinator's partition.
     pub fn handle_txn_offset_commit(
         &mut self,
         now: Now,
+        version: i16,
         request: &TxnOffsetCommitRequest,
         token: Token,
     ) -> Outcome {
-        let committed = self.commit_in_transaction(now, request);
+        let committed = self.commit_in_transaction(now, version, request);
         let response = committed.unwrap_or_else(|error| respond(request, |_| error));
         self.reply(token, Response::TxnOffsetCommit(response));
         self.take_outcome()
@@ -39,8 +43,12 @@ impl GroupCoordinator {
         self.take_outcome()
     }
 
-    /// Checks which partitions the request may commit for. It names a generation, not a member epoch.
-    fn check_txn_commit(&self, request: &TxnOffsetCommitRequest) -> Result<CommitScope<'_>, ErrorCode> {
+    /// Checks which partitions the request may commit for.
+    fn check_txn_commit(
+        &self,
+        version: i16,
+        request: &TxnOffsetCommitRequest,
+    ) -> Result<CommitScope<'_>, ErrorCode> {
         match self.groups.get(&request.group_id) {
             Some(group) => group.check_commit(Committer {
                 member_id: &request.member_id,
@@ -51,6 +59,7 @@ impl GroupCoordinator {
             None if self.share_groups.contains_key(&request.group_id) => Err(ErrorCode::GroupIdNotFound),
             // A client without a group: the commit needs no members.
             None if request.generation_id < 0 => Ok(CommitScope::All),
+            None if version >= MEMBER_EPOCH_VERSION => Err(ErrorCode::GroupIdNotFound),
             None => Err(ErrorCode::IllegalGeneration),
         }
     }
@@ -58,30 +67,31 @@ impl GroupCoordinator {
     fn commit_in_transaction(
         &mut self,
         now: Now,
+        version: i16,
         request: &TxnOffsetCommitRequest,
     ) -> Result<TxnOffsetCommitResponse, ErrorCode> {
         let as_generation = |error| match error {
-            ErrorCode::StaleMemberEpoch => ErrorCode::IllegalGeneration,
+            ErrorCode::StaleMemberEpoch if version < MEMBER_EPOCH_VERSION => ErrorCode::IllegalGeneration,
             other => other,
         };
         let max = self.config.offset_metadata_max_bytes;
         let is_refused = |partition: &TxnOffsetCommitRequestPartition| {
             is_too_long(partition.committed_metadata.as_ref(), max)
         };
-        let scope = self.check_txn_commit(request).map_err(as_generation)?;
+        let scope = self.check_txn_commit(version, request).map_err(as_generation)?;
         let mut records = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
         for topic in &request.topics {
-            // The request has topic names only.
             let topic_id = match scope {
-                CommitScope::All | CommitScope::TasksSince(..) => Uuid::ZERO,
-                CommitScope::HeldSince(..) => {
+                // Older requests have topic names only.
+                CommitScope::HeldSince(..) if topic.topic_id == Uuid::ZERO => {
                     self.cluster.topic(&topic.name).map(|topic| topic.id).unwrap_or_default()
                 }
+                _ => topic.topic_id,
             };
             for partition in topic.partitions.iter().filter(|partition| !is_refused(partition)) {
                 let index = partition.partition_index;
                 scope.check((&topic.name, topic_id), index).map_err(as_generation)?;
-                let offset = committed(now.time_of_day, partition);
+                let offset = committed(now.time_of_day, topic.topic_id, partition);
                 records.push(GroupRecord::offset_commit(&request.group_id, &topic.name, index, offset));
             }
         }
@@ -96,7 +106,11 @@ impl GroupCoordinator {
     }
 }
 
-fn committed(now: Timestamp, partition: &TxnOffsetCommitRequestPartition) -> OffsetAndMetadata {
+fn committed(
+    now: Timestamp,
+    topic_id: Uuid,
+    partition: &TxnOffsetCommitRequestPartition,
+) -> OffsetAndMetadata {
     OffsetAndMetadata {
         record_offset: Offset::NONE,
         committed_offset: Offset(partition.committed_offset),
@@ -104,8 +118,7 @@ fn committed(now: Timestamp, partition: &TxnOffsetCommitRequestPartition) -> Off
         metadata: partition.committed_metadata.clone().unwrap_or_default(),
         commit_timestamp: now,
         expire_timestamp: None,
-        // The request has no topic ids in any version.
-        topic_id: Uuid::ZERO,
+        topic_id,
     }
 }
 
@@ -121,6 +134,7 @@ fn respond(
         });
         TxnOffsetCommitResponseTopic {
             name: topic.name.clone(),
+            topic_id: topic.topic_id,
             partitions: partitions.collect(),
             ..TxnOffsetCommitResponseTopic::default()
         }

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use ottla_wire::KafkaString;
 use ottla_wire::api::streams_group_describe::{
-    Assignment, DescribedGroup, Endpoint, KeyValue, Member, Subtopology, TopicInfo, Topology,
+    Assignment, DescribedGroup, Endpoint, KeyValue, Member, Subtopology, TaskOffset, TopicInfo, Topology,
 };
-use ottla_wire::api::streams_group_heartbeat::{EndpointToPartitions, ResponseEndpoint, TopicPartition};
+use ottla_wire::api::streams_group_heartbeat::{
+    EndpointToPartitions, ResponseEndpoint, StreamsGroupHeartbeatRequest, TopicPartition,
+};
 use ottla_wire::group::streams_group_topology as stored;
 
 use super::tasks::{TaskIds, Tasks, written};
@@ -27,7 +29,27 @@ impl StreamsGroup {
             assignment_epoch: self.target_epoch,
             topology: self.topology.as_ref().map(|topology| self.described_topology(topology)),
             members: members.into_iter().map(|member| self.described_member(member)).collect(),
+            assignor_name: Some(KafkaString::from_static("sticky")),
             ..DescribedGroup::default()
+        }
+    }
+
+    /// Keeps the offsets of tasks that a member reports in an accepted heartbeat.
+    pub(crate) fn note_task_offsets(&mut self, request: &StreamsGroupHeartbeatRequest) {
+        let has_offsets = request.task_offsets.is_some() || request.task_end_offsets.is_some();
+        let Some(member) = self.members.get(&request.member_id).filter(|_| has_offsets) else { return };
+        let known = self.task_offsets.entry(member.id.clone()).or_default();
+        let lists =
+            [(&mut known.restored, &request.task_offsets), (&mut known.ends, &request.task_end_offsets)];
+        for (known, reported) in lists {
+            let Some(reported) = reported else { continue };
+            let described = reported.iter().map(|task| TaskOffset {
+                subtopology_id: task.subtopology_id.detach(),
+                partition: task.partition,
+                offset: task.offset,
+                ..TaskOffset::default()
+            });
+            *known = described.collect();
         }
     }
 
@@ -86,7 +108,10 @@ impl StreamsGroup {
             port: endpoint.port,
             ..Endpoint::default()
         });
+        let offsets = self.task_offsets.get(&member.id).cloned().unwrap_or_default();
         Member {
+            task_offsets: offsets.restored,
+            task_end_offsets: offsets.ends,
             member_id: member.id.clone(),
             member_epoch: member.epoch,
             instance_id: member.instance_id.clone(),
@@ -110,7 +135,11 @@ impl StreamsGroup {
         topology: &stored::StreamsGroupTopologyValue,
         cluster: &dyn ClusterView,
     ) -> Vec<EndpointToPartitions> {
-        let members = self.members().filter(|member| member.id != updated.id).chain([updated]);
+        let is_replaced = |member: &StreamsMember| {
+            member.id == updated.id
+                || member.instance_id.is_some() && member.instance_id == updated.instance_id
+        };
+        let members = self.members().filter(|member| !is_replaced(member)).chain([updated]);
         let of_member = |member: &StreamsMember| {
             let endpoint = member.endpoint.as_ref()?;
             Some(EndpointToPartitions {

@@ -16,7 +16,7 @@ use super::reconcile::Reconciliation;
 use super::records::stored_topology;
 use super::tasks::{Tasks, read, written};
 use super::topology::{ConfiguredTopology, StatusCode, configure, required_topics};
-use super::{GroupEpoch, StreamsGroup, StreamsMember, StreamsMemberState};
+use super::{AWAY, GroupEpoch, StreamsGroup, StreamsMember, StreamsMemberState};
 use crate::cluster::{ClusterView, StreamsGroupSettings, TopicHashes};
 use crate::consumer::{Refusal, TimerChange};
 use crate::outcome::RequestContext;
@@ -71,9 +71,14 @@ pub(crate) struct StreamsUpdate<'a> {
     pub(crate) timers: Vec<TimerChange>,
     pub(crate) unrecorded_state: UnrecordedState,
     status: Vec<Status>,
+    /// The static member whose place a joining one takes. `group` still has it.
+    replaced: Option<&'a StreamsMember>,
 }
 
 impl<'a> StreamsUpdate<'a> {
+    /// First version of the request that may have an instance id, offsets of tasks, and warm-up tasks.
+    pub(crate) const TASK_OFFSETS_VERSION: i16 = 1;
+
     pub(crate) fn new(
         now: Now,
         max_size: usize,
@@ -94,6 +99,7 @@ impl<'a> StreamsUpdate<'a> {
             timers: Vec::new(),
             unrecorded_state: group.unrecorded_state(),
             status: Vec::new(),
+            replaced: None,
         }
     }
 
@@ -104,9 +110,13 @@ impl<'a> StreamsUpdate<'a> {
         request: &StreamsGroupHeartbeatRequest,
     ) -> Result<(StreamsGroupHeartbeatResponse, Vec<CreatableTopic>), Refusal> {
         let reported = reported(request);
-        let former = self.former(request, reported.as_ref())?;
+        let former = match self.returning(request)? {
+            Some(returning) => Cow::Owned(returning),
+            None => self.former(request, reported.as_ref())?,
+        };
         let mut member = former.updated(context, request);
-        let has_changed = *former != member || self.group.member(&member.id).is_none();
+        let is_new = self.group.member(&member.id).is_none() && self.replaced.is_none();
+        let has_changed = *former != member || is_new;
         if has_changed {
             self.records.push(self.group.member_record(&member));
         }
@@ -127,8 +137,74 @@ impl<'a> StreamsUpdate<'a> {
         let (target_epoch, target) = self.next_target(&epoch, &configured, &member);
         self.reconcile(&mut member, target_epoch, &target, reported.as_ref())?;
         self.start_session(&member.id);
-        let response = self.response(request, &former, &member, &topology, &configured);
+        let mut response = self.response(request, &former, &member, &topology, &configured);
+        if context.api_version >= Self::TASK_OFFSETS_VERSION {
+            response.task_offset_interval_ms = self.settings.task_offset_interval_ms;
+            response.acceptable_recovery_lag = self.settings.acceptable_recovery_lag;
+        }
         Ok((response, configured.missing.clone()))
+    }
+
+    /// If a static member joins again after a restart: the member that it was, under its new id. Checks the instance id of
+    /// other requests.
+    fn returning(
+        &mut self,
+        request: &StreamsGroupHeartbeatRequest,
+    ) -> Result<Option<StreamsMember>, Refusal> {
+        let group = self.group;
+        let Some(instance_id) = &request.instance_id else { return Ok(None) };
+        if request.member_epoch != JOINING {
+            return self.check_instance(instance_id, &request.member_id).map(|_| None);
+        }
+        let Some(known) = group.static_member(instance_id) else { return Ok(None) };
+        let has_same_id = known.id == request.member_id;
+        if known.epoch != AWAY {
+            let message = format!("member {} still uses the instance id {instance_id}", known.id);
+            return if has_same_id {
+                Ok(None)
+            } else {
+                Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message))
+            };
+        }
+        let member =
+            StreamsMember { id: request.member_id.detach(), epoch: 0, previous_epoch: 0, ..known.clone() };
+        if !has_same_id {
+            self.records.extend(group.member_tombstones(&known.id));
+            self.records.extend([
+                group.member_record(&member),
+                group.target_record(&member.id, &group.targets.get(&known.id).cloned().unwrap_or_default()),
+                group.assignment_record(&member),
+            ]);
+            self.replaced = Some(known);
+        }
+        Ok(Some(member))
+    }
+
+    /// The static member with this instance id, which must have this member id.
+    fn check_instance(
+        &self,
+        instance_id: &KafkaString,
+        id: &KafkaString,
+    ) -> Result<&'a StreamsMember, Refusal> {
+        let group = self.group;
+        match group.static_member(instance_id) {
+            Some(member) if member.id == *id => Ok(member),
+            Some(member) => {
+                let message =
+                    format!("the instance id {instance_id} belongs to member {}, not to {id}", member.id);
+                Err(Refusal::new(ErrorCode::FencedInstanceId, message))
+            }
+            None => Err(Refusal::new(
+                ErrorCode::UnknownMemberId,
+                format!("Instance id {instance_id} is unknown."),
+            )),
+        }
+    }
+
+    /// The members of the group before this heartbeat, without a replaced one.
+    fn members(&self) -> impl Iterator<Item = &'a StreamsMember> + use<'a> {
+        let (group, replaced) = (self.group, self.replaced.map(|member| &member.id));
+        group.members().filter(move |member| Some(&member.id) != replaced)
     }
 
     /// The member before the request changes it.
@@ -258,14 +334,18 @@ impl<'a> StreamsUpdate<'a> {
             let detail = "Assignment delayed due to the configured assignment interval.";
             self.status(StatusCode::AssignmentDelayed, detail);
         }
+        let replaced = self.replaced;
+        let target_of = |id: &KafkaString| {
+            group.targets.get(replaced.filter(|_| *id == member.id).map_or(id, |replaced| &replaced.id))
+        };
         if !must_assign || !is_due {
-            return (group.target_epoch, group.targets.get(&member.id).cloned().unwrap_or_default());
+            return (group.target_epoch, target_of(&member.id).cloned().unwrap_or_default());
         }
         let members: BTreeMap<&KafkaString, &StreamsMember> =
-            group.members().chain([member]).map(|member| (&member.id, member)).collect();
+            self.members().chain([member]).map(|member| (&member.id, member)).collect();
         let workers: Vec<Worker<'_>> = members
             .values()
-            .map(|member| Worker { process: &member.process_id, former: group.targets.get(&member.id) })
+            .map(|member| Worker { process: &member.process_id, former: target_of(&member.id) })
             .collect();
         let subtopologies = match configured.problem {
             None => &configured.subtopologies,
@@ -274,7 +354,7 @@ impl<'a> StreamsUpdate<'a> {
         let replicas = usize::try_from(self.settings.standby_replicas).unwrap_or_default();
         let mut own = Tasks::default();
         for (id, target) in members.keys().zip(assign(&workers, subtopologies, replicas)) {
-            if group.targets.get(*id) != Some(&target) {
+            if target_of(id) != Some(&target) {
                 self.records.push(group.target_record(id, &target));
             }
             if **id == member.id {
@@ -295,7 +375,7 @@ impl<'a> StreamsUpdate<'a> {
         if member.is_reconciled_to(target_epoch) {
             return Ok(());
         }
-        let members = self.group.members().collect();
+        let members = self.members().collect();
         let next = Reconciliation { members, target_epoch, target, reported }.next(member)?;
         if next != *member {
             self.records.push(self.group.assignment_record(&next));
@@ -365,9 +445,18 @@ impl<'a> StreamsUpdate<'a> {
     }
 
     /// Removes a member that leaves. It may ask the whole application to shut down.
-    pub(crate) fn leave(&mut self, member: &KafkaString, stops_application: bool) -> Result<(), Refusal> {
-        self.remove(member)?;
-        if stops_application {
+    /// A static member that leaves for a restart keeps its tasks until its session ends.
+    pub(crate) fn leave(&mut self, request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
+        let member = &request.member_id;
+        let instance =
+            request.instance_id.as_ref().map(|instance_id| self.check_instance(instance_id, member));
+        match instance.transpose()? {
+            Some(known) if request.member_epoch == AWAY => {
+                self.records.push(self.group.assignment_record(&known.away()))
+            }
+            _ => self.remove(member)?,
+        }
+        if request.shutdown_application {
             self.unrecorded_state.shutdown_requester.get_or_insert_with(|| member.detach());
         }
         Ok(())

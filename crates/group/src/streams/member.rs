@@ -9,6 +9,9 @@ use ottla_wire::messages::StreamsGroupHeartbeatRequest;
 use super::tasks::{TaskIds, Tasks, each, has};
 use crate::outcome::RequestContext;
 
+/// The epoch of a static member that has left for a restart.
+pub(crate) const AWAY: i32 = -2;
+
 /// Progress of a member towards the target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamsMemberState {
@@ -65,7 +68,7 @@ pub struct StreamsMember {
     pub previous_epoch: i32,
     /// Progress towards the target assignment.
     pub state: StreamsMemberState,
-    /// Instance id, which Kafka does not support in streams groups yet.
+    /// The instance id of a static member, which keeps its tasks while it restarts.
     pub instance_id: Option<KafkaString>,
     /// The client's rack.
     pub rack_id: Option<KafkaString>,
@@ -122,6 +125,7 @@ impl StreamsMember {
     ) -> Self {
         let mut member = self.clone();
         let detached = |text: &Option<KafkaString>| text.as_ref().map(KafkaString::detach);
+        member.instance_id = detached(&request.instance_id).or(member.instance_id);
         member.rack_id = detached(&request.rack_id).or(member.rack_id);
         if request.rebalance_timeout_ms != -1 {
             member.rebalance_timeout_ms = request.rebalance_timeout_ms;
@@ -139,6 +143,18 @@ impl StreamsMember {
             let tag = |tag: &KeyValue| (tag.key.detach(), tag.value.detach());
             member.client_tags = tags.iter().map(tag).collect();
         }
+        member
+    }
+
+    /// The static member after it has left for a restart. It runs nothing, so revoked tasks are free. Its successor begins
+    /// with epoch 0, and may commit offsets for the others.
+    pub(super) fn away(&self) -> Self {
+        let mut member =
+            Self { epoch: AWAY, revoking: Tasks::default(), task_epochs: TaskEpochs::new(), ..self.clone() };
+        if member.state == StreamsMemberState::UnrevokedTasks {
+            member.state = StreamsMemberState::Stable;
+        }
+        member.update_task_epochs(0);
         member
     }
 

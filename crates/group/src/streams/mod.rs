@@ -21,9 +21,11 @@ use std::sync::Arc;
 
 use ottla_record::Timestamp;
 use ottla_wire::KafkaString;
+use ottla_wire::api::streams_group_describe::TaskOffset;
 use ottla_wire::group::streams_group_topology::StreamsGroupTopologyValue;
 
 pub(crate) use heartbeat::StreamsUpdate;
+pub(crate) use member::AWAY;
 pub use member::{QueryEndpoint, StreamsMember, StreamsMemberState};
 pub use tasks::{TaskIds, Tasks};
 
@@ -93,6 +95,15 @@ pub struct StreamsGroup {
     endpoint_epoch: i32,
     /// The member that has asked the whole application to shut down.
     shutdown_requester: Option<KafkaString>,
+    /// What members have reported of their changelogs, for descriptions of the group.
+    task_offsets: BTreeMap<KafkaString, TaskOffsets>,
+}
+
+/// The last reports of a member.
+#[derive(Debug, Clone, Default)]
+struct TaskOffsets {
+    restored: Vec<TaskOffset>,
+    ends: Vec<TaskOffset>,
 }
 
 impl StreamsGroup {
@@ -115,6 +126,7 @@ impl StreamsGroup {
             checked_epoch: None,
             endpoint_epoch: 0,
             shutdown_requester: None,
+            task_offsets: BTreeMap::new(),
         }
     }
 
@@ -126,6 +138,11 @@ impl StreamsGroup {
     /// The member with this id.
     pub fn member(&self, id: &str) -> Option<&StreamsMember> {
         self.members.get(id)
+    }
+
+    /// The member with this instance id.
+    fn static_member(&self, instance_id: &KafkaString) -> Option<&StreamsMember> {
+        self.members().find(|member| member.instance_id.as_ref() == Some(instance_id))
     }
 
     /// The members, by id.

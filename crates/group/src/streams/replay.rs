@@ -35,6 +35,7 @@ impl StreamsGroup {
             }
             (GroupKey::StreamsGroupMemberMetadata(key), _) => {
                 self.members.remove(&key.member_id);
+                self.task_offsets.remove(&key.member_id);
                 if self.members.is_empty() {
                     self.shutdown_requester = None;
                 }

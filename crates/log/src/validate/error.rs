@@ -33,6 +33,14 @@ pub enum InvalidBatch {
         /// Number of records.
         count: i32,
     },
+    /// A record of a compressed batch exceeds the topic's limit.
+    #[error("a record has {size} bytes after decompression, max.decompressed.message.bytes is {size_max}")]
+    DecompressedSize {
+        /// Bytes of the record.
+        size: usize,
+        /// The limit.
+        size_max: usize,
+    },
     /// An idempotent producer must set a sequence.
     #[error("base sequence is {0}, a batch with a producer id must have one of at least 0")]
     Sequence(i32),

@@ -1,6 +1,6 @@
 //! Checks of a batch's records.
 
-use ottla_record::{Batch, Decompressor, RecordSummary, RecordsSurvey, Timestamp, TimestampType};
+use ottla_record::{Batch, Codec, Decompressor, RecordSummary, RecordsSurvey, Timestamp, TimestampType};
 
 use super::ValidationOptions;
 use super::error::{InvalidBatch, RecordError, RecordErrorCause, RejectedRecordsError, ValidationError};
@@ -40,6 +40,9 @@ fn check_each(batch: &Batch<'_>, skimmer: &mut Decompressor, rules: &Rules) -> R
     let mut expected_offset = batch.base_offset.0;
     for (index, record) in (0..).zip(batch.skim(skimmer)?) {
         let record = record.map_err(InvalidBatch::from)?;
+        if record.size_in_bytes > rules.record_size_max {
+            check_decompressed_size(&record, rules.record_size_max)?;
+        }
         if let Some(cause) = rules.broken_by(&record) {
             RejectedRecordsError::add(&mut rejected, RecordError { index, cause });
         }
@@ -53,8 +56,17 @@ fn check_each(batch: &Batch<'_>, skimmer: &mut Decompressor, rules: &Rules) -> R
     }
 }
 
+/// As in Kafka, the record's size field does not count.
+fn check_decompressed_size(record: &RecordSummary, size_max: usize) -> Result<(), InvalidBatch> {
+    // A field of n bytes holds sizes below 2^(7n - 1).
+    let field = (1..5).find(|bytes| record.size_in_bytes.saturating_sub(*bytes) < 1 << (7 * bytes - 1));
+    let size = record.size_in_bytes.saturating_sub(field.unwrap_or(5));
+    if size > size_max { Err(InvalidBatch::DecompressedSize { size, size_max }) } else { Ok(()) }
+}
+
 struct Rules {
     needs_key: bool,
+    record_size_max: usize,
     /// Lowest and highest valid timestamp, if the producer's timestamps are kept.
     bounds: Option<(Timestamp, Timestamp)>,
     batch_has_append_time: bool,
@@ -67,6 +79,10 @@ impl Rules {
         let latest = Timestamp(now.saturating_add(config.message_timestamp_after_max_ms));
         Self {
             needs_key: config.cleanup_policy.compact,
+            record_size_max: match batch.attributes.codec() {
+                Ok(Codec::None) => usize::MAX,
+                _ => config.max_decompressed_message_bytes as usize,
+            },
             bounds: (config.message_timestamp_type == TimestampType::CreateTime)
                 .then_some((earliest, latest)),
             batch_has_append_time: batch.timestamp_type() == TimestampType::LogAppendTime,
@@ -119,6 +135,29 @@ mod tests {
             builder.append_at(Offset(offset), &record).unwrap();
         }
         builder.build(&mut Compressor::new()).unwrap()
+    }
+
+    #[test]
+    fn decompressed_size_of_a_record_is_limited() {
+        let accepts = |codec: Codec, value_len: usize, max_decompressed_message_bytes| {
+            let mut builder =
+                BatchBuilder::new(BatchSettings { compression: codec.into(), ..BatchSettings::default() });
+            let value = vec![0; value_len];
+            builder.append_at(Offset(0), &NewRecord { value: Some(&value), ..NewRecord::default() }).unwrap();
+            let bytes = builder.build(&mut Compressor::new()).unwrap();
+            let config = LogConfig { max_decompressed_message_bytes, ..LogConfig::default() };
+            let options = ValidationOptions { origin: AppendOrigin::Client, now: Timestamp(0) };
+            let batch = crate::validate::single_batch(&bytes).unwrap();
+            walk_records(&batch, &mut Decompressor::with_limit(1 << 20), &config, &options).is_ok()
+        };
+        // The other fields take 6 bytes, or 7 with a longer value. The size field has 2 bytes from 64 on.
+        for (value_len, size) in [(57, 63), (58, 64), (100, 107)] {
+            assert!(
+                accepts(Codec::Gzip, value_len, size) && !accepts(Codec::Gzip, value_len, size - 1),
+                "{size}"
+            );
+        }
+        assert!(accepts(Codec::None, 100, 1));
     }
 
     proptest! {

@@ -8,7 +8,7 @@ use ottla_controller::VersionedRecord;
 use ottla_controller::features::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 use ottla_io::Disk;
 use ottla_log::error::DiskError;
-use ottla_raft::{BatchPlace, append_control};
+use ottla_raft::{BatchPlace, SnapshotId, append_control};
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::KafkaString;
 use ottla_wire::control::ControlRecord;
@@ -18,6 +18,8 @@ use ottla_wire::metadata::feature_level::FeatureLevelRecord;
 use thiserror::Error;
 
 use crate::framing::{BatchRecords, FramingError, MetadataBatches};
+use crate::metadata::METADATA_LOG_DIR_NAME;
+use crate::snapshot;
 
 /// File name in each log directory.
 const BOOTSTRAP_CHECKPOINT: &str = "bootstrap.checkpoint";
@@ -112,17 +114,34 @@ impl BootstrapMetadata {
         &self.source
     }
 
-    /// Reads the file in a log directory, or returns [`latest`](Self::latest) without one.
+    /// Reads the file in a log directory, or returns [`latest`](Self::latest) without one. Apache Kafka 4.4 writes no such
+    /// file, but puts the records into the first snapshot of the metadata log (KIP-1170).
     ///
     /// # Errors
     ///
     /// If the file cannot be read or is invalid.
     pub fn read(disk: &dyn Disk, log_dir: &Path) -> Result<Self, BootstrapError> {
+        let snapshot = log_dir.join(METADATA_LOG_DIR_NAME).join(snapshot::file_name(SnapshotId::BOOTSTRAP));
+        // Before 4.4 the snapshot has only the voters.
+        if let Some(records) = Self::read_records(disk, &snapshot)?.filter(|records| !records.is_empty()) {
+            return Self::from_records(records, &format!("the bootstrap snapshot: {}", snapshot.display()));
+        }
         let path = log_dir.join(BOOTSTRAP_CHECKPOINT);
-        let bytes = match disk.read(&path, FILE_LEN_MAX) {
+        match Self::read_records(disk, &path)? {
+            Some(records) => Self::from_records(
+                records,
+                &format!("the binary bootstrap metadata file: {}", path.display()),
+            ),
+            None => Ok(Self::latest()),
+        }
+    }
+
+    /// The metadata records of a file; `None` if it does not exist.
+    fn read_records(disk: &dyn Disk, path: &Path) -> Result<Option<Vec<VersionedRecord>>, BootstrapError> {
+        let bytes = match disk.read(path, FILE_LEN_MAX) {
             Ok(bytes) => bytes,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Self::latest()),
-            Err(source) => return Err(DiskError { action: "read", path, source }.into()),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            Err(source) => return Err(DiskError { action: "read", path: path.to_owned(), source }.into()),
         };
         let mut records = Vec::new();
         let mut read = || -> Result<(), FramingError> {
@@ -134,11 +153,8 @@ impl BootstrapMetadata {
             Ok(())
         };
         match read() {
-            Ok(()) => Self::from_records(
-                records,
-                &format!("the binary bootstrap metadata file: {}", path.display()),
-            ),
-            Err(source) => Err(BootstrapError::Malformed { path, source: Box::new(source) }),
+            Ok(()) => Ok(Some(records)),
+            Err(source) => Err(BootstrapError::Malformed { path: path.to_owned(), source: Box::new(source) }),
         }
     }
 

@@ -417,3 +417,14 @@ fn files_equal_those_of_kafka() {
     check("bootstrap.checkpoint", BOOTSTRAP_OF_KAFKA);
     check("__cluster_metadata-0/00000000000000000000-0000000000.checkpoint", VOTERS_OF_KAFKA);
 }
+
+#[test]
+fn bootstrap_snapshot_of_4_4_has_the_first_records() {
+    let rig = Rig::new();
+    let dir = rig.root.path().join(METADATA_LOG_DIR_NAME);
+    std::fs::create_dir(&dir).unwrap();
+    let first =
+        BootstrapMetadata::from_levels(MetadataVersion::LATEST_PRODUCTION, &BTreeMap::new(), "a test");
+    std::fs::write(dir.join(crate::snapshot::file_name(SnapshotId::BOOTSTRAP)), first.to_bytes(NOW)).unwrap();
+    assert_eq!(BootstrapMetadata::read(&RealDisk, rig.root.path()).unwrap().records(), first.records());
+}

@@ -172,6 +172,19 @@ mod tests {
     }
 
     #[test]
+    fn address_ranges_allow_and_deny() {
+        let authorizer = authorizer(&[
+            "allow alice ALL * 10.0.0.0/8",
+            "deny alice WRITE * 10.0.0.0/30",
+            "deny alice READ * 10.0.0.4/30",
+            "allow bob ALL * 11.0.0.0/8",
+        ]);
+        assert!(allows(&authorizer, "alice", AclOperation::Read, "orders"));
+        assert!(!allows(&authorizer, "alice", AclOperation::Write, "orders"));
+        assert!(!allows(&authorizer, "bob", AclOperation::Read, "orders"));
+    }
+
+    #[test]
     fn permission_to_change_includes_describe() {
         let authorizer =
             authorizer(&["allow alice ALTER a *", "allow alice ALTER_CONFIGS b *", "deny bob READ a *"]);

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use super::AddressRange;
 use super::operation::{AclOperation, Operations};
 use super::rule::{AccessRule, Permission};
 
@@ -33,13 +34,20 @@ pub(super) struct Grants {
     anywhere: Verdict,
     /// For single addresses, sorted.
     hosts: Vec<(IpAddr, Verdict)>,
+    ranges: Vec<(AddressRange, Verdict)>,
 }
 
 impl Grants {
-    /// Adds an ACL. One whose host is not an IP address is ignored, as it never matches a client.
+    /// Adds an ACL. One whose host is neither an IP address nor a range is ignored, as it never matches a client.
     pub(super) fn add(&mut self, rule: &AccessRule) {
         if rule.host.as_str() == AccessRule::WILDCARD {
             self.anywhere.add_rule(rule.operation, rule.permission);
+            return;
+        }
+        if let Ok(range) = rule.host.parse() {
+            let mut verdict = Verdict::default();
+            verdict.add_rule(rule.operation, rule.permission);
+            self.ranges.push((range, verdict));
             return;
         }
         let Ok(host) = rule.host.parse::<IpAddr>() else { return };
@@ -56,6 +64,9 @@ impl Grants {
         let mut verdict = self.anywhere;
         if let Ok(index) = self.hosts.binary_search_by_key(&host, |&(host, _)| host) {
             verdict.add(self.hosts[index].1);
+        }
+        for (_, of_range) in self.ranges.iter().filter(|(range, _)| range.contains(host)) {
+            verdict.add(*of_range);
         }
         verdict
     }

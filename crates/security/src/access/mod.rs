@@ -1,5 +1,6 @@
 //! Access control with ACLs. Decides as Kafka's `StandardAuthorizer` does.
 
+mod address_range;
 mod authorizer;
 mod filter;
 mod grants;
@@ -12,6 +13,7 @@ mod rule;
 mod rules;
 mod service_resource;
 
+pub use address_range::{AddressRange, MalformedAddressRange};
 pub use authorizer::Authorizer;
 pub use filter::{AccessFilter, PatternFilter, UnknownFilter};
 pub use operation::{AclOperation, Operations};

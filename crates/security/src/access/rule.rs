@@ -54,7 +54,7 @@ pub struct AccessRule {
     pub resource_name: KafkaString,
     /// Such as `User:alice`; `User:*` stands for all users.
     pub principal: KafkaString,
-    /// IP address of the client; `*` stands for all.
+    /// IP address of the client, or an [`AddressRange`](super::AddressRange); `*` stands for all.
     pub host: KafkaString,
     /// The operation.
     pub operation: AclOperation,

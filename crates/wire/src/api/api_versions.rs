@@ -6,7 +6,7 @@ use crate::{KafkaString, Message, Struct};
 /// Usually the first request on a connection, asking which APIs and versions the broker speaks. It also names
 /// the client software (KIP-511).
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(request = 18, valid = "0-4", flexible = "3+")]
+#[message(request = 18, valid = "0-5", flexible = "3+")]
 pub struct ApiVersionsRequest {
     /// Name of the client library; empty before version 3.
     #[field(versions = "3+", ignorable)]
@@ -14,6 +14,12 @@ pub struct ApiVersionsRequest {
     /// Version of the client library; empty before version 3.
     #[field(versions = "3+", ignorable)]
     pub client_software_version: KafkaString,
+    /// Cluster that the client means to reach; null if it does not say (KIP-1242).
+    #[field(versions = "5+", nullable = "5+", default = null, ignorable)]
+    pub cluster_id: Option<KafkaString>,
+    /// Node that the client means to reach; -1 if `cluster_id` is null.
+    #[field(versions = "5+", default = -1, ignorable)]
+    pub node_id: i32,
     /// Tagged fields of later releases.
     pub unknown_tagged_fields: UnknownTaggedFields,
 }
@@ -21,7 +27,7 @@ pub struct ApiVersionsRequest {
 /// The APIs and features of the broker. An unknown request version gets a version 0 body with
 /// `UNSUPPORTED_VERSION`.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(response = 18, valid = "0-4", flexible = "3+")]
+#[message(response = 18, valid = "0-5", flexible = "3+")]
 pub struct ApiVersionsResponse {
     /// 0 on success, otherwise a protocol error code.
     pub error_code: i16,

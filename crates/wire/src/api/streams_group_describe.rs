@@ -1,23 +1,27 @@
 //! StreamsGroupDescribe, API key 89.
 
+use super::streams_group_topology_description_update::TopologyDescription;
 use crate::codec::UnknownTaggedFields;
 use crate::{KafkaString, Message, Struct};
 
 /// Asks the coordinator for details of streams groups (KIP-1071).
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(request = 89, valid = "0", flexible = "0+")]
+#[message(request = 89, valid = "0-1", flexible = "0+")]
 pub struct StreamsGroupDescribeRequest {
     /// Streams groups to describe.
     pub group_ids: Vec<KafkaString>,
     /// Whether to work out what the caller may do with each group.
     pub include_authorized_operations: bool,
+    /// Whether to return the description of each topology that its members sent (KIP-1331).
+    #[field(versions = "1+")]
+    pub include_topology_description: bool,
     /// Tagged fields of later releases.
     pub unknown_tagged_fields: UnknownTaggedFields,
 }
 
 /// Details of each streams group asked for (KIP-1071).
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(response = 89, valid = "0", flexible = "0+")]
+#[message(response = 89, valid = "0-1", flexible = "0+")]
 pub struct StreamsGroupDescribeResponse {
     /// Milliseconds the client should pause for a quota breach, 0 for none.
     pub throttle_time_ms: i32,
@@ -51,6 +55,15 @@ pub struct DescribedGroup {
     /// Bit set of permitted operations; the default means not asked for.
     #[field(default = -0x8000_0000)]
     pub authorized_operations: i32,
+    /// Nodes of the topology; null unless the status is 3.
+    #[field(versions = "1+", nullable = "1+", default = null)]
+    pub topology_description: Option<TopologyDescription>,
+    /// 0 not asked for, 1 not stored, 2 failed, 3 available.
+    #[field(versions = "1+")]
+    pub topology_description_status: i8,
+    /// Assignor of the group's next assignment; null on error (KIP-1357).
+    #[field(versions = "1+", nullable = "1+", default = null, ignorable)]
+    pub assignor_name: Option<KafkaString>,
     /// Tagged fields of later releases.
     pub unknown_tagged_fields: UnknownTaggedFields,
 }

@@ -5,7 +5,7 @@ use crate::{KafkaString, Message, Struct};
 
 /// Sent by a Kafka Streams client to join, stay in or leave its streams group (KIP-1071).
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(request = 88, valid = "0", flexible = "0+")]
+#[message(request = 88, valid = "0-1", flexible = "0+")]
 pub struct StreamsGroupHeartbeatRequest {
     /// Streams group, named after the `application.id`.
     pub group_id: KafkaString,
@@ -165,7 +165,7 @@ pub struct TaskOffset {
 
 /// Coordinator's answer with the member's epoch, group status and, on change, its tasks (KIP-1071).
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(response = 88, valid = "0", flexible = "0+")]
+#[message(response = 88, valid = "0-1", flexible = "0+")]
 pub struct StreamsGroupHeartbeatResponse {
     /// Milliseconds the client should pause for a quota breach, 0 for none.
     pub throttle_time_ms: i32,
@@ -180,10 +180,14 @@ pub struct StreamsGroupHeartbeatResponse {
     pub member_epoch: i32,
     /// Milliseconds to wait before the next heartbeat.
     pub heartbeat_interval_ms: i32,
-    /// Changelog lag at which a warm-up task counts as ready.
-    pub acceptable_recovery_lag: i32,
+    /// Not used; `acceptable_recovery_lag` replaces it.
+    #[field(versions = "0")]
+    pub acceptable_recovery_lag_legacy: i32,
     /// Milliseconds to leave between two reports of task offsets.
     pub task_offset_interval_ms: i32,
+    /// Changelog lag at which a warm-up task counts as ready; -1 if the broker does not say.
+    #[field(versions = "1+", default = -1, ignorable)]
+    pub acceptable_recovery_lag: i64,
     /// Conditions that keep the group from running well; null for none.
     #[field(nullable = "0+")]
     pub status: Option<Vec<Status>>,
@@ -196,6 +200,9 @@ pub struct StreamsGroupHeartbeatResponse {
     /// Warm-up tasks the member should run; null when unchanged.
     #[field(nullable = "0+", default = null)]
     pub warmup_tasks: Option<Vec<ResponseTaskIds>>,
+    /// Whether the member should send a description of its topology (KIP-1331).
+    #[field(versions = "1+")]
+    pub topology_description_required: bool,
     /// Epoch of the endpoint list, to be echoed by the member.
     pub endpoint_information_epoch: i32,
     /// Partitions served by each member's endpoint; null when unchanged.
@@ -208,7 +215,8 @@ pub struct StreamsGroupHeartbeatResponse {
 /// One condition the group is in.
 #[derive(Clone, Debug, PartialEq, Struct)]
 pub struct Status {
-    /// 0 stale topology, 1 missing sources, 2 partition mismatch, 3 missing internals, 4 shutdown, 5 delayed.
+    /// 0 stale topology, 1 missing sources, 2 partition mismatch, 3 missing internals, 4 shutdown, 5 delayed,
+    /// 6 missing client tags.
     pub status_code: i8,
     /// Explanation of the condition for people to read.
     pub status_detail: KafkaString,

@@ -1,12 +1,13 @@
 //! TxnOffsetCommit, API key 28.
 
 use crate::codec::UnknownTaggedFields;
-use crate::{KafkaString, Message, Struct};
+use crate::{KafkaString, Message, Struct, Uuid};
 
 /// Sent by a transactional producer to the group coordinator to store offsets that count once the transaction
-/// commits. From version 5 the broker adds the group by itself (KIP-890).
+/// commits. From version 5 the broker adds the group by itself (KIP-890). Version 6 has topic ids in place of
+/// names (KIP-1319).
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(request = 28, valid = "0-5", flexible = "3+")]
+#[message(request = 28, valid = "0-6", flexible = "3+")]
 pub struct TxnOffsetCommitRequest {
     /// Transactional id of the producer.
     pub transactional_id: KafkaString,
@@ -35,7 +36,11 @@ pub struct TxnOffsetCommitRequest {
 #[derive(Clone, Debug, PartialEq, Struct)]
 pub struct TxnOffsetCommitRequestTopic {
     /// Topic name this entry is about.
+    #[field(versions = "0-5", ignorable)]
     pub name: KafkaString,
+    /// Topic id this entry is about.
+    #[field(versions = "6+", ignorable)]
+    pub topic_id: Uuid,
     /// Offset to store for each partition.
     pub partitions: Vec<TxnOffsetCommitRequestPartition>,
     /// Tagged fields of later releases.
@@ -61,7 +66,7 @@ pub struct TxnOffsetCommitRequestPartition {
 
 /// Tells for each partition whether its pending offset was stored.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(response = 28, valid = "0-5", flexible = "3+")]
+#[message(response = 28, valid = "0-6", flexible = "3+")]
 pub struct TxnOffsetCommitResponse {
     /// Milliseconds the client should hold back its next request; 0 for none.
     pub throttle_time_ms: i32,
@@ -75,7 +80,11 @@ pub struct TxnOffsetCommitResponse {
 #[derive(Clone, Debug, PartialEq, Struct)]
 pub struct TxnOffsetCommitResponseTopic {
     /// Topic name this entry is about.
+    #[field(versions = "0-5", ignorable)]
     pub name: KafkaString,
+    /// Topic id this entry is about.
+    #[field(versions = "6+", ignorable)]
+    pub topic_id: Uuid,
     /// Result for each partition.
     pub partitions: Vec<TxnOffsetCommitResponsePartition>,
     /// Tagged fields of later releases.

@@ -25,6 +25,12 @@ pub struct StreamsGroupMetadataValue {
     /// Group configs the last assignment was made with; null when not recorded.
     #[field(nullable = "0+", tag = 1)]
     pub last_assignment_configs: Option<Vec<LastAssignmentConfig>>,
+    /// Topology version whose description a plug-in of Apache Kafka has stored; -1 for none, -2 if it is not known.
+    #[field(tag = 2, default = -1)]
+    pub stored_description_topology_epoch: i32,
+    /// Topology version whose description that plug-in has refused, -1 for none.
+    #[field(tag = 3, default = -1)]
+    pub failed_description_topology_epoch: i32,
     /// Tagged fields of later releases.
     pub unknown_tagged_fields: UnknownTaggedFields,
 }

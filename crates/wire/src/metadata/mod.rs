@@ -28,6 +28,7 @@ pub mod remove_user_scram_credential;
 pub mod topic;
 pub mod unfence_broker;
 pub mod unregister_broker;
+pub mod unregister_controller;
 pub mod user_scram_credential;
 pub mod zk_migration_state;
 
@@ -60,4 +61,5 @@ framed_records! {
     26 RemoveDelegationToken(remove_delegation_token::RemoveDelegationTokenRecord);
     27 RegisterController(register_controller::RegisterControllerRecord);
     28 ClearElr(clear_elr::ClearElrRecord);
+    29 UnregisterController(unregister_controller::UnregisterControllerRecord);
 }

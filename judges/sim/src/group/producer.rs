@@ -46,7 +46,7 @@ impl World {
             ..TxnOffsetCommitRequest::default()
         };
         let token = self.register_request(PendingRequest::CommitInTransaction { key, offset });
-        let outcome = self.coordinator.handle_txn_offset_commit(self.now.into(), &request, token);
+        let outcome = self.coordinator.handle_txn_offset_commit(self.now.into(), 5, &request, token);
         self.carry_out(outcome);
     }
 

@@ -88,6 +88,7 @@ of_cluster! {
     describe_quorum::DescribeQuorumRequest: Describe;
     update_features::UpdateFeaturesRequest: Alter;
     unregister_broker::UnregisterBrokerRequest: Alter;
+    unregister_controller::UnregisterControllerRequest: Alter;
     list_config_resources::ListConfigResourcesRequest: DescribeConfigs;
     add_raft_voter::AddRaftVoterRequest: Alter;
     remove_raft_voter::RemoveRaftVoterRequest: Alter;
@@ -98,6 +99,7 @@ of_group! {
     heartbeat::HeartbeatRequest: Read;
     leave_group::LeaveGroupRequest: Read;
     sync_group::SyncGroupRequest: Read;
+    streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest: Read;
 }
 
 /// Sets the authorized operations on the cluster, if the client has asked for them; none if it may not describe the

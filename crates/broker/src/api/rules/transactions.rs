@@ -11,6 +11,7 @@ use ottla_wire::api::{
 };
 
 use super::super::guard::{Guard, Guarded, RuleContext, take_refused};
+use super::super::txn_offset_commit::TOPIC_ID_VERSION;
 use super::{CLUSTER, GROUP, TOPIC, TRANSACTION};
 
 impl Guarded for init_producer_id::InitProducerIdRequest {
@@ -154,6 +155,7 @@ impl Guarded for txn_offset_commit::TxnOffsetCommitRequest {
                 })
                 .collect(),
             name: topic.name,
+            topic_id: topic.topic_id,
             ..Default::default()
         };
         let whole = match () {
@@ -165,8 +167,20 @@ impl Guarded for txn_offset_commit::TxnOffsetCommitRequest {
             let topics = std::mem::take(&mut self.topics).into_iter().map(|topic| refusal(topic, error));
             return Guard::Refuse(Self::Response { topics: topics.collect(), ..Default::default() });
         }
-        let refused = take_refused(&mut self.topics, |topic| context.access.topic(Read, &topic.name));
-        let refused: Vec<_> = refused.into_iter().map(|topic| refusal(topic, TOPIC)).collect();
+        let image = context.broker.metadata.image();
+        let mut refused = Vec::new();
+        for topic in std::mem::take(&mut self.topics) {
+            let name = match context.version {
+                TOPIC_ID_VERSION.. => image.topics().topic(topic.topic_id).map(|found| &found.name),
+                _ => Some(&topic.name),
+            };
+            match name.map(|name| context.access.topic(Read, name)) {
+                Some(true) => self.topics.push(topic),
+                Some(false) => refused.push(refusal(topic, TOPIC)),
+                // The handler may see a newer image that has the topic.
+                None => refused.push(refusal(topic, ErrorCode::UnknownTopicId.number())),
+            }
+        }
         Guard::complete(|response: &mut Self::Response| response.topics.extend(refused))
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_config::{GroupConfig, ServerConfig, Written};
+use ottla_controller::features::MetadataVersion;
 use ottla_controller::image::{ConfigResource, ConfigResourceType, MetadataImage, TopicImage};
 use ottla_group::{ClusterView, ConsumerGroupTiming, GroupTopic, StreamsGroupSettings};
 use ottla_wire::{KafkaString, Uuid};
@@ -79,6 +80,10 @@ impl ClusterView for GroupCluster {
     fn streams_group_settings(&self, group: &str) -> StreamsGroupSettings {
         self.settings(group, default_streams_settings, overridden_streams_settings)
     }
+
+    fn has_static_streams_members(&self) -> bool {
+        self.image.features().metadata_version() >= Some(MetadataVersion::V4_4_IV0)
+    }
 }
 
 fn summary(topic: &TopicImage) -> GroupTopic {
@@ -114,6 +119,8 @@ fn default_streams_settings(config: &ServerConfig) -> StreamsGroupSettings {
         },
         initial_delay_ms: keys.group_streams_initial_rebalance_delay_ms,
         standby_replicas: keys.group_streams_num_standby_replicas,
+        task_offset_interval_ms: keys.group_streams_task_offset_interval_ms,
+        acceptable_recovery_lag: keys.group_streams_acceptable_recovery_lag,
     }
 }
 
@@ -186,5 +193,9 @@ fn overridden_streams_settings(config: &ServerConfig, group: &GroupConfig) -> St
         },
         initial_delay_ms: group.streams_initial_rebalance_delay_ms,
         standby_replicas: group.streams_num_standby_replicas.min(keys.group_streams_max_standby_replicas),
+        task_offset_interval_ms: group
+            .streams_task_offset_interval_ms
+            .max(keys.group_streams_min_task_offset_interval_ms),
+        acceptable_recovery_lag: group.streams_acceptable_recovery_lag,
     }
 }

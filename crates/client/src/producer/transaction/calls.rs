@@ -29,6 +29,8 @@ use crate::topic_partition::{TopicPartition, by_topic};
 const ADD_PARTITIONS_LAST: i16 = 3;
 /// The last versions of EndTxn and TxnOffsetCommit for transaction version 1 (KIP-890).
 const LAST_OF_V1: i16 = 4;
+/// The last version of TxnOffsetCommit with topic names; a producer has no ids of the topics that it does not write.
+const OFFSETS_BY_NAME_LAST: i16 = 5;
 /// The first version of InitProducerId that can request the next epoch (KIP-360).
 const INIT_WITH_EPOCH: i16 = 3;
 /// The feature with the transaction version.
@@ -151,7 +153,7 @@ impl Caller {
         offsets: &Offsets,
     ) -> Result<Reply, ClientError> {
         let request = self.offsets_request(identity, group, offsets);
-        let options = self.options(versions(is_v2));
+        let options = self.options(versions(is_v2).intersect(Versions::new(0, OFFSETS_BY_NAME_LAST)));
         let target = Target::group(group.group_id.clone());
         let check = |_: &TxnOffsetCommitResponse| ErrorCode::None;
         let response = self.client.call(&target, options, |_| request.clone(), check).await?;

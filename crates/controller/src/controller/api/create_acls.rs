@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use ottla_record::Timestamp;
-use ottla_security::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
+use ottla_security::{AccessRule, AclOperation, AddressRange, PatternType, Permission, ResourceType};
 use ottla_wire::api::create_acls::{AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse};
 use ottla_wire::{ErrorCode, Uuid};
 
 use crate::controller::Controller;
 use crate::controller::error::{ApiError, check_size, error_fields};
+use crate::features::MetadataVersion;
 use crate::outcome::{Outcome, VersionedRecord};
 
 impl Controller {
@@ -20,10 +21,11 @@ impl Controller {
     ) -> Outcome<CreateAclsResponse> {
         let mut wanted = BTreeSet::new();
         let results = request.creations.iter().map(|creation| {
-            let result = self.metadata_version().and_then(|_| rule(creation)).and_then(|rule| {
-                wanted.insert(rule);
-                check_size(wanted.len())
-            });
+            let result =
+                self.metadata_version().and_then(|version| rule(creation, version)).and_then(|rule| {
+                    wanted.insert(rule);
+                    check_size(wanted.len())
+                });
             let (error_code, error_message) = error_fields(&result);
             AclCreationResult { error_code, error_message, ..AclCreationResult::default() }
         });
@@ -50,7 +52,7 @@ impl Controller {
 }
 
 /// Checks a new ACL, in Kafka's order.
-fn rule(creation: &AclCreation) -> Result<AccessRule, ApiError> {
+fn rule(creation: &AclCreation, version: MetadataVersion) -> Result<AccessRule, ApiError> {
     let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
     let name = &creation.resource_name;
     let is_cluster = creation.resource_type == ResourceType::Cluster.id();
@@ -76,6 +78,7 @@ fn rule(creation: &AclCreation) -> Result<AccessRule, ApiError> {
             creation.principal
         )));
     }
+    check_host(&creation.host, version)?;
     Ok(AccessRule {
         resource_type,
         pattern_type,
@@ -85,6 +88,22 @@ fn rule(creation: &AclCreation) -> Result<AccessRule, ApiError> {
         operation,
         permission,
     })
+}
+
+/// Checks an address range. Nodes of 4.3 would ignore an ACL that has one, even if it denies.
+pub(in crate::controller) fn check_host(host: &str, version: MetadataVersion) -> Result<(), ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
+    let is_range = AddressRange::is_meant_by(host);
+    if is_range && !version.has_acl_address_ranges() {
+        return Err(ApiError::needs_4_4(&format!("An ACL for the address range {host}"), version));
+    }
+    if is_range && let Err(error) = host.parse::<AddressRange>() {
+        return Err(invalid(format!("Invalid CIDR notation '{host}': {error}")));
+    }
+    if host.is_empty() && version.has_acl_address_ranges() {
+        return Err(invalid("Host pattern cannot be null or empty".to_owned()));
+    }
+    Ok(())
 }
 
 /// Kafka's names of the numbers that are valid in filters but not in ACLs.

@@ -10,7 +10,7 @@ mod assign_replicas_to_dirs;
 mod broker_heartbeat;
 mod broker_registration;
 mod controller_registration;
-mod create_acls;
+pub(super) mod create_acls;
 mod create_delegation_token;
 mod create_partitions;
 mod create_topics;
@@ -22,6 +22,7 @@ mod incremental_alter_configs;
 mod list_partition_reassignments;
 mod renew_delegation_token;
 mod unregister_broker;
+mod unregister_controller;
 mod update_features;
 
 pub use update_features::UpdatedFeatures;

@@ -5,7 +5,7 @@ use std::fmt;
 
 use ottla_mirror::{Entry, Filter, Link, Phase, listed};
 use ottla_sasl::ScramMechanism;
-use ottla_security::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
+use ottla_security::{AccessRule, AclOperation, AddressRange, PatternType, Permission, ResourceType};
 use ottla_wire::Uuid;
 use ottla_wire::metadata::access_control_entry::AccessControlEntryRecord;
 use ottla_wire::metadata::remove_access_control_entry::RemoveAccessControlEntryRecord;
@@ -13,6 +13,7 @@ use ottla_wire::metadata::user_scram_credential::UserScramCredentialRecord;
 
 use super::{Change, refused};
 use crate::controller::Controller;
+use crate::controller::api::create_acls::check_host;
 use crate::controller::error::{ApiError, RECORDS_PER_REQUEST_MAX, check_size};
 use crate::outcome::VersionedRecord;
 
@@ -129,6 +130,10 @@ impl Controller {
             if acl.takes_right_away() && scope.concerns_promoted(acl.rule()) {
                 withheld.push(acl);
                 continue;
+            }
+            if id.is_none() && AddressRange::is_meant_by(&acl.rule().host) {
+                // Without an error, a denial would be copied and match nobody.
+                check_host(&acl.rule().host, self.metadata_version()?)?;
             }
             // The first copy brings denials that the source's producers live with already.
             if acl.locks_producers_out() && (link.has_copied_acls() || id.is_some()) {

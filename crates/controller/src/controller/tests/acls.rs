@@ -150,3 +150,35 @@ fn acls_are_described_by_resource() {
     assert!(describe(4).resources.is_empty());
     assert_code(describe(0).error_code, ErrorCode::InvalidRequest);
 }
+
+#[test]
+fn address_ranges_need_their_metadata_version() {
+    let error_at = |level, host: &str| {
+        let mut cluster = Cluster::new("", &[(METADATA_VERSION, level)]);
+        let results = create(&mut cluster, vec![AclCreation { host: host.into(), ..allow("ann", "t") }]);
+        ErrorCode::from(results[0].0)
+    };
+    assert_eq!(error_at(31, "10.0.0.0/8"), ErrorCode::UnsupportedVersion);
+    assert_eq!(error_at(32, "10.0.0.0/8"), ErrorCode::None);
+    assert_eq!(error_at(32, "10.0.0.0/33"), ErrorCode::InvalidRequest);
+    assert_eq!([error_at(31, ""), error_at(32, "")], [ErrorCode::None, ErrorCode::InvalidRequest]);
+}
+
+#[test]
+fn range_of_an_earlier_release_matches_nobody_until_the_upgrade() {
+    use ottla_wire::metadata::access_control_entry::AccessControlEntryRecord;
+    let hosts_at = |level| {
+        let mut cluster = Cluster::new("", &[(METADATA_VERSION, level)]);
+        create(&mut cluster, vec![allow("ann", "t")]);
+        let MetadataRecord::AccessControlEntry(any) = cluster.last[0].record.clone() else { panic!() };
+        cluster.replay(
+            &AccessControlEntryRecord { id: Uuid::from_halves(9, 9), host: "10.0.0.0/8".into(), ..any }
+                .into(),
+        );
+        let mut hosts: Vec<String> = cluster.image().effective_acls().map(|rule| rule.host.into()).collect();
+        hosts.sort();
+        hosts
+    };
+    assert_eq!(hosts_at(31), ["", "*"]);
+    assert_eq!(hosts_at(32), ["*", "10.0.0.0/8"]);
+}

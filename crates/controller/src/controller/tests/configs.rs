@@ -175,3 +175,19 @@ fn unknown_keys_are_dropped_on_replay() {
     cluster.replay(&old.record);
     assert_eq!(cluster.image().configs().values(&topic), None);
 }
+
+#[test]
+fn keys_of_4_4_need_its_metadata_version() {
+    const GROUP: i8 = 32;
+    let set = [("streams.assignor.name", 0, Some("sticky"))];
+    assert_eq!(
+        alter(&mut Cluster::new("", &[(METADATA_VERSION, 30)]), GROUP, "g", &set),
+        ErrorCode::InvalidConfig
+    );
+    assert_eq!(alter(&mut Cluster::new("", &[(METADATA_VERSION, 31)]), GROUP, "g", &set), ErrorCode::None);
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.create_assigned("t", &[&[1]]);
+    let key = "max.decompressed.message.bytes";
+    assert_eq!(alter(&mut cluster, TOPIC, "t", &[(key, 0, Some("9"))]), ErrorCode::InvalidConfig);
+    assert_eq!(alter(&mut cluster, TOPIC, "t", &[(key, 1, None)]), ErrorCode::None);
+}

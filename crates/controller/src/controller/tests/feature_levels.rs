@@ -45,7 +45,7 @@ fn invalid_levels_change_nothing() {
         (&[(METADATA_VERSION, 29, 1)], "upgrade type"),
         (&[(METADATA_VERSION, 29, 2)], "might delete metadata"),
         (&[(METADATA_VERSION, 29, 3)], "not supported in this version"),
-        (&[(METADATA_VERSION, 6, 3)], "only supports versions 7-31"),
+        (&[(METADATA_VERSION, 6, 3)], "only supports versions 7-34"),
         (&[(GROUP_VERSION, 2, 1)], "only supports versions 0-1"),
         (&[(GROUP_VERSION, -1, 3)], "less than 0"),
         (&[(GROUP_VERSION, 1, 2)], "newer version"),
@@ -112,4 +112,28 @@ fn only_static_voters_must_have_registered() {
         let response = update(&mut cluster, &[(GROUP_VERSION, 1, 1)]);
         assert_code(response.error_code, code);
     }
+}
+
+#[test]
+fn unregistered_controller_no_longer_holds_features_back() {
+    use ottla_wire::api::unregister_controller::UnregisterControllerRequest;
+    use ottla_wire::metadata::register_controller::RegisterControllerRecord;
+    let unregister = |cluster: &mut Cluster, controller_id| {
+        let request = UnregisterControllerRequest { controller_id, ..Default::default() };
+        let outcome = cluster.controller.handle_unregister_controller(cluster.now, &request);
+        ErrorCode::from(cluster.apply(outcome).error_code)
+    };
+    let with_old_controller = |level| {
+        let mut cluster = Cluster::new("", &[(METADATA_VERSION, level)]);
+        cluster.replay(&RegisterControllerRecord { controller_id: 77, ..Default::default() }.into());
+        cluster
+    };
+    assert_eq!(unregister(&mut with_old_controller(32), 77), ErrorCode::UnsupportedVersion);
+    let mut cluster = with_old_controller(33);
+    assert!(update(&mut cluster, &[(GROUP_VERSION, 1, 1)]).error_message.unwrap().contains("Controller 77"));
+    let own = cluster.controller.options.node_id;
+    assert_eq!(unregister(&mut cluster, own), ErrorCode::InvalidRequest);
+    assert_eq!(unregister(&mut cluster, 77), ErrorCode::None);
+    assert_eq!(unregister(&mut cluster, 77), ErrorCode::ControllerIdNotRegistered);
+    assert_eq!(update(&mut cluster, &[(GROUP_VERSION, 1, 1)]).error_code, 0);
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use ottla_wire::api::streams_group_heartbeat::{RequestTaskIds, Subtopology, TopicInfo, Topology};
+use ottla_wire::api::streams_group_heartbeat::{
+    RequestTaskIds, Subtopology, TaskOffset, TopicInfo, Topology,
+};
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
 use super::*;
@@ -43,8 +45,16 @@ impl Scene {
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
     ) -> (StreamsGroupHeartbeatResponse, Vec<String>) {
+        self.send_streams_beat_at(1, request)
+    }
+
+    fn send_streams_beat_at(
+        &mut self,
+        api_version: i16,
+        request: &StreamsGroupHeartbeatRequest,
+    ) -> (StreamsGroupHeartbeatResponse, Vec<String>) {
         let token = self.token();
-        let context = RequestContext { api_version: 0, client_id: "client", client_host: "/127.0.0.1" };
+        let context = RequestContext { api_version, client_id: "client", client_host: "/127.0.0.1" };
         let now = self.now.into();
         let outcome = self.coordinator.handle_streams_group_heartbeat(now, context, request, token);
         self.settle(outcome);
@@ -222,4 +232,56 @@ fn streams_group_keeps_offsets_of_classic_group() {
     assert_eq!(scene.streams_error(&beat("a", -1)), ErrorCode::None);
     assert_eq!(scene.delete_groups(&["g"]), [ErrorCode::None]);
     assert_eq!((scene.reload().streams_state(), scene.offset("g", "t")), ("none", -1));
+}
+
+fn of_instance(request: StreamsGroupHeartbeatRequest) -> StreamsGroupHeartbeatRequest {
+    StreamsGroupHeartbeatRequest { instance_id: Some("i".into()), ..request }
+}
+
+/// A group of `a` and the static member `b`, which has left for a restart. Also returns the tasks of both.
+fn restarting() -> (Scene, [BTreeSet<i32>; 2]) {
+    let mut scene = running();
+    scene.send_streams_beat(&of_instance(join("b")));
+    let tasks = scene.tasks_of(["a", "b"]);
+    assert_eq!(scene.streams_error(&of_instance(join("c"))), ErrorCode::UnreleasedInstanceId);
+    assert_eq!(scene.streams_error(&of_instance(beat("c", -2))), ErrorCode::FencedInstanceId);
+    assert_eq!(scene.streams_error(&of_instance(beat("b", -2))), ErrorCode::None);
+    assert_eq!(scene.tasks_of(["a"])[0], tasks[0]);
+    (scene, tasks)
+}
+
+#[test]
+fn static_member_gets_its_tasks_back() {
+    for id in ["b", "c"] {
+        let (mut scene, tasks) = restarting();
+        let (response, _) = scene.send_streams_beat(&of_instance(join(id)));
+        assert!(response.active_tasks.unwrap()[0].partitions.iter().eq(&tasks[1]));
+        assert_eq!(scene.tasks_of(["a", id]), tasks);
+        assert_eq!(scene.coordinator.streams_group("g").unwrap().members().len(), 2);
+        assert_eq!(scene.streams_state(), "Stable");
+    }
+}
+
+#[test]
+fn static_member_that_stays_away_loses_its_tasks() {
+    let (mut scene, _) = restarting();
+    // Each round takes four seconds.
+    let rounds: Vec<usize> = (0..15).map(|_| scene.tasks_of(["a"])[0].len()).collect();
+    assert_eq!((rounds[0], rounds[14]), (2, 4));
+}
+
+#[test]
+fn task_offsets_are_described_from_version_1_on() {
+    let mut scene = running();
+    let epoch = scene.coordinator.streams_group("g").unwrap().epoch();
+    let offset = TaskOffset { subtopology_id: "0".into(), partition: 1, offset: 7, ..TaskOffset::default() };
+    let report = StreamsGroupHeartbeatRequest { task_offsets: Some(vec![offset]), ..beat("a", epoch) };
+    assert_eq!(scene.send_streams_beat_at(0, &report).0.error_code, ErrorCode::InvalidRequest.number());
+    let (response, _) = scene.send_streams_beat(&report);
+    assert_eq!((response.error_code, response.task_offset_interval_ms), (0, 60_000));
+    scene.send_streams_beat(&beat("a", epoch));
+    assert_eq!(
+        scene.coordinator.streams_group("g").unwrap().described().members[0].task_offsets[0].offset,
+        7
+    );
 }

@@ -31,8 +31,12 @@ fn txn_request(group: &str, topic: &str, offset: i64) -> TxnOffsetCommitRequest 
 
 impl Scene {
     fn txn_commit(&mut self, request: &TxnOffsetCommitRequest) -> ErrorCode {
+        self.txn_commit_at(5, request)
+    }
+
+    fn txn_commit_at(&mut self, version: i16, request: &TxnOffsetCommitRequest) -> ErrorCode {
         let token = self.token();
-        let outcome = self.coordinator.handle_txn_offset_commit(self.now.into(), request, token);
+        let outcome = self.coordinator.handle_txn_offset_commit(self.now.into(), version, request, token);
         self.settle(outcome);
         match self.answer(token) {
             Some(Response::TxnOffsetCommit(response)) => response.topics[0].partitions[0].error_code.into(),
@@ -110,6 +114,7 @@ fn named_members_are_checked() {
     let mut request = as_member(&member, 1);
     request.group_id = "none".into();
     assert_eq!(scene.txn_commit(&request), ErrorCode::IllegalGeneration);
+    assert_eq!(scene.txn_commit_at(6, &request), ErrorCode::GroupIdNotFound);
     request.group_instance_id = Some("instance".into());
     request.group_id = "g".into();
     assert_eq!(scene.txn_commit(&request), ErrorCode::UnknownMemberId);
