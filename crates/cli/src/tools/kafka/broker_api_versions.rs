@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_client::admin::BrokerVersions;
 use ottla_client::{Broker, NodeVersions};
 use ottla_wire::api::api_versions::ApiVersion;
 use ottla_wire::api::{APIS, Api, Listener};
@@ -41,6 +42,11 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let admin = admin.with_timeout(admin.client().config().request_timeout);
     let mut brokers = admin.api_versions().await?;
     sort_as_map(&mut brokers, CAPACITY, |broker| hash_of(&broker.broker));
+    write_versions(brokers, console)
+}
+
+/// Prints the APIs of each node.
+pub(super) fn write_versions(brokers: Vec<BrokerVersions>, console: &mut Console<'_>) -> Result<(), Stop> {
     for broker in brokers {
         let node = text_of_broker(&broker.broker);
         match broker.versions {

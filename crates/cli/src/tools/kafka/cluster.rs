@@ -36,6 +36,8 @@ const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
 )
 .short('c');
 const ID: OptionSpec = OptionSpec::value("id", "ID", "The id of the broker.").short('i').integer().required();
+const CONTROLLER_ID: OptionSpec =
+    OptionSpec::value("id", "ID", "The id of the controller.").short('i').integer().required();
 const INCLUDE_FENCED: OptionSpec = OptionSpec::flag("include-fenced-brokers", "Also list fenced brokers.");
 
 const CONNECTION: &[Exclusive] =
@@ -52,6 +54,18 @@ const COMMANDS: &[Command] = &[
         name: "unregister",
         summary: "Remove a broker from the cluster for good.",
         options: &[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER, CONFIG, COMMAND_CONFIG, TIMEOUT, ID],
+        exclusive: CONNECTION,
+    },
+    Command {
+        name: "unregister-controller",
+        summary: "Remove the registration of a controller that has left for good.",
+        options: &[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER, CONFIG, COMMAND_CONFIG, TIMEOUT, CONTROLLER_ID],
+        exclusive: CONNECTION,
+    },
+    Command {
+        name: "api-versions",
+        summary: "Show the API versions of the brokers or controllers.",
+        options: &[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER, CONFIG, COMMAND_CONFIG, TIMEOUT],
         exclusive: CONNECTION,
     },
     Command {
@@ -76,6 +90,12 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let admin = admin_client_of_either(new.or(old), arguments.value(&BOOTSTRAP_SERVER)?, controllers)?;
     arguments.find_node(admin.client().config()).await?;
     match arguments.command().unwrap_or_default() {
+        "api-versions" => super::broker_api_versions::write_versions(admin.api_versions().await?, console),
+        "unregister-controller" => {
+            let id = arguments.integer(&CONTROLLER_ID)?.unwrap_or_default();
+            admin.unregister_controller(id).await?;
+            Ok(writeln!(console.out(), "Controller {id} is no longer registered.")?)
+        }
         "cluster-id" => cluster_id(&admin, console).await,
         "unregister" => unregister(&admin, arguments.integer(&ID)?.unwrap_or_default(), console).await,
         _ => {

@@ -14,7 +14,7 @@ use crate::tools::node::server;
 
 use crate::frame::{
     Arguments, Command, Console, Exclusive, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool,
-    admin_client_of_either, write_table,
+    admin_client_of_either, message_of, write_table,
 };
 
 pub(crate) const TOOL: Tool = Tool {
@@ -46,7 +46,7 @@ pub(crate) const TOOL: Tool = Tool {
             Command {
                 name: "remove-controller",
                 summary: "Remove a controller from the voters.",
-                options: &[CONTROLLER_ID, CONTROLLER_DIRECTORY_ID, DRY_RUN],
+                options: &[CONTROLLER_ID, CONTROLLER_DIRECTORY_ID, DRY_RUN, UNREGISTER],
                 exclusive: &[],
             },
         ],
@@ -75,6 +75,7 @@ const CONTROLLER_DIRECTORY_ID: OptionSpec = OptionSpec::value(
 )
 .short('d')
 .required();
+const UNREGISTER: OptionSpec = OptionSpec::flag("unregister", "Remove its registration, too.");
 const STATUS: OptionSpec = OptionSpec::flag("status", "A summary.");
 const REPLICATION: OptionSpec = OptionSpec::flag("replication", "The progress of each replica.");
 const HUMAN_READABLE: OptionSpec =
@@ -172,7 +173,28 @@ async fn remove_controller(
     // Kafka's tool prints two blanks here.
     let begun = if is_dry_run { "DRY RUN of removing " } else { "Removed " };
     writeln!(console.out(), "{begun} KRaft controller {} with directory id {directory_id}", voter.id)?;
+    if arguments.has(&UNREGISTER) {
+        unregister_controller(admin, voter.id, is_dry_run, console).await?;
+    }
     Ok(())
+}
+
+async fn unregister_controller(
+    admin: &Admin,
+    id: i32,
+    is_dry_run: bool,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    if is_dry_run {
+        return Ok(writeln!(console.out(), "DRY RUN of unregistering KRaft controller {id}")?);
+    }
+    admin.unregister_controller(id).await.map_err(|error| {
+        Stop::Message(format!(
+            "Failed to unregister controller {id}: {}\nTo try again, run `ottla cluster unregister-controller --id {id}`.",
+            message_of(&error)
+        ))
+    })?;
+    Ok(writeln!(console.out(), "Unregistered KRaft controller {id}")?)
 }
 
 async fn status(admin: &Admin, console: &mut Console<'_>) -> Result<(), Stop> {

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::frame::{Arguments, Console, Run, Stop, Syntax, Tool};
 use crate::java::{SplittableRandom, exception_class};
-use options::{Plan, Values};
+use options::{Keys, Plan, Values};
 use stats::Stats;
 use throttle::Throttle;
 
@@ -123,12 +123,12 @@ impl<'a> Test<'a> {
     }
 
     async fn send_all(&mut self, console: &mut Console<'_>) -> Result<(), Stop> {
-        let mut source = Source::new(&self.plan.values);
+        let mut source = Source::new(&self.plan.values, self.plan.keys, self.plan.seed);
         let mut throttle = Throttle::new(self.plan.throughput);
         let mut transaction = Transaction::new(self.plan.transaction_ms);
         for n in 0..self.plan.records {
             transaction.begin_if_due(&self.producer, &self.clock)?;
-            let value = source.value(n);
+            let (key, value) = source.record(n);
             let at = self.clock.now();
             if self.plan.warmup > 0 && n == self.plan.warmup {
                 let rest = self.plan.records - self.plan.warmup;
@@ -137,6 +137,7 @@ impl<'a> Test<'a> {
             }
             let record = ProducerRecord {
                 timestamp: Some(Timestamp(self.clock.start_of_day + at as i64)),
+                key,
                 ..ProducerRecord::value(&self.plan.topic, value)
             };
             match self.producer.send(&record).await {
@@ -231,20 +232,24 @@ impl Transaction {
     }
 }
 
-/// Generates the values, the same ones as Kafka's own test.
+/// Generates keys and values, the same ones as Kafka's own test.
 struct Source<'a> {
     values: &'a Values,
     random: SplittableRandom,
     buffer: Vec<u8>,
+    keys: Keys,
+    key: Option<String>,
 }
 
 impl<'a> Source<'a> {
-    fn new(values: &'a Values) -> Self {
+    fn new(values: &'a Values, keys: Keys, seed: i64) -> Self {
         let size = if let Values::Letters(size) = values { *size } else { 0 };
-        Self { values, random: SplittableRandom::new(0), buffer: vec![0; size] }
+        Self { values, random: SplittableRandom::new(seed), buffer: vec![0; size], keys, key: None }
     }
 
-    fn value(&mut self, n: u64) -> &[u8] {
+    /// Key and value of a record. The value is drawn first.
+    fn record(&mut self, n: u64) -> (Option<&[u8]>, &[u8]) {
+        let mut chosen = None;
         match self.values {
             Values::Letters(_) => {
                 for byte in &mut self.buffer {
@@ -253,10 +258,32 @@ impl<'a> Source<'a> {
             }
             Values::OneOf(values) => {
                 let count = u32::try_from(values.len()).unwrap_or(u32::MAX).max(1);
-                return &values[self.random.below(count) as usize];
+                chosen = Some(&values[self.random.below(count) as usize]);
             }
             Values::Numbers => self.buffer = n.to_string().into_bytes(),
         }
-        &self.buffer
+        self.key = match self.keys {
+            Keys::None => None,
+            Keys::InTurn(range) => Some((n % u64::from(range)).to_string()),
+            Keys::Random(range) => Some(self.random.below(range).to_string()),
+        };
+        (self.key.as_deref().map(str::as_bytes), chosen.unwrap_or(&self.buffer))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_come_in_turn_or_by_the_seed() {
+        let keys = |keys, seed| -> String {
+            let mut source = Source::new(&Values::Numbers, keys, seed);
+            (0..8).map(|n| source.record(n).0.map_or('-', |key| char::from(key[0]))).collect()
+        };
+        assert_eq!(keys(Keys::None, 0), "--------");
+        assert_eq!(keys(Keys::InTurn(3), 0), "01201201");
+        assert_eq!(keys(Keys::Random(10), 7), keys(Keys::Random(10), 7));
+        assert_ne!(keys(Keys::Random(10), 7), keys(Keys::Random(10), 8));
     }
 }

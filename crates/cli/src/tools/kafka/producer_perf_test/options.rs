@@ -80,6 +80,22 @@ const REPORTING_INTERVAL: OptionSpec =
     OptionSpec::value("reporting-interval", "INTERVAL-MS", "Milliseconds between two reports.")
         .with_default("5000")
         .long();
+const RECORD_KEY_RANGE: OptionSpec = OptionSpec::value(
+    "record-key-range",
+    "KEY-RANGE",
+    "The number of keys, which are the numbers from 0 on.",
+)
+.integer();
+const KEY_DISTRIBUTION: OptionSpec = OptionSpec::value(
+    "key-distribution",
+    "KEY-DISTRIBUTION",
+    "none for records without keys, range for the keys of --record-key-range in turn, random for random ones of them.",
+)
+.with_default("none");
+const RANDOM_SEED: OptionSpec =
+    OptionSpec::value("random-seed", "RANDOM-SEED", "The seed of random keys and values.")
+        .with_default("0")
+        .long();
 
 pub(super) const OPTIONS: &[OptionSpec] = &[
     BOOTSTRAP_SERVER,
@@ -100,6 +116,9 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
     TRANSACTION_DURATION_MS,
     WARMUP_RECORDS,
     REPORTING_INTERVAL,
+    RECORD_KEY_RANGE,
+    KEY_DISTRIBUTION,
+    RANDOM_SEED,
 ];
 
 pub(super) const EXCLUSIVE: &[Exclusive] =
@@ -112,6 +131,8 @@ pub(super) struct Plan {
     pub(super) records: u64,
     pub(super) warmup: u64,
     pub(super) values: Values,
+    pub(super) keys: Keys,
+    pub(super) seed: i64,
     /// The largest number of records per second; negative for no limit.
     pub(super) throughput: f64,
     pub(super) reporting_interval: u64,
@@ -135,6 +156,16 @@ pub(super) enum Values {
     Numbers,
 }
 
+/// The keys of the records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Keys {
+    None,
+    /// The numbers below this one, in turn.
+    InTurn(u32),
+    /// Random numbers below this one.
+    Random(u32),
+}
+
 impl Plan {
     pub(super) fn of(arguments: &Arguments, console: &mut Console<'_>) -> Result<Self, Stop> {
         let records = number(arguments, &NUM_RECORDS, "--num-records")?;
@@ -154,6 +185,7 @@ impl Plan {
             return Err(misused("--transaction-duration-ms should be greater than zero."));
         }
         let reporting_interval = number(arguments, &REPORTING_INTERVAL, "--reporting-interval")?;
+        let keys = keys(arguments)?;
         let values = values(arguments, size, console)?;
         let properties = properties(arguments, console)?;
         let config =
@@ -166,6 +198,8 @@ impl Plan {
             records,
             warmup,
             values,
+            keys,
+            seed: arguments.long(&RANDOM_SEED)?.unwrap_or(0),
             throughput: arguments.double(&THROUGHPUT)?.unwrap_or(-1.0),
             reporting_interval,
             prints_metrics: arguments.has(&PRINT_METRICS),
@@ -181,6 +215,27 @@ fn misused(message: &str) -> Stop {
 fn number(arguments: &Arguments, spec: &OptionSpec, name: &str) -> Result<u64, Stop> {
     let number = arguments.long(spec)?.and_then(|number| u64::try_from(number).ok()).unwrap_or(0);
     if number == 0 { Err(misused(&format!("{name} should be greater than zero."))) } else { Ok(number) }
+}
+
+fn keys(arguments: &Arguments) -> Result<Keys, Stop> {
+    let range = arguments.integer(&RECORD_KEY_RANGE)?;
+    if range.is_some_and(|range| range <= 0) {
+        return Err(misused("--record-key-range should be greater than zero."));
+    }
+    match (arguments.value(&KEY_DISTRIBUTION)?.unwrap_or("none"), range.map(i32::unsigned_abs)) {
+        ("none", None) => Ok(Keys::None),
+        ("range", Some(range)) => Ok(Keys::InTurn(range)),
+        ("random", Some(range)) => Ok(Keys::Random(range)),
+        ("none", Some(_)) => Err(misused(
+            "--key-distribution must be 'range' or 'random' when --record-key-range is specified.",
+        )),
+        ("range" | "random", None) => {
+            Err(misused("--record-key-range is required when --key-distribution is 'range' or 'random'."))
+        }
+        (other, _) => Err(misused(&format!(
+            "argument --key-distribution: invalid choice: '{other}' (choose from {{none,range,random}})"
+        ))),
+    }
 }
 
 fn check_sources(arguments: &Arguments) -> Result<(), Stop> {
