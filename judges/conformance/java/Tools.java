@@ -17,7 +17,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
-import org.apache.kafka.common.utils.Exit;
+import org.apache.kafka.common.utils.*;
+// Exit is in this package from 4.4 on.
+import org.apache.kafka.common.utils.internals.*;
 
 /**
  * Runs Kafka's command line tools one after the other in one JVM, which saves starting a JVM for each. A request is a line:

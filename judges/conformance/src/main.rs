@@ -32,7 +32,7 @@ use std::process::ExitCode;
 
 use anyhow::ensure;
 use clap::Parser;
-use ottla_rival::{Product, process};
+use ottla_rival::{Product, Release, process};
 use report::Report;
 use scenarios::SCENARIOS;
 use test_bed::TestBed;
@@ -46,6 +46,9 @@ struct Options {
     /// The product to test
     #[arg(long, value_name = "kafka|ottla", default_value = "ottla")]
     against: Product,
+    /// The release of Apache Kafka's tools, clients, tests and nodes
+    #[arg(long, value_name = "4.3.1|4.4.0", default_value_t)]
+    kafka: Release,
     /// Run only the quick parts, as CI does
     #[arg(long)]
     quick: bool,
@@ -73,7 +76,7 @@ struct Options {
     /// The directory for downloads and data, which stay there
     #[arg(long, default_value = "target/conformance")]
     work: PathBuf,
-    /// A directory with the jars of Apache Kafka 4.3.1 and its tools, instead of downloading them
+    /// A directory with the jars of that release and its tools, instead of downloading them
     #[arg(long)]
     libs: Option<PathBuf>,
     /// The binary of Ottla

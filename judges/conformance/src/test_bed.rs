@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, ensure};
-use ottla_rival::{Kafka, Machine, Node, Pair, Product};
+use ottla_rival::{Kafka, Machine, Node, Pair, Product, Release};
 
 use crate::Options;
 use crate::clients::{self, Kcat};
@@ -55,7 +55,12 @@ impl TestBed {
         let needs_clients = options.scenarios.is_empty()
             || names().any(|name| !WITHOUT_CLIENTS.contains(&name) && !WITH_PYTHON_ALONE.contains(&name));
         let (kafka, python, kcat) = if needs_clients {
-            let kafka = Kafka::prepare(&options.work, options.libs.as_deref(), Some(Path::new(JAVA)))?;
+            let kafka = Kafka::prepare_release(
+                options.kafka,
+                &options.work,
+                options.libs.as_deref(),
+                Some(Path::new(JAVA)),
+            )?;
             let (python, kcat) = (clients::python(&kafka.work)?, Kcat::prepare(&kafka.work)?);
             (kafka, python, kcat)
         } else {
@@ -80,6 +85,11 @@ impl TestBed {
     /// `full`, or `quick` with `--quick`.
     pub(crate) fn pick<T>(&self, full: T, quick: T) -> T {
         if self.quick { quick } else { full }
+    }
+
+    /// The release of Apache Kafka's jars.
+    pub(crate) fn release(&self) -> Release {
+        self.pair.kafka.release
     }
 
     /// The work directory, as an absolute path.

@@ -6,13 +6,14 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use anyhow::{Context, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ottla_rival::class_of;
+use ottla_rival::Release;
 
 use crate::process::Output;
 use crate::test_bed::TestBed;
 
 #[derive(Debug)]
 pub(crate) struct Toolbox {
+    release: Release,
     child: Child,
     requests: ChildStdin,
     answers: BufReader<ChildStdout>,
@@ -25,12 +26,12 @@ impl Toolbox {
         let mut child = java.spawn().context("cannot start java")?;
         let requests = child.stdin.take().context("no standard input")?;
         let answers = BufReader::new(child.stdout.take().context("no standard output")?);
-        Ok(Self { child, requests, answers })
+        Ok(Self { release: bed.release(), child, requests, answers })
     }
 
     /// Runs a tool by the middle of its script's name.
     pub(crate) fn run(&mut self, tool: &str, arguments: &[String], input: &str) -> anyhow::Result<Output> {
-        let class = class_of(tool)?;
+        let class = self.release.class_of(tool)?;
         let mut request = STANDARD.encode(class);
         for word in arguments.iter().map(String::as_str).chain([input]) {
             request.push(' ');

@@ -1,10 +1,14 @@
 //! Intended differences between the two nodes, each with its reason. A whole run fails if one of them no longer occurs.
 
+use std::sync::LazyLock;
+
+use ottla_rival::Release;
+
 use crate::finding::Finding;
 
 /// An intended difference, or several similar ones. In a path, `*` stands for one step and `**` for the rest. In the
 /// other fields, `*` at the end stands for any ending.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Explained {
     /// The name of the script.
     pub(crate) script: &'static str,
@@ -27,8 +31,36 @@ const ABSENT_PARTITION: &str =
 pub(crate) const RANDOM: &str = "a random request";
 pub(crate) const ALTERED: &str = "an altered request";
 
-/// All intended differences.
-pub(crate) const EXPLAINED: &[Explained] = &[
+/// All intended differences from a release.
+pub(crate) fn table(release: Release) -> &'static [Explained] {
+    static OF_4_3: LazyLock<Vec<Explained>> = LazyLock::new(|| [FROM_BOTH, FROM_4_3].concat());
+    static OF_4_4: LazyLock<Vec<Explained>> = LazyLock::new(|| [FROM_BOTH, FROM_4_4].concat());
+    match release {
+        Release::V4_3 => &OF_4_3,
+        Release::V4_4 => &OF_4_4,
+    }
+}
+
+/// Something that ours announces in ApiVersions since it speaks the protocol of 4.4.
+const fn announced(path: &'static str, kafka: &'static str, ottla: &'static str) -> Explained {
+    Explained { script: "*", api: "ApiVersions", path, kafka, ottla, why: "ours has the versions of 4.4" }
+}
+
+const FROM_4_3: &[Explained] = &[
+    announced("/apiKeys/18/maxVersion", "4", "5"),
+    announced("/apiKeys/28/maxVersion", "5", "6"),
+    announced("/apiKeys/42/maxVersion", "2", "3"),
+    announced("/apiKeys/88/maxVersion", "0", "1"),
+    announced("/apiKeys/89/maxVersion", "0", "1"),
+    announced("/apiKeys/93", "absent", "*"),
+    announced("/apiKeys/94", "absent", "*"),
+    announced("/supportedFeatures/metadata.version/maxVersion", "30", "33"),
+    announced("/supportedFeatures/share.version/maxVersion", "1", "2"),
+];
+
+const FROM_4_4: &[Explained] = &[];
+
+const FROM_BOTH: &[Explained] = &[
     Explained {
         script: "*",
         api: "ShareAcknowledge",

@@ -1,6 +1,6 @@
 //! Sends the same bytes to Apache Kafka and to Ottla and compares the answers field by field.
 //!
-//! Two nodes run side by side: Apache Kafka 4.3.1 and ours. With `--against kafka` the other one is a second node of
+//! Two nodes run side by side: Apache Kafka 4.3.1, or 4.4.0 with `--kafka`, and ours. With `--against kafka` the other one is a second node of
 //! Apache Kafka, which shows the differences between any two nodes. [`cases`] has the scripts, written in the language
 //! of [`play`]. Each runs at every version of its API. Then come scripts derived from the message definitions, and
 //! random requests from a seed. Answers, including closed connections, are parsed into a tree ([`answer`]), stripped of
@@ -28,7 +28,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Parser;
-use ottla_rival::{Kafka, Machine, Pair, Product};
+use ottla_rival::{Kafka, Machine, Pair, Product, Release};
 
 /// Compares a node with one of Apache Kafka, request by request.
 #[derive(Debug, Parser)]
@@ -37,6 +37,9 @@ struct Options {
     /// The node to compare with Apache Kafka's
     #[arg(long, value_name = "kafka|ottla", default_value = "ottla")]
     against: Product,
+    /// The release of Apache Kafka's node
+    #[arg(long, value_name = "4.3.1|4.4.0", default_value_t)]
+    kafka: Release,
     /// Fewer versions and requests, as CI runs it
     #[arg(long)]
     quick: bool,
@@ -67,7 +70,7 @@ struct Options {
     /// The directory for downloads and data, which stay there
     #[arg(long, default_value = "target/differential")]
     work: PathBuf,
-    /// A directory with the jars of Apache Kafka 4.3.1 and its tools, instead of downloading them
+    /// A directory with the jars of that release and its tools, instead of downloading them
     #[arg(long)]
     libs: Option<PathBuf>,
     /// The binary of Ottla
@@ -89,7 +92,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Product::Ottla => canonical(&options.ottla)?,
     };
     let peer = canonical(&options.peer)?;
-    let kafka = Kafka::prepare(&options.work, options.libs.as_deref(), None)?;
+    let kafka = Kafka::prepare_release(options.kafka, &options.work, options.libs.as_deref(), None)?;
     let pair = Pair { kafka, ottla, machine: Machine::Quick };
     let holds = run::run(&options, &pair, &peer)?;
     Ok(if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE })

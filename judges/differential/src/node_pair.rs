@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ottla_rival::{Node, Pair, Product};
+use ottla_rival::{Node, Pair, Product, Release, run};
 use ottla_wire::Versions;
 use ottla_wire::api::ApiKey;
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ use crate::request;
 /// How long a node may take to answer ApiVersions.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The latest version of ApiVersions.
+/// The latest version of ApiVersions that all releases have.
 const API_VERSIONS: i16 = 4;
 
 /// Configuration of both nodes. Background work such as deleting old segments would change them at different times.
@@ -37,6 +37,17 @@ impl<'a> ComparedNode<'a> {
     pub(crate) fn start(pair: &'a Pair, product: Product, name: &str) -> anyhow::Result<Self> {
         let mut node = Node::formatted_with(pair, product, name, SETTINGS)?;
         node.start()?;
+        if (product, pair.kafka.release) == (Product::Ottla, Release::V4_4) {
+            // A new node of ours has the features of 4.3.
+            let mut features = pair.tool(product, "features")?;
+            run(features.args([
+                "--bootstrap-server",
+                &node.bootstrap(),
+                "upgrade",
+                "--release-version",
+                "4.4",
+            ]))?;
+        }
         let texts = vec![
             (node.data().display().to_string(), "<data>"),
             (node.dir().display().to_string(), "<dir>"),
@@ -80,6 +91,8 @@ fn versions_by_key(port: u16) -> anyhow::Result<BTreeMap<i16, Versions>> {
 pub(crate) struct NodePair<'a> {
     /// Apache Kafka's node first.
     pub(crate) nodes: [ComparedNode<'a>; 2],
+    /// The release of Apache Kafka's node.
+    pub(crate) release: Release,
 }
 
 impl NodePair<'_> {

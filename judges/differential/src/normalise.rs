@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use ottla_rival::Release;
 use ottla_wire::api::ApiKey;
 use serde_json::{Value, json};
 
@@ -118,6 +119,16 @@ impl Normaliser<'_> {
             return "<id>".to_owned();
         }
         without_uuids(&text)
+    }
+}
+
+/// Removes the configuration keys that ours lists and an older release of Apache Kafka does not have.
+pub(crate) fn drop_missing_keys(body: &mut Value, release: Release) {
+    let lists = body.as_object_mut().into_iter().flat_map(|body| body.values_mut());
+    for resource in lists.filter_map(Value::as_array_mut).flatten() {
+        if let Some(configs) = resource.get_mut("configs").and_then(Value::as_array_mut) {
+            configs.retain(|config| !config["name"].as_str().is_some_and(|name| release.lacks_key(name)));
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use ottla_rival::Release;
 use ottla_wire::Versions;
 use ottla_wire::api::ApiKey;
 use serde_json::Value;
@@ -25,7 +26,7 @@ use crate::compare::{self, Difference};
 use crate::connection::{Connection, Received};
 use crate::finding::Finding;
 use crate::node_pair::NodePair;
-use crate::normalise::{Normaliser, now_ms};
+use crate::normalise::{Normaliser, drop_missing_keys, now_ms};
 use crate::peer::Peer;
 use crate::request;
 
@@ -122,6 +123,11 @@ impl<'a, 'b> Play<'a, 'b> {
     /// The API and version that the script runs at.
     pub(crate) fn walked(&self) -> (ApiKey, i16) {
         self.walked
+    }
+
+    /// The release of Apache Kafka's node.
+    pub(crate) fn release(&self) -> Release {
+        self.stage.pair.release
     }
 
     /// A producer id that no other script uses, since nodes check the sequences of each.
@@ -314,6 +320,7 @@ impl<'a, 'b> Play<'a, 'b> {
         for ((answer, side), kept) in answers.iter_mut().zip(&self.stage.pair.nodes).zip(&self.kept) {
             if let Answer::Body(body) = answer {
                 let with_texts = self.stage.with_texts;
+                drop_missing_keys(body, self.stage.pair.release);
                 Normaliser { values: &side.values, api, kept, now_ms, with_texts }.apply(body);
             }
         }

@@ -10,7 +10,7 @@ use ottla_wire::api::{APIS, ApiKey};
 use crate::Options;
 use crate::cases::{self, Script, random};
 use crate::compare::Difference;
-use crate::explained::{EXPLAINED, Explained};
+use crate::explained::{self, Explained};
 use crate::finding::Finding;
 use crate::node_pair::{ComparedNode, NodePair};
 use crate::peer::Peer;
@@ -35,7 +35,7 @@ pub(crate) fn run(options: &Options, pair: &Pair, peer: &Path) -> anyhow::Result
         ComparedNode::start(pair, options.against, &format!("beside-{}", options.against))?,
     ];
     let stage = Stage {
-        pair: NodePair { nodes },
+        pair: NodePair { nodes, release: pair.kafka.release },
         peer: Peer::start(peer)?,
         with_texts: options.texts,
         trace: options.trace,
@@ -59,7 +59,7 @@ impl Options {
     /// The intended differences. Between two nodes of Apache Kafka there are none.
     fn table(&self) -> &'static [Explained] {
         match self.against {
-            Product::Ottla => EXPLAINED,
+            Product::Ottla => explained::table(self.kafka),
             Product::Kafka => &[],
         }
     }

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
+use crate::Release;
 use crate::command::run;
 use crate::files::renew;
 
@@ -51,11 +52,13 @@ const AS_SHIPPED: &[&str] = &[
     "-Djava.awt.headless=true",
 ];
 
-/// Apache Kafka 4.3.1, ready to run.
+/// A release of Apache Kafka, ready to run.
 #[derive(Debug)]
 pub struct Kafka {
     /// The directory for everything that is written; an absolute path.
     pub work: PathBuf,
+    /// The release of the jars.
+    pub release: Release,
     libs: PathBuf,
     /// Locked as long as this process runs, since two in one directory would delete each other's nodes.
     _lock: File,
@@ -64,15 +67,25 @@ pub struct Kafka {
 impl Kafka {
     /// Downloads the jars unless they are there, and compiles the Java sources in `sources`.
     pub fn prepare(work: &Path, libs: Option<&Path>, sources: Option<&Path>) -> anyhow::Result<Self> {
+        Self::prepare_release(Release::default(), work, libs, sources)
+    }
+
+    /// The same for any release.
+    pub fn prepare_release(
+        release: Release,
+        work: &Path,
+        libs: Option<&Path>,
+        sources: Option<&Path>,
+    ) -> anyhow::Result<Self> {
         fs::create_dir_all(work).with_context(|| format!("cannot create {}", work.display()))?;
         let work = work.canonicalize()?;
         let lock = File::create(work.join("lock"))?;
         lock.try_lock().with_context(|| format!("another process is using {}", work.display()))?;
         let libs = match libs {
             Some(libs) => libs.canonicalize().with_context(|| format!("no jars in {}", libs.display()))?,
-            None => fetch(&work)?,
+            None => fetch(release, &work)?,
         };
-        let kafka = Self { work, libs, _lock: lock };
+        let kafka = Self { work, release, libs, _lock: lock };
         renew(&kafka.temporary())?;
         if let Some(sources) = sources {
             kafka.compile(sources)?;
@@ -111,7 +124,7 @@ impl Kafka {
     /// One of Kafka's tools by its name in [`TOOLS`].
     pub fn tool(&self, name: &str, heap_mib: u32) -> anyhow::Result<Command> {
         let mut java = self.java(heap_mib);
-        java.arg(class_of(name)?);
+        java.arg(self.release.class_of(name)?);
         Ok(java)
     }
 
@@ -125,7 +138,7 @@ impl Kafka {
     }
 
     fn classes(&self) -> PathBuf {
-        self.work.join("classes")
+        self.release.own(&self.work.join("classes"))
     }
 
     /// The directory where libraries may unpack themselves.
@@ -145,15 +158,20 @@ pub fn class_of(tool: &str) -> anyhow::Result<&'static str> {
 }
 
 /// The directory with the jars of Apache Kafka.
-fn fetch(work: &Path) -> anyhow::Result<PathBuf> {
-    let libs = work.join("kafka-4.3.1");
-    fetch_jars(Path::new(POM), &libs)?;
+fn fetch(release: Release, work: &Path) -> anyhow::Result<PathBuf> {
+    let libs = work.join(format!("kafka-{release}"));
+    release.fetch_jars(Path::new(POM), &libs)?;
     Ok(libs)
 }
 
 /// Downloads the dependencies of a Maven project into `libs`, unless they are there. The directory gets its final name
 /// only when it is complete, with the project's file in it.
 pub fn fetch_jars(pom: &Path, libs: &Path) -> anyhow::Result<()> {
+    fetch_jars_with(pom, libs, None)
+}
+
+/// The same with one of the project's profiles.
+pub(crate) fn fetch_jars_with(pom: &Path, libs: &Path, profile: Option<&str>) -> anyhow::Result<()> {
     let fetched = |dir: &Path| dir.join("pom.xml");
     let wanted = fs::read(pom)?;
     if fs::read(fetched(libs)).is_ok_and(|had| had == wanted) {
@@ -163,6 +181,7 @@ pub fn fetch_jars(pom: &Path, libs: &Path) -> anyhow::Result<()> {
     renew(&part)?;
     let mut maven = Command::new("mvn");
     maven.args(["-q", "-B", "-f"]).arg(pom).arg("dependency:copy-dependencies");
+    maven.args(profile.map(|profile| format!("-P{profile}")));
     run(maven.arg(format!("-DoutputDirectory={}", part.display())))?;
     ensure!(fs::read_dir(&part)?.next().is_some(), "maven fetched no jars into {}", part.display());
     fs::write(fetched(&part), wanted)?;

@@ -19,6 +19,7 @@ mod pair;
 pub mod ports;
 pub mod process;
 mod product;
+mod release;
 mod server;
 pub mod usage;
 
@@ -31,4 +32,5 @@ pub use kafka::{Kafka, LOGGING, TOOLS, class_of, fetch_jars};
 pub use node::Node;
 pub use pair::{Machine, Pair};
 pub use product::Product;
+pub use release::Release;
 pub use server::Server;

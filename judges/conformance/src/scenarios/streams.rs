@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use ottla_rival::{LOGGING, Node, fetch_jars};
+use ottla_rival::{LOGGING, Node};
 
 use super::Scenario;
 use crate::process::{Followed, execute_ok, follow};
@@ -57,8 +57,8 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     if bed.quick {
         return Ok(());
     }
-    let libs = bed.work().join("streams");
-    fetch_jars(Path::new(POM), &libs)?;
+    let libs = bed.release().own(&bed.work().join("streams"));
+    bed.release().fetch_jars(Path::new(POM), &libs)?;
     for (protocol, settings) in PROTOCOLS {
         for guarantee in GUARANTEES {
             let mut node = bed.fresh(&format!("streams-{protocol}-{guarantee}"))?;

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use ottla_rival::files::renew;
-use ottla_rival::{LOGGING, Product, fetch_jars, run};
+use ottla_rival::{LOGGING, Product, Release, run};
 
 use super::outcome::{self, Outcome};
 use super::{Test, judge, ours, work_dir};
@@ -31,6 +31,9 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 const LIST: &str = include_str!("../../suites/java/tests.tsv");
+
+/// The lines of the list that differ with the jars of 4.4.0.
+const CHANGES_4_4: &str = include_str!("../../suites/java/tests-4.4.0.tsv");
 
 /// JVMs at a time, each with the tests of one class.
 const MACHINES: usize = 2;
@@ -49,10 +52,14 @@ const NODE_HEAP: &str = "-Xmx384m";
 const MACHINE: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    judge(bed, report, LIST, |tests| {
-        let dir = work_dir(bed, SCENARIO.name)?;
+    let list = match bed.release() {
+        Release::V4_3 => LIST.to_owned(),
+        Release::V4_4 => amended(LIST, CHANGES_4_4),
+    };
+    judge(bed, report, &list, |tests| {
+        let dir = bed.release().own(&work_dir(bed, SCENARIO.name)?);
         let libs = dir.join("libs");
-        fetch_jars(&ours(SCENARIO.name).join("pom.xml"), &libs)?;
+        bed.release().fetch_jars(&ours(SCENARIO.name).join("pom.xml"), &libs)?;
         let class_path = format!("{}:{}/*", compiled(&dir, &libs)?.display(), libs.display());
         let runner = Runner { bed, class_path, work: bed.work().join("nodes").join(SCENARIO.name) };
         renew(&runner.work)?;
@@ -77,6 +84,13 @@ fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         })?;
         Ok(outcomes.into_inner()?)
     })
+}
+
+/// A list with lines replaced or added.
+fn amended(list: &str, changes: &str) -> String {
+    let lines = list.lines().chain(changes.lines());
+    let by_name: BTreeMap<_, _> = lines.map(|line| (line.split('\t').next(), line)).collect();
+    by_name.into_values().collect::<Vec<_>>().join("\n")
 }
 
 /// Compiles the shim if its sources have changed.
@@ -170,7 +184,13 @@ impl Runner<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::suites::list::Expected;
+    use crate::suites::list::{Expected, List};
+
+    #[test]
+    fn changes_replace_and_add_lines() {
+        assert_eq!(amended("a\tholds\nc\tholds\n", "b\tquick\nc\tquick\n"), "a\tholds\nb\tquick\nc\tquick");
+        List::parse(&amended(LIST, CHANGES_4_4)).unwrap();
+    }
 
     #[test]
     fn tests_are_grouped_by_class_and_nodes() {

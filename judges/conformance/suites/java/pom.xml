@@ -1,7 +1,20 @@
 <!-- Test class path for running Apache Kafka's published integration tests against an external server. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
 <groupId>x</groupId><artifactId>judge</artifactId><version>1</version><packaging>pom</packaging>
-<properties><k>4.3.1</k></properties>
+<!-- The jars with the version `older` could not be fetched for 4.4.0, so these tests of 4.3.1 run with the clients of 4.4.0. -->
+<properties><k>4.3.1</k><older>4.3.1</older></properties>
+<profiles><profile><id>4.4.0</id><properties><k>4.4.0</k></properties><dependencies>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-server</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-server-common</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-metadata</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-raft</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-storage</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-group-coordinator</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-coordinator-common</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+</dependencies></profile></profiles>
 <dependencies>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${k}</version></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-server</artifactId><version>${k}</version></dependency>
@@ -10,21 +23,21 @@
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${k}</version></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams-test-utils</artifactId><version>${k}</version></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId><version>${k}</version></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>connect-file</artifactId><version>${k}</version></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>connect-file</artifactId><version>${older}</version></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-json</artifactId><version>${k}</version></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>connect-mirror</artifactId><version>${k}</version></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>connect-mirror</artifactId><version>${older}</version></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-test-common-runtime</artifactId><version>${k}</version></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-test-common-internal-api</artifactId><version>${k}</version></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-test-common-util</artifactId><version>${k}</version></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients-integration-tests</artifactId><version>${k}</version></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients-integration-tests</artifactId><version>${k}</version><classifier>test</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-test-common-util</artifactId><version>${older}</version></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients-integration-tests</artifactId><version>${older}</version></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients-integration-tests</artifactId><version>${older}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-server</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-server-common</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${k}</version><classifier>test</classifier></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams-integration-tests</artifactId><version>${k}</version><classifier>test</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams-integration-tests</artifactId><version>${older}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-metadata</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-raft</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-storage</artifactId><version>${k}</version><classifier>test</classifier></dependency>
@@ -33,7 +46,7 @@
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-share-coordinator</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-transaction-coordinator</artifactId><version>${k}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId><version>${k}</version><classifier>test</classifier></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>connect-mirror</artifactId><version>${k}</version><classifier>test</classifier></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>connect-mirror</artifactId><version>${older}</version><classifier>test</classifier></dependency>
 <dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-slf4j-impl</artifactId><version>2.24.3</version></dependency>
 <dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-core</artifactId><version>2.24.3</version></dependency>
 <dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-1.2-api</artifactId><version>2.24.3</version></dependency>

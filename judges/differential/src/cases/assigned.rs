@@ -1,10 +1,10 @@
 //! Groups whose coordinator assigns the partitions or tasks: consumer, share and streams groups.
 
 use ottla_wire::api::ApiKey::{
-    AlterShareGroupOffsets, ConsumerGroupDescribe, ConsumerGroupHeartbeat, DeleteGroups,
+    AlterShareGroupOffsets, ConsumerGroupDescribe, ConsumerGroupHeartbeat, CreateTopics, DeleteGroups,
     DeleteShareGroupOffsets, DescribeShareGroupOffsets, IncrementalAlterConfigs, JoinGroup, ListGroups,
     OffsetCommit, OffsetFetch, ShareAcknowledge, ShareFetch, ShareGroupDescribe, ShareGroupHeartbeat,
-    StreamsGroupDescribe, StreamsGroupHeartbeat,
+    StreamsGroupDescribe, StreamsGroupHeartbeat, StreamsGroupTopologyDescriptionUpdate,
 };
 use serde_json::{Value, json};
 
@@ -21,6 +21,11 @@ pub(super) const SCRIPTS: &[Script] = &[
     script("offsets of a share group", AlterShareGroupOffsets, share_offsets),
     script("offsets of a share group", DescribeShareGroupOffsets, share_offsets),
     script("a streams group", StreamsGroupHeartbeat, streams_group),
+    script(
+        "a static member of a streams group",
+        StreamsGroupTopologyDescriptionUpdate,
+        static_streams_member,
+    ),
 ];
 
 /// Sets a configuration of the group `g@`.
@@ -194,41 +199,80 @@ fn share_offsets(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn streams_group(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
+fn streams_topology(source: &str) -> Value {
+    let subtopology = json!({
+        "subtopologyId": "0", "sourceTopics": [source], "sourceTopicRegex": [], "repartitionSinkTopics": [],
+        "stateChangelogTopics": [{ "name": "g@-changelog", "partitions": 0, "replicationFactor": 1, "topicConfigs": [] }],
+        "repartitionSourceTopics": [], "copartitionGroups": [],
+    });
+    json!({ "epoch": 0, "subtopologies": [subtopology] })
+}
+
+fn streams_beat(epoch: i32) -> Value {
+    json!({
+        "groupId": "g@", "memberId": "m", "memberEpoch": epoch, "endpointInformationEpoch": 0, "instanceId": null,
+        "rackId": null, "rebalanceTimeoutMs": -1, "topology": null, "activeTasks": null, "standbyTasks": null,
+        "warmupTasks": null, "processId": null, "userEndpoint": null, "clientTags": null, "taskOffsets": null,
+        "taskEndOffsets": null, "shutdownApplication": false,
+    })
+}
+
+/// Prepares a streams group without delays. Returns the request by which a member joins it.
+fn prepare_streams_group(play: &mut Play<'_, '_>) -> anyhow::Result<Value> {
     play.topic("t", 2)?;
     play.coordinator("g@")?;
     configure(play, "streams.initial.rebalance.delay.ms", "0")?;
     configure(play, "streams.assignment.interval.ms", "0")?;
-    let subtopology = |source: &str| {
-        json!({
-            "subtopologyId": "0", "sourceTopics": [source], "sourceTopicRegex": [], "repartitionSinkTopics": [],
-            "stateChangelogTopics": [{ "name": "g@-changelog", "partitions": 0, "replicationFactor": 1, "topicConfigs": [] }],
-            "repartitionSourceTopics": [], "copartitionGroups": [],
-        })
+    let joining = json!({
+        "rebalanceTimeoutMs": 10000, "topology": streams_topology("t@"), "activeTasks": [], "standbyTasks": [],
+        "warmupTasks": [], "processId": "p",
+    });
+    Ok(with(streams_beat(0), &joining))
+}
+
+/// What 4.4 adds to streams groups.
+fn static_streams_member(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
+    let join = prepare_streams_group(play)?;
+    play.ask(CreateTopics, json!({ "topics": [{ "name": "g@-changelog", "numPartitions": 2, "replicationFactor": 1 }], "timeoutMs": 20000 }))?;
+    play.leaders("g@-changelog", 2)?;
+    let of = |request: &Value, member: &str, instance: &str| {
+        with(request.clone(), &json!({ "memberId": member, "instanceId": instance }))
     };
-    let topology = |source: &str| json!({ "epoch": 0, "subtopologies": [subtopology(source)] });
-    let beat = |epoch: i32| {
-        json!({
-            "groupId": "g@", "memberId": "m", "memberEpoch": epoch, "endpointInformationEpoch": 0, "instanceId": null,
-            "rackId": null, "rebalanceTimeoutMs": -1, "topology": null, "activeTasks": null, "standbyTasks": null,
-            "warmupTasks": null, "processId": null, "userEndpoint": null, "clientTags": null, "taskOffsets": null,
-            "taskEndOffsets": null, "shutdownApplication": false,
-        })
-    };
-    let join = with(
-        beat(0),
-        &json!({
-            "rebalanceTimeoutMs": 10000, "topology": topology("t@"), "activeTasks": [], "standbyTasks": [],
-            "warmupTasks": [], "processId": "p",
-        }),
-    );
+    let offsets = json!([{ "subtopologyId": "0", "partition": 1, "offset": 7 }]);
+    let report = with(streams_beat(2), &json!({ "taskOffsets": offsets, "taskEndOffsets": offsets }));
+    for request in [
+        of(&join, "a", ""),
+        of(&join, "a", "i"),
+        of(&report, "a", "i"),
+        of(&join, "b", "i"),
+        of(&streams_beat(2), "b", "i"),
+        of(&streams_beat(2), "a", "j"),
+        of(&streams_beat(-2), "b", "i"),
+        of(&streams_beat(-2), "a", "i"),
+        of(&join, "b", "i"),
+        of(&streams_beat(2), "a", "i"),
+        of(&streams_beat(-1), "b", "i"),
+    ] {
+        play.ask(StreamsGroupHeartbeat, request)?;
+        play.ask(
+            StreamsGroupDescribe,
+            json!({ "groupIds": ["g@", "none@"], "includeTopologyDescription": true }),
+        )?;
+    }
+    let description = json!({ "subtopologies": [], "globalStores": [] });
+    let update = json!({ "groupId": "g@", "memberId": "b", "topologyDescription": description });
+    play.ask(StreamsGroupTopologyDescriptionUpdate, update).map(drop)
+}
+
+fn streams_group(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
+    let (join, beat, topology) = (prepare_streams_group(play)?, streams_beat, streams_topology);
     for wrong in [
         json!({ "groupId": "" }),
         json!({ "memberId": "" }),
         json!({ "memberEpoch": 3 }),
         json!({ "memberEpoch": -1, "topology": null }),
         json!({ "memberEpoch": -3, "topology": null }),
-        json!({ "instanceId": "i" }),
+        json!({ "instanceId": "" }),
         json!({ "rebalanceTimeoutMs": -1 }),
         json!({ "topology": null }),
         json!({ "activeTasks": null }),

@@ -3,7 +3,7 @@
 use ottla_wire::api::ApiKey::{
     AlterPartitionReassignments, AlterReplicaLogDirs, ApiVersions, DescribeCluster, DescribeLogDirs,
     DescribeProducers, DescribeQuorum, ElectLeaders, ListConfigResources, ListGroups,
-    ListPartitionReassignments, UnregisterBroker,
+    ListPartitionReassignments, UnregisterBroker, UnregisterController,
 };
 use serde_json::json;
 
@@ -13,11 +13,13 @@ use crate::play::Play;
 pub(super) const SCRIPTS: &[Script] = &[
     script("supported APIs", ApiVersions, api_versions),
     script("names of client software", ApiVersions, software),
+    script("intended cluster and node", ApiVersions, intended_node),
     script("unknown versions", ApiVersions, unknown_versions),
     script("brokers and controllers", DescribeCluster, describe_cluster),
     script("the quorum", DescribeQuorum, describe_quorum),
     script("resources with configurations", ListConfigResources, config_resources),
     script("unknown brokers", UnregisterBroker, unregister),
+    script("unknown controllers", UnregisterController, unregister_controller),
     script("elections", ElectLeaders, elect_leaders),
     script("reassignments", AlterPartitionReassignments, reassign),
     script("reassignments in progress", ListPartitionReassignments, list_reassignments),
@@ -29,6 +31,18 @@ pub(super) const SCRIPTS: &[Script] = &[
 
 fn api_versions(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     play.ask(ApiVersions, json!({ "clientSoftwareName": "a", "clientSoftwareVersion": "1.0" }))?;
+    Ok(())
+}
+
+fn intended_node(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
+    let described = play.ask(DescribeCluster, json!({}))?;
+    play.keep("cluster", &described, "/clusterId")?;
+    for cluster in [json!("$cluster"), json!("another"), json!(""), json!(null)] {
+        for node in [1, 2, -1, -2] {
+            let body = json!({ "clientSoftwareName": "a", "clientSoftwareVersion": "1", "clusterId": cluster, "nodeId": node });
+            play.ask(ApiVersions, body)?;
+        }
+    }
     Ok(())
 }
 
@@ -99,6 +113,13 @@ fn config_resources(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
 fn unregister(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     for id in [0, 7, -1, i32::MAX] {
         play.ask(UnregisterBroker, json!({ "brokerId": id }))?;
+    }
+    Ok(())
+}
+
+fn unregister_controller(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
+    for id in [1, 7, -1] {
+        play.ask(UnregisterController, json!({ "controllerId": id }))?;
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::batches::{
     self, TIME, altered, altered_with_checksum, compressed, keyless, plain, sequenced, text,
 };
-use super::{Script, script};
+use super::{Script, at_edges, script};
 use crate::normalise::now_ms;
 use crate::play::{Play, produce_body};
 
@@ -18,6 +18,7 @@ pub(super) const SCRIPTS: &[Script] = &[
     script("unknown partitions", Produce, unknown_partitions),
     script("acknowledgements", Produce, acknowledgements),
     script("codecs", Produce, codecs),
+    at_edges("the limit of decompressed records", Produce, decompressed_limit),
     script("invalid batches", Produce, invalid_batches),
     script("lists of partitions", Produce, partitions),
     script("sequences of an idempotent producer", Produce, sequences),
@@ -111,6 +112,20 @@ fn codecs(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     }
     read(play, "t", 0)?;
     read(play, "uncompressed", 0)
+}
+
+fn decompressed_limit(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
+    if play.release().lacks_key("max.decompressed.message.bytes") {
+        return Ok(());
+    }
+    for limit in 5..20 {
+        let topic = format!("t{limit}");
+        play.topic_with(&topic, 1, &[("max.decompressed.message.bytes", &limit.to_string())])?;
+        for codec in [Codec::None, Codec::Gzip] {
+            play.produce(&topic, 0, text(&compressed(codec)?))?;
+        }
+    }
+    Ok(())
 }
 
 /// Fields of a batch with invalid values.

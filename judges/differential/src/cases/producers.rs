@@ -29,7 +29,7 @@ fn unannounced(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     begin(play)?;
     produce(play, 0, 0)?;
     let partition = json!({ "partitionIndex": 0, "committedOffset": 1, "committedMetadata": "m" });
-    let topics = json!([{ "name": "t@", "partitions": [partition] }]);
+    let topics = json!([{ "name": "t@", "topicId": "$t", "partitions": [partition] }]);
     play.ask(TxnOffsetCommit, of(json!({ "groupId": "g@", "topics": topics, "generationId": -1 })))?;
     read_with_both_isolation_levels(play)?;
     if play.version(Produce)? >= ADDS_PARTITIONS {
@@ -79,10 +79,15 @@ fn members(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
             "generationId": generation,
             "memberId": member,
             "groupInstanceId": instance,
-            "topics": [{ "name": "t@", "partitions": [partition] }],
+            "topics": [{ "name": "t@", "topicId": "$t", "partitions": [partition] }],
         });
         play.ask(TxnOffsetCommit, of(more)).map(drop)
     };
+    let partitions = [0, 9]
+        .map(|index| json!({ "partitionIndex": index, "committedOffset": 1, "committedMetadata": "m" }));
+    let topics = [("absent@", "AAAAAAAAAAAAAAAAAAAAAA"), ("other@", "AAAAAAAAAAAAAAAAAAAABw"), ("t@", "$t")]
+        .map(|(name, id)| json!({ "name": name, "topicId": id, "partitions": partitions }));
+    play.ask(TxnOffsetCommit, of(json!({ "groupId": "g@", "generationId": 1, "topics": topics })))?;
     commit(play, 1, "absent", json!(null))?;
     join(play, "g@", "member")?;
     // The group waits for the leader's assignment.

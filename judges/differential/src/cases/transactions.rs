@@ -74,7 +74,7 @@ pub(super) fn of(more: Value) -> Value {
 fn commit_offset(play: &mut Play<'_, '_>, offset: i64) -> anyhow::Result<()> {
     play.ask(AddOffsetsToTxn, of(json!({ "groupId": "g@" })))?;
     let partition = json!({ "partitionIndex": 0, "committedOffset": offset, "committedMetadata": "m" });
-    let topics = json!([{ "name": "t@", "partitions": [partition] }]);
+    let topics = json!([{ "name": "t@", "topicId": "$t", "partitions": [partition] }]);
     play.ask(TxnOffsetCommit, of(json!({ "groupId": "g@", "topics": topics, "generationId": -1 }))).map(drop)
 }
 

@@ -341,6 +341,11 @@ public class ExternalCluster implements ClusterInstance {
         return (released && v == MetadataVersion.latestTesting() ? MetadataVersion.latestProduction() : v).version();
     }
 
+    /** Part of the interface from 4.4 on. No listed test uses it. */
+    public void restartBrokersWithSwappedClientListenerPorts(int first, int second) {
+        throw new UnsupportedOperationException("the ports of external nodes cannot be swapped");
+    }
+
     public void format() throws Exception {
         if (dir != null) return;
         dir = Files.createTempDirectory(Files.createDirectories(WORK), "cluster-");
