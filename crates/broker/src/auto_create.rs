@@ -126,7 +126,8 @@ fn compacted_topic_configs(compression_type: &str, segment_bytes: i32) -> Vec<Cr
     ]
 }
 
-fn topic_config(name: &str, value: &str) -> CreatableTopicConfig {
+/// A key and value of a topic to create.
+pub(crate) fn topic_config(name: &str, value: &str) -> CreatableTopicConfig {
     CreatableTopicConfig {
         name: KafkaString::from(name),
         value: Some(KafkaString::from(value)),

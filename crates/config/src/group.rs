@@ -56,6 +56,28 @@ section! {
         share_assignment_interval_ms: i32 = Key::int("share.assignment.interval.ms", 1000).at_least(0)
             .inherits(&["group.share.assignment.interval.ms"]),
 
+        /// The topic that gets a dead letter for each record that a share group rejects or has delivered too often; empty
+        /// for none. Needs `share.version` 2.
+        errors_deadletterqueue_topic_name: String = Key::string("errors.deadletterqueue.topic.name", ""),
+
+        /// Whether dead letters have the key and value of their record. Otherwise they only have headers that name it.
+        errors_deadletterqueue_copy_record_enable: bool =
+            Key::boolean("errors.deadletterqueue.copy.record.enable", false),
+
+        /// Milliseconds before a share group delivers a record for the second time, after a member has released it or its
+        /// lock has expired; 0 for no delays.
+        ottla_share_retry_delay_ms: i64 = Key::long("ottla.share.retry.delay.ms", 0).at_least(0).internal(),
+
+        /// The factor by which the delay of a share group's record grows with each further delivery.
+        ottla_share_retry_delay_multiplier: f64 = Key::double("ottla.share.retry.delay.multiplier", 2.0)
+            .within(1.0, 100.0)
+            .internal(),
+
+        /// The longest delay of a share group's record, in milliseconds.
+        ottla_share_retry_delay_max_ms: i64 = Key::long("ottla.share.retry.delay.max.ms", 900_000)
+            .between(1, 86_400_000)
+            .internal(),
+
         /// Milliseconds without heartbeat after which a member of a streams group is removed.
         streams_session_timeout_ms: i32 = Key::int("streams.session.timeout.ms", 45_000).at_least(1)
             .inherits(&["group.streams.session.timeout.ms"]),
@@ -77,4 +99,9 @@ section! {
         streams_assignment_interval_ms: i32 = Key::int("streams.assignment.interval.ms", 1000).at_least(0)
             .inherits(&["group.streams.assignment.interval.ms"]),
     }
+}
+
+impl GroupConfig {
+    /// The key that names the dead-letter topic of a share group.
+    pub const DEAD_LETTER_TOPIC: &'static str = "errors.deadletterqueue.topic.name";
 }

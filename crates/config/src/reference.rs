@@ -90,8 +90,16 @@ fn write_own_keys(page: &mut String) {
         "\n## Ottla's own keys\n\nIn the file of a node. Apache Kafka ignores them. [connect-settings.md](connect-settings.md) has those of connectors.\n\n\
          | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
     );
-    let mut keys: Vec<&Key> =
-        Definition::BROKER.keys().filter(|key| key.name.starts_with("ottla.")).collect();
+    write_own_rows(page, Definition::BROKER);
+    page.push_str(
+        "\nOf a share group, as [queues.md](queues.md) explains them:\n\n\
+         | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
+    );
+    write_own_rows(page, Definition::GROUP);
+}
+
+fn write_own_rows(page: &mut String, definition: Definition) {
+    let mut keys: Vec<&Key> = definition.keys().filter(|key| key.name.starts_with("ottla.")).collect();
     keys.sort_by_key(|key| key.name);
     for key in keys {
         let (name, kind) = (key.name, key.value_type.name().to_lowercase());

@@ -152,6 +152,9 @@ section! {
             Key::list("follower.replication.throttled.replicas", "")
             .throttled_replicas(),
 
+        /// Whether share groups may write their dead letters to the topic.
+        errors_deadletterqueue_group_enable: bool = Key::boolean("errors.deadletterqueue.group.enable", false),
+
         /// Overrides `segment.bytes` without its lower bound. For tests only.
         internal_segment_bytes: Option<i32> = Key::optional(Type::Int, "internal.segment.bytes").internal(),
     }

@@ -269,6 +269,8 @@ fn descriptions_match_kafkas() {
         };
         let described: BTreeMap<&str, Json> = entries
             .iter()
+            // The descriptions are those of Kafka 4.3, which has no dead letters.
+            .filter(|entry| !entry.name.starts_with("errors.deadletterqueue."))
             .map(|entry| {
                 let synonyms: Vec<String> = entry
                     .synonyms

@@ -10,18 +10,22 @@
 //! Start at [`SharePartition::acquire`]. The crate does no IO, never reads a clock, and never sees records, only their offsets.
 //! Membership and assignment of share groups are in `ottla-group`.
 //!
-//! It implements KIP-932, KIP-1206 (strict record limits), KIP-1222 (renewal of locks) and KIP-1226 (counts of settled records).
+//! It implements KIP-932, KIP-1191 (dead letters), KIP-1206 (strict record limits), KIP-1222 (renewal of locks) and KIP-1226
+//! (counts of settled records). The [`RetryDelay`] is Ottla's own.
 
+mod dead_letter_topic;
 mod offset_range;
 mod partition;
 mod session;
 mod state;
 mod state_batch;
 
+pub use dead_letter_topic::{DeadLetterRules, DeadLetterTopic, DeadLetterTopicError};
 pub use offset_range::OffsetRange;
 pub use partition::{
-    AbortedTransaction, Acknowledgement, AcquireMode, AcquireRequest, AcquiredRecords, FetchedBatch, Outcome,
-    ShareLimits, SharePartition, StateWrite, StoredState, leader_error, mark_aborted,
+    AbortedTransaction, Acknowledgement, AcquireMode, AcquireRequest, AcquiredRecords, DeadLetterCause,
+    DeadLetters, FetchedBatch, Outcome, RetryDelay, ShareLimits, SharePartition, StateWrite, StoredState,
+    leader_error, mark_aborted,
 };
 pub use session::{ConnectionId, FetchHeader, PartitionAnswer, SessionKey, ShareSessions, TopicIdPartition};
 pub use state::{

@@ -15,6 +15,8 @@ pub enum DeliveryState {
     Available,
     /// A member has accepted it.
     Acknowledged,
+    /// It is not delivered any more, and is archived once its dead letter is written (KIP-1191).
+    Archiving,
     /// It is not delivered any more: rejected, delivered too often, or missing in the log.
     Archived,
 }
@@ -25,23 +27,19 @@ impl DeliveryState {
         match self {
             Self::Available => 0,
             Self::Acknowledged => 2,
+            Self::Archiving => 3,
             Self::Archived => 4,
         }
     }
 
-    /// Reads a stored number. 3 is a record about to be archived. Unknown numbers count as available: to deliver the record again
-    /// loses nothing.
+    /// Reads a stored number. Unknown numbers count as available: to deliver the record again loses nothing.
     pub(crate) const fn of_stored(id: i8) -> Self {
         match id {
             2 => Self::Acknowledged,
-            3 | 4 => Self::Archived,
+            3 => Self::Archiving,
+            4 => Self::Archived,
             _ => Self::Available,
         }
-    }
-
-    /// Whether the record is never delivered again.
-    pub const fn is_final(self) -> bool {
-        !matches!(self, Self::Available)
     }
 }
 

@@ -12,7 +12,7 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicIdPartition;
 
 /**
- * A share group member that takes records, acknowledges them as src/scenarios/sharing.rs says, and prints both. Usage: Sharers BOOTSTRAP GROUP
+ * A share group member that takes records, acknowledges them as src/scenarios/sharing/mod.rs says, and prints both. Usage: Sharers BOOTSTRAP GROUP
  * TOPIC steady|dawdles|killed
  */
 final class Sharers {

@@ -7,7 +7,7 @@ fn each_record_is_settled_or_reaches_the_delivery_limit() {
     let stats = run_rounds(1, 300, 2, None).unwrap_or_else(|failure| panic!("{failure}"));
     assert!(stats.settled > 1000 && stats.given_up > 10 && stats.refused > 100, "{stats:?}");
     assert!(stats.leaders > 1000 && stats.failed_writes > 100 && stats.reloads > 100, "{stats:?}");
-    assert!(stats.cuts > 50, "{stats:?}");
+    assert!(stats.cuts > 50 && stats.dead_letters > 1000 && stats.delayed > 1000, "{stats:?}");
 }
 
 #[test]

@@ -272,6 +272,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-schema",
             "ottla-connect-formats",
             "ottla-service",
+            "ottla-share",
             "ottla-table-files",
         ],
     ),

@@ -33,6 +33,8 @@ pub(crate) const MARKERS_CHANNEL: u32 = u32::MAX;
 pub(crate) const TRANSACTIONS_CHANNEL: u32 = u32::MAX - 1;
 /// The channel for share group state.
 pub(crate) const SHARE_STATES_CHANNEL: u32 = u32::MAX - 2;
+/// The channel for dead letters of share groups.
+pub(crate) const DEAD_LETTERS_CHANNEL: u32 = u32::MAX - 3;
 
 /// Why a request has no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -14,6 +14,7 @@ mod per_thread;
 mod reference;
 mod requests;
 mod services;
+mod shares;
 mod sockets;
 pub(crate) mod table;
 mod text;

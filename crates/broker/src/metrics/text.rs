@@ -2,7 +2,7 @@
 
 use super::exposition::{Exposition, Format, Labels};
 use super::table::node;
-use super::{clients, controller, mirrors, partitions, sockets};
+use super::{clients, controller, mirrors, partitions, shares, sockets};
 use crate::broker::Broker;
 use crate::mirror;
 
@@ -16,6 +16,7 @@ pub(crate) fn text(broker: &Broker, format: Format) -> String {
     sockets::encode(&mut out, &broker.gates, now);
     clients::encode(&mut out, broker);
     partitions::encode(&mut out, broker);
+    shares::encode(&mut out, &broker.shares);
     broker.services.encode(&mut out);
     mirrors::encode(&mut out, &mirror::status(broker));
     out.finish()
@@ -71,6 +72,7 @@ mod tests {
             connectors::FAMILY.metrics.iter().chain(services::FAMILY.metrics).map(of_connectors).collect()
         };
         rig.broker.services.read_from(Box::new(samples));
+        rig.broker.shares.dead_letters.count(&"g".into(), Some(1));
         mirror::tests::follow(&rig);
         let text = text(&rig.broker, Format::Text);
         let metrics: Vec<&Metric> =

@@ -34,6 +34,7 @@ mod read;
 mod replication;
 mod role;
 mod room;
+mod safe;
 mod settings;
 mod strays;
 #[cfg(test)]

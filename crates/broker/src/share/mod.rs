@@ -4,7 +4,9 @@
 //! Group coordinators manage the members and assign partitions to them. Share coordinators store the acknowledgements;
 //! [`ShareStates`] is their client.
 
+mod dead_letters;
 mod partition;
+mod read;
 mod settings;
 mod states;
 #[cfg(test)]
@@ -28,11 +30,18 @@ use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+pub(crate) use dead_letters::{DeadLetterCounts, DeadLetterWriter};
 pub(crate) use partition::{FetchLimits, LedSharePartition};
 pub(crate) use settings::ShareSettings;
 pub(crate) use states::{ShareStates, states_of};
 
 use crate::partitions::Partitions;
+
+/// How long the delays of a group without members are remembered. Later they begin again with its next member.
+const RETIRED_AGE_MAX_MS: i64 = 7 * 24 * 3600 * 1000;
+
+/// Share partitions by partition and group.
+type LedSharePartitions = BTreeMap<(TopicIdPartition, KafkaString), Arc<LedSharePartition>>;
 
 /// The result of a fetch from a share partition.
 #[derive(Debug)]
@@ -50,8 +59,10 @@ pub(crate) struct SharePartitionManager {
     metadata: Arc<MetadataCache>,
     clock: Arc<dyn Clock>,
     pub(crate) states: Arc<ShareStates>,
-    /// By partition and group.
-    partitions: Mutex<BTreeMap<(TopicIdPartition, KafkaString), Arc<LedSharePartition>>>,
+    pub(crate) dead_letters: Arc<DeadLetterWriter>,
+    partitions: Mutex<LedSharePartitions>,
+    /// Those of groups without sessions, while they have dead letters or delays. Locked after `partitions`.
+    retired: Mutex<LedSharePartitions>,
     /// Cached settings of groups, with the metadata offset that they are from.
     settings: Mutex<(Offset, BTreeMap<KafkaString, ShareSettings>)>,
     pub(crate) sessions: Mutex<ShareSessions>,
@@ -73,7 +84,10 @@ impl SharePartitionManager {
         states: Arc<ShareStates>,
     ) -> Arc<Self> {
         let sessions_max = node.config().keys.share_group.group_share_max_share_sessions;
+        let dead_letters = DeadLetterWriter::new(Arc::clone(&node), Arc::clone(&states), Arc::clone(&clock));
         Arc::new(Self {
+            dead_letters: Arc::new(dead_letters),
+            retired: Mutex::default(),
             node,
             metadata,
             clock,
@@ -122,13 +136,14 @@ impl SharePartitionManager {
             cached.configure(settings);
             return Ok(Arc::clone(cached));
         }
+        let retired = self.retired.lock().remove(&key);
         let opened = LedSharePartition::open(
+            self,
             state_partition(&key.1, topic_partition),
             Arc::clone(partition),
             leader_epoch,
             settings,
-            Arc::clone(&self.states),
-            Arc::clone(&self.clock),
+            retired,
         );
         if let Some(former) = partitions.insert(key, Arc::clone(&opened)) {
             former.close(ErrorCode::NotLeaderOrFollower);
@@ -168,11 +183,24 @@ impl SharePartitionManager {
         // Without members, an administrator may reset the group's offsets, so its state must be loaded again.
         if !self.sessions.lock().has_group(group) {
             let mut partitions = self.partitions.lock();
-            let of_group = partitions.extract_if(.., |(_, of), _| of == group);
-            let unused: Vec<_> = of_group.map(|(_, partition)| partition).collect();
-            drop(partitions);
-            unused.iter().for_each(|partition| partition.close(ErrorCode::NotLeaderOrFollower));
+            let mut retired = self.retired.lock();
+            for (key, partition) in partitions.extract_if(.., |(_, of), _| of == group) {
+                partition.retire();
+                retired.insert(key, partition);
+            }
+            retired.retain(|_, partition| partition.is_worth_keeping(RETIRED_AGE_MAX_MS));
         }
+    }
+
+    /// For each group, how many records wait for dead letters that cannot be written.
+    pub(crate) fn dead_letters_blocked(&self) -> BTreeMap<KafkaString, i64> {
+        let mut all: Vec<_> = self.partitions.lock().values().cloned().collect();
+        all.extend(self.retired.lock().values().cloned());
+        let mut blocked = BTreeMap::new();
+        for (group, records) in all.iter().map(|partition| partition.dead_letters_blocked()) {
+            *blocked.entry(group.clone()).or_default() += records;
+        }
+        blocked
     }
 
     /// A guard for a new connection, which closes the connection's sessions when it is dropped.
@@ -185,14 +213,19 @@ impl SharePartitionManager {
     fn close_if_lost(&self, topic_id: Uuid, partition: i32) {
         let first_of = |partition| (TopicIdPartition { topic_id, partition }, KafkaString::EMPTY);
         let groups = first_of(partition)..first_of(partition.saturating_add(1));
-        let lost: Vec<_> =
-            self.partitions.lock().extract_if(groups, |_, partition| !partition.is_current()).collect();
+        let mut lost: Vec<_> = self
+            .partitions
+            .lock()
+            .extract_if(groups.clone(), |_, partition| !partition.is_current())
+            .collect();
+        lost.extend(self.retired.lock().extract_if(groups, |_, partition| !partition.is_of_leader()));
         lost.iter().for_each(|(_, partition)| partition.close(ErrorCode::NotLeaderOrFollower));
     }
 
     /// Closes all share partitions. Their waiting requests fail.
     pub(crate) fn close(&self) {
-        let partitions = std::mem::take(&mut *self.partitions.lock());
+        let mut partitions = std::mem::take(&mut *self.partitions.lock());
+        partitions.append(&mut self.retired.lock());
         partitions.values().for_each(|partition| partition.close(ErrorCode::NotLeaderOrFollower));
     }
 }

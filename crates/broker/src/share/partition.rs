@@ -6,31 +6,28 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use ottla_coordinator::Token;
 use ottla_io::Clock;
 use ottla_log::log::FetchIsolation;
-use ottla_record::{
-    Batch, Batches, Decompressor, EndTxnMarker, LeaderEpoch, Offset, ProducerId, Timestamp, TransactionResult,
-};
+use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_share::{
-    AbortedTransaction, Acknowledgement, AcquireMode, AcquireRequest, AcquiredRecords, FetchedBatch, Outcome,
-    Request, Response, SharePartition, StateBatch, StatePartition, StateWrite, StoredState, leader_error,
-    mark_aborted,
+    Acknowledgement, AcquireMode, AcquireRequest, DeadLetters, Outcome, Request, Response, RetryDelay,
+    SharePartition, StateBatch, StatePartition, StateWrite, StoredState, leader_error,
 };
 use ottla_wire::{ErrorCode, KafkaString};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use super::Fetched;
-use super::ShareStates;
+use super::dead_letters::{DeadLetterWriter, Source};
+use super::read::{READ_BYTES_MAX, acquired_batches, read_records};
 use super::settings::ShareSettings;
+use super::{Fetched, SharePartitionManager, ShareStates};
 use crate::partitions::{Found, Partition, PartitionRead, Read, Reader, TimestampAnswer};
 
-/// Most bytes per read, unless the first batch is larger. A fetch acquires a few hundred records.
-const READ_BYTES_MAX: u32 = 1 << 20;
-/// Limit on the decompressed size of a control batch.
-const MARKER_BYTES_MAX: usize = 1 << 10;
+/// How long a share partition waits for the one that it replaces to finish its writes.
+const HAND_OVER_WAIT_MAX: Duration = Duration::from_secs(2);
+/// Dead letters that fail for less than this are not logged: a leader may be changing.
+const QUIET_FAILURE_MS: i64 = 1000;
 
 /// The member of a fetch, and what it may acquire in a partition.
 #[derive(Debug, Clone, Copy)]
@@ -51,8 +48,24 @@ enum Phase {
     Closed(ErrorCode),
 }
 
+/// Whether the group has members with sessions on this node. Without them an administrator may reset its offsets, so the next
+/// member gets a share partition with newly loaded state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Use {
+    Active,
+    /// Since this time it only finishes its dead letters and remembers its delays.
+    Retired(Timestamp),
+    /// Another share partition waits until nothing is in flight here.
+    Replaced,
+}
+
 struct Inner {
     phase: Phase,
+    usage: Use,
+    /// The last state of a retired share partition that is closed, if it has delays.
+    delays: Option<Box<SharePartition>>,
+    /// Since when dead letters fail.
+    failing_since: Option<Timestamp>,
     settings: ShareSettings,
     /// Requests whose acknowledgements are not stored yet.
     waiting: HashMap<Token, oneshot::Sender<Result<(), ErrorCode>>>,
@@ -71,9 +84,10 @@ pub(crate) struct LedSharePartition {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
     states: Arc<ShareStates>,
+    dead_letters: Arc<DeadLetterWriter>,
     clock: Arc<dyn Clock>,
     inner: Mutex<Inner>,
-    /// Wakes the timer task when a lock expires before `timer_at`, or to end it.
+    /// Wakes the timer task when a lock, delay or pause ends before `timer_at`, or to end the task.
     timer: Notify,
 }
 
@@ -84,17 +98,21 @@ impl fmt::Debug for LedSharePartition {
 }
 
 impl LedSharePartition {
-    /// Starts to load the state from the share coordinator. Needs an async runtime.
+    /// Starts to load the state from the share coordinator. `retired` is the share partition that this one replaces. Needs an
+    /// async runtime.
     pub(super) fn open(
+        manager: &SharePartitionManager,
         key: StatePartition,
         partition: Arc<Partition>,
         leader_epoch: LeaderEpoch,
         settings: ShareSettings,
-        states: Arc<ShareStates>,
-        clock: Arc<dyn Clock>,
+        retired: Option<Arc<Self>>,
     ) -> Arc<Self> {
         let inner = Inner {
             phase: Phase::Loading,
+            usage: Use::Active,
+            delays: None,
+            failing_since: None,
             settings,
             waiting: HashMap::new(),
             next_token: 0,
@@ -106,12 +124,13 @@ impl LedSharePartition {
             key,
             partition,
             leader_epoch,
-            states,
-            clock,
+            states: Arc::clone(&manager.states),
+            dead_letters: Arc::clone(&manager.dead_letters),
+            clock: Arc::clone(&manager.clock),
             inner: Mutex::new(inner),
             timer: Notify::new(),
         });
-        crate::io_pool::spawn(Arc::clone(&opened).run());
+        crate::io_pool::spawn(Arc::clone(&opened).run(retired));
         opened
     }
 
@@ -119,12 +138,20 @@ impl LedSharePartition {
         Timestamp(i64::try_from(self.clock.monotonic().as_millis()).unwrap_or(i64::MAX))
     }
 
-    /// Loads the state, and then ends expired locks until the share partition is closed.
-    async fn run(self: Arc<Self>) {
+    /// Loads the state, and then ends expired locks, delays and pauses until the share partition is closed.
+    async fn run(self: Arc<Self>, retired: Option<Arc<Self>>) {
+        let delays = match retired {
+            Some(retired) => retired.hand_over().await,
+            None => None,
+        };
         match self.load().await {
-            Ok(core) => {
+            Ok(mut core) => {
+                if let Some(former) = delays {
+                    core.continue_delays(self.now(), &former);
+                }
                 let mut inner = self.inner.lock();
                 if matches!(inner.phase, Phase::Loading) {
+                    core.set_limits(inner.settings.limits);
                     inner.phase = Phase::Serving(Box::new(core));
                 }
                 inner.wake_fetches();
@@ -134,7 +161,7 @@ impl LedSharePartition {
                 return self.close(error);
             }
         }
-        while let Some(wait) = self.end_expired_locks() {
+        while let Some(wait) = self.handle_timeout() {
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
                 () = self.timer.notified() => {}
@@ -158,7 +185,7 @@ impl LedSharePartition {
             Some(offset) => offset,
             None => self.first_offset(settings)?,
         };
-        Ok(SharePartition::new(settings.limits, self.leader_epoch, &stored, first_offset))
+        Ok(SharePartition::new(self.now(), settings.limits, self.leader_epoch, &stored, first_offset))
     }
 
     /// The start offset of a group that has not consumed yet.
@@ -174,8 +201,8 @@ impl LedSharePartition {
         }
     }
 
-    /// Ends expired locks. Returns the time until the next one expires; none if the share partition is closed.
-    fn end_expired_locks(self: &Arc<Self>) -> Option<Duration> {
+    /// Ends expired locks, delays and pauses. Returns the time until the next one ends; none if the share partition is closed.
+    fn handle_timeout(self: &Arc<Self>) -> Option<Duration> {
         /// The wait without locks. A new lock wakes the timer.
         const LONG: Duration = Duration::from_secs(3600);
         let now = self.now();
@@ -192,7 +219,77 @@ impl LedSharePartition {
     /// Whether it is open and the node still leads the partition in the same leader epoch.
     pub(super) fn is_current(&self) -> bool {
         let is_open = !matches!(self.inner.lock().phase, Phase::Closed(_));
-        is_open && self.partition.leader_epoch() == Some(self.leader_epoch)
+        is_open && self.is_of_leader()
+    }
+
+    /// Whether the node still leads the partition in the same leader epoch.
+    pub(super) fn is_of_leader(&self) -> bool {
+        self.partition.leader_epoch() == Some(self.leader_epoch)
+    }
+
+    /// Notes that the group has no more sessions on this node. Closes the share partition, unless the group has dead letters or
+    /// delays, which outlast its members.
+    pub(super) fn retire(&self) {
+        let mut inner = self.inner.lock();
+        inner.usage = Use::Retired(self.now());
+        let limits = inner.settings.limits;
+        let owes_letters = matches!(&inner.phase, Phase::Serving(core) if core.dead_letters_owed() > 0);
+        if !owes_letters && !limits.has_dead_letters && limits.retry_delay == RetryDelay::NONE {
+            return self.close_locked(&mut inner, ErrorCode::NotLeaderOrFollower);
+        }
+        inner.wake_fetches();
+        self.close_if_finished(&mut inner);
+    }
+
+    /// Whether a retired share partition is at work, or has delays and was retired less than `age_max_ms` ago.
+    pub(super) fn is_worth_keeping(&self, age_max_ms: i64) -> bool {
+        let inner = self.inner.lock();
+        let is_recent = matches!(inner.usage, Use::Retired(since) if self.now().0 - since.0 < age_max_ms);
+        !matches!(inner.phase, Phase::Closed(_)) || inner.delays.is_some() && is_recent
+    }
+
+    /// Closes a retired share partition once nothing is in flight, so that its successor loads the results and does not repeat
+    /// dead letters. Returns its state if it has delays.
+    async fn hand_over(&self) -> Option<Box<SharePartition>> {
+        let changed = Arc::new(Notify::new());
+        let is_closed = || {
+            let mut inner = self.inner.lock();
+            inner.usage = Use::Replaced;
+            self.close_if_finished(&mut inner);
+            inner.fetches.push(Arc::clone(&changed));
+            matches!(inner.phase, Phase::Closed(_))
+        };
+        let closed = async {
+            while !is_closed() {
+                changed.notified().await;
+            }
+        };
+        let _ = tokio::time::timeout(HAND_OVER_WAIT_MAX, closed).await;
+        let mut inner = self.inner.lock();
+        self.close_locked(&mut inner, ErrorCode::NotLeaderOrFollower);
+        inner.delays.take()
+    }
+
+    fn close_if_finished(&self, inner: &mut Inner) {
+        let Phase::Serving(core) = &inner.phase else { return };
+        let is_finished = match inner.usage {
+            Use::Active => false,
+            Use::Retired(_) => !core.is_busy() && core.dead_letters_owed() == 0,
+            Use::Replaced => !core.is_busy(),
+        };
+        if is_finished {
+            self.close_locked(inner, ErrorCode::NotLeaderOrFollower);
+        }
+    }
+
+    /// The group, and how many records wait for dead letters whose last attempt has failed.
+    pub(super) fn dead_letters_blocked(&self) -> (&KafkaString, i64) {
+        let inner = self.inner.lock();
+        let blocked = match &inner.phase {
+            Phase::Serving(core) if inner.failing_since.is_some() => core.dead_letters_owed(),
+            _ => 0,
+        };
+        (&self.key.group_id, blocked)
     }
 
     pub(crate) fn partition(&self) -> &Arc<Partition> {
@@ -201,11 +298,13 @@ impl LedSharePartition {
 
     /// Changes the settings of the group.
     pub(super) fn configure(&self, settings: ShareSettings) {
-        let mut inner = self.inner.lock();
+        let mut guard = self.inner.lock();
+        let inner = &mut *guard;
         if inner.settings != settings {
             inner.settings = settings;
             if let Phase::Serving(core) = &mut inner.phase {
                 core.set_limits(settings.limits);
+                self.wake_timer(core.poll_timeout(), inner.timer_at);
             }
         }
     }
@@ -217,6 +316,9 @@ impl LedSharePartition {
     pub(crate) fn fetch(self: &Arc<Self>, limits: &FetchLimits<'_>) -> Result<Fetched, ErrorCode> {
         let mut guard = self.inner.lock();
         let inner = &mut *guard;
+        if inner.usage != Use::Active {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         let (change, isolation) = (inner.change, inner.settings.isolation);
         loop {
             let core = match &mut inner.phase {
@@ -348,23 +450,24 @@ impl LedSharePartition {
     }
 
     fn close_locked(&self, inner: &mut Inner, error: ErrorCode) {
-        if let Phase::Serving(core) = std::mem::replace(&mut inner.phase, Phase::Closed(error)) {
+        if let Phase::Serving(mut core) = std::mem::replace(&mut inner.phase, Phase::Closed(error)) {
             for reply in core.close(error) {
                 inner.reply(reply.token, reply.response);
             }
+            inner.delays = Some(core).filter(|core| inner.usage != Use::Active && core.has_delays());
         }
         inner.wake_fetches();
         self.timer.notify_one();
     }
 
-    /// Wakes the timer task if a lock expires before `timer_at`.
+    /// Wakes the timer task if the core has a timeout before `timer_at`.
     fn wake_timer(&self, next: Option<Timestamp>, timer_at: Option<Timestamp>) {
         if next.is_some_and(|next| timer_at.is_none_or(|timer_at| next < timer_at)) {
             self.timer.notify_one();
         }
     }
 
-    /// Sends replies, stores state and wakes fetches, as the core demands.
+    /// Sends replies, stores state, writes dead letters and wakes fetches, as the core demands.
     fn settle(self: &Arc<Self>, inner: &mut Inner, outcome: Outcome) {
         for reply in outcome.replies {
             inner.reply(reply.token, reply.response);
@@ -377,9 +480,37 @@ impl LedSharePartition {
             inner.wake_fetches();
         }
         // Without a runtime the node is stopping, and the next leader takes over.
-        if let (Some(write), Ok(_)) = (outcome.write, tokio::runtime::Handle::try_current()) {
+        if tokio::runtime::Handle::try_current().is_err() {
+            return;
+        }
+        if let Some(write) = outcome.write {
             crate::io_pool::spawn(Arc::clone(self).store(write));
         }
+        if !outcome.dead_letters.is_empty() {
+            crate::io_pool::spawn(Arc::clone(self).write_dead_letters(outcome.dead_letters));
+        }
+        self.close_if_finished(inner);
+    }
+
+    /// Writes dead letters and reports the result to the core.
+    async fn write_dead_letters(self: Arc<Self>, letters: Vec<DeadLetters>) {
+        let source = Source { key: &self.key, partition: &self.partition, leader_epoch: self.leader_epoch };
+        let written = self.dead_letters.write(&source, &letters).await;
+        let now = self.now();
+        let mut guard = self.inner.lock();
+        let inner = &mut *guard;
+        let Phase::Serving(core) = &mut inner.phase else { return };
+        match &written {
+            Ok(_) => inner.failing_since = None,
+            Err(error) => {
+                if now.0 - inner.failing_since.get_or_insert(now).0 >= QUIET_FAILURE_MS {
+                    self.dead_letters.log(&source, error);
+                }
+            }
+        }
+        let outcome = core.handle_dead_letters(now, written.ok());
+        self.wake_timer(core.poll_timeout(), inner.timer_at);
+        self.settle(inner, outcome);
     }
 
     /// Stores a change in the share coordinator and reports the result to the core.
@@ -424,71 +555,4 @@ impl Inner {
         self.change = self.change.wrapping_add(1);
         self.fetches.drain(..).for_each(|fetch| fetch.notify_one());
     }
-}
-
-/// Records of the log, and the description of their batches for the core.
-struct ReadRecords {
-    bytes: Vec<u8>,
-    batches: Vec<FetchedBatch>,
-}
-
-/// Reads the records from the file; none if the read found none.
-fn read_records(read: PartitionRead) -> Result<Option<ReadRecords>, ErrorCode> {
-    let Found::Records { read, .. } = read.found else { return Ok(None) };
-    let Some(slice) = read.slice.filter(|slice| slice.len > 0) else { return Ok(None) };
-    let mut records = vec![0; slice.len as usize];
-    if let Err(error) = slice.file.read_exact_at(&mut records, slice.position.into()) {
-        tracing::error!(%error, "records of a share group cannot be read");
-        return Err(ErrorCode::KafkaStorageError);
-    }
-    let aborted = read.aborted_transactions.unwrap_or_default();
-    let aborted = aborted.iter().map(|transaction| AbortedTransaction {
-        producer_id: transaction.producer_id,
-        first_offset: transaction.first_offset,
-    });
-    let batches = fetched_batches(&records, &aborted.collect::<Vec<_>>());
-    Ok(Some(ReadRecords { bytes: records, batches }))
-}
-
-/// Describes the complete batches.
-fn fetched_batches(records: &[u8], aborted: &[AbortedTransaction]) -> Vec<FetchedBatch> {
-    let mut decompressor = Decompressor::with_limit(MARKER_BYTES_MAX);
-    let whole = Batches::new(records).map_while(Result::ok);
-    let mut batches: Vec<FetchedBatch> = whole
-        .map(|batch| FetchedBatch {
-            base_offset: batch.base_offset,
-            last_offset: batch.last_offset(),
-            transaction_of: match batch.attributes.is_transactional() {
-                true => batch.producer_id,
-                false => ProducerId::NONE,
-            },
-            is_abort_marker: batch.attributes.is_control() && is_abort_marker(&batch, &mut decompressor),
-            is_aborted: false,
-        })
-        .collect();
-    mark_aborted(&mut batches, aborted);
-    batches
-}
-
-fn is_abort_marker(batch: &Batch<'_>, decompressor: &mut Decompressor) -> bool {
-    let Ok(mut records) = batch.records(decompressor) else { return false };
-    let marker = records.next().and_then(Result::ok).and_then(|record| EndTxnMarker::of(&record).ok());
-    marker.is_some_and(|marker| marker.result == TransactionResult::Abort)
-}
-
-/// The range of batches with acquired records. Batches are sent whole.
-fn acquired_batches(records: Vec<u8>, acquired: &[AcquiredRecords]) -> Bytes {
-    let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Bytes::new() };
-    let (first, last) = (first.range.first, last.range.last);
-    let (mut start, mut end) = (0, 0);
-    let mut batches = Batches::new(&records);
-    while let Some(Ok(batch)) = batches.next() {
-        if batch.last_offset() < first {
-            start = batches.position();
-        }
-        if batch.base_offset <= last {
-            end = batches.position();
-        }
-    }
-    Bytes::from(records).slice(start..end.max(start))
 }

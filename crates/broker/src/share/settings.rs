@@ -1,10 +1,11 @@
 //! Settings of share groups: their own, or those of the node.
 
-use ottla_config::{ServerConfig, Written};
+use ottla_config::{Definition, GroupConfig, ServerConfig, Written};
+use ottla_controller::features::{SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
 use ottla_controller::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use ottla_log::log::{FetchIsolation, TimestampQuery};
 use ottla_record::Timestamp;
-use ottla_share::ShareLimits;
+use ottla_share::{RetryDelay, ShareLimits};
 
 /// Settings of a share group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,13 +28,9 @@ enum Start {
 impl ShareSettings {
     /// The settings of a group in this metadata image, limited by those of the node.
     pub(crate) fn of(group: &str, image: &MetadataImage, node: &ServerConfig) -> Self {
-        let resource = ConfigResource::new(ConfigResourceType::Group, group);
-        let overrides = Written::from_metadata_log(image.configs().texts(&resource));
+        let group = group_config(group, image, node);
         let keys = &node.keys.share_group;
         let within = |value: i32, min: i32, max: i32| value.max(min).min(max);
-        // An invalid value, which an older release accepted, leaves the group with the node's settings.
-        let group = node.group_config(&overrides).or_else(|_| node.group_config(&Written::default()));
-        let group = group.expect("the settings of a node are valid for groups");
         let record_lock_duration_ms = within(
             group.share_record_lock_duration_ms,
             keys.group_share_min_record_lock_duration_ms,
@@ -55,6 +52,16 @@ impl ShareSettings {
                 delivery_count_limit: i16::try_from(delivery_count_limit).unwrap_or(i16::MAX),
                 partition_max_record_locks: partition_max_record_locks.into(),
                 allows_renewal: group.share_renew_acknowledge_enable,
+                has_dead_letters: !group.errors_deadletterqueue_topic_name.is_empty()
+                    && image.features().level(SHARE_VERSION) >= SHARE_VERSION_DEAD_LETTERS,
+                retry_delay: match group.ottla_share_retry_delay_ms {
+                    0 => RetryDelay::NONE,
+                    first_ms => RetryDelay {
+                        first_ms,
+                        growth_permille: (group.ottla_share_retry_delay_multiplier * 1000.0).round() as i64,
+                        max_ms: group.ottla_share_retry_delay_max_ms,
+                    },
+                },
             },
             isolation: match group.share_isolation_level.as_str() {
                 "read_committed" => FetchIsolation::TransactionCommitted,
@@ -72,6 +79,15 @@ impl ShareSettings {
             Start::MaxAge(age_ms) => TimestampQuery::At(Timestamp(now.0.saturating_sub(age_ms).max(0))),
         }
     }
+}
+
+/// The configuration of a group. An invalid value, which an older release accepted, leaves its key with the node's value.
+pub(super) fn group_config(group: &str, image: &MetadataImage, node: &ServerConfig) -> GroupConfig {
+    let mut texts = image.configs().texts(&ConfigResource::new(ConfigResourceType::Group, group));
+    texts.retain(|name, text| Definition::GROUP.key(name).is_some_and(|key| key.parse(text).is_ok()));
+    let config = node.group_config(&Written::from_metadata_log(texts));
+    let config = config.or_else(|_| node.group_config(&Written::default()));
+    config.expect("the settings of a node are valid for groups")
 }
 
 impl Start {

@@ -1,11 +1,14 @@
 //! Requests of share group members to a node with metadata from the test.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use ottla_controller::features::SHARE_VERSION;
 use ottla_group::SharePartitions;
+use ottla_log::log::FetchIsolation;
 use ottla_quorum::metadata::follower::MetadataPublisher;
+use ottla_record::{BatchBuilder, BatchSettings, Batches, Compressor, Decompressor, NewRecord, Offset};
 use ottla_wire::api::share_acknowledge::ShareAcknowledgeRequest;
 use ottla_wire::api::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, PartitionData, ShareFetchRequest, ShareFetchResponse,
@@ -17,12 +20,14 @@ use ottla_wire::{ErrorCode, KafkaString, Message, Uuid};
 use crate::api::{self, RequestContext, Started};
 use crate::coordinator::SHARE_GROUP_STATE;
 use crate::coordinator::testing::MetadataScene;
-use crate::testing::{TOPIC, TOPIC_ID, decoded};
+use crate::partitions::{Read, Reader};
+use crate::testing::{NOW, TOPIC, TOPIC_ID, decoded};
 
 const GROUP: KafkaString = KafkaString::from_static("g");
 const VERSION: i16 = 2;
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
+const REJECT: i8 = 3;
 
 /// A node with a topic of one partition, a share group with initialized state, and the connection of all members.
 struct Scene {
@@ -183,4 +188,127 @@ async fn only_a_change_of_its_partition_closes_a_share_partition() {
     assert!(shares.find(&GROUP, place).is_some());
     publisher.apply(&scene.metadata.next_epoch(TOPIC_ID, 1));
     assert!(shares.find(&GROUP, place).is_none());
+}
+
+const LETTERS: &str = "dlq.jobs";
+const LETTERS_ID: Uuid = Uuid::from_halves(4, 4);
+const ENABLE: &str = "errors.deadletterqueue.group.enable";
+
+impl Scene {
+    /// Sets a key of the group or of the dead-letter topic.
+    fn set(&mut self, resource: &'static str, name: &str, value: &str) {
+        let record = ConfigRecord {
+            resource_type: if resource == LETTERS { 2 } else { 32 },
+            resource_name: resource.into(),
+            name: name.into(),
+            value: Some(value.into()),
+            ..ConfigRecord::default()
+        };
+        self.metadata.apply(vec![record.into()]);
+    }
+
+    /// Each dead letter as its value and the values of its headers.
+    fn letters(&self) -> Vec<String> {
+        let partition = self.metadata.rig.partitions().partition(LETTERS, 0).unwrap();
+        let read = partition.read(&Read {
+            reader: Reader::OfLeader,
+            offset: Offset(0),
+            bytes_max: 1 << 20,
+            min_one_message: true,
+            isolation: FetchIsolation::HighWatermark,
+            current_leader_epoch: None,
+            last_fetched_epoch: None,
+        });
+        let Some(read) = super::read::read_records(read.unwrap()).unwrap() else { return Vec::new() };
+        let (mut letters, mut decompressor) = (Vec::new(), Decompressor::with_limit(1 << 20));
+        for batch in Batches::new(&read.bytes) {
+            for record in batch.unwrap().records(&mut decompressor).unwrap().map(Result::unwrap) {
+                let values =
+                    std::iter::once(record.value).chain(record.headers.iter().map(|header| header.value));
+                let texts: Vec<_> =
+                    values.map(|value| String::from_utf8_lossy(value.unwrap_or(b"-"))).collect();
+                letters.push(texts.join("|"));
+            }
+        }
+        letters
+    }
+
+    /// Lets the clocks of the node and of its tasks run for this many seconds.
+    async fn pass(&self, seconds: u32) {
+        for _ in 0..seconds * 10 {
+            self.metadata.rig.clock.advance(Duration::from_millis(100));
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// A member acquires the first records, acknowledges them and closes its session.
+    async fn visit(&self, acknowledgements: &[(i64, i64, i8)]) -> Vec<(i64, i64, i16)> {
+        let got = acquired(&ask(self, &ShareFetchRequest { max_wait_ms: 50, ..fetch("a", 0, &[]) }).await);
+        ask(self, &ShareFetchRequest { max_wait_ms: 0, max_records: 0, ..fetch("a", -1, acknowledgements) })
+            .await;
+        got
+    }
+}
+
+/// A group that names a topic for dead letters, which has not agreed yet, and records with these values.
+async fn scene_with_letters(values: &[&[u8]]) -> Scene {
+    let mut scene = new_scene().await;
+    let feature =
+        FeatureLevelRecord { name: SHARE_VERSION.into(), feature_level: 2, ..FeatureLevelRecord::default() };
+    scene.metadata.apply(vec![feature.into()]);
+    scene.metadata.create(LETTERS, LETTERS_ID, 1);
+    scene.set("g", "errors.deadletterqueue.topic.name", LETTERS);
+    let mut builder = BatchBuilder::new(BatchSettings::default());
+    for value in values {
+        builder.append(&NewRecord { timestamp: NOW, key: None, value: Some(value), headers: &[] }).unwrap();
+    }
+    scene.metadata.rig.append_batch(0, &builder.build(&mut Compressor::new()).unwrap());
+    scene
+}
+
+#[tokio::test(start_paused = true)]
+async fn letters_wait_for_the_topics_consent_and_outlast_the_last_member() {
+    let mut scene = scene_with_letters(&[b"good", b"bad"]).await;
+    scene.visit(&[(0, 0, ACCEPT), (1, 1, REJECT)]).await;
+    scene.pass(2).await;
+    assert_eq!(scene.letters(), [""; 0]);
+    assert_eq!(scene.metadata.rig.broker.shares.dead_letters_blocked()[&GROUP], 1);
+    scene.set(LETTERS, ENABLE, "true");
+    scene.pass(6).await;
+    assert_eq!(scene.letters(), ["-|topic|0|1|g|1|Offset rejected by client."]);
+    assert_eq!(scene.visit(&[]).await, []);
+    assert_eq!(scene.letters().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn next_leader_writes_the_letters_and_omits_only_copies_that_are_too_large() {
+    let mut scene = scene_with_letters(&[b"one", &[b'x'; 600], b"three"]).await;
+    scene.set("g", "errors.deadletterqueue.copy.record.enable", "true");
+    scene.visit(&[(0, 2, REJECT)]).await;
+    let delta = scene.metadata.next_epoch(TOPIC_ID, 1);
+    super::SharePartitionPublisher(Arc::clone(&scene.metadata.rig.broker.shares)).apply(&delta);
+    scene.set(LETTERS, "max.message.bytes", "500");
+    scene.set(LETTERS, ENABLE, "true");
+    assert_eq!(scene.visit(&[]).await, []);
+    scene.pass(1).await;
+    let expected = [
+        "one|topic|0|0|g|1|Offset rejected by client.",
+        "-|topic|0|1|g|1|Offset rejected by client.|The record exceeds max.message.bytes of the dead-letter topic.",
+        "three|topic|0|2|g|1|Offset rejected by client.",
+    ];
+    assert_eq!(scene.letters(), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn delay_runs_on_while_members_come_and_go_and_wakes_a_fetch() {
+    let mut scene = new_scene().await;
+    scene.set("g", "ottla.share.retry.delay.ms", "3000");
+    scene.metadata.rig.append(0, 1);
+    assert_eq!(scene.visit(&[(0, 0, RELEASE)]).await, [(0, 0, 1)]);
+    scene.pass(2).await;
+    assert_eq!(scene.visit(&[]).await, []);
+    let (waiting, begun) = (fetch("b", 0, &[]), tokio::time::Instant::now());
+    let (response, ()) = futures_util::future::join(ask(&scene, &waiting), scene.pass(2)).await;
+    assert_eq!(acquired(&response), [(0, 0, 2)]);
+    assert!(begun.elapsed() < Duration::from_secs(3), "the fetch does not wait for its deadline");
 }

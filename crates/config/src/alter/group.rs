@@ -51,6 +51,7 @@ fn check_values(current: &ServerConfig, altered: &BTreeMap<String, String>) -> R
     let limited =
         consumer(current, &group).into_iter().chain(share(current, &group)).chain(streams(current, &group));
     limited.into_iter().try_for_each(|limited| limited.check())?;
+    check_retries(&group)?;
     let pairs = [
         ("consumer", group.consumer_session_timeout_ms, group.consumer_heartbeat_interval_ms),
         ("share", group.share_session_timeout_ms, group.share_heartbeat_interval_ms),
@@ -62,6 +63,20 @@ fn check_values(current: &ServerConfig, altered: &BTreeMap<String, String>) -> R
         }
         None => Ok(()),
     }
+}
+
+/// Checks the keys for records that a share group has failed to process.
+fn check_retries(group: &GroupConfig) -> Result<(), String> {
+    if group.errors_deadletterqueue_topic_name.starts_with("__") {
+        return Err(format!("{}: DLQ topic name must not start with '__'", GroupConfig::DEAD_LETTER_TOPIC));
+    }
+    let longest = group.ottla_share_retry_delay_max_ms;
+    if group.ottla_share_retry_delay_ms > longest {
+        return Err(format!(
+            "ottla.share.retry.delay.ms must be less than or equal to ottla.share.retry.delay.max.ms, which is {longest}"
+        ));
+    }
+    Ok(())
 }
 
 fn consumer(current: &ServerConfig, group: &GroupConfig) -> Vec<Limited> {

@@ -98,6 +98,22 @@ section! {
         /// Maximum number of share sessions of a broker.
         group_share_max_share_sessions: i32 = Key::int("group.share.max.share.sessions", 2000).at_least(1),
 
+        /// Whether a broker creates the dead-letter topic of a share group if it does not exist.
+        errors_deadletterqueue_auto_create_topics_enable: bool =
+            Key::boolean("errors.deadletterqueue.auto.create.topics.enable", false)
+            .cluster_wide(),
+
+        /// The prefix that the names of dead-letter topics of share groups must have; empty to allow any name.
+        errors_deadletterqueue_topic_name_prefix: String =
+            Key::string("errors.deadletterqueue.topic.name.prefix", "dlq.")
+            .cluster_wide(),
+
+        /// Class that writes the dead letters of share groups.
+        group_share_dlq_manager_class_name: String =
+            Key::string("group.share.dlq.manager.class.name", "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager")
+            .internal()
+            .without_effect(),
+
         /// Milliseconds before the initialization of a share partition's state is tried again.
         group_share_initialize_retry_interval_ms: i32 =
             Key::int("group.share.initialize.retry.interval.ms", 30_000)

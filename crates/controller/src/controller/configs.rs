@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use ottla_config::{
-    AlterError, Change, ConfigEntry, ConfigSource, Layers, Operation, Resource, ServerConfig, Written,
-    apply_alter, validate_alter,
+    AlterError, Change, ConfigEntry, ConfigSource, GroupConfig, Layers, Operation, Resource, ServerConfig,
+    Written, apply_alter, validate_alter,
 };
 use ottla_wire::metadata::MetadataRecord;
 use ottla_wire::metadata::clear_elr::ClearElrRecord;
@@ -13,6 +13,7 @@ use ottla_wire::{ErrorCode, KafkaString};
 
 use super::error::ApiError;
 use super::{Controller, Via, topic_name};
+use crate::features::{SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
 use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
 use crate::outcome::VersionedRecord;
 
@@ -173,10 +174,21 @@ impl Controller {
         old: Option<&String>,
         via: Via,
     ) -> Result<(), ApiError> {
+        let refused = |message: &str| Err(ApiError::new(ErrorCode::InvalidConfig, message));
+        // Kafka accepts the key, and then archives records without dead letters.
+        if resource.resource_type == ConfigResourceType::Group
+            && name == GroupConfig::DEAD_LETTER_TOPIC
+            && new.is_some_and(|topic| !topic.trim().is_empty())
+            && self.image.features().level(SHARE_VERSION) < SHARE_VERSION_DEAD_LETTERS
+        {
+            return refused(&format!(
+                "{name} needs {SHARE_VERSION} {SHARE_VERSION_DEAD_LETTERS}. Raise it with: \
+                 ottla features upgrade --feature {SHARE_VERSION}={SHARE_VERSION_DEAD_LETTERS}"
+            ));
+        }
         if resource.resource_type != ConfigResourceType::Broker {
             return Ok(());
         }
-        let refused = |message: &str| Err(ApiError::new(ErrorCode::InvalidConfig, message));
         let elr_enabled = self.image.features().is_elr_enabled();
         match name {
             // A broker refuses this itself, in `ottla_config::validate_alter`.

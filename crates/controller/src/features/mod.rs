@@ -19,6 +19,8 @@ pub const GROUP_VERSION: &str = "group.version";
 pub const ELIGIBLE_LEADER_REPLICAS_VERSION: &str = "eligible.leader.replicas.version";
 /// Name of the feature of share groups (KIP-932).
 pub const SHARE_VERSION: &str = "share.version";
+/// The level of `share.version` from which share groups can have dead letters (KIP-1191).
+pub const SHARE_VERSION_DEAD_LETTERS: i16 = 2;
 /// Name of the feature of streams groups (KIP-1071).
 pub const STREAMS_VERSION: &str = "streams.version";
 
@@ -108,8 +110,8 @@ impl Feature {
         },
         Self {
             name: SHARE_VERSION,
-            levels: &[OFF, level(1, MetadataVersion::V4_2_IV0)],
-            latest_production: 1,
+            levels: &[OFF, level(1, MetadataVersion::V4_2_IV0), level(2, MetadataVersion::V4_4_IV0)],
+            latest_production: 2,
         },
         Self {
             name: STREAMS_VERSION,

@@ -4,9 +4,9 @@ use ottla_coordinator::{Reply, Token};
 use ottla_record::{Offset, Timestamp};
 use ottla_wire::{ErrorCode, KafkaString};
 
-use super::records::State;
-use super::{Outcome, SharePartition};
-use crate::{DeliveryState, OffsetRange};
+use super::records::{Next, State};
+use super::{DeadLetterCause, Outcome, SharePartition};
+use crate::OffsetRange;
 
 /// How a member acknowledges a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -163,9 +163,10 @@ impl SharePartition {
         let mut is_change = false;
         for (part, lock, delivery_count) in held.collect::<Vec<_>>() {
             let next = match acknowledge_type {
-                AcknowledgeType::Accept => DeliveryState::Acknowledged,
+                AcknowledgeType::Accept => Next::Acknowledged,
                 AcknowledgeType::Release => self.state_after_release(delivery_count),
-                AcknowledgeType::Reject | AcknowledgeType::Gap => DeliveryState::Archived,
+                AcknowledgeType::Reject => self.state_after_failure(DeadLetterCause::Rejected),
+                AcknowledgeType::Gap => Next::Archived,
                 AcknowledgeType::Renew => {
                     let lock = self.lock(now, member);
                     self.records.change(part, State::Acquired(lock), delivery_count);

@@ -1,7 +1,7 @@
 //! Invariants of a share partition.
 
 use super::SharePartition;
-use super::records::State;
+use super::records::{Archiving, State};
 
 impl SharePartition {
     /// Checks the invariants, which hold between any two calls. Tests call it after each step.
@@ -10,7 +10,10 @@ impl SharePartition {
     /// When one does not hold.
     pub fn invariants(&self) {
         let outcome = &self.outcome;
-        assert!(outcome.replies.is_empty() && outcome.write.is_none(), "the outcome was handed out");
+        assert!(
+            outcome.replies.is_empty() && outcome.write.is_none() && outcome.dead_letters.is_empty(),
+            "the outcome was handed out"
+        );
         let mut next = self.start_offset;
         let mut before = None;
         for (range, run) in self.records.iter() {
@@ -20,7 +23,7 @@ impl SharePartition {
             assert!(run.delivery_count >= 0, "{range:?} was handed out {} times", run.delivery_count);
             let is_like_before = before == Some((run.batch, &run.state, run.delivery_count));
             assert!(!is_like_before, "{range:?} is like the run before it");
-            self.check_state(&run.state);
+            self.check_state(&run.state, run.delivery_count);
             before = Some((run.batch, &run.state, run.delivery_count));
             next = range.last + 1;
         }
@@ -34,13 +37,23 @@ impl SharePartition {
     }
 
     /// Checks that the event which the state waits for will come.
-    fn check_state(&self, state: &State) {
+    fn check_state(&self, state: &State, delivery_count: i16) {
         match state {
             State::Acquired(lock) => {
                 let wakes = self.wake_at.is_some_and(|wake_at| wake_at <= lock.deadline);
                 assert!(wakes, "{lock:?} ends, but no timer wakes the partition");
             }
-            State::Writing { write, .. } => {
+            State::Delayed(since) => {
+                let end = self.limits.retry_delay.end(*since, delivery_count);
+                let wakes = self.wake_at.is_some_and(|wake_at| wake_at <= end);
+                assert!(wakes, "a delay ends at {end}, but no timer wakes the partition");
+            }
+            State::Archiving(_, Archiving::Stored) if self.outbox.is_sending() => {}
+            State::Archiving(_, Archiving::Stored | Archiving::Unstored) => {
+                let wakes = self.wake_at.zip(self.outbox.paused_until()).is_some_and(|(at, end)| at <= end);
+                assert!(wakes, "a dead letter waits, but no timer wakes the partition");
+            }
+            State::Writing { write, .. } | State::Archiving(_, Archiving::Storing(write)) => {
                 assert!(
                     self.writes.is_under_way(*write),
                     "write {write} is answered, but not to the records"

@@ -3,6 +3,8 @@
 mod acknowledge;
 mod acquire;
 mod check;
+mod dead_letters;
+mod delay;
 mod fetched;
 mod records;
 #[cfg(test)]
@@ -18,10 +20,13 @@ use crate::{DeliveryState, OffsetRange, StateBatch};
 
 pub use acknowledge::Acknowledgement;
 pub use acquire::{AcquireMode, AcquireRequest, AcquiredRecords};
+pub use dead_letters::{DeadLetterCause, DeadLetters};
+pub use delay::RetryDelay;
 pub use fetched::{AbortedTransaction, FetchedBatch, mark_aborted};
 pub use write::{StateWrite, leader_error};
 
-use records::{Lock, Records, State};
+use dead_letters::Outbox;
+use records::{Archiving, Lock, Next, Records, State};
 use write::StateWrites;
 
 /// Limits from the configuration of the group and the broker.
@@ -35,6 +40,10 @@ pub struct ShareLimits {
     pub partition_max_record_locks: i64,
     /// Whether members may renew their locks.
     pub allows_renewal: bool,
+    /// Whether records that are rejected or delivered too often get a dead letter.
+    pub has_dead_letters: bool,
+    /// How long a record that was given back waits for its next delivery.
+    pub retry_delay: RetryDelay,
 }
 
 /// The state that the share coordinator has stored for a share partition.
@@ -57,6 +66,9 @@ pub struct Outcome {
     /// A write for the share coordinator. Its result goes to [`SharePartition::handle_written`]; until then there is no other
     /// write.
     pub write: Option<StateWrite>,
+    /// Dead letters to write, in order of their offsets. The result goes to [`SharePartition::handle_dead_letters`]; until
+    /// then there are no others.
+    pub dead_letters: Vec<DeadLetters>,
     /// Whether records may have become available, so that waiting fetches should try again.
     pub has_more: bool,
     /// Whether this share partition must be dropped: there is a newer leader or state epoch, or the group or the topic is gone.
@@ -81,10 +93,11 @@ pub struct SharePartition {
     /// Covers the offsets from the start offset to the end offset.
     records: Records,
     writes: StateWrites,
+    outbox: Outbox,
     /// Whether the coordinator has stored the start offset. Without it the next leader might start further on and skip records
     /// that were delivered here.
     is_start_stored: bool,
-    /// No lock expires before this time.
+    /// No lock expires, and no delay or pause ends, before this time.
     wake_at: Option<Timestamp>,
     outcome: Outcome,
 }
@@ -93,8 +106,10 @@ impl SharePartition {
     /// Continues from the stored state. A group that has not consumed yet starts at `first_offset`.
     ///
     /// Gaps between the stored batches are records that a former leader delivered and that were never settled. They are delivered
-    /// again, and the earlier delivery is not counted.
+    /// again, and the earlier delivery is not counted. The stored state has no times, so the delays of records that were given
+    /// back begin again.
     pub fn new(
+        now: Timestamp,
         limits: ShareLimits,
         leader_epoch: LeaderEpoch,
         stored: &StoredState,
@@ -109,6 +124,7 @@ impl SharePartition {
             end_offset: start_offset,
             records: Records::default(),
             writes: StateWrites::default(),
+            outbox: Outbox::default(),
             is_start_stored: stored.start_offset.is_some(),
             wake_at: None,
             outcome: Outcome::default(),
@@ -116,7 +132,19 @@ impl SharePartition {
         for batch in merge(&stored.batches, &[], start_offset) {
             partition.add_hole_before(batch.first_offset, State::Unknown);
             let range = OffsetRange { first: batch.first_offset, last: batch.last_offset };
-            let state = DeliveryState::of_stored(batch.delivery_state).into();
+            let state = match DeliveryState::of_stored(batch.delivery_state) {
+                DeliveryState::Available => partition.given_back(now, now, batch.delivery_count),
+                DeliveryState::Acknowledged | DeliveryState::Archived => State::Final,
+                DeliveryState::Archiving => {
+                    partition.pause_dead_letters(now);
+                    // The cause is not stored. Kafka guesses it in the same way.
+                    let cause = match batch.delivery_count >= limits.delivery_count_limit {
+                        true => DeadLetterCause::DeliveryLimit,
+                        false => DeadLetterCause::Rejected,
+                    };
+                    State::Archiving(cause, Archiving::Stored)
+                }
+            };
             partition.records.set(range, range, state, batch.delivery_count);
             partition.end_offset = batch.last_offset + 1;
         }
@@ -124,8 +152,12 @@ impl SharePartition {
         partition
     }
 
-    /// Changes the limits. Existing locks keep their deadlines.
+    /// Changes the limits. Existing locks keep their deadlines; running delays get the new length.
     pub fn set_limits(&mut self, limits: ShareLimits) {
+        if limits.retry_delay != self.limits.retry_delay {
+            // The next timeout, which is now due, computes their ends.
+            self.wake_by(Timestamp(0));
+        }
         self.limits = limits;
     }
 
@@ -160,14 +192,21 @@ impl SharePartition {
         self.end_offset - self.start_offset
     }
 
-    /// The log start offset has moved: the records below it are gone.
+    /// The log start offset has moved: the records below it are gone. Those that get a dead letter still get it, and so may
+    /// those that a member holds.
     pub fn handle_log_start(&mut self, log_start_offset: Offset) {
-        if log_start_offset > self.start_offset {
-            self.records.remove_below(log_start_offset);
-            self.start_offset = log_start_offset;
-            self.end_offset = self.end_offset.max(log_start_offset);
-            self.advance_start();
+        let Some(below) = OffsetRange::new(self.start_offset, Offset(log_start_offset.0 - 1)) else { return };
+        let is_kept = |state: &State| match state {
+            State::Acquired(_) | State::Writing { .. } if self.limits.has_dead_letters => true,
+            state => state.owes_dead_letter(),
+        };
+        let gone = self.records.within(below).filter(|(_, run)| !is_kept(&run.state));
+        let gone: Vec<_> = gone.map(|(range, run)| (range, run.delivery_count)).collect();
+        for (range, delivery_count) in gone {
+            self.records.change(range, State::Absent, delivery_count);
         }
+        self.add_hole_before(log_start_offset, State::Absent);
+        self.advance_start();
     }
 
     /// Releases the records of a member that has left or whose session is closed.
@@ -191,49 +230,80 @@ impl SharePartition {
         self.wake_at
     }
 
-    /// Ends the expired locks. Their records are available at once, even if the change cannot be stored.
+    /// Ends the expired locks, even if the change cannot be stored, and the delays and pauses that are over.
     pub fn handle_timeout(&mut self, now: Timestamp) -> Outcome {
         if self.wake_at.is_none_or(|wake_at| wake_at > now) {
             return Outcome::default();
         }
-        let mut ended = Vec::new();
         self.wake_at = None;
-        for (range, run) in self.records.iter() {
-            match &run.state {
-                State::Acquired(lock) if lock.deadline <= now => ended.push((range, run.delivery_count)),
-                State::Acquired(lock) => {
-                    let wake_at = self.wake_at.unwrap_or(lock.deadline);
-                    self.wake_at = Some(wake_at.min(lock.deadline));
-                }
+        let timed = self
+            .records
+            .iter()
+            .filter(|(_, run)| matches!(run.state, State::Acquired(_) | State::Delayed(_)));
+        let timed: Vec<_> =
+            timed.map(|(range, run)| (range, run.state.clone(), run.delivery_count)).collect();
+        for (range, state, delivery_count) in timed {
+            match state {
+                State::Acquired(lock) if lock.deadline <= now => self.end_lock(now, range, delivery_count),
+                State::Acquired(lock) => self.wake_by(lock.deadline),
+                State::Delayed(since) => self.give_back(now, since, range, delivery_count),
                 _ => {}
             }
         }
-        for (range, delivery_count) in ended {
-            self.end_lock(range, delivery_count);
-        }
+        self.resume_dead_letters(now);
         self.advance_start();
         self.begin_write();
         self.take_outcome()
     }
 
     /// Takes records back from a member whose lock has expired.
-    fn end_lock(&mut self, range: OffsetRange, delivery_count: i16) {
+    fn end_lock(&mut self, now: Timestamp, range: OffsetRange, delivery_count: i16) {
         let next = self.state_after_release(delivery_count);
-        self.records.change(range, next.into(), delivery_count);
-        self.writes.add(StateBatch::new(range, next, delivery_count));
-        self.outcome.has_more = true;
+        self.enter(now, range, delivery_count, next, Archiving::Storing(self.writes.next_number()));
+        self.writes.add(StateBatch::new(range, next.stored(), delivery_count));
+    }
+
+    /// Puts records that a member has held into their next state.
+    fn enter(
+        &mut self,
+        now: Timestamp,
+        range: OffsetRange,
+        delivery_count: i16,
+        next: Next,
+        archiving: Archiving,
+    ) {
+        match next {
+            Next::Available => self.give_back(now, now, range, delivery_count),
+            Next::Acknowledged | Next::Archived => self.records.change(range, State::Final, delivery_count),
+            Next::Archiving(cause) => {
+                self.records.change(range, State::Archiving(cause, archiving), delivery_count)
+            }
+        }
     }
 
     /// Fails the waiting requests, because another broker leads the partition or the partition is gone.
-    pub fn close(self, error: ErrorCode) -> Vec<Reply<Result<(), ErrorCode>>> {
-        self.writes.into_tokens().map(|token| Reply { token, response: Err(error) }).collect()
+    /// Afterwards the share partition only serves to [continue its delays](Self::continue_delays).
+    pub fn close(&mut self, error: ErrorCode) -> Vec<Reply<Result<(), ErrorCode>>> {
+        std::mem::take(&mut self.writes)
+            .into_tokens()
+            .map(|token| Reply { token, response: Err(error) })
+            .collect()
     }
 
-    fn state_after_release(&self, delivery_count: i16) -> DeliveryState {
+    fn state_after_release(&self, delivery_count: i16) -> Next {
         match delivery_count >= self.limits.delivery_count_limit {
-            true => DeliveryState::Archived,
-            false => DeliveryState::Available,
+            true => self.state_after_failure(DeadLetterCause::DeliveryLimit),
+            false => Next::Available,
         }
+    }
+
+    fn state_after_failure(&self, cause: DeadLetterCause) -> Next {
+        if self.limits.has_dead_letters { Next::Archiving(cause) } else { Next::Archived }
+    }
+
+    /// Whether the caller is carrying out a write or writing dead letters.
+    pub fn is_busy(&self) -> bool {
+        !self.writes.is_idle() || self.outbox.is_sending()
     }
 
     fn lock(&mut self, now: Timestamp, member: &KafkaString) -> Lock {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ottla_record::{Offset, Timestamp};
 use ottla_wire::KafkaString;
 
+use super::DeadLetterCause;
 use crate::{DeliveryState, OffsetRange};
 
 /// A member's acquisition lock on a record.
@@ -22,16 +23,20 @@ pub(super) enum State {
     Unknown,
     /// It was fetched and a member may acquire it.
     Available,
+    /// A member gave it back at this time. It is available once the group's [delay](super::RetryDelay) has passed.
+    Delayed(Timestamp),
     /// A member has acquired it.
     Acquired(Lock),
     /// A member has acknowledged it, and the coordinator is storing that. No member can acquire it meanwhile.
     Writing {
         /// The member's lock, which is restored if the write fails before the lock expires.
         lock: Lock,
-        next: DeliveryState,
+        next: Next,
         /// Number of the [`StateWrite`](super::StateWrite).
         write: u64,
     },
+    /// It is never delivered again, but the start offset waits for its dead letter.
+    Archiving(DeadLetterCause, Archiving),
     /// It is never delivered again.
     Final,
     /// The log has no record at this offset.
@@ -44,15 +49,51 @@ impl State {
         matches!(self, Self::Final | Self::Absent)
     }
 
+    /// Whether the record gets a dead letter, or will if the write in flight succeeds.
+    pub(super) fn owes_dead_letter(&self) -> bool {
+        matches!(self, Self::Archiving(..) | Self::Writing { next: Next::Archiving(_), .. })
+    }
+
     /// Whether the record should be read from the log to be acquired.
     pub(super) fn is_fetchable(&self) -> bool {
         matches!(self, Self::Unknown | Self::Available)
     }
 }
 
-impl From<DeliveryState> for State {
-    fn from(state: DeliveryState) -> Self {
-        if state.is_final() { Self::Final } else { Self::Available }
+/// Whether the coordinator knows that a record gets a dead letter. The letter waits for that: a former leader, whose writes the
+/// coordinator refuses, must not send letters for records that the group has processed since.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Archiving {
+    /// The write with this number stores it.
+    Storing(u64),
+    /// The write has failed, and is repeated after a pause.
+    Unstored,
+    /// The letter can be sent.
+    Stored,
+}
+
+/// What becomes of a record that a member no longer holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    Available,
+    Acknowledged,
+    Archiving(DeadLetterCause),
+    Archived,
+}
+
+impl Next {
+    /// Whether the start offset may move past the record.
+    pub(super) fn is_final(self) -> bool {
+        matches!(self, Self::Acknowledged | Self::Archived)
+    }
+
+    pub(super) fn stored(self) -> DeliveryState {
+        match self {
+            Self::Available => DeliveryState::Available,
+            Self::Acknowledged => DeliveryState::Acknowledged,
+            Self::Archiving(_) => DeliveryState::Archiving,
+            Self::Archived => DeliveryState::Archived,
+        }
     }
 }
 

@@ -5,10 +5,10 @@ use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::ErrorCode;
 use ottla_wire::api::write_share_group_state::PartitionData;
 
-use super::records::{Lock, State};
+use super::records::{Archiving, Lock, Next, State};
 use super::{Outcome, SharePartition};
 use crate::state_batch::merge;
-use crate::{DeliveryState, OffsetRange, StateBatch};
+use crate::{OffsetRange, StateBatch};
 
 /// A change for the share coordinator to store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,16 +108,10 @@ impl StateWrites {
 
 impl SharePartition {
     /// Changes the state of records that a member holds, once the change is stored.
-    pub(super) fn settle(
-        &mut self,
-        range: OffsetRange,
-        lock: Lock,
-        delivery_count: i16,
-        next: DeliveryState,
-    ) {
+    pub(super) fn settle(&mut self, range: OffsetRange, lock: Lock, delivery_count: i16, next: Next) {
         let write = self.writes.next_number();
         self.records.change(range, State::Writing { lock, next, write }, delivery_count);
-        self.writes.add(StateBatch::new(range, next, delivery_count));
+        self.writes.add(StateBatch::new(range, next.stored(), delivery_count));
     }
 
     /// Sends the gathered changes, unless a write is in flight.
@@ -170,10 +164,9 @@ impl SharePartition {
             .collect();
         for (range, delivery_count, lock, next) in written {
             if result.is_ok() {
-                self.outcome.has_more |= !next.is_final();
-                self.records.change(range, next.into(), delivery_count);
+                self.enter(now, range, delivery_count, next, Archiving::Stored);
             } else if lock.deadline <= now {
-                self.end_lock(range, delivery_count);
+                self.end_lock(now, range, delivery_count);
             } else {
                 self.wake_by(lock.deadline);
                 self.records.change(range, State::Acquired(lock), delivery_count);
@@ -182,6 +175,7 @@ impl SharePartition {
         let replies = changes.waiting.into_iter().map(|token| Reply { token, response: result });
         self.outcome.replies.extend(replies);
         self.outcome.is_fenced = result.is_err_and(is_fencing);
+        self.note_archiving_stored(now, number, result);
         self.advance_start();
         self.begin_write();
         self.take_outcome()

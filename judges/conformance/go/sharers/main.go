@@ -1,4 +1,4 @@
-// Command sharers is a share group member of franz-go. It takes records, acknowledges them as src/scenarios/sharing.rs says, and prints both.
+// Command sharers is a share group member of franz-go. It takes records, acknowledges them as src/scenarios/sharing/mod.rs says, and prints both.
 // Usage: sharers BOOTSTRAP GROUP TOPIC steady|dawdles|killed
 package main
 

@@ -1,4 +1,4 @@
-//! A share group member of the Rust client. It takes records, acknowledges them as `scenarios/sharing.rs` says, and
+//! A share group member of the Rust client. It takes records, acknowledges them as `scenarios/sharing/mod.rs` says, and
 //! prints both. Usage: share-member BOOTSTRAP GROUP TOPIC steady|dawdles|killed
 
 use std::time::Duration;

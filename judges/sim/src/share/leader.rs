@@ -3,14 +3,16 @@
 use ottla_coordinator::Token;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_share::{
-    AcquireMode, AcquireRequest, DeliveryState, Outcome, Request, Response, ShareLimits, SharePartition,
-    StateBatch, StoredState,
+    AcquireMode, AcquireRequest, DeliveryState, Outcome, Request, Response, RetryDelay, ShareLimits,
+    SharePartition, StateBatch, StoredState,
 };
 use ottla_wire::ErrorCode;
 use ottla_wire::api::read_share_group_state::PartitionResult;
 
 use super::Plant;
+use super::dead_letters::LetterWrite;
 use super::member::Acquired;
+use super::truth::{DELAY_MS_MAX, Holder};
 use super::world::World;
 
 /// How long a member may hold a record.
@@ -44,6 +46,12 @@ impl World {
             delivery_count_limit: self.delivery_count_limit,
             partition_max_record_locks: 60,
             allows_renewal: true,
+            has_dead_letters: self.has_dead_letters,
+            retry_delay: RetryDelay {
+                first_ms: self.truth.first_delay_ms,
+                growth_permille: 2000,
+                max_ms: DELAY_MS_MAX,
+            },
         }
     }
 
@@ -63,7 +71,7 @@ impl World {
     pub(super) fn depose(&mut self) {
         let leader = self.leaders.remove(0);
         self.note(|_| format!("epoch {} learns that it is over", leader.epoch));
-        let replies = leader.partition.map(|partition| partition.close(ErrorCode::NotLeaderOrFollower));
+        let replies = leader.partition.map(|mut partition| partition.close(ErrorCode::NotLeaderOrFollower));
         for reply in replies.into_iter().flatten() {
             self.handle_acknowledgement_response(reply.token, reply.response);
         }
@@ -107,7 +115,8 @@ impl World {
                 format!("{name} gets {first}-{last} from {epoch}, delivery {count}, lost: {is_lost}")
             });
             assert!(count <= self.delivery_count_limit, "{first} is delivered for the {count}th time");
-            self.truth.deliver(epoch, is_newest, &name, got.range, self.now, until);
+            let holder = Holder { member: name.clone(), until, delivery_count: count };
+            self.truth.deliver(epoch, is_newest, &holder, got.range, self.now);
             if !is_lost {
                 self.members[member].acquired.push(Acquired { epoch, range: got.range });
             }
@@ -119,6 +128,9 @@ impl World {
     pub(super) fn carry_out(&mut self, epoch: i32, outcome: Outcome) {
         for reply in outcome.replies {
             self.handle_acknowledgement_response(reply.token, reply.response);
+        }
+        if !outcome.dead_letters.is_empty() {
+            self.letter_writes.push(LetterWrite { epoch, letters: outcome.dead_letters });
         }
         if outcome.is_fenced {
             self.note(|_| format!("  epoch {epoch} is fenced"));
@@ -197,8 +209,9 @@ impl World {
             let stored = self.stored(&state);
             self.note(|_| format!("epoch {} continues from {stored:?}", sent.epoch));
             let first_offset = Offset(self.log.start);
+            let now = if self.plant == Some(Plant::DelaysForgotten) { Timestamp(0) } else { self.now };
             let partition =
-                SharePartition::new(self.limits(), LeaderEpoch(sent.epoch), &stored, first_offset);
+                SharePartition::new(now, self.limits(), LeaderEpoch(sent.epoch), &stored, first_offset);
             partition.invariants();
             if let Some(leader) = self.leaders.iter_mut().find(|leader| leader.epoch == sent.epoch) {
                 leader.partition = Some(partition);
@@ -208,6 +221,13 @@ impl World {
 
     fn stored(&self, state: &PartitionResult) -> StoredState {
         let mut batches: Vec<StateBatch> = state.state_batches.iter().map(StateBatch::from).collect();
+        if self.plant == Some(Plant::ArchivingSkipped) {
+            for batch in
+                batches.iter_mut().filter(|batch| batch.delivery_state == DeliveryState::Archiving.id())
+            {
+                batch.delivery_state = DeliveryState::Archived.id();
+            }
+        }
         if self.plant == Some(Plant::HolesSkipped) {
             let mut next = Offset(state.start_offset);
             for index in 0..batches.len() {

@@ -55,6 +55,7 @@ pub(super) struct PendingAcknowledgement {
     kind: AcknowledgeType,
     /// The records that the acknowledgement affects; it has no effect below the start offset.
     unsettled: Option<OffsetRange>,
+    sent_at: Timestamp,
 }
 
 impl World {
@@ -81,7 +82,13 @@ impl World {
             self.members[index].acquired.push(part);
         }
         let member = self.members[index].name.clone();
-        self.send_acknowledgement(PendingAcknowledgement { member, acquired: part, kind, unsettled: None });
+        self.send_acknowledgement(PendingAcknowledgement {
+            member,
+            acquired: part,
+            kind,
+            unsettled: None,
+            sent_at: self.now,
+        });
     }
 
     fn send_acknowledgement(&mut self, mut pending: PendingAcknowledgement) {
@@ -105,7 +112,7 @@ impl World {
 
     /// A member gets the response to an acknowledgement.
     pub(super) fn handle_acknowledgement_response(&mut self, token: Token, result: Result<(), ErrorCode>) {
-        let Some(PendingAcknowledgement { member, acquired, kind, unsettled }) =
+        let Some(PendingAcknowledgement { member, acquired, kind, unsettled, sent_at }) =
             self.pending_acknowledgements.remove(&token)
         else {
             panic!("{token:?} is answered twice")
@@ -115,7 +122,7 @@ impl World {
         });
         let may_be_stored = !matches!(result, Err(ErrorCode::InvalidRecordState | ErrorCode::InvalidRequest));
         if let Some(range) = unsettled.filter(|_| may_be_stored && kind.is_final()) {
-            self.truth.acknowledge(range);
+            self.truth.acknowledge(range, kind);
         }
         match result {
             Ok(()) => {
@@ -124,9 +131,9 @@ impl World {
                     self.truth.renew(acquired.epoch, acquired.range, until);
                     return;
                 }
-                self.truth.release(acquired.epoch, acquired.range);
+                self.truth.release(acquired.epoch, acquired.range, sent_at);
                 if let Some(range) = unsettled.filter(|_| kind.is_final()) {
-                    self.truth.settle(range, &self.log);
+                    self.truth.settle(range, kind, &self.log);
                 }
             }
             Err(_) => {
@@ -154,7 +161,7 @@ impl World {
         }
         for index in 0..self.leaders.len() {
             let epoch = self.leaders[index].epoch;
-            self.truth.release_all_of(epoch, &former.name);
+            self.truth.release_all_of(epoch, &former.name, self.now);
             if let Some(partition) = &mut self.leaders[index].partition {
                 let outcome = partition.release(&former.name);
                 self.carry_out(epoch, outcome);

@@ -4,17 +4,20 @@
 //! Members accept, release and reject records, renew locks, let locks expire, crash, and retry. Leaders change, and the
 //! former leader may not know for a while. Requests to the share coordinator get lost, fail, or arrive after their
 //! sender has given up. The share coordinator moves, too, and may lose uncommitted state. Old records are deleted and
-//! compacted.
+//! compacted. Some groups have dead letters, whose writes fail or succeed unnoticed, and some have delays.
 //!
 //! The code under test checks its own invariants after each event. Besides that:
 //!
 //! - no leader hands out a record to two members at once, or more often than the delivery limit allows;
 //! - a record whose accept or reject was confirmed is not handed out again;
 //! - after the faults the group gets to the end of the log, and every record was accepted, rejected or delivered as
-//!   often as allowed.
+//!   often as allowed;
+//! - in a group with dead letters, every record was accepted or has a letter, and only failed records have one;
+//! - no record is handed out before its delay ends, also by the next leader if its release was confirmed.
 //!
 //! A [`Plant`] is a bug in the code around the share partition, to prove that the checkers find it.
 
+mod dead_letters;
 mod leader;
 mod log;
 mod member;
@@ -44,16 +47,25 @@ pub enum Plant {
     AcknowledgedTooSoon,
     /// More of the share coordinator's log is deleted than it allows.
     CutTooFar,
+    /// Records are archived although their dead letters have failed, as Kafka does.
+    LetterFailureIgnored,
+    /// A new leader takes archiving records for archived.
+    ArchivingSkipped,
+    /// A new leader takes the delays of stored records for over.
+    DelaysForgotten,
 }
 
 impl Plant {
     /// All planted bugs.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 8] = [
         Self::HolesSkipped,
         Self::LateFailureIgnored,
         Self::NotFenced,
         Self::AcknowledgedTooSoon,
         Self::CutTooFar,
+        Self::LetterFailureIgnored,
+        Self::ArchivingSkipped,
+        Self::DelaysForgotten,
     ];
 
     /// The name on the command line.
@@ -64,6 +76,9 @@ impl Plant {
             Self::NotFenced => "not-fenced",
             Self::AcknowledgedTooSoon => "acknowledged-too-soon",
             Self::CutTooFar => "cut-too-far",
+            Self::LetterFailureIgnored => "letter-failure-ignored",
+            Self::ArchivingSkipped => "archiving-skipped",
+            Self::DelaysForgotten => "delays-forgotten",
         }
     }
 }
@@ -87,6 +102,10 @@ pub struct ShareStats {
     pub reloads: u64,
     /// Deletions of old records from the share coordinator's log.
     pub cuts: u64,
+    /// Dead letters that were written, repeated ones included.
+    pub dead_letters: u64,
+    /// Deliveries that followed a delay.
+    pub delayed: u64,
 }
 
 impl Stats for ShareStats {
@@ -99,6 +118,8 @@ impl Stats for ShareStats {
         self.failed_writes += other.failed_writes;
         self.reloads += other.reloads;
         self.cuts += other.cuts;
+        self.dead_letters += other.dead_letters;
+        self.delayed += other.delayed;
     }
 }
 

@@ -9,6 +9,7 @@ use ottla_share::{InitialState, Request, StatePartition};
 use ottla_wire::api::write_share_group_state::PartitionData;
 use ottla_wire::{KafkaString, Uuid};
 
+use super::dead_letters::LetterWrite;
 use super::leader::{Leader, StateRequest};
 use super::log::Log;
 use super::member::{Member, PendingAcknowledgement};
@@ -31,6 +32,8 @@ pub(super) struct World {
     /// Another group whose state is stored in the same log.
     other_group: StatePartition,
     pub(super) delivery_count_limit: i16,
+    pub(super) has_dead_letters: bool,
+    pub(super) letter_writes: Vec<LetterWrite>,
     pub(super) log: Log,
     /// By epoch. The last one is the current leader.
     pub(super) leaders: Vec<Leader>,
@@ -61,6 +64,9 @@ impl World {
             (0..MEMBERS).map(|number| Member { name: format!("m{number}").into(), acquired: Vec::new() });
         let mut world = Self {
             delivery_count_limit: dice.between(2, 6) as i16,
+            has_dead_letters: dice.one_in(2),
+            letter_writes: Vec::new(),
+            truth: Truth::new(*dice.pick(&[0, 0, 3_000, 12_000])),
             dice,
             now,
             has_faults: true,
@@ -76,7 +82,6 @@ impl World {
             in_flight: Vec::new(),
             unanswered: BTreeMap::new(),
             next_token: 0,
-            truth: Truth::default(),
             stats: ShareStats::default(),
             trace: with_trace.then(Vec::new),
         };
@@ -106,7 +111,8 @@ impl World {
             }
             300..550 => self.acknowledge(member),
             550..700 => self.deliver(),
-            700..880 => self.store.commit(&mut self.dice),
+            700..740 => self.write_letters(),
+            740..880 => self.store.commit(&mut self.dice),
             880..900 => self.replace_member(member),
             900..950 => {
                 let milliseconds = *self.dice.pick(&[100, 5_000, 5_000, 20_000, 40_000]);
@@ -167,7 +173,8 @@ impl World {
                     self.acknowledge(member);
                 }
             }
-            while !self.in_flight.is_empty() {
+            while !self.in_flight.is_empty() || !self.letter_writes.is_empty() {
+                self.write_letters();
                 self.deliver();
                 self.store.commit_all(&mut self.dice);
                 self.deliver_responses();
@@ -191,6 +198,10 @@ impl World {
             let is_given_up = self.truth.check_passed(offset, self.delivery_count_limit);
             self.stats.given_up += u64::from(is_given_up);
         }
+        if self.has_dead_letters {
+            self.truth.check_letters(&self.log);
+        }
+        self.stats.delayed = self.truth.delayed;
         self.stats.deliveries = self.truth.deliveries();
         self.stats.settled = self.truth.settled();
         self.stats.cuts = self.store.cuts;

@@ -7,15 +7,13 @@ use std::time::Duration;
 use ottla_coordinator::TransactionEnd;
 use ottla_group::Response;
 use ottla_io::Clock;
-use ottla_log::log::AppendError;
 use ottla_log::validate::ValidationScratch;
 use ottla_record::Timestamp;
-use ottla_replica::Acknowledgement;
 use ottla_wire::ErrorCode;
 
 use crate::coordinator::CONSUMER_OFFSETS;
 use crate::coordinator::group::GroupCoordinators;
-use crate::partitions::{AppendFailure, Partition, Partitions, wait_for};
+use crate::partitions::{AppendFailure, Partition, Partitions};
 
 /// Writes transaction markers to partitions that this node leads.
 pub(crate) struct MarkerWriter {
@@ -82,18 +80,6 @@ impl MarkerWriter {
             Err(AppendFailure::Mirrored(_)) => return Ok(()),
             appended => appended.map_err(|failure| failure.code())?,
         };
-        let end_offset = info.last_offset + 1;
-        if info.must_flush {
-            let partition = Arc::clone(partition);
-            let flushed = tokio::task::spawn_blocking(move || partition.flush(end_offset, now)).await;
-            let flushed = flushed.map_err(|_| ErrorCode::KafkaStorageError)?;
-            flushed.map_err(|error| AppendFailure::from(AppendError::from(error)).code())?;
-        }
-        match partition.wait_for(wait_for(&info), self.timeout).await {
-            Acknowledgement::Done => Ok(()),
-            Acknowledgement::NotEnoughReplicas => Err(ErrorCode::NotEnoughReplicasAfterAppend),
-            Acknowledgement::Pending => Err(ErrorCode::RequestTimedOut),
-            Acknowledgement::Lost => Err(ErrorCode::NotLeaderOrFollower),
-        }
+        partition.wait_until_safe(&info, now, self.timeout).await
     }
 }

@@ -15,6 +15,7 @@ pub(crate) mod node;
 pub(crate) mod replicas;
 pub(crate) mod requests;
 pub(crate) mod services;
+pub(crate) mod shares;
 pub(crate) mod topics;
 
 use super::metric::Family;
@@ -30,6 +31,7 @@ pub(super) const FAMILIES: &[Family] = &[
     connections::FAMILY,
     clients::FAMILY,
     cleaner::FAMILY,
+    shares::FAMILY,
     connectors::FAMILY,
     services::FAMILY,
     mirrors::FAMILY,

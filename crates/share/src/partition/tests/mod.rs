@@ -2,6 +2,8 @@
 
 mod acknowledging;
 mod acquiring;
+mod dead_letters;
+mod delays;
 mod loading;
 mod locks;
 mod writing;
@@ -18,6 +20,8 @@ const LIMITS: ShareLimits = ShareLimits {
     delivery_count_limit: 5,
     partition_max_record_locks: 200,
     allows_renewal: true,
+    has_dead_letters: false,
+    retry_delay: RetryDelay::NONE,
 };
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
@@ -34,6 +38,10 @@ struct Scene {
     answers: Option<Result<(), ErrorCode>>,
     writes: Vec<StateWrite>,
     replies: Vec<Reply<Result<(), ErrorCode>>>,
+    /// The dead letters that the partition has asked for and that have no result yet.
+    letters: Vec<DeadLetters>,
+    /// Whether an outcome has woken the fetches.
+    has_woken: bool,
     next_token: u64,
 }
 
@@ -45,6 +53,16 @@ impl Scene {
 
     /// A group with this stored state: first and last offsets, delivery states and delivery counts.
     fn stored(log: &[(i64, i64)], start_offset: Option<i64>, batches: &[(i64, i64, i8, i16)]) -> Self {
+        Self::limited(LIMITS, log, start_offset, batches)
+    }
+
+    /// The same with other limits.
+    fn limited(
+        limits: ShareLimits,
+        log: &[(i64, i64)],
+        start_offset: Option<i64>,
+        batches: &[(i64, i64, i8, i16)],
+    ) -> Self {
         let batches = batches.iter().map(|&(first, last, delivery_state, delivery_count)| StateBatch {
             first_offset: Offset(first),
             last_offset: Offset(last),
@@ -56,7 +74,7 @@ impl Scene {
             start_offset: start_offset.map(Offset),
             batches: batches.collect(),
         };
-        let partition = SharePartition::new(LIMITS, LeaderEpoch(7), &stored, Offset(0));
+        let partition = SharePartition::new(Timestamp(1000), limits, LeaderEpoch(7), &stored, Offset(0));
         partition.invariants();
         Self {
             partition,
@@ -65,6 +83,8 @@ impl Scene {
             answers: Some(Ok(())),
             writes: Vec::new(),
             replies: Vec::new(),
+            letters: Vec::new(),
+            has_woken: false,
             next_token: 0,
         }
     }
@@ -72,6 +92,8 @@ impl Scene {
     fn settle(&mut self, outcome: Outcome) {
         self.replies.extend(outcome.replies);
         self.writes.extend(outcome.write);
+        self.letters.extend(outcome.dead_letters);
+        self.has_woken |= outcome.has_more;
         if let Some(answer) = self.answers {
             self.answer(answer);
         }
@@ -161,6 +183,8 @@ impl Scene {
                 State::Available => "free".to_owned(),
                 State::Acquired(lock) => lock.member.to_string(),
                 State::Writing { next, .. } => format!("{next:?}?"),
+                State::Delayed(_) => "delayed".to_owned(),
+                State::Archiving(..) => "archiving".to_owned(),
                 State::Final => "final".to_owned(),
                 State::Absent => "absent".to_owned(),
             };

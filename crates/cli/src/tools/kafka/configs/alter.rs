@@ -6,6 +6,7 @@ use ottla_client::Admin;
 use ottla_client::admin::{
     AlterConfigsOptions, AlterOperation, ConfigChange, ConfigResource, DescribeConfigsOptions,
 };
+use ottla_config::GroupConfig;
 use ottla_wire::ErrorCode;
 
 use super::entity::{Entity, EntityType};
@@ -13,6 +14,7 @@ use super::options::{ADD_CONFIG, ADD_CONFIG_FILE, DELETE_CONFIG};
 use super::{credentials, failed, quotas};
 use crate::config_units::without_unit;
 use crate::frame::{Arguments, ClientProperties, Console, Stop, load_properties};
+use crate::tools::kafka::share_groups::warn_of_dead_letters;
 
 pub(super) async fn run(
     admin: &Admin,
@@ -56,7 +58,13 @@ pub(super) async fn run(
             result => result.map_err(|error| failed(arguments, &error))?,
         }
     }
-    write_done(console, kind, name)
+    write_done(console, kind, name)?;
+    if let Some((_, topic)) = added.iter().find(|(key, _)| key.as_str() == GroupConfig::DEAD_LETTER_TOPIC)
+        && kind == EntityType::Group
+    {
+        warn_of_dead_letters(admin, console, name, Some(topic.trim())).await?;
+    }
+    Ok(())
 }
 
 fn write_done(console: &mut Console<'_>, kind: EntityType, name: &str) -> Result<(), Stop> {

@@ -26,7 +26,7 @@ use options::{
     RESET_OFFSETS, TIMEOUT, VALIDATE_REGEX, check,
 };
 pub(crate) use plan::{Plan, export_plans, plan_lines, write_plan};
-pub(crate) use reset::{alter_offsets, partitions_of_topics, plan_for};
+pub(crate) use reset::{alter_offsets, current_or_latest, partitions_of_topics, plan_for};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "consumer-groups",

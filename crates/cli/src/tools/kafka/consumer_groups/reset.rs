@@ -219,7 +219,9 @@ pub(crate) async fn plan_for(
         return in_range(admin, console, plan).await;
     }
     if arguments.has(&TO_CURRENT) {
-        return current(admin, group, partitions).await;
+        let committed = committed(admin, group).await?.into_iter();
+        let current = committed.map(|(partition, committed)| (partition, committed.offset.0)).collect();
+        return current_or_latest(admin, partitions, current).await;
     }
     Err(Failure::usage(format!(
         "Option '[reset-offsets]' requires one of the following scenarios: [{}]",
@@ -365,20 +367,16 @@ fn missing(rows: &[OffsetRow], found: &Results<TopicSelector, TopicDescription>)
     None
 }
 
-async fn current(
+/// The current offsets of these partitions, and the end offsets of those that have none.
+pub(crate) async fn current_or_latest(
     admin: &Admin,
-    group: &KafkaString,
     partitions: &BTreeSet<TopicPartition>,
+    mut current: Plan,
 ) -> Result<Plan, Failure> {
-    let committed = committed(admin, group).await?;
-    let (with, without): (BTreeSet<_>, BTreeSet<_>) =
-        partitions.iter().cloned().partition(|partition| committed.contains_key(partition));
-    let mut plan = offsets(admin, &without, OffsetSpec::Latest).await?;
-    plan.extend(with.into_iter().filter_map(|partition| {
-        let offset = committed.get(&partition)?.offset.0;
-        Some((partition, offset))
-    }));
-    Ok(plan)
+    current.retain(|partition, _| partitions.contains(partition));
+    let without = partitions.iter().filter(|partition| !current.contains_key(partition)).cloned().collect();
+    current.extend(offsets(admin, &without, OffsetSpec::Latest).await?);
+    Ok(current)
 }
 
 #[cfg(test)]

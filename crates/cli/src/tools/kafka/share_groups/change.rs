@@ -10,9 +10,9 @@ use super::options::{ALL_TOPICS, GROUP, TOPIC};
 use super::show::offsets;
 use crate::frame::{Arguments, Console, message_of};
 use crate::java::exception_text;
-use crate::tools::kafka::consumer_groups::options::EXECUTE;
+use crate::tools::kafka::consumer_groups::options::{EXECUTE, EXPORT, TO_CURRENT};
 use crate::tools::kafka::consumer_groups::{
-    Failure, partitions_of_topics, plan_for, print_error, write_plan,
+    Failure, current_or_latest, export_plans, partitions_of_topics, plan_for, print_error, write_plan,
 };
 use crate::tools::kafka::group_deletion::GroupDeletion;
 
@@ -80,13 +80,23 @@ pub(super) async fn reset_offsets(
         true => offsets(admin, &group).await?.into_iter().map(|(partition, _)| partition).collect(),
         false => partitions_of_topics(admin, &arguments.values(&TOPIC)).await?,
     };
-    let plan = plan_for(admin, arguments, console, &group, &partitions).await?;
-    if arguments.has(&EXECUTE) {
+    let plan = match arguments.has(&TO_CURRENT) {
+        true => {
+            let started = offsets(admin, &group).await?.into_iter();
+            let started = started.filter_map(|(partition, offset)| Some((partition, offset?.start_offset)));
+            current_or_latest(admin, &partitions, started.collect()).await?
+        }
+        false => plan_for(admin, arguments, console, &group, &partitions).await?,
+    };
+    if arguments.has(&EXECUTE) && !plan.is_empty() {
         let results = admin.alter_share_group_offsets(&group, &plan).await;
         let results = results.map_err(|error| Failure::bare(&error))?;
         if let Some(error) = results.into_values().find_map(Result::err) {
             return Err(Failure::bare(&error));
         }
+    }
+    if arguments.has(&EXPORT) {
+        return Ok(export_plans(console, &[(group, plan)], true)?);
     }
     Ok(write_plan(console, group, plan)?)
 }

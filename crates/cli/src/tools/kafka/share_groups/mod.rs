@@ -2,12 +2,14 @@
 //! does.
 
 mod change;
+mod dead_letters;
 mod options;
 mod show;
 
 use super::consumer_groups::options::DESCRIBE;
 use super::group_type::{GroupType, admin_of};
 use crate::frame::{Arguments, Console, Run, Stop, Syntax, Tool};
+pub(crate) use dead_letters::warn_of_dead_letters;
 use options::{DELETE, DELETE_OFFSETS, LIST, OPTIONS, RESET_OFFSETS, check};
 
 pub(crate) const TOOL: Tool = Tool {

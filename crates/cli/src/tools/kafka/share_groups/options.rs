@@ -2,8 +2,9 @@
 
 use crate::frame::{Arguments, OptionSpec, Stop};
 use crate::tools::kafka::consumer_groups::options::{
-    ALL_GROUPS, BOOTSTRAP_SERVER, COMMAND_CONFIG, DESCRIBE, DRY_RUN, EXECUTE, MEMBERS, OFFSETS, STATE,
-    TIMEOUT, TO_DATETIME, TO_EARLIEST, TO_LATEST, VERBOSE, check_details, takes,
+    ALL_GROUPS, BOOTSTRAP_SERVER, COMMAND_CONFIG, DESCRIBE, DRY_RUN, EXECUTE, EXPORT, FROM_FILE, MEMBERS,
+    OFFSETS, STATE, TIMEOUT, TO_CURRENT, TO_DATETIME, TO_EARLIEST, TO_LATEST, TO_OFFSET, VERBOSE,
+    check_details, takes,
 };
 use crate::tools::kafka::group_type::check_execution;
 
@@ -22,9 +23,13 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
     DELETE_OFFSETS,
     DRY_RUN,
     EXECUTE,
+    EXPORT,
+    TO_OFFSET,
+    FROM_FILE,
     TO_DATETIME,
     TO_EARLIEST,
     TO_LATEST,
+    TO_CURRENT,
     MEMBERS,
     OFFSETS,
     STATE,
@@ -43,13 +48,16 @@ pub(super) const LIST: OptionSpec = OptionSpec::flag("list", "List all share gro
 pub(super) const DELETE: OptionSpec = OptionSpec::flag("delete", "Delete share groups without members.");
 pub(super) const RESET_OFFSETS: OptionSpec = OptionSpec::flag(
     "reset-offsets",
-    "Reset the offsets of a group without members: --to-datetime, --to-earliest or --to-latest selects the new offsets, and --topic or --all-topics the topics. --dry-run only shows them, --execute commits them.",
+    "Reset the offsets of a group without members: --to-datetime, --to-earliest, --to-latest, --to-current or --to-offset selects the new offsets and --topic or --all-topics the topics, or --from-file both. --dry-run only shows them, --execute commits them.",
 );
 pub(super) const DELETE_OFFSETS: OptionSpec =
     OptionSpec::flag("delete-offsets", "Delete the offsets of topics of a group without members.");
 
 /// The ways to reset offsets.
-const SCENARIOS: [&OptionSpec; 3] = [&TO_DATETIME, &TO_EARLIEST, &TO_LATEST];
+const SCENARIOS: [&OptionSpec; 6] =
+    [&FROM_FILE, &TO_CURRENT, &TO_DATETIME, &TO_EARLIEST, &TO_LATEST, &TO_OFFSET];
+/// The ways to select the partitions of a reset.
+const SCOPES: [&OptionSpec; 3] = [&ALL_TOPICS, &FROM_FILE, &TOPIC];
 
 const ACTIONS: [&OptionSpec; 5] = [&LIST, &DESCRIBE, &DELETE, &RESET_OFFSETS, &DELETE_OFFSETS];
 
@@ -63,10 +71,12 @@ pub(super) fn check(arguments: &Arguments) -> Result<(), Stop> {
     }
     if arguments.has(&DELETE) {
         if !has_group {
-            return Err(Stop::Usage("Option [delete] takes the options [group] or [all-groups]".to_owned()));
+            return Err(Stop::Usage("Option [delete] takes the options [group] or [all-groups].".to_owned()));
         }
-        if arguments.has(&TOPIC) {
-            return Err(Stop::Usage("Option [delete] does not take the option: [topic]".to_owned()));
+        if arguments.has(&TOPIC) || arguments.has(&ALL_TOPICS) {
+            return Err(Stop::Usage(
+                "Option [delete] does not take the options [topic] or [all-topics].".to_owned(),
+            ));
         }
     }
     if arguments.has(&DELETE_OFFSETS) && !(arguments.has(&GROUP) && arguments.has(&TOPIC)) {
@@ -90,15 +100,18 @@ fn check_reset(arguments: &Arguments) -> Result<(), Stop> {
     if !arguments.has(&GROUP) {
         return Err(Stop::Usage("Option [reset-offsets] takes the option: [group]".to_owned()));
     }
-    if !arguments.has(&TOPIC) && !arguments.has(&ALL_TOPICS) {
-        return Err(takes(&RESET_OFFSETS, "one of these options", &[&ALL_TOPICS, &TOPIC]));
+    check_one_of(arguments, &SCOPES)?;
+    check_one_of(arguments, &SCENARIOS)
+}
+
+/// Checks that a reset has exactly one of these options.
+fn check_one_of(arguments: &Arguments, options: &[&OptionSpec]) -> Result<(), Stop> {
+    if !options.iter().any(|option| arguments.has(option)) {
+        return Err(takes(&RESET_OFFSETS, "one of these options", options));
     }
-    if !SCENARIOS.iter().any(|scenario| arguments.has(scenario)) {
-        return Err(takes(&RESET_OFFSETS, "one of these options", &SCENARIOS));
-    }
-    for scenario in SCENARIOS {
-        let others: Vec<_> = SCENARIOS.into_iter().filter(|other| other.name != scenario.name).collect();
-        arguments.forbid(scenario, &others)?;
+    for option in options {
+        let others: Vec<_> = options.iter().copied().filter(|other| other.name != option.name).collect();
+        arguments.forbid(option, &others)?;
     }
     Ok(())
 }

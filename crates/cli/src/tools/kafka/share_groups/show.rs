@@ -6,7 +6,7 @@ use ottla_client::admin::{GroupDescription, GroupMember, ShareGroupOffset};
 use ottla_client::{Admin, TopicPartition};
 use ottla_wire::KafkaString;
 
-use super::{MISSING, SHARE};
+use super::{MISSING, SHARE, warn_of_dead_letters};
 use crate::frame::{Arguments, Console};
 use crate::tools::kafka::consumer_groups::options::{MEMBERS, STATE, VERBOSE};
 use crate::tools::kafka::consumer_groups::{Failure, assignment_text, print_error, text, width};
@@ -37,6 +37,7 @@ pub(super) async fn describe(
             let offsets = offsets(admin, &group.group_id).await?;
             write_offsets(console, &group.group_id, &offsets, is_verbose)?;
         }
+        warn_of_dead_letters(admin, console, &group.group_id, None).await?;
     }
     Ok(())
 }

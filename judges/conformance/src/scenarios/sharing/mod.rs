@@ -2,6 +2,8 @@
 //! their locks last. All reject one record in ten, release another at its first delivery, and a third at each delivery,
 //! which must end at the delivery limit.
 
+mod dead_letters;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -11,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{Client, ClientConfig, Target};
+use ottla_rival::Product;
 use ottla_wire::api::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
@@ -97,6 +100,11 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         },
     );
     members.iter_mut().try_for_each(Running::kill)?;
+    drop(node);
+    // Apache Kafka has no delays, and archives records whose dead letters fail.
+    if bed.subject == Product::Ottla {
+        dead_letters::run(bed, report, &runtime)?;
+    }
     Ok(())
 }
 
