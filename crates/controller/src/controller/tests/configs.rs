@@ -191,3 +191,15 @@ fn keys_of_4_4_need_its_metadata_version() {
     assert_eq!(alter(&mut cluster, TOPIC, "t", &[(key, 0, Some("9"))]), ErrorCode::InvalidConfig);
     assert_eq!(alter(&mut cluster, TOPIC, "t", &[(key, 1, None)]), ErrorCode::None);
 }
+
+#[test]
+fn dead_letter_topic_needs_share_version_2_and_a_name_that_is_not_internal() {
+    const GROUP: i8 = 32;
+    let set = |level, topic| {
+        let mut cluster =
+            Cluster::new("", &[(METADATA_VERSION, 30), (crate::features::SHARE_VERSION, level)]);
+        alter(&mut cluster, GROUP, "g", &[("errors.deadletterqueue.topic.name", 0, Some(topic))])
+    };
+    assert_eq!([set(1, "dlq.g"), set(2, "__dlq")], [ErrorCode::InvalidConfig; 2]);
+    assert_eq!([set(2, "dlq.g"), set(1, "")], [ErrorCode::None; 2]);
+}
