@@ -100,7 +100,9 @@ section! {
             .inherits(&["group.streams.assignment.interval.ms"]),
 
         /// Assignor of a streams group's tasks. There is one, `sticky`.
-        streams_assignor_name: Option<String> = Key::optional(Type::String, "streams.assignor.name").needs_4_4(),
+        streams_assignor_name: Option<String> = Key::optional(Type::String, "streams.assignor.name")
+            .inherits(&["group.streams.assignors"])
+            .needs_4_4(),
 
         /// Client tags by which the standby tasks of a streams group are kept apart.
         streams_rack_aware_assignment_tags: Vec<String> = Key::list("streams.rack.aware.assignment.tags", "")

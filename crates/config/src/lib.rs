@@ -1,4 +1,4 @@
-//! Every configuration key of Kafka 4.3, declared once with its name, type, default, valid values, documentation and
+//! Every configuration key of Kafka 4.4, declared once with its name, type, default, valid values, documentation and
 //! update mode.
 //!
 //! A configuration has three stages. It is *written* ([`Written`]): values from a properties file, the command line or

@@ -73,7 +73,7 @@ const CHAPTERS: &[Chapter] = &[
 /// The page, as Markdown. Kafka's internal keys are left out.
 pub fn reference_page() -> String {
     let mut page = String::from(
-        "# Configuration\n\nEvery key of Kafka 4.3, with the same name, type, default and meaning, and [Ottla's own](#ottlas-own-keys). Keys with \
+        "# Configuration\n\nEvery key of Kafka 4.4, with the same name, type, default and meaning, and [Ottla's own](#ottlas-own-keys). Keys with \
          **No effect yet** are checked and described, but a node does not use them. \
          `cargo xtask docs` writes this page from the code.\n",
     );

@@ -332,7 +332,7 @@ fn table_of_apis() {
         assert_eq!(ApiKey::from_number(api.key.number()), Some(api.key));
     }
     assert!(ApiKey::StopReplica.api().is_none());
-    assert_eq!(ApiKey::from_number(93), None);
+    assert_eq!(ApiKey::from_number(95), None);
 
     let produce = ApiKey::Produce.api().unwrap();
     assert_eq!(produce.versions(), Versions::new(3, 13));

@@ -45,6 +45,8 @@ fn inherited(key: &Key, node: &Values) -> Option<Value> {
         Value::Int(hours) if synonym.ends_with(".hours") => milliseconds(i64::from(*hours) * HOUR_MS),
         Value::Int(minutes) if synonym.ends_with(".minutes") => milliseconds(i64::from(*minutes) * MINUTE_MS),
         Value::Long(retention) if synonym == "log.retention.ms" => milliseconds(*retention),
+        // The list may name the only assignor by its class.
+        Value::List(_) if synonym == "group.streams.assignors" => Value::String("sticky".to_owned()),
         value => value.clone(),
     })
 }
