@@ -5,12 +5,15 @@
 //! sorted here), `| ` a line of output, `! ` a line of standard error, `? ` an exit status other than 0. Tabs and
 //! spaces at the end of a line are written `\t` and `\s`. In commands, `NODE`, `DIR` and `DATA` stand for the node's
 //! address, its directory and its log directory.
+//!
+//! The transcripts are those of 4.3.1. A file of the same name in the folder `4.4.0` has the commands whose output is
+//! another one with the tools and the node of 4.4.0, formatted for 4.3. Other files there are for 4.4 alone.
 
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
-use ottla_rival::Node;
+use ottla_rival::{Node, Release};
 use regex::Regex;
 
 use crate::gaps;
@@ -100,7 +103,58 @@ pub(crate) fn print(exchanges: &[Exchange]) -> String {
     lines.join("\n") + "\n"
 }
 
+/// The exchanges with the output of a later release, of which `changes` has those that differ.
+pub(crate) fn amended(exchanges: &[Exchange], mut changes: Vec<Exchange>) -> Vec<Exchange> {
+    let amend =
+        |exchange: &Exchange| match changes.iter().position(|changed| changed.command == exchange.command) {
+            Some(index) => changes.remove(index),
+            None => exchange.clone(),
+        };
+    exchanges.iter().map(amend).collect()
+}
+
+/// The changes for [`amended`]: each use of a command whose output differs once.
+pub(crate) fn changes(exchanges: &[Exchange], later: &[Exchange]) -> Vec<Exchange> {
+    let differing = later.iter().zip(exchanges).filter(|(later, earlier)| later.must_be(earlier).is_err());
+    let commands: Vec<&String> = differing.map(|(later, _)| &later.command).collect();
+    later.iter().filter(|exchange| commands.contains(&&exchange.command)).cloned().collect()
+}
+
+/// What tools of 4.3 print of a node that speaks the protocol of 4.4, and of one that does not.
+const OF_4_4_AND_4_3: &[(&str, &str)] = &[
+    ("ApiVersions(18): 0 to 5 [usable: 4]", "ApiVersions(18): 0 to 4 [usable: 4]"),
+    ("TxnOffsetCommit(28): 0 to 6 [usable: 5]", "TxnOffsetCommit(28): 0 to 5 [usable: 5]"),
+    ("DeleteGroups(42): 0 to 3 [usable: 2]", "DeleteGroups(42): 0 to 2 [usable: 2]"),
+    ("(88): 0 to 1 [usable: 0]", "(88): 0 [usable: 0]"),
+    ("(89): 0 to 1 [usable: 0]", "(89): 0 [usable: 0]"),
+    ("(92): 0 [usable: 0],", "(92): 0 [usable: 0]"),
+    ("SupportedMaxVersion: UNKNOWN 33", "SupportedMaxVersion: 4.3-IV0   "),
+    ("only supports versions 7-33", "only supports versions 7-30"),
+];
+
 impl Exchange {
+    /// The output without the APIs, levels and keys that 4.4 has added.
+    pub(crate) fn without_4_4(mut self) -> Self {
+        let is_new = |line: &String| {
+            let key = line.split_once('=').filter(|_| line.contains(" sensitive="));
+            key.is_some_and(|(key, _)| Release::V4_3.lacks_key(key))
+                || line.contains("(93): ")
+                || line.contains("(94): ")
+        };
+        self.answer.stdout.retain(|line| !is_new(line));
+        for line in &mut self.answer.stdout {
+            for (new, old) in OF_4_4_AND_4_3 {
+                *line = line.replace(new, old);
+            }
+            if line.contains("share.version") {
+                *line = line
+                    .replace("SupportedMaxVersion: 2", "SupportedMaxVersion: 1")
+                    .replace("versions 0-2", "versions 0-1");
+            }
+        }
+        self
+    }
+
     /// Runs the command with a tool on this node.
     pub(crate) fn ask(
         &self,
@@ -280,15 +334,22 @@ pub(crate) fn folder() -> &'static Path {
 
 #[cfg(test)]
 mod tests {
-    use super::{escape, folder, parse, print, unescape};
+    use super::{amended, changes, escape, folder, parse, print, unescape};
 
     #[test]
     fn transcripts_are_printed_as_they_were_read() {
-        for entry in std::fs::read_dir(folder()).unwrap() {
-            let path = entry.unwrap().path();
+        for path in ottla_rival::files::files(folder()).unwrap() {
             let text = std::fs::read_to_string(&path).unwrap();
             assert_eq!(print(&parse(&text).unwrap()), text, "{}", path.display());
         }
+    }
+
+    #[test]
+    fn changes_restore_the_later_transcript() {
+        let earlier = parse("$ a\n| 1\n$ b\n| 1\n$ a\n| 2\n").unwrap();
+        let later = parse("$ a\n| 1\n$ b\n| 1\n$ a\n| 3\n").unwrap();
+        assert_eq!(changes(&earlier, &later).len(), 2);
+        assert_eq!(amended(&earlier, changes(&earlier, &later)), later);
     }
 
     #[test]

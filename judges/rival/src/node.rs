@@ -67,6 +67,18 @@ impl<'a> Node<'a> {
         Ok(node)
     }
 
+    /// Formats a single node with the features of a release, such as `4.3`.
+    pub fn formatted_at(pair: &'a Pair, product: Product, name: &str, release: &str) -> anyhow::Result<Self> {
+        Self::member(
+            pair,
+            product,
+            name,
+            &[],
+            ports::free()?,
+            &["--standalone", "--release-version", release],
+        )
+    }
+
     /// Formats a node of a cluster.
     pub(crate) fn member(
         pair: &'a Pair,

@@ -65,7 +65,7 @@ fn software(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
 }
 
 fn unknown_versions(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
-    for version in [5, 6, 99, i16::MAX, -1, i16::MIN] {
+    for version in [6, 7, 99, i16::MAX, -1, i16::MIN] {
         play.ask_bytes(ApiVersions, version, b"")?;
         play.ask_bytes(ApiVersions, version, b"\x02a\x021\0")?;
     }

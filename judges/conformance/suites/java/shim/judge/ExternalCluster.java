@@ -346,6 +346,16 @@ public class ExternalCluster implements ClusterInstance {
         throw new UnsupportedOperationException("the ports of external nodes cannot be swapped");
     }
 
+    /** Part of the interface from 4.4 on. No listed test uses it. */
+    public void restartBroker(int id, Map<String, Object> overrides) {
+        throw new UnsupportedOperationException("an external node cannot be restarted with other settings");
+    }
+
+    /** Part of the interface from 4.4 on. No listed test has a listener with TLS. */
+    public Map<String, Object> setClientSslConfig(Map<String, Object> configs) {
+        return configs;
+    }
+
     public void format() throws Exception {
         if (dir != null) return;
         dir = Files.createTempDirectory(Files.createDirectories(WORK), "cluster-");
