@@ -3,7 +3,6 @@
 //! They travel in a tagged field of an IncrementalAlterConfigs request without resources, which brokers know how to forward to the
 //! controller. So a node has no API that Apache Kafka lacks, and Apache Kafka answers without the field.
 
-use bytes::Bytes;
 use ottla_wire::api::incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
@@ -395,7 +394,7 @@ impl MirrorRequest {
 
     /// The request in a request of Kafka's protocol, if there is one.
     pub fn within(carrier: &IncrementalAlterConfigsRequest) -> Option<Result<Self, DecodeError>> {
-        read_field(&carrier.unknown_tagged_fields)
+        carrier.unknown_tagged_fields.carried(TAG)
     }
 }
 
@@ -427,21 +426,13 @@ impl MirrorResponse {
 
     /// The response in a response of Kafka's protocol. `None` if the node does not know mirrors.
     pub fn within(carrier: &IncrementalAlterConfigsResponse) -> Option<Self> {
-        let response = read_field(&carrier.unknown_tagged_fields)?;
+        let response = carrier.unknown_tagged_fields.carried(TAG)?;
         Some(response.unwrap_or_else(|error| Self::error(ErrorCode::UnsupportedVersion, error)))
     }
 }
 
 fn field(message: &impl Message) -> Result<UnknownTaggedFields, EncodeError> {
-    let mut fields = UnknownTaggedFields::default();
-    fields.insert(TAG, message.to_bytes(0)?);
-    Ok(fields)
-}
-
-/// Bytes behind the message are ignored, so that a later release can add fields.
-fn read_field<M: Message>(fields: &UnknownTaggedFields) -> Option<Result<M, DecodeError>> {
-    let (_, bytes) = fields.as_slice().iter().find(|(tag, _)| *tag == TAG)?;
-    Some(M::decode_prefix(&mut Bytes::clone(bytes), 0))
+    UnknownTaggedFields::carrying(TAG, message)
 }
 
 #[cfg(test)]

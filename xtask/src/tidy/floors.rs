@@ -25,6 +25,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-connect-core", &["ottla-connect-data", "ottla-java"]),
     ("ottla-coordinator", &["ottla-wire", "ottla-record"]),
     ("ottla-security", &["ottla-java", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-coordinator"]),
+    ("ottla-balance", &["ottla-wire"]),
     ("ottla-mirror", &["ottla-wire", "ottla-record", "ottla-java"]),
     (
         "ottla-controller",
@@ -179,6 +180,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-broker",
         &[
+            "ottla-balance",
             "ottla-wire",
             "ottla-record",
             "ottla-io",
@@ -244,6 +246,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-cli",
         &[
+            "ottla-balance",
             "ottla-wire",
             "ottla-record",
             "ottla-io",
@@ -278,6 +281,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sim",
         &[
+            "ottla-balance",
             "ottla-wire",
             "ottla-record",
             "ottla-io",

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::{Layout, Reader, Value, Writer};
 use crate::error::{Cause, Problem};
+use crate::{DecodeError, EncodeError, Message};
 
 /// The highest tag that can be written. Kafka reads any, but treats tags as signed when it writes them, and uses the
 /// highest one as an end mark.
@@ -29,6 +30,22 @@ impl UnknownTaggedFields {
     /// The fields, in the order in which they were read.
     pub fn as_slice(&self) -> &[(u32, Bytes)] {
         self.0.as_ref().map_or(&[], |fields| fields)
+    }
+
+    /// One field that holds a message. With a tag far above Kafka's own, this extends a request that Apache Kafka still answers.
+    ///
+    /// # Errors
+    /// If the message cannot be encoded.
+    pub fn carrying(tag: u32, message: &impl Message) -> Result<Self, EncodeError> {
+        let mut fields = Self::default();
+        fields.insert(tag, message.to_bytes(0)?);
+        Ok(fields)
+    }
+
+    /// The message in the field with this tag, if there is one. Bytes behind it are ignored, so that a later release can add fields.
+    pub fn carried<M: Message>(&self, tag: u32) -> Option<Result<M, DecodeError>> {
+        let (_, bytes) = self.as_slice().iter().find(|(other, _)| *other == tag)?;
+        Some(M::decode_prefix(&mut Bytes::clone(bytes), 0))
     }
 
     /// Sets the field with `tag`, which the struct must not know. It replaces fields with the same tag and is placed
