@@ -18,6 +18,7 @@ use crate::coordinator::group::GroupCoordinators;
 use crate::coordinator::share::ShareCoordinators;
 use crate::coordinator::transaction::{MarkerWriter, Membership, TransactionCoordinators};
 use crate::fetch_sessions::FetchSessions;
+use crate::health::Health;
 use crate::loggers::Loggers;
 use crate::metrics::{IdleShare, RequestMetrics, ServiceMetrics};
 use crate::mirror::Mirrors;
@@ -76,6 +77,8 @@ pub(crate) struct Broker {
     pub(crate) loggers: Arc<Loggers>,
     /// Takes reports of brokers that may have failed; none if only their sessions count.
     pub(crate) suspects: Option<Suspects>,
+    /// Silent brokers and stalled disks, as this broker observes them.
+    pub(crate) health: Arc<Health>,
     /// Limits on connections.
     pub(crate) gates: Arc<Gates>,
     /// Client quotas.

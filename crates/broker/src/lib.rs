@@ -12,6 +12,7 @@ mod broker;
 mod client_log_limiter;
 mod coordinator;
 mod fetch_sessions;
+mod health;
 mod internode;
 mod io_pool;
 mod loggers;

@@ -19,6 +19,7 @@ const NAMES: &[&str] = &[
     "ottla_broker.api",
     "ottla_broker.auto_create",
     "ottla_broker.coordinator",
+    "ottla_broker.health",
     "ottla_broker.internode",
     "ottla_broker.io_pool",
     "ottla_broker.mirror",

@@ -184,6 +184,7 @@ impl Rig {
             client_log_limiter: ClientLogLimiter::default(),
             loggers: Arc::default(),
             suspects: None,
+            health: Arc::default(),
         };
         Self { disk, clock, broker: Arc::new(broker), losses: opened.losses }
     }

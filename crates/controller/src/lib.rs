@@ -9,6 +9,7 @@
 
 mod controller;
 pub mod features;
+pub mod health;
 pub mod image;
 mod outcome;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
+use ottla_balance::messages::TrafficReport;
 use ottla_wire::api::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -22,6 +23,9 @@ pub(super) async fn handle(
     let partitions = Arc::clone(&broker.partitions);
     let version = broker.metadata.image().features().metadata_version();
     let has_cordoned = version.is_none_or(|version| version.has_cordoned_directories());
+    let wants_traffic = TrafficReport::within(&request.unknown_tagged_fields).is_some();
+    let unknown_tagged_fields =
+        if wants_traffic { partitions.traffic().to_fields() } else { Default::default() };
     let describe = move || {
         let wanted = request.topics.as_deref().map(wanted);
         let directories = partitions.directories().iter();
@@ -32,7 +36,9 @@ pub(super) async fn handle(
         directories.map(describe).collect()
     };
     match tokio::task::spawn_blocking(describe).await {
-        Ok(results) => DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() },
+        Ok(results) => {
+            DescribeLogDirsResponse { results, unknown_tagged_fields, ..DescribeLogDirsResponse::default() }
+        }
         Err(_) => DescribeLogDirsResponse {
             error_code: ErrorCode::UnknownServerError.number(),
             ..DescribeLogDirsResponse::default()

@@ -1,9 +1,11 @@
 //! OffsetForLeaderEpoch, versions 2 to 4: returns the end offset of a leader epoch, so that a client can detect that
-//! records which it has read were truncated (KIP-320).
+//! records which it has read were truncated (KIP-320). Without topics it also carries the [probes](crate::health) of other brokers.
 
 use std::sync::Arc;
 
+use ottla_controller::health::HealthReport;
 use ottla_record::LeaderEpoch;
+use ottla_security::AclOperation;
 use ottla_wire::ErrorCode;
 use ottla_wire::api::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
@@ -16,9 +18,22 @@ use crate::partitions::Partitions;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
-    _context: &RequestContext,
+    context: &RequestContext,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
+    let is_of_broker =
+        || context.access(broker).is_none_or(|access| access.cluster(AclOperation::ClusterAction));
+    if request.topics.is_empty()
+        && HealthReport::within(&request.unknown_tagged_fields).is_some()
+        && is_of_broker()
+    {
+        context.exempt_from_quotas();
+        let unknown_tagged_fields = broker.health.answer(request.replica_id).to_fields();
+        return OffsetForLeaderEpochResponse {
+            unknown_tagged_fields,
+            ..OffsetForLeaderEpochResponse::default()
+        };
+    }
     let topics = request.topics.iter().map(|topic| OffsetForLeaderTopicResult {
         topic: topic.topic.clone(),
         partitions: topic

@@ -1,5 +1,6 @@
 //! The other nodes of the cluster: brokers at their inter-broker listener, and the active controller.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use ottla_quorum::ControllerHandle;
 use ottla_quorum::metadata::cache::MetadataCache;
 use ottla_wire::Versions;
 use ottla_wire::api::{ApiKey, RequestBody, ResponseBody};
+use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::links::{Address, Links, Listener, Outgoing};
@@ -17,6 +19,8 @@ use super::{AskError, Asked, Hurry, Line, Peer, Peers};
 
 /// How long a request waits for the controller, for example during an election.
 const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(30);
+/// After this time a probe takes a new connection, since the old one would recover from a cut only slowly.
+const PROBE_MAX: Duration = Duration::from_secs(2);
 /// The first version of Fetch with topic ids, which followers need.
 const FETCH_VERSION_MIN: i16 = 13;
 
@@ -30,9 +34,16 @@ pub(crate) struct ClusterPeers {
     pub(crate) listener: String,
     /// `replica.socket.timeout.ms`.
     pub(crate) timeout: Duration,
+    /// The brokers that do not answer probes.
+    pub(crate) unanswered: watch::Receiver<BTreeSet<i32>>,
 }
 
 impl ClusterPeers {
+    /// The same nodes for probes, which go on while a broker is silent.
+    pub(crate) fn for_probes(&self) -> Self {
+        Self { timeout: PROBE_MAX, unanswered: watch::channel(BTreeSet::new()).1, ..self.clone() }
+    }
+
     fn address(&self, broker: i32, channel: u32) -> Result<Address, AskError> {
         let image = self.metadata.peek();
         let registration = image.cluster().broker(broker);
@@ -66,11 +77,24 @@ impl Peers for ClusterPeers {
                 });
             }
         };
+        let mut unanswered = self.unanswered.clone();
+        let silent = move || AskError::Unreachable(format!("broker {broker} does not answer"));
+        if unanswered.borrow().contains(&broker) {
+            return Box::pin(async move { Err(silent()) });
+        }
         let versions = versions_of(request.api_key());
         let asked = self
             .address(broker, channel)
             .map(|address| self.links.ask(address, Outgoing { request, versions, limit: self.timeout }));
-        Box::pin(async { Ok(asked?.await?) })
+        Box::pin(async move {
+            let falls_silent =
+                async { unanswered.wait_for(|brokers| brokers.contains(&broker)).await.is_ok() };
+            tokio::select! {
+                biased;
+                answer = asked? => Ok(answer?),
+                true = falls_silent => Err(silent()),
+            }
+        })
     }
 }
 

@@ -34,6 +34,9 @@ pub(crate) const TRANSACTIONS_CHANNEL: u32 = u32::MAX - 1;
 /// The channel for share group state.
 pub(crate) const SHARE_STATES_CHANNEL: u32 = u32::MAX - 2;
 
+/// The channel for probes of a broker's health.
+pub(crate) const PROBES_CHANNEL: u32 = u32::MAX - 3;
+
 /// Why a request has no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum AskError {

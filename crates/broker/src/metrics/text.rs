@@ -11,6 +11,7 @@ pub(crate) fn text(broker: &Broker, format: Format) -> String {
     let mut out = Exposition::new(format);
     let now = broker.clock.monotonic();
     whole_node(&mut out, broker.idle_share.value(now));
+    health(&mut out, broker);
     controller::encode(&mut out, broker);
     broker.requests.encode(&mut out, now);
     sockets::encode(&mut out, &broker.gates, now);
@@ -30,6 +31,12 @@ fn whole_node(out: &mut Exposition, idle_share: f64) {
     for (metric, value) in values {
         out.gauges(metric, [(Labels::new(), value)]);
     }
+}
+
+fn health(out: &mut Exposition, broker: &Broker) {
+    let observed = broker.health.observation();
+    out.gauges(&node::SILENT_BROKERS, [(Labels::new(), observed.silent.len() as f64)]);
+    out.gauges(&node::STALLED_DISK, [(Labels::new(), f64::from(u8::from(observed.has_stalled_disk)))]);
 }
 
 #[cfg(test)]

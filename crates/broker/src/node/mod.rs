@@ -17,6 +17,7 @@ use std::thread::JoinHandle;
 
 use ottla_config::{ServerConfig, Written};
 use ottla_io::{Clock, Disk};
+use ottla_quorum::metadata::config::DynamicConfig;
 use ottla_quorum::{ControllerHandle, MetadataJoin};
 use tokio::sync::watch::{Receiver, Sender};
 use tracing::warn;
@@ -77,6 +78,7 @@ pub struct Node {
     share_states: Arc<ShareCoordinators>,
     shares: Arc<SharePartitionManager>,
     controller: ControllerHandle,
+    dynamic_config: Arc<DynamicConfig>,
     metadata: MetadataJoin,
     /// `controlled.shutdown.enable`
     has_controlled_shutdown: bool,
@@ -102,6 +104,11 @@ impl Node {
     /// Address of the metrics endpoint, if it is enabled.
     pub fn metrics_address(&self) -> Option<SocketAddr> {
         self.metrics_address
+    }
+
+    /// The node's configuration, with the dynamic values of this moment.
+    pub fn config(&self) -> Arc<ServerConfig> {
+        self.dynamic_config.current()
     }
 
     /// The metrics of the node.

@@ -13,6 +13,8 @@ use tracing::warn;
 use super::start::Securities;
 use super::watch::{FailureWatch, watch_for_failures};
 use crate::broker::Broker;
+use crate::health::watch_health;
+use crate::internode::Peers;
 use crate::io_pool::IoPool;
 use crate::metrics::MetricsEndpoint;
 use crate::net::{self, BindError, BoundSocket, CLOSING_MAX, ConnectionOptions, Entrance, IoThreads};
@@ -45,6 +47,7 @@ pub(super) struct ServingOptions {
     pub(super) metrics: Option<MetricsEndpoint>,
     pub(super) losses: crate::partitions::DirectoryLosses,
     pub(super) suspected: mpsc::UnboundedReceiver<i32>,
+    pub(super) prober: Arc<dyn Peers>,
     pub(super) stopped: watch::Receiver<bool>,
     pub(super) securities: Securities,
     pub(super) pools: Arc<[IoPool]>,
@@ -53,7 +56,7 @@ pub(super) struct ServingOptions {
 impl ServingOptions {
     /// Starts the thread that accepts connections. It ends after the last connection.
     pub(super) fn start(self, written: &Written, broker: &Arc<Broker>) -> io::Result<ServingThreads> {
-        let Self { metrics, losses, suspected, stopped, securities, pools } = self;
+        let Self { metrics, losses, suspected, prober, stopped, securities, pools } = self;
         let (sender, mut sockets) = mpsc::unbounded_channel::<BoundSocket>();
         let network = &broker.config.keys.network;
         let options = ConnectionOptions {
@@ -92,6 +95,13 @@ impl ServingOptions {
                 tasks.spawn(async move {
                     tokio::select! {
                         () = owner.fetch_sessions.expire_forever(&*owner.clock) => {}
+                        _ = stop.wait_for(|stop| *stop) => {}
+                    }
+                });
+                let (watching, mut stop) = (watch_health(Arc::clone(&broker), prober), stopped.clone());
+                tasks.spawn(async move {
+                    tokio::select! {
+                        () = watching => {}
                         _ = stop.wait_for(|stop| *stop) => {}
                     }
                 });

@@ -43,6 +43,7 @@ use crate::coordinator::transaction::{
     TransactionCoordinators, TransactionPublisher,
 };
 use crate::fetch_sessions::FetchSessions;
+use crate::health::Health;
 use crate::internode::{ClusterPeers, Links, Peers, RemoteBrokers};
 use crate::io_pool::IoPool;
 use crate::loggers::Loggers;
@@ -98,7 +99,9 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     let for_clients = securities.iter().filter(|(name, _)| !is_controller(name));
     let access = LocalAccess::new(&broker, for_clients.map(|(_, security)| Arc::clone(security)));
     let (stop, stopped) = watch::channel(false);
-    let serving = ServingOptions { metrics, losses: opened.losses, suspected, stopped, securities, pools };
+    let prober = Arc::clone(&parts.prober);
+    let serving =
+        ServingOptions { prober, metrics, losses: opened.losses, suspected, stopped, securities, pools };
     let ServingThreads { thread, failure, acceptor } =
         serving.start(&options.written, &broker).map_err(StartError::Thread)?;
     let (for_controllers, for_clients): (Vec<_>, Vec<_>) =
@@ -128,6 +131,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
         share_states: coordinators.share_states,
         shares: coordinators.shares,
         controller: parts.controller,
+        dynamic_config: parts.dynamic_config,
         metadata,
         has_controlled_shutdown: config.keys.general.controlled_shutdown_enable,
     })
@@ -158,6 +162,9 @@ struct Parts {
     partitions: Arc<Partitions>,
     /// Client of the other nodes.
     peers: Arc<dyn Peers>,
+    /// The same for probes.
+    prober: Arc<dyn Peers>,
+    health: Arc<Health>,
 }
 
 impl Parts {
@@ -168,7 +175,9 @@ impl Parts {
         partitions: Arc<Partitions>,
         links: Arc<Links>,
     ) -> Self {
+        let health = Arc::new(Health::default());
         let peers = ClusterPeers {
+            unanswered: health.unanswered(),
             links,
             metadata: metadata.cache(),
             controller: metadata.handle(),
@@ -182,7 +191,9 @@ impl Parts {
             metadata: metadata.cache(),
             controller: metadata.handle(),
             partitions,
+            prober: Arc::new(peers.for_probes()),
             peers: Arc::new(peers),
+            health,
         }
     }
 }
@@ -300,6 +311,7 @@ fn broker(
         client_log_limiter: ClientLogLimiter::default(),
         loggers,
         suspects,
+        health: Arc::clone(&parts.health),
         quotas: Arc::new(Quotas::new(config, &parts.clock)),
         gates: Gates::new(&parts.dynamic_config.current(), &parts.clock),
         access: access.map(Arc::new),

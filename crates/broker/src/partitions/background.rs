@@ -49,6 +49,7 @@ enum Task {
     Flush,
     Anchor,
     MeasureRoom,
+    MeasureTraffic,
     RemoveFiles,
     Retention,
     RecoveryPoints,
@@ -62,6 +63,7 @@ impl Task {
         let keys = &config.keys;
         let ms = match self {
             Self::Flush | Self::Anchor | Self::MeasureRoom | Self::RemoveFiles => return TICK,
+            Self::MeasureTraffic => return 5 * TICK,
             Self::Retention => keys.log.log_retention_check_interval_ms,
             Self::RecoveryPoints => keys.log.log_flush_offset_checkpoint_interval_ms.into(),
             Self::LogStarts => keys.log.log_flush_start_offset_checkpoint_interval_ms.into(),
@@ -147,8 +149,14 @@ impl Schedule {
         let tasks = [Task::Retention, Task::RecoveryPoints, Task::LogStarts, Task::HighWatermarks];
         let mut due: BTreeMap<_, _> = tasks.into_iter().map(|task| (task, first)).collect();
         // These do not wait for `log.initial.task.delay.ms`.
-        let at_once =
-            [Task::Flush, Task::Anchor, Task::MeasureRoom, Task::RemoveFiles, Task::ExpireProducers];
+        let at_once = [
+            Task::Flush,
+            Task::Anchor,
+            Task::MeasureRoom,
+            Task::MeasureTraffic,
+            Task::RemoveFiles,
+            Task::ExpireProducers,
+        ];
         due.extend(at_once.map(|task| (task, now + task.interval(config))));
         Self { due }
     }
@@ -194,10 +202,14 @@ impl Partitions {
     }
 
     fn run_task(&self, task: Task) {
+        if task == Task::MeasureTraffic {
+            return self.measure_traffic();
+        }
         for directory in self.directories.iter().filter(|directory| directory.is_online()) {
             let done = match task {
                 Task::Flush => self.flush_due(directory),
                 Task::Anchor => anchor_created(directory),
+                Task::MeasureTraffic => Ok(()),
                 Task::MeasureRoom => {
                     let measured = self.measure_room(directory);
                     self.update_leader_eligibility(directory);

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use super::event::Event;
 use super::flush_times::FlushTimes;
 use super::room::{self, Room};
+use super::stalls::AppendWatch;
 use crate::io_pool::announce_wait;
 
 /// A log directory. After a failure it is offline until the node is restarted. The others stay online.
@@ -36,6 +37,7 @@ pub(crate) struct Directory {
     manager: Mutex<Option<LogManager>>,
     disk: Arc<dyn Disk>,
     room: Room,
+    pub(super) appends: AppendWatch,
     /// Whether it was full at the last check.
     was_full: AtomicBool,
     /// Whether replicas in it may not lead for lack of space, or have only just regained it.
@@ -66,6 +68,7 @@ impl Directory {
             manager: Mutex::new(manager),
             disk,
             room: Room::default(),
+            appends: AppendWatch::default(),
             was_full: AtomicBool::new(false),
             has_ineligible_replicas: AtomicBool::new(false),
             events,

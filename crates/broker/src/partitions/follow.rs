@@ -121,10 +121,12 @@ impl Partition {
         }
         self.checkpoint_truncation()?;
         let append = || {
-            self.with_log(|log| {
-                self.check_follows(epoch)?;
-                let starts_here = log.log_start_offset() == log.log_end_offset();
-                Ok::<_, FollowError>((log.append_as_follower(records, options), starts_here))
+            self.watch_append(|| {
+                self.with_log(|log| {
+                    self.check_follows(epoch)?;
+                    let starts_here = log.log_start_offset() == log.log_end_offset();
+                    Ok::<_, FollowError>((log.append_as_follower(records, options), starts_here))
+                })
             })
         };
         let appended = match append()? {

@@ -35,10 +35,12 @@ mod replication;
 mod role;
 mod room;
 mod settings;
+mod stalls;
 mod strays;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod traffic;
 mod waiters;
 
 use std::hash::{BuildHasher, RandomState};

@@ -28,6 +28,7 @@ use super::replication::Replication;
 use super::role::Role;
 use super::settings::TopicSettings;
 use super::topic::TopicState;
+use super::traffic::Traffic;
 use super::waiters::{Progress, Waiters};
 
 /// Instead of a leader epoch: no broker leads the partition, or this replica is out of use.
@@ -73,6 +74,8 @@ pub(crate) struct Partition {
     /// A copy of the log's high watermark, which requests read without the lock.
     pub(super) high_watermark: AtomicI64,
     waiters: Waiters,
+    /// What clients write and read.
+    pub(crate) traffic: Traffic,
     /// Held during a flush. Callers that waited for it often find their records flushed.
     pub(super) flushing: Mutex<()>,
 }
@@ -138,6 +141,7 @@ impl Partition {
             is_mirrored: AtomicBool::new(false),
             high_watermark: AtomicI64::new(high_watermark.0),
             waiters: Waiters::default(),
+            traffic: Traffic::default(),
             flushing: Mutex::new(()),
         })
     }
@@ -315,14 +319,17 @@ impl Partition {
         }
         let options = ValidationOptions { origin: append.origin, now: append.now };
         let batch = validate(records, &settings.log, &options, scratch).map_err(AppendError::from)?;
-        let appended = self.with_log_in(home, |log, home| {
-            let verifies_transactions = settings.verifies_transactions;
-            self.append_locked(batch, append, verifies_transactions, log, home)
+        let appended = self.watch_append(|| {
+            self.with_log_in(home, |log, home| {
+                let verifies_transactions = settings.verifies_transactions;
+                self.append_locked(batch, append, verifies_transactions, log, home)
+            })
         });
         if let Err(AppendFailure::Log(AppendError::Storage(error))) = &appended {
             self.report_failure(error);
         }
         let (info, is_visible) = appended?;
+        self.traffic.count_in(info.bytes.into());
         let progress = (!info.is_duplicate).then(|| {
             // The end of a transaction may make all its records visible to consumers of committed records.
             let is_marker = append.transaction_version.is_some();
@@ -334,6 +341,11 @@ impl Partition {
             }
         });
         Ok((info, progress))
+    }
+
+    /// Runs an append, and notes if it stalls.
+    pub(super) fn watch_append<T>(&self, append: impl FnOnce() -> T) -> T {
+        self.home.load().directory.appends.watch(|| self.replication.now().0, append)
     }
 
     /// Wakes the requests that waited for this progress.

@@ -6,6 +6,12 @@ use crate::section::section;
 section! {
     /// The services beside Kafka that run in a node.
     pub struct PlatformConfig {
+        /// With `auto`, the cluster moves replicas and leaders in small steps whenever brokers differ in disk, traffic or leaders.
+        balance: String = Key::string("ottla.balance", "off").one_of(&["off", "auto"]).cluster_wide().internal(),
+        /// Bytes per second that a broker sends or copies for these moves.
+        balance_throttle: i64 = Key::long("ottla.balance.throttle", 50 << 20).at_least(1024).cluster_wide().internal(),
+        /// Not for users: `command` or `auto` while a broker has a throttle that `ottla drain` or balancing must remove.
+        balance_throttled_by: Option<String> = Key::optional(Type::String, "ottla.balance.throttled.by").per_broker().internal(),
         /// Address of the schema registry with Confluent's HTTP API, as `HOST:PORT`, or with TLS as `https://HOST:PORT`.
         /// Empty or not set: none.
         registry_listener: Option<String> = Key::optional(Type::String, "ottla.registry.listener").internal(),

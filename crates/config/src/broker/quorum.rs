@@ -66,5 +66,9 @@ section! {
         /// Whether a node detects at once that another node's process has ended, because connections to it are refused.
         /// Otherwise it waits for a timeout.
         ottla_quick_failover_enable: bool = Key::boolean("ottla.quick.failover.enable", true).internal(),
+
+        /// After how long a broker counts as slow that does not answer other brokers, or whose appends stall. Other in-sync replicas
+        /// then lead its partitions. 0, or `ottla.quick.failover.enable=false`, leaves such a broker to its session's timeout.
+        ottla_slow_node_timeout_ms: i32 = Key::int("ottla.slow.node.timeout.ms", 1500).at_least(0).internal(),
     }
 }

@@ -12,6 +12,7 @@ use ottla_wire::metadata::feature_level::FeatureLevelRecord;
 use ottla_wire::metadata::no_op::NoOpRecord;
 
 use super::sessions::Sessions;
+use super::slow_brokers::SlowBrokers;
 use super::timers::{Timer, Timers};
 use super::{ActivationError, Active, Controller, configs, earlier};
 use crate::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION, MetadataVersion};
@@ -31,6 +32,7 @@ impl Controller {
         let session_ms = self.options.config.keys.kraft.broker_session_timeout_ms.into();
         self.active = Some(Active {
             sessions: Sessions::new(now, session_ms, self.image.cluster()),
+            slow_brokers: SlowBrokers::default(),
             timers: Timers::new(now, &self.options.config),
             refused: BTreeMap::new(),
         });
@@ -111,6 +113,7 @@ impl Controller {
     /// in the past.
     pub fn handle_timeout(&mut self, now: Timestamp) -> Outcome<()> {
         let Ok(version) = self.metadata_version() else { return Outcome::unchanged(()) };
+        self.expire_slow_brokers(now);
         let Some(active) = &mut self.active else { return Outcome::unchanged(()) };
         // One broker at a time, so that the next one is fenced with the new leaders of the first one's partitions in
         // view.

@@ -226,6 +226,10 @@ impl Controller {
         records.push(VersionedRecord::new(record, 0));
     }
 
+    fn prefers_slow_broker(&self, partition: &PartitionRegistration) -> bool {
+        partition.has_leader() && partition.replicas.first().is_some_and(|&preferred| self.is_slow(preferred))
+    }
+
     /// Moves leadership back to preferred replicas, for at most `max` partitions.
     pub(super) fn elect_preferred_leaders(
         &self,
@@ -239,6 +243,9 @@ impl Controller {
             }
             let Some(topic) = self.image.topics().topic(id.topic) else { continue };
             let Some(partition) = topic.partitions.get(&id.partition) else { continue };
+            if self.prefers_slow_broker(partition) {
+                continue;
+            }
             let mut change = self.partition_change(version, topic, id.partition, partition);
             change.election = Election::Preferred;
             push_change(change, &mut records);
@@ -286,6 +293,9 @@ impl Controller {
         };
         if !is_needed {
             return Err(ApiError::plain(ErrorCode::ElectionNotNeeded));
+        }
+        if election == Election::Preferred && self.prefers_slow_broker(partition) {
+            return Err(ApiError::plain(ErrorCode::PreferredLeaderNotAvailable));
         }
         let mut change = self.partition_change(version, topic, partition_id, partition);
         change.election = election;

@@ -4,6 +4,7 @@ mod activation;
 mod api;
 mod configs;
 mod delegation_tokens;
+mod demotions;
 mod elections;
 mod error;
 mod index;
@@ -14,6 +15,7 @@ mod partition_change;
 mod placement;
 mod reassignment;
 mod sessions;
+mod slow_brokers;
 mod timers;
 mod topic_name;
 
@@ -72,6 +74,7 @@ pub struct Controller {
 /// The state of an active controller.
 struct Active {
     sessions: Sessions,
+    slow_brokers: slow_brokers::SlowBrokers,
     timers: Timers,
     /// The last refused registration of each broker, with the reason.
     refused: BTreeMap<i32, (Uuid, ErrorCode)>,
@@ -240,6 +243,9 @@ impl Controller {
             R::RegisterBroker(broker) => {
                 self.image.replay(record)?;
                 self.registered_at.insert(broker.broker_id, provenance.offset);
+                if let Some(active) = &mut self.active {
+                    active.slow_brokers.forget(broker.broker_id);
+                }
                 self.refresh_session(broker.broker_id);
             }
             R::UnregisterBroker(broker) => {

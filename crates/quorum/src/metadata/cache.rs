@@ -63,7 +63,7 @@ impl MetadataCache {
 
     /// The brokers as this node's controller knows them; none if it has no controller. Unlike the image, they do not fall
     /// behind while the publishers wait for a disk.
-    pub(crate) fn registrations(&self) -> Guard<Arc<ClusterImage>> {
+    pub fn registrations(&self) -> Guard<Arc<ClusterImage>> {
         self.registrations.load()
     }
 

@@ -331,8 +331,9 @@ impl Raft {
 
     /// Postpones the next election, because the leader has responded.
     pub(super) fn leader_answered(&mut self, now: Timestamp) {
+        let fetch_timeout_at = self.fetch_timeout(now);
         if let State::Follower(state) = &mut self.state {
-            state.fetch_timeout_at = Timestamp(now.0 + self.options.timeouts.fetch_ms);
+            state.fetch_timeout_at = fetch_timeout_at;
             state.has_fetched = true;
             state.is_leader_refused = false;
         }

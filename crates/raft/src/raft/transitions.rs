@@ -20,6 +20,9 @@ use crate::voters::{Endpoints, ReplicaKey};
 /// Maximum random time until a follower begins an election after its leader's host refused a connection.
 const REFUSED_ELECTION_MS: i64 = 50;
 
+/// Time between the fetch timeouts of two voters.
+const STAGGER_MS: i64 = 40;
+
 static NO_ENDPOINTS: Endpoints = Endpoints::none();
 
 impl Raft {
@@ -104,6 +107,15 @@ impl Raft {
         Timestamp(now.0 + timeout + self.jitter.below(timeout))
     }
 
+    /// When a follower begins an election unless its leader responds. A leader answers all voters at once, so after it hangs they
+    /// would all become candidates at once, and none would win.
+    pub(super) fn fetch_timeout(&self, now: Timestamp) -> Timestamp {
+        let timeout = self.options.timeouts.fetch_ms;
+        let rank = self.voters().ids().filter(|id| *id < self.options.node_id).count() as i64;
+        let earlier = if self.options.quick_failover { (rank * STAGGER_MS).min(timeout / 8) } else { 0 };
+        Timestamp(now.0 + timeout - earlier)
+    }
+
     fn follower(
         &mut self,
         now: Timestamp,
@@ -111,7 +123,7 @@ impl Raft {
         leader_endpoints: Endpoints,
         voted: Option<ReplicaKey>,
     ) -> Follower {
-        let fetch_timeout_at = Timestamp(now.0 + self.options.timeouts.fetch_ms);
+        let fetch_timeout_at = self.fetch_timeout(now);
         Follower {
             leader_id,
             leader_endpoints,
@@ -435,7 +447,15 @@ impl Raft {
             self.wake_at(due);
             return;
         }
-        let peers = self.bootstrap_peers();
+        let mut peers = self.bootstrap_peers();
+        // A follower asks here because its leader has not answered. If the leader hangs, it would take another timeout.
+        let leader = self.leader_endpoints();
+        let is_leader = |peer: &Peer| {
+            leader.iter().any(|endpoint| endpoint.host == peer.host && endpoint.port == peer.port)
+        };
+        if self.options.quick_failover && !peers.iter().all(is_leader) {
+            peers.retain(|peer| !is_leader(peer));
+        }
         let first = self.jitter.below(peers.len() as i64) as usize;
         let (before, from_first) = peers.split_at(first);
         let mut again_at = Timestamp(now.0 + timeouts.retry_backoff_ms);

@@ -85,6 +85,11 @@ impl Raft {
         if is_granted && !request.pre_vote {
             self.vote_for(now, candidate);
         }
+        let is_ahead = request.pre_vote && !is_up_to_date && matches!(self.state, State::Prospective(_));
+        if is_ahead && self.options.quick_failover {
+            // The sender may have refused this replica while it still had a leader. Now it has none, and cannot win itself.
+            self.become_prospective(now);
+        }
         Ok(is_granted)
     }
 

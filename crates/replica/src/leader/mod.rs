@@ -175,6 +175,9 @@ impl Leader {
         if !is_known {
             // All earlier proposals are based on an outdated state.
             self.partition_epoch = assignment.partition_epoch;
+            let has_left = |broker: i32| self.isr.may_contain(broker) && !assignment.isr.contains(&broker);
+            let left = self.followers.iter_mut().filter(|follower| has_left(follower.broker));
+            left.for_each(FollowerProgress::forget_progress);
             self.isr = IsrState::new(assignment.isr.clone());
         }
         let replicas = assignment.replicas.iter().filter(|replica| **replica != self.broker);
@@ -231,7 +234,7 @@ impl Leader {
         let former_end = follower.log_end;
         follower.note(now, fetch);
         let (broker, has_moved) = (follower.broker, follower.log_end != former_end);
-        let proposal = self.may_join(broker, brokers).then(|| self.propose(IsrChange::Expand(broker)));
+        let proposal = self.may_join(now, broker, brokers).then(|| self.propose(IsrChange::Expand(broker)));
         let outcome = if has_moved { self.follow(now, brokers) } else { Outcome::default() };
         Ok(Outcome { proposal, ..outcome })
     }
@@ -278,7 +281,11 @@ impl Leader {
                 (self.follow(now, brokers), Some(pending.change))
             }
             // With these errors the proposal was certainly not applied, so the committed state is known.
-            Err(ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted) => {
+            Err(ErrorCode::OperationNotAttempted) => (self.follow(now, brokers), None),
+            Err(ErrorCode::IneligibleReplica) => {
+                let joining =
+                    |follower: &&mut FollowerProgress| pending.change == IsrChange::Expand(follower.broker);
+                self.followers.iter_mut().filter(joining).for_each(|follower| follower.refuse(now));
                 (self.follow(now, brokers), None)
             }
             Ok(_) => self.wait_for_metadata(pending),
@@ -317,10 +324,11 @@ impl Leader {
 
     /// Whether a follower can join the ISR now. It must have all records that were acknowledged before this epoch: it
     /// could become the leader.
-    fn may_join(&self, broker: i32, brokers: &impl Brokers) -> bool {
+    fn may_join(&self, now: Timestamp, broker: i32, brokers: &impl Brokers) -> bool {
         let has_caught_up = |follower: &FollowerProgress| {
             follower.log_end >= self.high_watermark
                 && follower.log_end >= self.epoch_start
+                && !follower.is_refused(now)
                 && is_eligible(follower, brokers)
         };
         self.isr.pending.is_none()

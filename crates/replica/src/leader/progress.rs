@@ -4,6 +4,9 @@ use ottla_record::{Offset, Timestamp};
 
 use super::Fetch;
 
+/// Time between two proposals for a follower that the controller has refused.
+const REFUSED_MS: i64 = 1000;
+
 /// Progress of a follower.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FollowerProgress {
@@ -21,6 +24,8 @@ pub struct FollowerProgress {
     fetched: Option<Timestamp>,
     /// The leader's log end offset at that time.
     leader_log_end: Offset,
+    /// Until when it is kept out of the ISR, after the controller has refused it.
+    refused_until: Option<Timestamp>,
 }
 
 impl FollowerProgress {
@@ -33,6 +38,7 @@ impl FollowerProgress {
             broker_epoch: None,
             fetched: None,
             leader_log_end: Offset::NONE,
+            refused_until: None,
         }
     }
 
@@ -43,6 +49,21 @@ impl FollowerProgress {
         self.caught_up = since;
         self.fetched = since;
         self.leader_log_end = leader_log_end;
+    }
+
+    /// The controller has taken it out of the ISR. It no longer delays the high watermark until it has caught up again.
+    pub(super) const fn forget_progress(&mut self) {
+        (self.caught_up, self.fetched) = (None, None);
+    }
+
+    /// The controller has refused it as a member of the ISR, and will do so for as long as its broker is slow.
+    pub(super) const fn refuse(&mut self, now: Timestamp) {
+        self.forget_progress();
+        self.refused_until = Some(Timestamp(now.0 + REFUSED_MS));
+    }
+
+    pub(super) fn is_refused(&self, now: Timestamp) -> bool {
+        self.refused_until.is_some_and(|until| now < until)
     }
 
     /// Applies a fetch. A follower that fetches from the leader's end has caught up now. One that fetches from what was
@@ -59,6 +80,9 @@ impl FollowerProgress {
         self.broker_epoch = Some(fetch.broker_epoch);
         self.fetched = Some(now);
         self.leader_log_end = self.leader_log_end.max(fetch.leader_log_end);
+        if self.is_refused(now) {
+            self.forget_progress();
+        }
     }
 
     /// Whether it has all records, or had them at most `lag_time_max_ms` ago.

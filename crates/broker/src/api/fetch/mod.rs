@@ -327,10 +327,11 @@ impl Fetch {
     /// Ends the request and builds the response.
     fn end(self, reading: ReadResults) -> Reply {
         let Self { broker, context, session, sender, targets, .. } = self;
-        if sender.is_follower() {
-            for (target, result) in targets.iter().zip(&reading.results) {
-                let Ok(partition) = &target.partition else { continue };
-                partition.count_sent(result.bytes().into());
+        for (target, result) in targets.iter().zip(&reading.results) {
+            match (&target.partition, u64::from(result.bytes())) {
+                (Ok(partition), bytes) if sender.is_follower() => partition.count_sent(bytes),
+                (Ok(partition), bytes @ 1..) => partition.traffic.count_out(bytes),
+                _ => {}
             }
         }
         let mut partitions: Vec<(WantedPartition, PartitionResponse)> = targets

@@ -12,6 +12,7 @@ use crate::controller::Controller;
 use crate::controller::elections::push_change;
 use crate::controller::error::ApiError;
 use crate::features::MetadataVersion;
+use crate::health::HealthReport;
 use crate::image::{LeaderRecoveryState, NO_LEADER_CHANGE, PartitionRegistration, TopicImage};
 use crate::outcome::{Outcome, VersionedRecord};
 
@@ -28,11 +29,12 @@ impl Controller {
     /// Changes the ISR of each partition if the proposal is valid. The response has an error for each of the others.
     pub fn handle_alter_partition(
         &mut self,
-        _now: Timestamp,
+        now: Timestamp,
         request: &AlterPartitionRequest,
         version: i16,
     ) -> Outcome<AlterPartitionResponse> {
-        self.alter_partitions(request, version).unwrap_or_else(|error| {
+        self.expire_slow_brokers(now);
+        self.alter_partitions(now, request, version).unwrap_or_else(|error| {
             Outcome::unchanged(AlterPartitionResponse {
                 error_code: error.code.number(),
                 ..AlterPartitionResponse::default()
@@ -41,12 +43,19 @@ impl Controller {
     }
 
     fn alter_partitions(
-        &self,
+        &mut self,
+        now: Timestamp,
         request: &AlterPartitionRequest,
         request_version: i16,
     ) -> Result<Outcome<AlterPartitionResponse>, ApiError> {
         let version = self.metadata_version()?;
         self.check_broker_epoch(request.broker_id, request.broker_epoch)?;
+        if let Some(report) =
+            HealthReport::within(&request.unknown_tagged_fields).filter(|_| request.topics.is_empty())
+        {
+            let records = self.follow_report(now, version, &report);
+            return Ok(Outcome::splittable(records, AlterPartitionResponse::default()));
+        }
         let mut records = Vec::new();
         let mut topics = Vec::new();
         for requested in &request.topics {
@@ -90,6 +99,12 @@ impl Controller {
             Err(code) => return refused(code),
         };
         let mut change = self.partition_change(version, topic, requested.partition_index, partition);
+        // With too few replicas, a slow one is better than none.
+        let joins_slowly =
+            |state: &BrokerState| self.is_slow(state.broker_id) && !partition.isr.contains(&state.broker_id);
+        if partition.isr.len() >= change.min_isr && proposal.isr.iter().any(joins_slowly) {
+            return refused(ErrorCode::IneligibleReplica);
+        }
         change.election = self.election_of(topic, partition);
         change.target_isr = proposal.isr.iter().map(|state| state.broker_id).collect();
         change.target_recovery_state = proposal.recovery_state;

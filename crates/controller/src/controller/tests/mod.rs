@@ -14,6 +14,7 @@ mod partitions;
 mod random;
 mod refused;
 mod scram_credentials;
+mod slow_brokers;
 mod topics;
 
 use std::collections::BTreeMap;
