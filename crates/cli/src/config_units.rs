@@ -3,6 +3,8 @@
 
 use jiff::{Span, SpanRelativeTo};
 
+use crate::frame::Stop;
+
 const BYTES: [(&str, u32); 4] = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("TiB", 40)];
 
 /// Units that mean 1000 to some people and 1024 to others.
@@ -23,6 +25,17 @@ pub(crate) fn without_unit(key: &str, value: &str) -> Result<String, String> {
         None
     };
     Ok(number.unwrap_or_else(|| value.to_owned()))
+}
+
+/// A throttle on the command line.
+pub(crate) fn bytes_per_second(text: &str) -> Result<i64, Stop> {
+    let number = without_unit("throttle.bytes", text).ok().and_then(|number| number.trim().parse().ok());
+    let wrong = || {
+        Stop::Usage(format!(
+            "{text} is no number of bytes per second; 50MiB, 500KiB, 1000000 or 0 would be right."
+        ))
+    };
+    number.filter(|number| *number >= 0).ok_or_else(wrong)
 }
 
 /// Days have 24 hours here; months and years have no fixed length.

@@ -7,6 +7,7 @@ mod checks;
 mod columns;
 mod completion;
 mod completion_names;
+mod confirmation;
 mod connection;
 mod console;
 mod dispatch;
@@ -32,6 +33,7 @@ pub(crate) use admin::{admin_client, admin_client_of_either, admin_client_with, 
 pub(crate) use arguments::{Arguments, ValueError};
 pub(crate) use columns::{Column, write_columns};
 pub(crate) use completion::COMPLETE;
+pub(crate) use confirmation::{YES, confirm};
 pub(crate) use connection::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 pub use console::{Console, Terminals};
 pub use dispatch::run;

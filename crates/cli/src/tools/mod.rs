@@ -21,6 +21,8 @@ pub(crate) const TOOLS: &[Tool] = &[
     daily::lag::TOOL,
     node::disk::TOOL,
     daily::top::TOOL,
+    node::balance::BALANCE,
+    node::balance::DRAIN,
     node::test_server::TOOL,
     node::server::TOOL,
     node::server_stop::TOOL,

@@ -1,5 +1,6 @@
 //! Tools that start, stop and prepare nodes.
 
+pub(crate) mod balance;
 pub(crate) mod container;
 pub(crate) mod demo;
 pub(crate) mod disk;

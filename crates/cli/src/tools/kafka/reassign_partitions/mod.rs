@@ -7,7 +7,7 @@ mod generate;
 mod log_dirs;
 mod options;
 mod plan;
-mod throttles;
+pub(crate) mod throttles;
 mod verify;
 
 use ottla_client::Admin;

@@ -12,11 +12,11 @@ use super::{Failure, cluster, joined, plural};
 use crate::frame::Console;
 use crate::java::{CAPACITY, hash_code, sort_as_map};
 
-const LEADER_RATE: &str = "leader.replication.throttled.rate";
-const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+pub(crate) const LEADER_RATE: &str = "leader.replication.throttled.rate";
+pub(crate) const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+pub(crate) const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
+pub(crate) const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 
 /// The move of a partition: the brokers that have it, and those that will get it.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -61,21 +61,21 @@ fn sides(
     topics.into_iter().map(|(topic, parts)| (topic, joined(parts))).collect()
 }
 
-fn set(name: &'static str, value: impl Into<KafkaString>) -> ConfigChange {
+pub(crate) fn set(name: &'static str, value: impl Into<KafkaString>) -> ConfigChange {
     let (operation, value) = (AlterOperation::Set, Some(value.into()));
     ConfigChange { name: KafkaString::from_static(name), operation, value }
 }
 
-const fn delete(name: &'static str) -> ConfigChange {
+pub(crate) const fn delete(name: &'static str) -> ConfigChange {
     let operation = AlterOperation::Delete;
     ConfigChange { name: KafkaString::from_static(name), operation, value: None }
 }
 
-fn broker(id: i32) -> ConfigResource {
+pub(crate) fn broker(id: i32) -> ConfigResource {
     ConfigResource::new(ConfigResourceType::Broker, id.to_string())
 }
 
-fn topic(name: &KafkaString) -> ConfigResource {
+pub(crate) fn topic(name: &KafkaString) -> ConfigResource {
     ConfigResource::new(ConfigResourceType::Topic, name.clone())
 }
 

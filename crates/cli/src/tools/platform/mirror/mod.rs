@@ -9,20 +9,18 @@ mod start;
 mod status;
 mod users;
 
-use anyhow::{Context, anyhow};
 use ottla_mirror::messages::{Action, MirrorRequest, SourceTopic};
 use ottla_mirror::{Phase, check_name};
 
-use crate::config_units::without_unit;
+use crate::config_units::bytes_per_second;
 use crate::frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
-    Tool,
+    Tool, YES, confirm,
 };
 use cluster::Mirror;
 
 const TOPICS: OptionSpec =
     OptionSpec::value("topics", "REGEX", "With start and promote: only the topics whose whole name matches.");
-const YES: OptionSpec = OptionSpec::flag("yes", "Do not ask.").short('y');
 
 /// The options that only some commands take.
 const OPTIONS_OF_COMMANDS: [(&OptionSpec, &[&str]); 12] = [
@@ -174,32 +172,6 @@ async fn copy_anew(
         .command(Action::CopyAnew, vec![SourceTopic { name: topic.into(), ..SourceTopic::default() }])
         .await?;
     Ok(writeln!(console.out(), "{topic} is copied anew, if the source has it and the mirror selects it.")?)
-}
-
-fn bytes_per_second(text: &str) -> Result<i64, Stop> {
-    let number = without_unit("throttle.bytes", text).ok().and_then(|number| number.trim().parse().ok());
-    let wrong = || {
-        Stop::Usage(format!(
-            "{text} is no number of bytes per second; 50MiB, 500KiB, 1000000 or 0 would be right."
-        ))
-    };
-    number.filter(|number| *number >= 0).ok_or_else(wrong)
-}
-
-/// Asks the user, unless the command line has `--yes`.
-fn confirm(arguments: &Arguments, console: &mut Console<'_>, question: &str) -> Result<(), Stop> {
-    if arguments.has(&YES) {
-        return Ok(());
-    }
-    write!(console.out(), "{question} (y/n) ")?;
-    console.flush()?;
-    let mut answer = String::new();
-    console.take_input().read_line(&mut answer).context("cannot read the answer")?;
-    match answer.trim().to_ascii_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        "" => Err(anyhow!("nothing has changed, since there was no answer; scripts use --yes").into()),
-        _ => Err(anyhow!("nothing has changed").into()),
-    }
 }
 
 #[cfg(test)]

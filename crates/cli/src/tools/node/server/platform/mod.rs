@@ -35,6 +35,7 @@ use ottla_service::{Cluster, Peer, ServiceContext};
 use self::admission::Admission;
 use self::host_node::reachable;
 use self::stores::{HTTP, MQTT, POSTGRES, Stores};
+use crate::tools::node::balance;
 
 /// How often to check whether a service of another node has stored the first statement or connector.
 const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -260,10 +261,12 @@ impl Platform {
         self.0.iter().map(url).collect()
     }
 
-    /// Starts each service when it is needed.
+    /// Starts each service when it is needed, and balances the cluster if it asks for that.
     pub(super) async fn serve(&mut self, node: &Node) -> Infallible {
-        join_all(self.0.iter_mut().map(|open| open.start_when_needed(node))).await;
-        pending().await
+        let services = join_all(self.0.iter_mut().map(|open| open.start_when_needed(node)));
+        let admin =
+            || host_node::cluster(node, &node.config())?.own().admin(&[]).map_err(|error| error.to_string());
+        tokio::join!(services, Box::pin(balance::keep_balanced(node, admin))).1
     }
 }
 

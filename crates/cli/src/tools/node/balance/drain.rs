@@ -1,0 +1,160 @@
+//! `drain`: moves all replicas off some brokers.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, anyhow};
+use ottla_balance::{BrokerState, Obstacle, Plan};
+use ottla_client::Admin;
+use ottla_client::admin::ConfigChange;
+
+use super::command::Command;
+use super::survey::Survey;
+use super::{CANCEL, report, throttle};
+use crate::frame::{Arguments, Console, OptionSpec, Stop};
+use crate::tools::kafka::reassign_partitions::throttles::{broker, delete, set};
+
+pub(super) const UNREGISTER: OptionSpec = OptionSpec::flag(
+    "unregister",
+    "Also remove the empty broker from the cluster, so that its machine can go.",
+);
+
+const CORDONED: &str = "cordoned.log.dirs";
+
+pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let nodes = node_ids(arguments.words().first().map_or("", String::as_str))?;
+    let mut command = Command::connect(arguments).await?;
+    check_known(&command.survey, &nodes)?;
+    let live: Vec<i32> = command.survey.live_brokers().into_iter().filter(|id| nodes.contains(id)).collect();
+    let named = report::brokers(&nodes);
+    if arguments.has(&CANCEL) {
+        command.cancel(console).await?;
+        if live.len() < nodes.len() {
+            return Err(
+                anyhow!("a broker that is down cannot be uncordoned; start it, and run this again").into()
+            );
+        }
+        configure(&command.admin, &live, &delete(CORDONED)).await?;
+        return Ok(writeln!(
+            console.out(),
+            "New partitions may go to {named} again; `ottla balance` moves others back."
+        )?);
+    }
+
+    let plan = ottla_balance::drain(&command.survey.cluster, &nodes);
+    if plan
+        .obstacles
+        .iter()
+        .any(|(_, obstacle)| matches!(obstacle, Obstacle::TooFewBrokers | Obstacle::NoRoom))
+    {
+        return Err(anyhow!(
+            "nothing has changed, since {named} cannot be drained:\n{}",
+            report::obstacles(&plan)
+        )
+        .into());
+    }
+    if command.survey.live_brokers() == live {
+        return Err(anyhow!("nothing has changed, since no other broker runs").into());
+    }
+    if !plan.obstacles.is_empty() {
+        writeln!(console.out(), "Some partitions will stay:\n{}\n", report::obstacles(&plan))?;
+    }
+    if !command.propose(console, &plan, &format!("Drain {named}?"))? {
+        return Ok(());
+    }
+    if let Err(error) = configure(&command.admin, &live, &set(CORDONED, "*")).await {
+        writeln!(console.err()?, "New topics may still get replicas on {named}: {error:#}")?;
+    }
+    // Topics may have come before the cordon.
+    command.carry_out(console, plan, |survey, _| ottla_balance::drain(&survey.cluster, &nodes)).await?;
+    check_empty(&command.survey, &nodes)?;
+    if arguments.has(&UNREGISTER) {
+        // A cordon would stay in the metadata, for the next broker with this id.
+        let live: Vec<i32> =
+            command.survey.live_brokers().into_iter().filter(|id| nodes.contains(id)).collect();
+        configure(&command.admin, &live, &delete(CORDONED)).await?;
+        for id in nodes.iter().filter(|id| command.survey.cluster.brokers.contains_key(id)) {
+            command
+                .admin
+                .unregister_broker(*id)
+                .await
+                .with_context(|| format!("cannot unregister broker {id}"))?;
+        }
+    }
+    write_next_steps(console, &command, &nodes, arguments.has(&UNREGISTER)).await
+}
+
+fn node_ids(text: &str) -> Result<Vec<i32>, Stop> {
+    let ids: Option<Vec<i32>> =
+        text.split(',').map(|id| id.trim().parse().ok().filter(|id| *id >= 0)).collect();
+    let mut ids = ids.ok_or_else(|| {
+        Stop::Usage(format!("{text} is no id of a broker; 4, or 4,5 for two, would be right."))
+    })?;
+    ids.sort_unstable();
+    ids.dedup();
+    Ok(ids)
+}
+
+fn check_known(survey: &Survey, nodes: &[i32]) -> anyhow::Result<()> {
+    let brokers = &survey.cluster.brokers;
+    match nodes.iter().find(|id| !brokers.contains_key(id) && survey.partitions_on(**id).next().is_none()) {
+        Some(id) => Err(anyhow!(
+            "the cluster has no broker {id}, only {}",
+            report::brokers(&brokers.keys().copied().collect::<Vec<_>>())
+        )),
+        None => Ok(()),
+    }
+}
+
+fn check_empty(survey: &Survey, nodes: &[i32]) -> anyhow::Result<()> {
+    let Some(&id) = nodes.iter().find(|id| survey.partitions_on(**id).next().is_some()) else {
+        return Ok(());
+    };
+    let mut plan: Plan = ottla_balance::drain(&survey.cluster, nodes);
+    let leaving = survey.partitions_on(id).filter(|partition| survey.reassigning.contains_key(*partition));
+    plan.obstacles.extend(leaving.map(|partition| (partition.clone(), Obstacle::Reassigning)));
+    plan.obstacles.sort();
+    plan.obstacles.dedup();
+    Err(anyhow!("broker {id} is not empty:\n{}", report::obstacles(&plan)))
+}
+
+async fn configure(admin: &Admin, brokers: &[i32], change: &ConfigChange) -> anyhow::Result<()> {
+    let changes: BTreeMap<_, _> = brokers.iter().map(|&id| (broker(id), vec![change.clone()])).collect();
+    throttle::alter(admin, changes).await
+}
+
+async fn write_next_steps(
+    console: &mut Console<'_>,
+    command: &Command<'_>,
+    nodes: &[i32],
+    is_unregistered: bool,
+) -> Result<(), Stop> {
+    let voters = command.admin.describe_quorum().await.map(|quorum| quorum.voters).unwrap_or_default();
+    for &id in nodes {
+        let state = command.survey.cluster.brokers.get(&id).map(|broker| broker.state);
+        let rest = match state {
+            Some(BrokerState::Down) | None if is_unregistered || state.is_none() => {
+                ", and no longer registered.".to_owned()
+            }
+            _ if is_unregistered => {
+                ", and no longer registered. Stop it for good: at a start it would register again.".to_owned()
+            }
+            _ => format!(
+                ". `ottla drain {id} --unregister` removes it from the cluster, and `ottla drain {id} --cancel` keeps it."
+            ),
+        };
+        writeln!(console.out(), "Broker {id} is empty{rest}")?;
+        match voters.iter().find(|voter| voter.id == id) {
+            Some(voter) if voter.directory_id != ottla_wire::Uuid::ZERO => writeln!(
+                console.out(),
+                "It is also a controller. Before it goes: ottla metadata-quorum remove-controller --controller-id {id} --controller-directory-id {}",
+                voter.directory_id
+            )?,
+            Some(_) => writeln!(
+                console.out(),
+                "It is also one of the controllers in controller.quorum.voters, and the quorum still counts on it."
+            )?,
+            None => {}
+        }
+    }
+    Ok(())
+}

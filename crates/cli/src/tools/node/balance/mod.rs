@@ -1,0 +1,110 @@
+//! `balance` and `drain`: move replicas and leaders between brokers. `ottla_balance` makes the plans.
+//!
+//! Both use only Kafka's requests for reassignments and throttles, and keep no state. What a killed run leaves in the cluster is a
+//! wave of reassignments, which ends by itself, and a marked [throttle](throttle), which the next run takes over.
+
+mod auto;
+mod command;
+mod drain;
+mod report;
+mod run;
+mod survey;
+mod throttle;
+
+use ottla_balance::{Plan, Tolerance};
+
+pub(crate) use auto::keep_balanced;
+
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
+    Tool, YES,
+};
+use command::Command;
+use survey::Survey;
+
+const THROTTLE: OptionSpec = OptionSpec::value(
+    "throttle",
+    "BYTES",
+    "How much each broker sends or copies in a second; 0 for no limit.",
+)
+.with_default("50MiB");
+const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Show the plan, and change nothing.");
+const LIST: OptionSpec = OptionSpec::flag("list", "Show each move of the plan.");
+const CANCEL: OptionSpec = OptionSpec::flag(
+    "cancel",
+    "Clean up after a run that was killed: cancel its moves, and remove its throttle.",
+);
+
+pub(crate) const BALANCE: Tool = Tool {
+    name: "balance",
+    script: None,
+    summary: "Even out disks, traffic and leaders among the brokers.",
+    description: "Moves replicas and leaders until the brokers differ little in disk space, traffic and leaders, and puts the replicas of a partition into different racks. It shows its plan and asks, and then moves a few partitions at a time, under a throttle that it removes in the end. Ctrl-C stops it, and the same command continues.",
+    syntax: Syntax::Operands {
+        operands: &[],
+        options: &[THROTTLE, DRY_RUN, LIST, YES, CANCEL, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        examples: &[
+            ("ottla balance --dry-run", "What would move, and how long it would take."),
+            ("ottla balance --throttle 200MiB --yes", "Faster, and without a question."),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+pub(crate) const DRAIN: Tool = Tool {
+    name: "drain",
+    script: None,
+    summary: "Move all partitions off a broker.",
+    description: "Moves all replicas of a broker, which may be down, to the others; NODE may be several ids with commas. It shows its plan and asks, cordons the broker so that it gets no new partitions, and then moves a few partitions at a time, under a throttle that it removes in the end. Ctrl-C stops it, and the same command continues. --cancel also lets the broker take partitions again.",
+    syntax: Syntax::Operands {
+        operands: &[Operand::required("NODE")],
+        options: &[
+            drain::UNREGISTER,
+            THROTTLE,
+            DRY_RUN,
+            LIST,
+            YES,
+            CANCEL,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
+        examples: &[
+            ("ottla drain 4 --unregister", "Take broker 4 out of the cluster."),
+            ("ottla drain 4 --cancel", "Keep it after all."),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(drain::run(arguments, console))),
+};
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let mut command = Command::connect(arguments).await?;
+    if arguments.has(&CANCEL) {
+        return command.cancel(console).await;
+    }
+    let plan = plan(&command.survey);
+    report::write_notes(console.out(), &command.survey)?;
+    if plan.moves.is_empty() && !command.has_leftovers() {
+        report::write_loads(console.out(), &command.survey.cluster, None)?;
+        return Ok(writeln!(console.out(), "\nNothing to move: no move would make the brokers more even.")?);
+    }
+    if !command.propose(console, &plan, "Balance?")? {
+        return Ok(());
+    }
+    // Only what had to be dropped is planned again: a busy cluster would always have something new to move.
+    command
+        .carry_out(
+            console,
+            plan,
+            |survey, dropped| if dropped > 0 { self::plan(survey) } else { Plan::default() },
+        )
+        .await?;
+    report::write_loads(console.out(), &command.survey.cluster, None)?;
+    Ok(writeln!(console.out(), "\nDone.")?)
+}
+
+fn plan(survey: &Survey) -> Plan {
+    let mut plan = ottla_balance::balance(&survey.cluster, Tolerance::Narrow);
+    plan.elect_preferred_leaders(&survey.cluster);
+    plan
+}
