@@ -6,6 +6,7 @@ use crate::programs::{self, For};
 use crate::shell;
 
 /// Rounds and steps of the runs in `ci`, each of which takes seconds without optimisation.
+const BALANCE_ROUNDS: &str = "200";
 const LOG_ROUNDS: &str = "1000";
 const COMPACTION_ROUNDS: &str = "300";
 const QUORUM_ROUNDS: &str = "100";
@@ -26,6 +27,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
 }
 
 pub(crate) fn smoke() -> anyhow::Result<()> {
+    simulate(For::Ci, ["balance", "--seed", "1", "--rounds", BALANCE_ROUNDS])?;
     simulate(For::Ci, ["log", "--seed", "1", "--rounds", LOG_ROUNDS])?;
     simulate(For::Ci, ["compaction", "--seed", "1", "--rounds", COMPACTION_ROUNDS])?;
     simulate(For::Ci, ["cluster", "--seed", "1", "--rounds", QUORUM_ROUNDS])?;

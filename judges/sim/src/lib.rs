@@ -7,8 +7,9 @@
 //!
 //! Start at [`log`], the log of one partition. The others: [`compaction`] (a log that the cleaner compacts),
 //! [`cluster`] (the quorum of controllers), [`replicas`] (replication between brokers), [`group`] (the groups of one
-//! coordinator), [`txn`] (transactions) and [`share`] (a share group).
+//! coordinator), [`txn`] (transactions), [`share`] (a share group) and [`balance`] (plans that move partitions).
 
+pub mod balance;
 pub mod cluster;
 pub mod compaction;
 pub mod group;

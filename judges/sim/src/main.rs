@@ -8,7 +8,7 @@ use std::time::Instant;
 use clap::{Parser, Subcommand};
 use ottla_sim::group::{self, run_operations};
 use ottla_sim::txn::{self, run_events, trace_world};
-use ottla_sim::{cluster, compaction, log, replicas, share};
+use ottla_sim::{balance, cluster, compaction, log, replicas, share};
 
 /// Runs Ottla's real code in a simulated environment, from one seed
 #[derive(Debug, Parser)]
@@ -20,6 +20,8 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Simulation {
+    /// Plans that drain and balance random clusters, with brokers that stop and runs that are killed
+    Balance(RoundOptions<balance::Plant>),
     /// The log of one partition, with crashes and disk faults
     Log(RoundOptions<log::Plant>),
     /// A log that the cleaner compacts, with crashes and disk faults
@@ -88,6 +90,16 @@ struct RoundOptions<P: Planted> {
 trait Planted: Copy + Debug + Send + Sync + 'static {
     fn all() -> Vec<Self>;
     fn name(self) -> &'static str;
+}
+
+impl Planted for balance::Plant {
+    fn all() -> Vec<Self> {
+        Self::ALL.to_vec()
+    }
+
+    fn name(self) -> &'static str {
+        self.name()
+    }
 }
 
 impl Planted for log::Plant {
@@ -168,6 +180,10 @@ fn parse_plant<P: Planted>(name: &str) -> Result<P, String> {
 
 fn main() -> ExitCode {
     match Cli::parse().simulation {
+        Simulation::Balance(options) if options.trace => {
+            trace(options.seed, balance::trace_round(options.seed, options.plant))
+        }
+        Simulation::Balance(options) => run("balance", &options, balance::run_rounds),
         Simulation::Log(options) if options.trace => {
             trace(options.seed, log::trace_round(options.seed, options.plant))
         }

@@ -47,6 +47,8 @@ struct Run {
     /// Whether a leader is disconnected from all other nodes.
     is_leader_isolated: bool,
     ends: usize,
+    /// In some runs, decides when brokers are reported as slow, rightly or not.
+    reports: Option<Dice>,
 }
 
 impl Run {
@@ -58,6 +60,7 @@ impl Run {
             faults: FaultProfile::of(seed),
             is_leader_isolated: false,
             ends: 0,
+            reports: seed.is_multiple_of(5).then(|| Dice::new(!seed)),
         }
     }
 
@@ -67,6 +70,9 @@ impl Run {
 
     fn event(&mut self) -> Result<(), String> {
         let id = self.any_broker();
+        if self.reports.as_mut().is_some_and(|dice| dice.one_in(25)) {
+            self.cluster.report_slow(id);
+        }
         match self.dice.below(100) {
             0..30 if self.cluster.in_flight() > 0 => {
                 let index = self.dice.below(self.cluster.in_flight() as u64) as usize;

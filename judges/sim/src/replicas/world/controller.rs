@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_config::{Layers, ServerConfig, Written};
 use ottla_controller::features::{self, ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION, VersionRange};
+use ottla_controller::health::{HealthReport, Observation};
 use ottla_controller::image::{LeaderRecoveryState, PartitionRegistration, Provenance};
 use ottla_controller::{Controller, ControllerOptions, Outcome, VersionedRecord, Via};
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
@@ -197,6 +198,24 @@ impl Metadata {
     ) -> AlterPartitionResponse {
         let outcome = self.controller.handle_alter_partition(now, request, 3);
         self.apply(now, outcome)
+    }
+
+    pub(crate) fn report_silent(&mut self, now: Timestamp, silent: i32, observers: &[i32]) {
+        for &observer in observers {
+            let observation = Observation { observer, has_stalled_disk: false, silent: vec![silent] };
+            let request = AlterPartitionRequest {
+                broker_id: observer,
+                broker_epoch: self
+                    .controller
+                    .image()
+                    .cluster()
+                    .broker(observer)
+                    .map_or(-1, |broker| broker.epoch),
+                topics: Vec::new(),
+                unknown_tagged_fields: HealthReport { observations: vec![observation] }.to_fields(),
+            };
+            self.alter_partition(now, &request);
+        }
     }
 
     /// Fences brokers whose heartbeats are overdue.

@@ -305,6 +305,13 @@ impl Cluster {
         }
     }
 
+    /// The other brokers report one as silent.
+    pub(crate) fn report_slow(&mut self, id: i32) {
+        let others: Vec<i32> = self.brokers.keys().copied().filter(|other| *other != id).collect();
+        self.metadata.report_silent(self.now, id, &others);
+        self.note_controller_state();
+    }
+
     /// Brokers that have all acknowledged records, as far as the controller knows.
     pub(crate) fn eligible(&self) -> Vec<i32> {
         let partition = self.metadata.registration();
