@@ -1,7 +1,7 @@
 //! Requests for transactions whose partitions and coordinators are on different brokers: markers for the leaders of the
 //! partitions, and new partitions for the coordinators.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use super::{AskError, MARKERS_CHANNEL, Peer, Peers, TRANSACTIONS_CHANNEL};
 
 /// The queue of requests to one broker. While one request is in flight, others collect here, and the next request
-/// combines them.
+/// combines them. Responses are found by their keys, so a request has each key once.
 struct BrokerQueue<Q, A> {
     waiting: Mutex<Vec<(Q, oneshot::Sender<A>)>>,
     /// Locked while a request is in flight.
@@ -35,25 +35,54 @@ impl<Q, A> Default for BrokerQueue<Q, A> {
 /// The responses to the combined requests, in their order.
 type Answers<A> = Pin<Box<dyn Future<Output = Vec<Option<A>>> + Send>>;
 
-impl<Q, A> BrokerQueue<Q, A> {
+/// A request that can be combined with others.
+trait Combinable {
+    type Key: Ord;
+
+    /// What its response is found by.
+    fn key(&self) -> Self::Key;
+}
+
+impl Combinable for WritableTxnMarker {
+    type Key = i64;
+
+    fn key(&self) -> i64 {
+        self.producer_id
+    }
+}
+
+impl Combinable for AddPartitionsToTxnTransaction {
+    type Key = KafkaString;
+
+    fn key(&self) -> KafkaString {
+        self.transactional_id.clone()
+    }
+}
+
+impl<Q: Combinable, A> BrokerQueue<Q, A> {
     /// Sends a request, alone or combined with others. `None` if there is no response.
-    async fn ask(&self, question: Q, send: impl FnOnce(Vec<Q>) -> Answers<A>) -> Option<A> {
+    async fn ask(&self, question: Q, send: impl Fn(Vec<Q>) -> Answers<A>) -> Option<A> {
         let (sender, mut answer) = oneshot::channel();
         self.waiting.lock().push((question, sender));
         let _turn = self.turn.lock().await;
-        match answer.try_recv() {
-            Ok(answer) => return Some(answer),
-            Err(oneshot::error::TryRecvError::Closed) => return None,
-            Err(oneshot::error::TryRecvError::Empty) => {}
-        }
-        let (questions, senders): (Vec<Q>, Vec<_>) =
-            std::mem::take(&mut *self.waiting.lock()).into_iter().unzip();
-        for (sender, answer) in senders.into_iter().zip(send(questions).await) {
-            if let Some(answer) = answer {
-                let _ = sender.send(answer);
+        loop {
+            match answer.try_recv() {
+                Ok(answer) => return Some(answer),
+                Err(oneshot::error::TryRecvError::Closed) => return None,
+                Err(oneshot::error::TryRecvError::Empty) => {}
+            }
+            let (questions, senders) = self.take_first_of_each_key();
+            for (sender, answer) in senders.into_iter().zip(send(questions).await) {
+                if let Some(answer) = answer {
+                    let _ = sender.send(answer);
+                }
             }
         }
-        answer.try_recv().ok()
+    }
+
+    fn take_first_of_each_key(&self) -> (Vec<Q>, Vec<oneshot::Sender<A>>) {
+        let mut keys = BTreeSet::new();
+        self.waiting.lock().extract_if(.., |(question, _)| keys.insert(question.key())).unzip()
     }
 }
 
@@ -78,8 +107,9 @@ impl RemoteBrokers {
         marker: WritableTxnMarker,
     ) -> Option<BTreeMap<(KafkaString, i32), ErrorCode>> {
         let queue = Arc::clone(self.markers.lock().entry(broker).or_default());
-        let peers = Arc::clone(&self.peers);
-        let answer = queue.ask(marker, |markers| Box::pin(write_all(peers, broker, markers))).await?;
+        let answer = queue
+            .ask(marker, |markers| Box::pin(write_all(Arc::clone(&self.peers), broker, markers)))
+            .await?;
         let errors = answer.topics.into_iter().flat_map(|topic| {
             let name = topic.name;
             topic.partitions.into_iter().map(move |partition| {
@@ -95,8 +125,9 @@ impl RemoteBrokers {
         transaction: AddPartitionsToTxnTransaction,
     ) -> Option<AddPartitionsToTxnResult> {
         let queue = Arc::clone(self.transactions.lock().entry(broker).or_default());
-        let peers = Arc::clone(&self.peers);
-        queue.ask(transaction, |transactions| Box::pin(add_all(peers, broker, transactions))).await
+        queue
+            .ask(transaction, |transactions| Box::pin(add_all(Arc::clone(&self.peers), broker, transactions)))
+            .await
     }
 }
 
@@ -146,4 +177,55 @@ async fn add_all(
 fn unchecked(transactional_id: &KafkaString) -> AddPartitionsToTxnResult {
     let transactional_id = transactional_id.clone();
     AddPartitionsToTxnResult { transactional_id, ..AddPartitionsToTxnResult::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::future::join_all;
+    use ottla_txn::partitions_result;
+    use ottla_wire::api::add_partitions_to_txn::{AddPartitionsToTxnResponse, AddPartitionsToTxnTopic};
+
+    use super::super::{Asked, Line};
+    use super::*;
+
+    /// Responds after a moment, with the results in another order, as Apache Kafka may.
+    struct Coordinator;
+
+    impl Peers for Coordinator {
+        fn ask(&self, _: Peer, _: u32, request: RequestBody) -> Asked {
+            let RequestBody::AddPartitionsToTxn(request) = request else { panic!("{request:?}") };
+            let results =
+                request.transactions.iter().rev().map(|one| partitions_result(one, |_, _| ErrorCode::None));
+            let response = AddPartitionsToTxnResponse {
+                results_by_transaction: results.collect(),
+                ..AddPartitionsToTxnResponse::default()
+            };
+            Box::pin(async move {
+                tokio::task::yield_now().await;
+                Ok(ResponseBody::AddPartitionsToTxn(response))
+            })
+        }
+
+        fn line(self: Arc<Self>, _: i32) -> Box<dyn Line> {
+            unreachable!("transactions need no line")
+        }
+    }
+
+    #[tokio::test]
+    async fn questions_of_one_transaction_get_their_own_results() {
+        let remote = RemoteBrokers::new(Arc::new(Coordinator));
+        let questions = (0..).zip(["a", "a", "b", "a", "a"]).map(|(partition, id)| {
+            let topic = AddPartitionsToTxnTopic { partitions: vec![partition], ..Default::default() };
+            let transactional_id = KafkaString::from_static(id);
+            remote.add(
+                2,
+                AddPartitionsToTxnTransaction { transactional_id, topics: vec![topic], ..Default::default() },
+            )
+        });
+        let partition = |result: Option<AddPartitionsToTxnResult>| {
+            result.unwrap().topic_results[0].results_by_partition[0].partition_index
+        };
+        let answered: Vec<i32> = join_all(questions).await.into_iter().map(partition).collect();
+        assert_eq!(answered, [0, 1, 2, 3, 4]);
+    }
 }
