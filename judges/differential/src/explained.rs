@@ -58,7 +58,50 @@ const FROM_4_3: &[Explained] = &[
     announced("/supportedFeatures/share.version/maxVersion", "1", "2"),
 ];
 
-const FROM_4_4: &[Explained] = &[];
+const FROM_4_4: &[Explained] = &[
+    Explained {
+        script: "unknown tags",
+        api: "*",
+        path: "",
+        kafka: "closed",
+        ottla: "{*",
+        why: "4.4 refuses a negative number of tagged fields, which 4.3 and ours read as none",
+    },
+    Explained {
+        script: "*",
+        api: "StreamsGroupHeartbeat",
+        path: "/taskOffsetIntervalMs",
+        kafka: "60000",
+        ottla: "0",
+        why: "ours answers version 0 as 4.3 does, whose clients report no task offsets",
+    },
+    Explained {
+        script: "*",
+        api: "StreamsGroupDescribe",
+        path: "/groups/*/assignmentEpoch",
+        kafka: "*",
+        ottla: "*",
+        why: EMPTY_GROUP,
+    },
+    Explained {
+        script: "*",
+        api: "ConsumerGroupDescribe",
+        path: "/groups/*/assignmentEpoch",
+        kafka: "*",
+        ottla: "*",
+        why: EMPTY_GROUP,
+    },
+    Explained {
+        script: "a static member of a streams group",
+        api: "StreamsGroupDescribe",
+        path: "/groups/*/topology/subtopologies/*/stateChangelogTopics/*/partitions",
+        kafka: "0",
+        ottla: "2",
+        why: "ours names the partitions of an internal topic as soon as the topology can run",
+    },
+];
+
+const EMPTY_GROUP: &str = "when the last member leaves, 4.4 raises the assignment epoch; 4.3 and ours leave that to the next member";
 
 const FROM_BOTH: &[Explained] = &[
     Explained {
