@@ -25,7 +25,7 @@ pub struct HealthReport {
 pub struct Observation {
     /// That broker.
     pub observer: i32,
-    /// Whether appends in one of its own log directories stall.
+    /// Whether appends in one of its own log directories stall, or its metadata log waits for room.
     pub has_stalled_disk: bool,
     /// The brokers that do not answer its probes, or whose own probes have stopped.
     pub silent: Vec<i32>,

@@ -1,7 +1,7 @@
 //! [`ControllerHandle`]: sends requests to the active controller, on this node or another one.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use ottla_controller::Via;
@@ -121,6 +121,7 @@ pub struct ControllerHandle {
     /// Whether the node is stopping. The registration then gives up its other requests.
     pub(super) is_stopping: watch::Sender<bool>,
     pub(super) broker_epoch: Arc<AtomicI64>,
+    pub(super) waits_for_room: Arc<AtomicBool>,
     pub(super) failure: watch::Receiver<Option<Arc<str>>>,
 }
 
@@ -139,6 +140,7 @@ impl ControllerHandle {
             registration: mpsc::unbounded_channel().0,
             is_stopping: watch::Sender::new(false),
             broker_epoch: Arc::default(),
+            waits_for_room: Arc::default(),
             failure: watch::channel(None).1,
         }
     }
@@ -161,6 +163,11 @@ impl ControllerHandle {
     /// Epoch of this broker's registration; negative before the first one.
     pub fn broker_epoch(&self) -> i64 {
         self.broker_epoch.load(Ordering::Acquire)
+    }
+
+    /// Whether the volume of the metadata log is full. The node then learns of no change, not even of a new controller.
+    pub fn waits_for_room(&self) -> bool {
+        self.waits_for_room.load(Ordering::Relaxed)
     }
 
     /// The cell in which the registration stores the epoch.

@@ -1,5 +1,7 @@
 //! Execution of the outputs of the state machine of the quorum: writes, requests and responses.
 
+use std::sync::atomic::Ordering;
+
 use ottla_raft::{Output, Peer, Read, Request, RequestId, Response, SendFailure, SendId, SnapshotId};
 use ottla_record::Timestamp;
 
@@ -72,14 +74,14 @@ impl QuorumThread {
     ) -> Result<(), MetadataFailure> {
         match written {
             Err(error) if error.is_full() && self.is_serving => {
-                if !std::mem::replace(&mut self.has_logged_full_volume, true) {
+                if !self.waits_for_room.swap(true, Ordering::Relaxed) {
                     tracing::error!(%error, "the volume of the metadata log is full: the node waits until it has room; free some space");
                 }
                 self.unwritten = Some(output);
                 Ok(())
             }
             written => {
-                if std::mem::take(&mut self.has_logged_full_volume) {
+                if self.waits_for_room.swap(false, Ordering::Relaxed) {
                     tracing::info!("the volume of the metadata log has room again");
                 }
                 Ok(written?)

@@ -158,6 +158,7 @@ impl Metadata {
         let (leader, leader_seen) = watch::channel(ottla_raft::LeaderAndEpoch::default());
         let failure = watch::Sender::new(None);
         let broker_epoch = Arc::new(AtomicI64::new(-1));
+        let waits_for_room = Arc::default();
         let network = options.network;
         let handle = ControllerHandle {
             node_id: config.node_id,
@@ -168,6 +169,7 @@ impl Metadata {
             registration,
             is_stopping: watch::Sender::new(false),
             broker_epoch: Arc::clone(&broker_epoch),
+            waits_for_room: Arc::clone(&waits_for_room),
             failure: failure.subscribe(),
         };
         let started_at = Timestamp(now.0.saturating_sub(monotonic));
@@ -184,7 +186,7 @@ impl Metadata {
             applied,
             replayed: applied,
             unwritten: None,
-            has_logged_full_volume: false,
+            waits_for_room,
             is_serving: false,
             follower: queue,
             waiting: Default::default(),

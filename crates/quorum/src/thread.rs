@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -66,8 +66,8 @@ pub(super) struct QuorumThread {
     pub(super) replayed: Offset,
     /// The output that failed on a full volume. It is retried before any other.
     pub(super) unwritten: Option<Output>,
-    /// Whether the log already has a line about the full volume.
-    pub(super) has_logged_full_volume: bool,
+    /// Whether the last write has failed on a full volume.
+    pub(super) waits_for_room: Arc<AtomicBool>,
     /// Whether the node has started. Before that, a full volume is an error that ends the start.
     pub(super) is_serving: bool,
     pub(super) follower: FollowerQueue,

@@ -83,27 +83,28 @@ pub(crate) async fn watch_health(broker: Arc<Broker>, prober: Arc<dyn Peers>) {
     let mut relayed = Vec::new();
     loop {
         tokio::select! {
-            biased;
-            Some(Ok((peer, answer))) = probes.join_next() => {
-                broker.health.peers.lock().handle_probed(peer, probed(answer, &mut relayed));
-            }
-            Some(_) = reports.join_next() => {}
-            _ = tick.tick() => {
-                let active = active_brokers(&broker);
-                for peer in broker.health.peers.lock().tick(node_id, &active) {
-                    let answer = prober.ask(Peer::Broker(peer.id), PROBES_CHANNEL, probe(node_id).into());
-                    probes.spawn(async move { (peer, answer.await) });
+                    biased;
+                    Some(Ok((peer, answer))) = probes.join_next() => {
+                        broker.health.peers.lock().handle_probed(peer, probed(answer, &mut relayed));
+                    }
+                    Some(_) = reports.join_next() => {}
+                    _ = tick.tick() => {
+                        let active = active_brokers(&broker);
+                        for peer in broker.health.peers.lock().tick(node_id, &active) {
+                            let answer = prober.ask(Peer::Broker(peer.id), PROBES_CHANNEL, probe(node_id).into());
+                            probes.spawn(async move { (peer, answer.await) });
+                        }
+                        let has_stalled_disk = broker.partitions.check_stalls(ticks) || broker.controller.waits_for_room();
+        let own = broker.health.observe(node_id, ticks, has_stalled_disk);
+                        let all = std::iter::once(own).chain(relayed.drain(..));
+                        let observations: Vec<_> = all.filter(|observation| !observation.is_empty()).collect();
+                        if active.len() < 2 {
+                            tick.reset_after(IDLE_TICK);
+                        } else if !observations.is_empty() && reports.is_empty() {
+                            reports.spawn(report(Arc::clone(&broker), HealthReport { observations }));
+                        }
+                    }
                 }
-                let own = broker.health.observe(node_id, ticks, broker.partitions.check_stalls(ticks));
-                let all = std::iter::once(own).chain(relayed.drain(..));
-                let observations: Vec<_> = all.filter(|observation| !observation.is_empty()).collect();
-                if active.len() < 2 {
-                    tick.reset_after(IDLE_TICK);
-                } else if !observations.is_empty() && reports.is_empty() {
-                    reports.spawn(report(Arc::clone(&broker), HealthReport { observations }));
-                }
-            }
-        }
     }
 }
 

@@ -38,6 +38,6 @@ family! { "Node":
     );
     SILENT_BROKERS = Metric::gauge("ottla_silent_brokers", Unit::Number, "Other brokers that hang or cannot be reached from this one")
     .advice("The node's log names them.");
-    STALLED_DISK = Metric::gauge("ottla_disk_stalled", Unit::Number, "1 while appends in a log directory stall")
+    STALLED_DISK = Metric::gauge("ottla_disk_stalled", Unit::Number, "1 while appends in a log directory stall, or the metadata log has no room")
     .advice("Other in-sync replicas lead the node's partitions meanwhile.");
 }
