@@ -61,11 +61,7 @@ impl Clients {
 
     /// Starts a command that runs for long, and returns when it is ready.
     pub(crate) fn start(&self, name: &str) -> anyhow::Result<Client> {
-        let log = self.program.with_file_name(format!("go-{name}.log"));
-        let (output, input) = follow_with_input(&self.command(name), LIFETIME, &log)?;
-        let mut client = Client { output, input, log };
-        client.report()?;
-        Ok(client)
+        Client::start(&self.command(name), self.program.with_file_name(format!("go-{name}.log")))
     }
 
     fn command(&self, name: &str) -> Command {
@@ -84,6 +80,14 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// Starts a program that answers lines of its input with reports, and returns when it is ready.
+    pub(crate) fn start(command: &Command, log: PathBuf) -> anyhow::Result<Self> {
+        let (output, input) = follow_with_input(command, LIFETIME, &log)?;
+        let mut client = Self { output, input, log };
+        client.report()?;
+        Ok(client)
+    }
+
     /// Has it measure the next seconds.
     pub(crate) fn window(&mut self, seconds: u64) -> anyhow::Result<Report> {
         self.send(&seconds.to_string())?;

@@ -41,7 +41,7 @@ enum Part {
     NewPartitions,
     /// Ottla's work to create, move and delete 300 and 3,000 partitions, and as many topics
     Growth,
-    /// A fourth node joins three of Ottla with 5,000 partitions
+    /// A fourth node joins three of Ottla with 5,000 partitions, and leaves again
     Join,
 }
 
@@ -60,7 +60,8 @@ pub fn run(options: &IsolationOptions) -> anyhow::Result<()> {
     if options.has(Part::SlowFile) {
         slow_file::require_strace()?;
     }
-    let pair = options.turns.products.pair()?;
+    let pair =
+        options.turns.products.pair_with(Some(concat!(env!("CARGO_MANIFEST_DIR"), "/java").as_ref()))?;
     // A node keeps several files of each partition open.
     allow_open_files(options.scaled(join::PARTITIONS) * 8 + 2000)?;
     let clients = Clients::build(&pair.kafka.work)?;

@@ -1,5 +1,6 @@
 //! All scenarios.
 
+mod balancing;
 mod compaction;
 mod connect;
 mod connectors;
@@ -93,6 +94,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     replacement::SCENARIO,
     mirroring::SCENARIO,
     moves::SCENARIO,
+    balancing::SCENARIO,
     volumes::SCENARIO,
     transactions::SCENARIO,
     streams::SCENARIO,

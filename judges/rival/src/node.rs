@@ -224,7 +224,8 @@ impl<'a> Node<'a> {
         Ok(value.with_context(|| format!("{} has no {key}", self.properties().display()))?.to_owned())
     }
 
-    fn log(&self) -> PathBuf {
+    /// The file with what it has printed.
+    pub fn log(&self) -> PathBuf {
         self.dir.join("server.log")
     }
 }

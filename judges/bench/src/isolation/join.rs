@@ -1,21 +1,20 @@
-//! A fourth broker joins three nodes of Ottla, and takes its share by the plan of `reassign-partitions --generate`.
+//! A fourth broker joins three loaded nodes of Ottla by `ottla join` and `ottla.balance=auto`, and leaves by `ottla drain`.
 //!
-//! The steady producers write to a topic that the plan leaves alone, with a leader on each of the three nodes. No broker
-//! should be fenced, and the producers should not pause.
+//! Java's producer and consumer, with default settings, use all partitions meanwhile. They should see no error, their p99 should at
+//! most double, and no broker should be fenced.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use ottla_rival::files::segments_of;
-use ottla_rival::process::{execute, until};
-use ottla_rival::{Cluster, Node, Pair, Product};
+use ottla_rival::process::execute;
+use ottla_rival::{Cluster, Node, Pair, Product, Server, ports};
 
 use super::IsolationOptions;
-use crate::clients::{Clients, PATIENCE, QUICK_DELETION, until_stored};
+use crate::clients::{Client, Clients, PATIENCE, Report, until_stored};
 use crate::figures::markdown;
 use crate::spread::Spread;
 
@@ -23,93 +22,137 @@ pub(super) const PARTITIONS: usize = 5000;
 const PARTITIONS_PER_TOPIC: usize = 100;
 const REPLICAS: usize = 3;
 const TOPIC: &str = "moved";
+const RECORDS_PER_SECOND: usize = 500;
+const BYTES_PER_PARTITION: usize = 50_000;
+const AT_REST: Duration = Duration::from_secs(30);
 
-/// The figures of a round, and their units.
-const FIGURES: [(&str, &str); 6] = [
+/// The figures of each phase, and their units.
+const FIGURES: [(&str, &str); 8] = [
+    ("length", "s"),
+    ("p99 until a record is acknowledged", "ms"),
+    ("the longest", "ms"),
+    ("p99 until a record is consumed", "ms"),
+    ("errors of the clients", ""),
     ("brokers that were fenced", ""),
-    ("times that a broker was fenced", ""),
-    ("longest pause of a steady producer", "ms"),
-    ("p99 of the steady producers", "ms"),
-    ("their failed records", ""),
-    ("until all replicas have moved", "s"),
+    ("disks differ in the end by", "%"),
+    ("leaders differ in the end by", "%"),
 ];
+
+type Figures = [f64; FIGURES.len()];
 
 pub(super) fn measure(options: &IsolationOptions, pair: &Pair, clients: &Clients) -> anyhow::Result<()> {
     let topics = options.scaled(PARTITIONS).div_ceil(PARTITIONS_PER_TOPIC);
-    let mut spreads: [Spread; FIGURES.len()] = Default::default();
+    let mut spreads: [[Spread; 3]; FIGURES.len()] = Default::default();
     for round in 1..=options.turns.rounds {
         eprintln!("join, round {round}");
-        for (spread, value) in spreads.iter_mut().zip(measure_round(pair, clients, topics)?) {
-            spread.add(value);
+        for (phase, figures) in measure_round(options, pair, clients, topics)?.into_iter().enumerate() {
+            eprintln!("  {figures:.1?}");
+            spreads.iter_mut().zip(figures).for_each(|(spread, value)| spread[phase].add(value));
         }
     }
-    let rows = FIGURES.iter().zip(spreads);
-    let rows =
-        rows.map(|((what, unit), spread)| [(*what).to_owned(), (*unit).to_owned(), spread.to_string()]);
-    println!("\n## A fourth node joins three with {} partitions\n", topics * PARTITIONS_PER_TOPIC);
-    print!("{}", markdown(["median (range)", "unit", "Ottla"], rows));
+    let rows = FIGURES.iter().zip(spreads).map(|((what, unit), [rest, join, drain])| {
+        [(*what).to_owned(), (*unit).to_owned(), rest.to_string(), join.to_string(), drain.to_string()]
+    });
+    println!(
+        "\n## A fourth node joins three with {} partitions, and leaves\n",
+        topics * PARTITIONS_PER_TOPIC
+    );
+    print!("{}", markdown(["median (range)", "unit", "at rest", "join", "drain"], rows));
     Ok(())
 }
 
-fn measure_round(pair: &Pair, clients: &Clients, topics: usize) -> anyhow::Result<[f64; FIGURES.len()]> {
-    let mut cluster = Cluster::formatted_with(pair, [Product::Ottla; 3], "bench-join", &QUICK_DELETION, &[])?;
+fn measure_round(
+    options: &IsolationOptions,
+    pair: &Pair,
+    clients: &Clients,
+    topics: usize,
+) -> anyhow::Result<[Figures; 3]> {
+    let mut cluster =
+        Cluster::formatted_with(pair, [Product::Ottla; 3], "bench-join", &[("ottla.balance", "auto")], &[])?;
     cluster.start()?;
-    let clients = clients.of(cluster.nodes())?.with("replicas", REPLICAS);
-    let steady = clients.with("topic", "steady").with("partitions", 3);
-    steady.run("create")?;
-    clients
-        .with("topic", TOPIC)
-        .with("topics", topics)
-        .with("partitions", PARTITIONS_PER_TOPIC)
-        .run("create")?;
-    let replicas = topics * PARTITIONS_PER_TOPIC * REPLICAS;
-    until_stored(&dirs(&cluster), TOPIC, replicas)?;
+    let creation = clients.of(cluster.nodes())?.with("replicas", REPLICAS).with("topic", TOPIC);
+    creation.with("topics", topics).with("partitions", PARTITIONS_PER_TOPIC).run("create")?;
+    until_stored(&dirs(&cluster), TOPIC, topics * PARTITIONS_PER_TOPIC * REPLICAS)?;
     cluster.until_in_sync()?;
 
-    let fenced_before = fencings(pair, &cluster)?.len();
-    let (report, seconds) = steady.start("bystanders")?.during(|| {
-        let begin = Instant::now();
-        cluster.add_broker(Product::Ottla, "bench-join", &QUICK_DELETION)?.start()?;
-        reassign(&cluster, topics)?;
-        until_stored(&dirs(&cluster), TOPIC, replicas)?;
-        Ok(begin.elapsed().as_secs_f64())
+    let dir = cluster.nodes()[0].dir();
+    let mut java = pair.kafka.java_as_shipped(&["-Xmx1G"]);
+    java.args(["DefaultClients", &cluster.bootstrap(), TOPIC]);
+    java.args(
+        [topics, PARTITIONS_PER_TOPIC, RECORDS_PER_SECOND, BYTES_PER_PARTITION]
+            .map(|number| number.to_string()),
+    );
+    let mut load = Client::start(&java, dir.join("clients.log"))?;
+    thread::sleep(Duration::from_secs(options.warm_up));
+    let mut phase = |action: &mut dyn FnMut() -> anyhow::Result<()>| {
+        let (fenced, begin) = (fencings(pair, &cluster)?.len(), Instant::now());
+        let (report, ()) = load.during(action)?;
+        let seconds = begin.elapsed().as_secs_f64();
+        figures(&cluster, &report, seconds, fencings(pair, &cluster)?.len() - fenced)
+    };
+
+    let rest = phase(&mut || {
+        thread::sleep(AT_REST);
+        Ok(())
     })?;
-    let fenced = fencings(pair, &cluster)?.split_off(fenced_before);
-    Ok([
-        fenced.iter().collect::<BTreeSet<_>>().len() as f64,
-        fenced.len() as f64,
-        report.number("longest")?,
-        report.number("p99")?,
-        report.number("failed")?,
-        seconds,
-    ])
+    let mut fourth = None;
+    let join = phase(&mut || {
+        let [port, _] = ports::free()?;
+        let mut join = pair.tool(Product::Ottla, "join")?;
+        join.args([
+            &cluster.nodes()[0].bootstrap(),
+            "--id",
+            "4",
+            "--host",
+            "127.0.0.1",
+            "--port",
+            &port.to_string(),
+        ]);
+        join.arg("--config").arg(dir.join("fourth.properties")).arg("--dir").arg(dir.join("fourth"));
+        fourth = Some(Server::start(join, port, &dir.join("fourth.log"))?);
+        until_balanced(&cluster.nodes()[0])
+    })?;
+    let drain = phase(&mut || cluster.tool("drain", &["4", "--yes", "--unregister"]).map(drop))?;
+    Ok([rest, join, drain])
 }
 
-/// Spreads the topics over all four brokers, and returns when no reassignment is left.
-fn reassign(cluster: &Cluster<'_>, topics: usize) -> anyhow::Result<()> {
-    let file = |name| cluster.nodes()[0].dir().join(name).display().to_string();
-    let (topics_file, plan_file) = (file("topics.json"), file("plan.json"));
-    let names: Vec<String> = (0..topics).map(|index| format!(r#"{{"topic":"{TOPIC}-{index}"}}"#)).collect();
-    fs::write(&topics_file, format!(r#"{{"version":1,"topics":[{}]}}"#, names.join(",")))?;
-    let tool = |arguments: &[&str]| cluster.tool("reassign-partitions", arguments);
-
-    until(|| Ok(cluster.tool("broker-api-versions", &[])?.matches("(id: ").count() == cluster.nodes().len()))
-        .context("the new broker has not joined")?;
-    let plans =
-        tool(&["--generate", "--topics-to-move-json-file", &topics_file, "--broker-list", "1,2,3,4"])?;
-    // The current assignment comes first, then the proposed one.
-    fs::write(
-        &plan_file,
-        plans.lines().rfind(|line| line.starts_with('{')).context("the tool made no plan")?,
-    )?;
-    tool(&["--execute", "--reassignment-json-file", &plan_file])?;
-    let begin = Instant::now();
-    // The tool may fail while brokers are fenced.
-    while !tool(&["--list"]).is_ok_and(|list| list.starts_with("No partition reassignments")) {
-        ensure!(begin.elapsed() < PATIENCE, "partitions are still moving after {PATIENCE:?}");
-        thread::sleep(Duration::from_secs(1));
+/// Reads the log of the node that balances, since questions about all partitions would disturb the clients.
+fn until_balanced(node: &Node<'_>) -> anyhow::Result<()> {
+    let (skipped, begin) = (fs::read_to_string(node.log())?.len(), Instant::now());
+    while begin.elapsed() < PATIENCE {
+        let log = fs::read_to_string(node.log())?;
+        if log[skipped..]
+            .lines()
+            .any(|line| line.contains("balancing has ended a step") && line.contains("left=0"))
+        {
+            return Ok(());
+        }
+        thread::sleep(Duration::from_millis(200));
     }
-    Ok(())
+    anyhow::bail!("the cluster is not balanced after {PATIENCE:?}")
+}
+
+fn figures(cluster: &Cluster<'_>, report: &Report, seconds: f64, fenced: usize) -> anyhow::Result<Figures> {
+    let described = cluster.tool("topics", &["--describe"])?;
+    let mut leaders = [0.0; 4];
+    for leader in described.lines().filter_map(|line| line.split_once("\tLeader: ")?.1.split('\t').next()) {
+        leaders[leader.parse::<usize>().context("a partition has no leader")? - 1] += 1.0;
+    }
+    let described = cluster.tool("log-dirs", &["--describe"])?;
+    let size = |rest: &str| rest.split(',').next().and_then(|size| size.parse::<f64>().ok()).unwrap_or(0.0);
+    let disks: Vec<f64> = described
+        .split("\"broker\":")
+        .map(|broker| broker.split("\"size\":").skip(1).map(size).sum())
+        .collect();
+    let [p99, longest, received, failed] =
+        ["p99", "longest", "received_p99", "failed"].map(|name| report.number(name));
+    Ok([seconds, p99?, longest?, received?, failed?, fenced as f64, difference(&disks), difference(&leaders)])
+}
+
+/// How far the least is below the most, in percent, among the brokers that have any.
+fn difference(values: &[f64]) -> f64 {
+    let values = || values.iter().copied().filter(|value| *value > 0.0);
+    100.0 * (1.0 - values().fold(f64::INFINITY, f64::min) / values().fold(0.0, f64::max))
 }
 
 fn dirs(cluster: &Cluster<'_>) -> Vec<PathBuf> {

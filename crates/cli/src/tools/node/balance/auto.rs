@@ -204,15 +204,16 @@ impl<'a> Balancer<'a> {
         }
         run.finish().await?;
         let progress = run.progress();
+        let (done, left) = (progress.done, planned.saturating_sub(progress.done));
         tracing::info!(
-            progress.done,
-            progress.dropped,
-            progress.bytes,
-            run.refusal,
+            done,
+            left,
+            bytes = progress.bytes,
+            refusal = run.refusal,
             "automatic balancing has ended a step"
         );
         // After a whole plan the wide tolerance counts again, so that changing traffic does not keep partitions moving.
-        self.is_under_way = progress.done > 0 && progress.done < planned;
+        self.is_under_way = done > 0 && left > 0;
         (self.unmeasured_surveys, self.awaited) = (0, None);
         if self.is_under_way {
             self.survey_due = Instant::now();
