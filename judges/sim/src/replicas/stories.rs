@@ -88,6 +88,10 @@ fn play(cluster: &mut Cluster, command: &str) -> Result<(), String> {
             cluster.set_disconnected(number(1), number(2), true);
             Ok(())
         }
+        "report-slow" => {
+            cluster.report_slow(number(1));
+            Ok(())
+        }
         "reconnect" => {
             cluster.reconnect_all();
             Ok(())
@@ -131,6 +135,7 @@ stories! {
     a_slow_follower_leaves_and_returns
     a_deposed_leader_cuts_its_log
     too_few_in_sync
+    a_demoted_follower_delays_no_record
     a_follower_returns_after_records_were_deleted
     an_unclean_leader_recovers
     a_wiped_follower_does_not_join
