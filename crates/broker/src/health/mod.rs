@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_controller::health::{HealthReport, Observation, PROBE_INTERVAL_MS};
+use ottla_controller::image::ClusterImage;
 use ottla_wire::api::ResponseBody;
 use ottla_wire::api::alter_partition::AlterPartitionRequest;
 use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
@@ -109,9 +110,15 @@ pub(crate) async fn watch_health(broker: Arc<Broker>, prober: Arc<dyn Peers>) {
 }
 
 fn active_brokers(broker: &Broker) -> Vec<Registered> {
-    let cluster = broker.metadata.registrations();
-    let active = cluster.unfenced().filter(|broker| broker.is_active());
-    active.map(|broker| Registered { id: broker.id, epoch: broker.epoch }).collect()
+    let active = |cluster: &ClusterImage| {
+        let active = cluster.unfenced().filter(|broker| broker.is_active());
+        active.map(|broker| Registered { id: broker.id, epoch: broker.epoch }).collect()
+    };
+    // What a controller knows does not wait for the disks of its broker.
+    match broker.config.process_roles.controller {
+        true => active(&broker.metadata.registrations()),
+        false => active(broker.metadata.peek().cluster()),
+    }
 }
 
 fn probe(replica_id: i32) -> OffsetForLeaderEpochRequest {

@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How many brokers on each side, in the order of their ids, a broker probes.
 const NEIGHBOURS: usize = 16;
 
+/// Ticks until a broker is probed again that has not understood a probe, or has refused it.
+const UNSUPPORTED_TICKS: u32 = 30;
+
 /// One registration of a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Registered {
@@ -19,7 +22,7 @@ pub(super) struct Registered {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Probed {
     Answered,
-    /// The broker is Apache Kafka's, or of an earlier release.
+    /// The broker is Apache Kafka's or of an earlier release, or its ACLs refuse this one.
     Unsupported,
     Failed,
 }
@@ -28,7 +31,8 @@ pub(super) enum Probed {
 struct Peer {
     epoch: i64,
     is_probing: bool,
-    is_supported: bool,
+    /// Ticks in which it is not probed.
+    pause: u32,
     /// Ticks since it last answered; `None` before its first answer, since it may not have opened its port yet.
     unanswered: Option<u32>,
     /// Ticks since its last probe; `None` before its first.
@@ -51,12 +55,13 @@ impl WatchedPeers {
                 continue;
             }
             let epoch = broker.epoch;
-            let new = Peer { epoch, is_probing: false, is_supported: true, unanswered: None, unheard: None };
+            let new = Peer { epoch, is_probing: false, pause: 0, unanswered: None, unheard: None };
             let mut peer = former.remove(&broker.id).filter(|peer| peer.epoch == epoch).unwrap_or(new);
             for ticks in peer.unanswered.iter_mut().chain(&mut peer.unheard) {
                 *ticks = ticks.saturating_add(1);
             }
-            if peer.is_supported && !std::mem::replace(&mut peer.is_probing, true) {
+            peer.pause = peer.pause.saturating_sub(1);
+            if peer.pause == 0 && !std::mem::replace(&mut peer.is_probing, true) {
                 due.push(broker);
             }
             self.0.insert(broker.id, peer);
@@ -69,7 +74,9 @@ impl WatchedPeers {
         peer.is_probing = false;
         match result {
             Probed::Answered => peer.unanswered = Some(0),
-            Probed::Unsupported => peer.is_supported = false,
+            Probed::Unsupported => {
+                (peer.pause, peer.unanswered, peer.unheard) = (UNSUPPORTED_TICKS, None, None)
+            }
             Probed::Failed => {}
         }
     }
@@ -143,12 +150,22 @@ mod tests {
     }
 
     #[test]
-    fn broker_of_another_release_is_probed_once() {
+    fn broker_of_another_release_is_probed_seldom() {
         let (mut peers, active) = (WatchedPeers::default(), brokers(2));
         assert_eq!(peers.tick(1, &active), [active[1]]);
         assert_eq!(peers.tick(1, &active), [], "a probe is under way");
         peers.handle_probed(active[1], Probed::Unsupported);
         assert_eq!(peers.tick(1, &active), []);
+    }
+
+    #[test]
+    fn refused_probe_makes_no_broker_silent() {
+        let (mut peers, active) = (WatchedPeers::default(), brokers(2));
+        run(&mut peers, &active, 1, &[2]);
+        peers.handle_heard(2);
+        peers.handle_probed(active[1], Probed::Unsupported);
+        run(&mut peers, &active, 29, &[]);
+        assert_eq!((peers.silent(5), peers.tick(1, &active)), (vec![], vec![active[1]]));
     }
 
     #[test]

@@ -85,7 +85,7 @@ impl Partition {
         let _one_at_a_time = self.flushing.lock();
         while self.with_log(|log| log.recovery_point()) < up_to {
             let home = self.home();
-            let flushed = home.directory.flush(&home.log, now);
+            let flushed = self.watch_append(|| home.directory.flush(&home.log, now));
             // If the log has moved meanwhile, the new one is not flushed yet.
             if Arc::ptr_eq(&home, &self.home.0.load()) {
                 flushed.inspect_err(|error| home.directory.report_failure(error))?;

@@ -126,9 +126,12 @@ impl SlowBrokers {
         let about = || about.clone().filter(|((_, observer), _)| !self.contains(*observer));
         let observers: Vec<i32> = about().map(|((_, observer), _)| *observer).collect();
         let is_majority = observers.len() >= 2 && observers.len() * 2 >= active.len();
-        let is_settled = about().any(|(_, reported)| reported.last - reported.first >= SETTLE_MS);
-        let is_mutual = observers.iter().any(|&observer| self.silences.contains_key(&(observer, broker)));
-        let is_confirmed = is_majority || is_settled && (observers.len() >= 2 || is_mutual);
+        let in_return = || observers.iter().filter_map(|&observer| self.silences.get(&(observer, broker)));
+        // Both ends of a link become suspects at the same moment, whichever has reported first.
+        let mut reports = about().map(|(_, reported)| reported).chain(in_return());
+        let is_settled = reports.any(|reported| reported.last - reported.first >= SETTLE_MS);
+        let is_confirmed =
+            is_majority || is_settled && (observers.len() >= 2 || in_return().next().is_some());
         is_confirmed.then_some(Evidence::Silent(observers))
     }
 }

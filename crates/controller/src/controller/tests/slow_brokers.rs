@@ -81,8 +81,9 @@ fn observations_of_different_times_do_not_add_up() {
 #[test]
 fn broken_link_demotes_the_end_without_the_controller() {
     let (mut cluster, _) = with_topic(3, &[&[1, 2, 3], &[2, 1, 3]]);
-    let both = [silent(1, &[2]), silent(2, &[1])];
-    report(&mut cluster, 2, &both);
+    let both = [silent(2, &[1]), silent(1, &[2])];
+    report(&mut cluster, 1, &both[..1]);
+    report(&mut cluster, 1, &both);
     assert_eq!(cluster.state("t", 1).0, 2, "the third broker may still report");
     report(&mut cluster, 30, &both);
     assert_eq!(cluster.state("t", 0), (1, vec![1, 3], vec![]));
