@@ -142,10 +142,14 @@ impl Mover {
         self.running.remove(partition).inspect(|_| self.progress.dropped += 1)
     }
 
-    /// The running moves that cannot end, since a broker that should copy has gone. They should be cancelled.
+    /// The running moves that cannot end, since their leader or a broker that should copy has gone. They should be given up.
     pub fn stranded(&self, cluster: &Cluster) -> Vec<PartitionId> {
-        let stranded =
-            self.running().filter(|one| one.destinations().any(|broker| !cluster.is_serving(broker)));
+        let has_no_leader = |one: &Move| {
+            cluster.partitions.get(&one.partition).is_some_and(|partition| partition.leader.is_none())
+        };
+        let stranded = self
+            .running()
+            .filter(|one| has_no_leader(one) || one.destinations().any(|broker| !cluster.is_serving(broker)));
         stranded.map(|one| one.partition.clone()).collect()
     }
 }

@@ -171,6 +171,15 @@ fn move_of_a_changed_partition_is_dropped() {
 }
 
 #[test]
+fn move_without_a_leader_is_stranded() {
+    let mut cluster = cluster(2, 1, 1, 1);
+    let mut mover = Mover::new(drain(&cluster, &[1]).moves, GIB);
+    assert_eq!((mover.next_wave(&cluster).len(), mover.stranded(&cluster)), (1, vec![]));
+    cluster.partitions.values_mut().for_each(|partition| partition.leader = None);
+    assert_eq!(mover.stranded(&cluster), [id("t", 0)]);
+}
+
+#[test]
 fn throttle_leaves_room_beside_producers() {
     let mut cluster = cluster(4, 3, 1, 3);
     cluster

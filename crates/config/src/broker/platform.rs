@@ -10,8 +10,10 @@ section! {
         balance: String = Key::string("ottla.balance", "off").one_of(&["off", "auto"]).cluster_wide().internal(),
         /// Bytes per second that a broker sends or copies for these moves.
         balance_throttle: i64 = Key::long("ottla.balance.throttle", 50 << 20).at_least(1024).cluster_wide().internal(),
-        /// Not for users: `command` or `auto` while a broker has a throttle that `ottla drain` or balancing must remove.
-        balance_throttled_by: Option<String> = Key::optional(Type::String, "ottla.balance.throttled.by").per_broker().internal(),
+        /// Not for users: marks a `leader.replication.throttled.rate` that `ottla drain` or balancing has set, and must remove.
+        balance_leader_mark: Option<String> = Key::optional(Type::String, "ottla.balance.leader.mark").per_broker().internal(),
+        /// The same for `follower.replication.throttled.rate`.
+        balance_follower_mark: Option<String> = Key::optional(Type::String, "ottla.balance.follower.mark").per_broker().internal(),
         /// Address of the schema registry with Confluent's HTTP API, as `HOST:PORT`, or with TLS as `https://HOST:PORT`.
         /// Empty or not set: none.
         registry_listener: Option<String> = Key::optional(Type::String, "ottla.registry.listener").internal(),

@@ -131,7 +131,8 @@ fn has_no_throttle(cluster: &Cluster<'_>) -> anyhow::Result<()> {
     until(|| {
         let describe = |kind| cluster.tool("configs", &["--describe", "--entity-type", kind]);
         let configs = describe("brokers")? + &describe("topics")?;
-        let throttles: Vec<_> = configs.lines().filter(|line| line.contains("throttled")).collect();
+        let throttles: Vec<_> =
+            configs.lines().filter(|line| line.contains("throttled") || line.contains(".mark=")).collect();
         Ok(matches!(throttles[..], [only] if only.trim().starts_with(&format!("{OWN_THROTTLE} "))))
     })
 }

@@ -13,7 +13,7 @@ use super::survey::Survey;
 use super::throttle::{Owner, Throttle};
 use super::{DRY_RUN, LIST, THROTTLE};
 use crate::config_units::bytes_per_second;
-use crate::frame::{Arguments, Console, Stop, StopSignals, confirm};
+use crate::frame::{Arguments, Console, Stop, StopSignal, StopSignals, confirm};
 
 /// The time limit of one request. A run repeats those that fail.
 pub(super) const REQUEST_MAX: Duration = Duration::from_secs(15);
@@ -116,18 +116,14 @@ impl<'a> Command<'a> {
             };
             let finished = tokio::select! {
                 finished = Box::pin(run.finish()) => finished,
-                signal = signals.next() => return Err(Stop::Status(signal.exit_status())),
+                signal = insistence(&mut signals) => return Err(Stop::Status(signal.exit_status())),
             };
             line.end(console, &run)?;
             let signal = ended?;
             let cancelled =
                 finished.context("the moves or their throttle are left; --cancel removes them")?;
             if let Some(signal) = signal {
-                let cancelled = report::count(cancelled, "running move");
-                writeln!(
-                    console.err()?,
-                    "Stopped: {cancelled} cancelled, and the throttle removed. The same command continues."
-                )?;
+                writeln!(console.err()?, "Stopped: {} The same command continues.", cleaned_up(cancelled))?;
                 return Err(Stop::Status(signal.exit_status()));
             }
             let (progress, refusal) = (run.progress(), run.refusal.take());
@@ -164,17 +160,27 @@ impl<'a> Command<'a> {
         let mut run =
             Run::new(&self.admin, &self.throttle, Owner::Command, self.rate, self.survey.clone(), Vec::new());
         let cancelled = Box::pin(run.finish()).await?;
-        let left =
-            run.mover.running().filter(|one| run.survey.reassigning.contains_key(&one.partition)).count();
-        if left > 0 {
-            let moves = report::count(left, "move");
-            return Err(anyhow!("{moves} cannot be cancelled, since no old replica is in sync; without --cancel they are completed").into());
+        Ok(writeln!(console.out(), "{}", cleaned_up(cancelled))?)
+    }
+}
+
+fn cleaned_up((cancelled, left): (usize, usize)) -> String {
+    let cancelled = report::count(cancelled, "running move");
+    match left {
+        0 => format!("{cancelled} cancelled, and the throttle removed."),
+        _ => format!(
+            "{cancelled} cancelled. {left} must go on, with the throttle, since no old replica is in sync."
+        ),
+    }
+}
+
+/// A signal that ends the cleaning up. A closing terminal sends SIGHUP twice.
+async fn insistence(signals: &mut StopSignals) -> StopSignal {
+    loop {
+        match signals.next().await {
+            StopSignal::Hangup => {}
+            signal => return signal,
         }
-        Ok(writeln!(
-            console.out(),
-            "{} cancelled, and the throttle removed.",
-            report::count(cancelled, "running move")
-        )?)
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, anyhow};
 use ottla_balance::{BrokerState, Obstacle, Plan};
 use ottla_client::Admin;
-use ottla_client::admin::ConfigChange;
+use ottla_client::admin::{ConfigChange, ConfigSource};
 
 use super::command::Command;
 use super::survey::Survey;
@@ -33,7 +33,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
                 anyhow!("a broker that is down cannot be uncordoned; start it, and run this again").into()
             );
         }
-        configure(&command.admin, &live, &delete(CORDONED)).await?;
+        uncordon(&command.admin, &live).await?;
         return Ok(writeln!(
             console.out(),
             "New partitions may go to {named} again; `ottla balance` moves others back."
@@ -58,6 +58,13 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
     if !plan.obstacles.is_empty() {
         writeln!(console.out(), "Some partitions will stay:\n{}\n", report::obstacles(&plan))?;
     }
+    for (id, cordon) in cordons(&command.admin, &live).await?.into_iter().filter(|(_, cordon)| cordon != "*")
+    {
+        writeln!(
+            console.out(),
+            "Broker {id} has {CORDONED}={cordon}. Set that again if you keep it after all.\n"
+        )?;
+    }
     if !command.propose(console, &plan, &format!("Drain {named}?"))? {
         return Ok(());
     }
@@ -71,13 +78,18 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
         // A cordon would stay in the metadata, for the next broker with this id.
         let live: Vec<i32> =
             command.survey.live_brokers().into_iter().filter(|id| nodes.contains(id)).collect();
-        configure(&command.admin, &live, &delete(CORDONED)).await?;
+        uncordon(&command.admin, &live).await?;
         for id in nodes.iter().filter(|id| command.survey.cluster.brokers.contains_key(id)) {
             command
                 .admin
                 .unregister_broker(*id)
                 .await
                 .with_context(|| format!("cannot unregister broker {id}"))?;
+        }
+        // A topic may have come since the cordon has gone.
+        let survey = Box::pin(Survey::take(&command.admin)).await?;
+        if let Some(partition) = nodes.iter().find_map(|id| survey.partitions_on(*id).next()) {
+            return Err(anyhow!("{partition} has just got a replica on {named}; run this again").into());
         }
     }
     write_next_steps(console, &command, &nodes, arguments.has(&UNREGISTER)).await
@@ -117,6 +129,23 @@ fn check_empty(survey: &Survey, nodes: &[i32]) -> anyhow::Result<()> {
     Err(anyhow!("broker {id} is not empty:\n{}", report::obstacles(&plan)))
 }
 
+/// The brokers that have a cordon which was set while they ran, with its value.
+async fn cordons(admin: &Admin, brokers: &[i32]) -> anyhow::Result<Vec<(i32, String)>> {
+    let resources: Vec<_> = brokers.iter().map(|&id| broker(id)).collect();
+    let described = throttle::describe(admin, &resources, &[CORDONED]).await?;
+    let cordons = described.into_iter().filter_map(|(name, entries)| {
+        let entry = entries.into_iter().find(|entry| entry.source == ConfigSource::DynamicBrokerConfig)?;
+        Some((name.parse().ok()?, entry.value?.to_string()))
+    });
+    Ok(cordons.collect())
+}
+
+/// A cluster with an old `metadata.version` refuses even the deletion of the key.
+async fn uncordon(admin: &Admin, brokers: &[i32]) -> anyhow::Result<()> {
+    let cordoned = cordons(admin, brokers).await?.into_iter().filter(|(_, cordon)| cordon == "*");
+    configure(admin, &cordoned.map(|(id, _)| id).collect::<Vec<_>>(), &delete(CORDONED)).await
+}
+
 async fn configure(admin: &Admin, brokers: &[i32], change: &ConfigChange) -> anyhow::Result<()> {
     let changes: BTreeMap<_, _> = brokers.iter().map(|&id| (broker(id), vec![change.clone()])).collect();
     throttle::alter(admin, changes).await
@@ -132,9 +161,10 @@ async fn write_next_steps(
     for &id in nodes {
         let state = command.survey.cluster.brokers.get(&id).map(|broker| broker.state);
         let rest = match state {
-            Some(BrokerState::Down) | None if is_unregistered || state.is_none() => {
-                ", and no longer registered.".to_owned()
-            }
+            None => ", and no longer registered.".to_owned(),
+            Some(BrokerState::Down) if is_unregistered => format!(
+                ", and no longer registered. If it was cordoned, so is the next broker {id}, until `ottla drain {id} --cancel`."
+            ),
             _ if is_unregistered => {
                 ", and no longer registered. Stop it for good: at a start it would register again.".to_owned()
             }

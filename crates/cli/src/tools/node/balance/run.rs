@@ -79,7 +79,8 @@ impl<'a> Run<'a> {
 
     /// The progress, with the bytes of the running moves.
     pub(super) fn progress(&self) -> Progress {
-        let running: u64 = self.mover.running().map(|one| self.survey.copied_bytes(one)).sum();
+        let running: u64 =
+            self.mover.running().map(|one| self.survey.copied_bytes(one).min(one.copied_bytes())).sum();
         let progress = self.mover.progress();
         Progress { bytes: progress.bytes + running, ..progress }
     }
@@ -104,9 +105,10 @@ impl<'a> Run<'a> {
                 self.survey_due = Instant::now();
             }
         }
-        let Progress { bytes, done, .. } = self.progress();
-        if (bytes, done) != self.advanced.0 {
-            self.advanced = ((bytes, done), Instant::now());
+        let copied = self.mover.running().map(|one| self.survey.copied_bytes(one)).sum();
+        let state = (copied, self.mover.progress().done);
+        if state != self.advanced.0 {
+            self.advanced = (state, Instant::now());
         }
         sleep(PAUSE).await;
         Ok(())
@@ -122,7 +124,7 @@ impl<'a> Run<'a> {
             if self.is_taken_over {
                 return Ok(());
             }
-            self.cancel(self.mover.stranded(&self.survey.cluster)).await?;
+            self.give_up(self.mover.stranded(&self.survey.cluster)).await?;
         }
         if self.unsent.is_empty() {
             self.end_moves().await?;
@@ -165,30 +167,45 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn cancel(&mut self, partitions: Vec<PartitionId>) -> anyhow::Result<()> {
-        let refused = reassign(self.admin, partitions.iter().map(|id| (id.clone(), None)).collect()).await?;
-        for partition in partitions {
-            // It is complete, or only its new replicas have all records.
-            if !refused.contains_key(&partition) {
-                self.unsent.retain(|one| one.partition != partition);
-                self.ended.extend(self.mover.handle_dropped(&partition));
-            }
-        }
-        Ok(())
+    /// Gives up moves, and cancels those that can go back to their old replicas. Returns how many it has cancelled.
+    async fn give_up(&mut self, partitions: Vec<PartitionId>) -> anyhow::Result<usize> {
+        // With unclean elections, the controller would also go back to replicas that lack records.
+        let can_go_back = |one: &&Move| {
+            let partition = self.survey.cluster.partitions.get(&one.partition);
+            partition.is_some_and(|partition| {
+                partition.leader.is_some() && one.from.iter().any(|old| partition.in_sync.contains(old))
+            })
+        };
+        let cancelled =
+            self.mover.running().filter(|one| partitions.contains(&one.partition)).filter(can_go_back);
+        let cancelled: BTreeMap<_, _> = cancelled.map(|one| (one.partition.clone(), None)).collect();
+        let count = cancelled.len();
+        let refused = reassign(self.admin, cancelled).await?;
+        self.unsent.retain(|one| !partitions.contains(&one.partition));
+        // Their replicas stay listed until the throttle is removed.
+        partitions.iter().for_each(|partition| drop(self.mover.handle_dropped(partition)));
+        Ok(count - refused.len())
     }
 
-    /// Cancels the moves that run, which keep their old replicas, and removes the throttle. Returns how many were cancelled.
-    pub(super) async fn finish(&mut self) -> anyhow::Result<usize> {
+    /// Cancels the moves that run, which keep their old replicas, and removes the throttle. Returns how many were cancelled, and how
+    /// many go on with their throttle, since only new replicas have all records.
+    pub(super) async fn finish(&mut self) -> anyhow::Result<(usize, usize)> {
         if self.is_taken_over {
-            return Ok(0);
+            return Ok((0, 0));
         }
-        let dropped = self.mover.progress().dropped;
-        self.cancel(self.mover.running().map(|one| one.partition.clone()).collect()).await?;
+        let running: Vec<_> = self.mover.running().map(|one| one.partition.clone()).collect();
+        if !running.is_empty() {
+            self.survey = Survey::take(self.admin).await?;
+        }
+        let cancelled = self.give_up(running.clone()).await?;
         // The brokers need a moment for the last changes.
         sleep(PAUSE).await;
         self.survey = Survey::take(self.admin).await?;
         self.throttle.remove(&self.survey).await.context("cannot remove the throttle")?;
-        Ok(self.mover.progress().dropped - dropped)
+        Ok((
+            cancelled,
+            running.iter().filter(|partition| self.survey.reassigning.contains_key(*partition)).count(),
+        ))
     }
 }
 

@@ -151,10 +151,10 @@ impl Survey {
         }
     }
 
-    /// The bytes that the destinations of a running move have so far.
+    /// The bytes that the destinations of a running move have so far. A partition that grows has more than was planned.
     pub(super) fn copied_bytes(&self, one: &Move) -> u64 {
         let sizes = self.sizes.get(&one.partition);
-        one.destinations().filter_map(|broker| sizes?.get(&broker)).map(|&bytes| bytes.min(one.bytes)).sum()
+        one.destinations().filter_map(|broker| sizes?.get(&broker)).sum()
     }
 
     /// The partitions that have a replica on a broker, also one that is about to leave it.
