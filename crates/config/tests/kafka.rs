@@ -251,6 +251,18 @@ fn alterations_are_accepted_and_refused_as_in_kafka() {
     assert!(wrong.is_empty(), "{} are not as in Kafka:\n{}", wrong.len(), wrong.join("\n"));
 }
 
+/// Keys that the descriptions of 4.3.1 do not have.
+const BROKER_KEYS_OF_4_4: &[&str] = &[
+    "group.streams.assignors",
+    "group.streams.rack.aware.assignment.tags",
+    "group.streams.topology.description.plugin.class",
+    "log.remote.copy.lag.bytes",
+    "log.remote.copy.lag.ms",
+    "max.decompressed.message.bytes",
+    "sasl.oauthbearer.allow.unverified.audience",
+    "sasl.oauthbearer.allow.unverified.issuer",
+];
+
 #[test]
 fn descriptions_match_kafkas() {
     let mut wrong = Vec::new();
@@ -299,7 +311,10 @@ fn descriptions_match_kafkas() {
         }
         let all_expected = case["entries"].as_array().expect("entries").len();
         let asked_for_all = !case["file"].as_object().expect("an object").contains_key("my.own.key");
-        let is_later = |entry: &&ConfigEntry| entry.documented.is_some_and(|key| key.needs_4_4);
+        let is_later = |entry: &&ConfigEntry| {
+            entry.documented.is_some_and(|key| key.needs_4_4)
+                || BROKER_KEYS_OF_4_4.contains(&entry.name.as_str())
+        };
         let count = described.len() - entries.iter().filter(is_later).count();
         if asked_for_all && all_expected != count {
             wrong.push(format!("{}: {count} entries, not {all_expected}", case["kind"]));
