@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use ottla_controller::image::MetadataDelta;
+use ottla_controller::image::{ConfigResource, ConfigResourceType, MetadataDelta};
 use ottla_io::Clock;
 use ottla_quorum::metadata::cache::MetadataCache;
 use ottla_quorum::metadata::follower::MetadataPublisher;
@@ -192,13 +192,18 @@ impl SharePartitionManager {
         }
     }
 
-    /// For each group, how many records wait for dead letters that cannot be written.
-    pub(crate) fn dead_letters_blocked(&self) -> BTreeMap<KafkaString, i64> {
+    /// The share partitions that are open or retired.
+    fn all(&self) -> Vec<Arc<LedSharePartition>> {
         let mut all: Vec<_> = self.partitions.lock().values().cloned().collect();
         all.extend(self.retired.lock().values().cloned());
+        all
+    }
+
+    /// For each group, how many records wait for dead letters that cannot be written.
+    pub(crate) fn dead_letters_blocked(&self) -> BTreeMap<KafkaString, i64> {
         let mut blocked = BTreeMap::new();
-        for (group, records) in all.iter().map(|partition| partition.dead_letters_blocked()) {
-            *blocked.entry(group.clone()).or_default() += records;
+        for partition in self.all() {
+            *blocked.entry(partition.group().clone()).or_default() += partition.dead_letters_blocked();
         }
         blocked
     }
@@ -280,7 +285,7 @@ impl Drop for FetchWait {
     }
 }
 
-/// Closes share partitions when the metadata gives them another leader.
+/// Closes share partitions when the metadata gives them another leader, and gives them the changed settings of their groups.
 pub(crate) struct SharePartitionPublisher(pub(crate) Arc<SharePartitionManager>);
 
 impl MetadataPublisher for SharePartitionPublisher {
@@ -290,6 +295,13 @@ impl MetadataPublisher for SharePartitionPublisher {
         }
         for change in delta.changed_partitions() {
             self.0.close_if_lost(change.topic.id, change.partition);
+        }
+        // Not only at the next fetch: a record that is rejected before it must get its dead letter, too.
+        let is_of_group = |resource: &ConfigResource| resource.resource_type == ConfigResourceType::Group;
+        if delta.features_changed() || delta.changed_configs().any(is_of_group) {
+            for partition in self.0.all() {
+                partition.configure(self.0.settings(partition.group()));
+            }
         }
     }
 }

@@ -9,6 +9,7 @@ use ottla_group::SharePartitions;
 use ottla_log::log::FetchIsolation;
 use ottla_quorum::metadata::follower::MetadataPublisher;
 use ottla_record::{BatchBuilder, BatchSettings, Batches, Compressor, Decompressor, NewRecord, Offset};
+use ottla_share::{Request, Response, StatePartition};
 use ottla_wire::api::share_acknowledge::ShareAcknowledgeRequest;
 use ottla_wire::api::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, PartitionData, ShareFetchRequest, ShareFetchResponse,
@@ -204,7 +205,8 @@ impl Scene {
             value: Some(value.into()),
             ..ConfigRecord::default()
         };
-        self.metadata.apply(vec![record.into()]);
+        let delta = self.metadata.apply(vec![record.into()]);
+        super::SharePartitionPublisher(Arc::clone(&self.metadata.rig.broker.shares)).apply(&delta);
     }
 
     /// Each dead letter as its value and the values of its headers.
@@ -311,4 +313,28 @@ async fn delay_runs_on_while_members_come_and_go_and_wakes_a_fetch() {
     let (response, ()) = futures_util::future::join(ask(&scene, &waiting), scene.pass(2)).await;
     assert_eq!(acquired(&response), [(0, 0, 2)]);
     assert!(begun.elapsed() < Duration::from_secs(3), "the fetch does not wait for its deadline");
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_that_is_set_after_the_fetch_applies_to_its_records() {
+    let mut scene = scene_with_letters(&[b"bad"]).await;
+    scene.set(LETTERS, ENABLE, "true");
+    scene.set("g", "errors.deadletterqueue.topic.name", "");
+    ask(&scene, &fetch("a", 0, &[])).await;
+    scene.set("g", "errors.deadletterqueue.topic.name", LETTERS);
+    ask(&scene, &ShareFetchRequest { max_records: 0, ..fetch("a", 1, &[(0, 0, REJECT)]) }).await;
+    scene.pass(1).await;
+    assert_eq!(scene.letters().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn removing_the_key_gives_up_waiting_letters() {
+    let mut scene = scene_with_letters(&[b"bad"]).await;
+    scene.visit(&[(0, 0, REJECT)]).await;
+    scene.set("g", "errors.deadletterqueue.topic.name", "");
+    scene.pass(1).await;
+    let state = StatePartition { group_id: GROUP, topic_id: TOPIC_ID, partition: 0 };
+    let summary = scene.metadata.rig.broker.shares.states.ask(&state, &Request::ReadSummary).await;
+    assert!(matches!(summary, Response::ReadSummary(summary) if summary.start_offset == 1));
+    assert_eq!(scene.letters(), [""; 0]);
 }

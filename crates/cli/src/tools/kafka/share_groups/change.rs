@@ -73,7 +73,10 @@ pub(super) async fn reset_offsets(
             let message = format!("Share group '{group}' is not empty.");
             return Err(Failure::Stop(crate::frame::Stop::Message(message)));
         }
-        Some(Err(error)) => return Err(Failure::caused(&error)),
+        // A reset creates the group, so that its first member starts at the new offsets.
+        Some(Err(error)) if error.code() != ErrorCode::GroupIdNotFound => {
+            return Err(Failure::caused(&error));
+        }
         _ => {}
     }
     let partitions: BTreeSet<TopicPartition> = match arguments.has(&ALL_TOPICS) {

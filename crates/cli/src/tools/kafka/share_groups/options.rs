@@ -57,7 +57,7 @@ pub(super) const DELETE_OFFSETS: OptionSpec =
 const SCENARIOS: [&OptionSpec; 6] =
     [&FROM_FILE, &TO_CURRENT, &TO_DATETIME, &TO_EARLIEST, &TO_LATEST, &TO_OFFSET];
 /// The ways to select the partitions of a reset.
-const SCOPES: [&OptionSpec; 3] = [&ALL_TOPICS, &FROM_FILE, &TOPIC];
+const SCOPES: [&OptionSpec; 3] = [&TOPIC, &ALL_TOPICS, &FROM_FILE];
 
 const ACTIONS: [&OptionSpec; 5] = [&LIST, &DESCRIBE, &DELETE, &RESET_OFFSETS, &DELETE_OFFSETS];
 
@@ -107,7 +107,9 @@ fn check_reset(arguments: &Arguments) -> Result<(), Stop> {
 /// Checks that a reset has exactly one of these options.
 fn check_one_of(arguments: &Arguments, options: &[&OptionSpec]) -> Result<(), Stop> {
     if !options.iter().any(|option| arguments.has(option)) {
-        return Err(takes(&RESET_OFFSETS, "one of these options", options));
+        let mut sorted = options.to_vec();
+        sorted.sort_by_key(|option| option.name);
+        return Err(takes(&RESET_OFFSETS, "one of these options", &sorted));
     }
     for option in options {
         let others: Vec<_> = options.iter().copied().filter(|other| other.name != option.name).collect();

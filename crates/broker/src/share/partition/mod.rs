@@ -1,6 +1,8 @@
 //! A share partition that this node leads. It connects the state machine [`SharePartition`] with requests, the log and the share
 //! coordinator.
 
+mod retired;
+
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
@@ -11,21 +13,20 @@ use ottla_io::Clock;
 use ottla_log::log::FetchIsolation;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_share::{
-    Acknowledgement, AcquireMode, AcquireRequest, DeadLetters, Outcome, Request, Response, RetryDelay,
-    SharePartition, StateBatch, StatePartition, StateWrite, StoredState, leader_error,
+    Acknowledgement, AcquireMode, AcquireRequest, DeadLetters, Outcome, Request, Response, SharePartition,
+    StateBatch, StatePartition, StateWrite, StoredState, leader_error,
 };
 use ottla_wire::{ErrorCode, KafkaString};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use self::retired::Use;
 use super::dead_letters::{DeadLetterWriter, Source};
 use super::read::{READ_BYTES_MAX, acquired_batches, read_records};
 use super::settings::ShareSettings;
 use super::{Fetched, SharePartitionManager, ShareStates};
 use crate::partitions::{Found, Partition, PartitionRead, Read, Reader, TimestampAnswer};
 
-/// How long a share partition waits for the one that it replaces to finish its writes.
-const HAND_OVER_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Dead letters that fail for less than this are not logged: a leader may be changing.
 const QUIET_FAILURE_MS: i64 = 1000;
 
@@ -46,17 +47,6 @@ enum Phase {
     Serving(Box<SharePartition>),
     /// Unusable. If this node still leads the partition, the next request opens a new share partition.
     Closed(ErrorCode),
-}
-
-/// Whether the group has members with sessions on this node. Without them an administrator may reset its offsets, so the next
-/// member gets a share partition with newly loaded state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Use {
-    Active,
-    /// Since this time it only finishes its dead letters and remembers its delays.
-    Retired(Timestamp),
-    /// Another share partition waits until nothing is in flight here.
-    Replaced,
 }
 
 struct Inner {
@@ -227,69 +217,17 @@ impl LedSharePartition {
         self.partition.leader_epoch() == Some(self.leader_epoch)
     }
 
-    /// Notes that the group has no more sessions on this node. Closes the share partition, unless the group has dead letters or
-    /// delays, which outlast its members.
-    pub(super) fn retire(&self) {
-        let mut inner = self.inner.lock();
-        inner.usage = Use::Retired(self.now());
-        let limits = inner.settings.limits;
-        let owes_letters = matches!(&inner.phase, Phase::Serving(core) if core.dead_letters_owed() > 0);
-        if !owes_letters && !limits.has_dead_letters && limits.retry_delay == RetryDelay::NONE {
-            return self.close_locked(&mut inner, ErrorCode::NotLeaderOrFollower);
-        }
-        inner.wake_fetches();
-        self.close_if_finished(&mut inner);
-    }
-
-    /// Whether a retired share partition is at work, or has delays and was retired less than `age_max_ms` ago.
-    pub(super) fn is_worth_keeping(&self, age_max_ms: i64) -> bool {
+    /// How many records wait for dead letters whose last attempt has failed.
+    pub(super) fn dead_letters_blocked(&self) -> i64 {
         let inner = self.inner.lock();
-        let is_recent = matches!(inner.usage, Use::Retired(since) if self.now().0 - since.0 < age_max_ms);
-        !matches!(inner.phase, Phase::Closed(_)) || inner.delays.is_some() && is_recent
-    }
-
-    /// Closes a retired share partition once nothing is in flight, so that its successor loads the results and does not repeat
-    /// dead letters. Returns its state if it has delays.
-    async fn hand_over(&self) -> Option<Box<SharePartition>> {
-        let changed = Arc::new(Notify::new());
-        let is_closed = || {
-            let mut inner = self.inner.lock();
-            inner.usage = Use::Replaced;
-            self.close_if_finished(&mut inner);
-            inner.fetches.push(Arc::clone(&changed));
-            matches!(inner.phase, Phase::Closed(_))
-        };
-        let closed = async {
-            while !is_closed() {
-                changed.notified().await;
-            }
-        };
-        let _ = tokio::time::timeout(HAND_OVER_WAIT_MAX, closed).await;
-        let mut inner = self.inner.lock();
-        self.close_locked(&mut inner, ErrorCode::NotLeaderOrFollower);
-        inner.delays.take()
-    }
-
-    fn close_if_finished(&self, inner: &mut Inner) {
-        let Phase::Serving(core) = &inner.phase else { return };
-        let is_finished = match inner.usage {
-            Use::Active => false,
-            Use::Retired(_) => !core.is_busy() && core.dead_letters_owed() == 0,
-            Use::Replaced => !core.is_busy(),
-        };
-        if is_finished {
-            self.close_locked(inner, ErrorCode::NotLeaderOrFollower);
-        }
-    }
-
-    /// The group, and how many records wait for dead letters whose last attempt has failed.
-    pub(super) fn dead_letters_blocked(&self) -> (&KafkaString, i64) {
-        let inner = self.inner.lock();
-        let blocked = match &inner.phase {
+        match &inner.phase {
             Phase::Serving(core) if inner.failing_since.is_some() => core.dead_letters_owed(),
             _ => 0,
-        };
-        (&self.key.group_id, blocked)
+        }
+    }
+
+    pub(super) fn group(&self) -> &KafkaString {
+        &self.key.group_id
     }
 
     pub(crate) fn partition(&self) -> &Arc<Partition> {
