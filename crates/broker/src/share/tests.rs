@@ -191,6 +191,10 @@ async fn only_a_change_of_its_partition_closes_a_share_partition() {
     assert!(shares.find(&GROUP, place).is_none());
 }
 
+/// The pause after a failed dead letter.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+/// Only a failing test waits this long.
+const PATIENCE: Duration = Duration::from_secs(30);
 const LETTERS: &str = "dlq.jobs";
 const LETTERS_ID: Uuid = Uuid::from_halves(4, 4);
 const ENABLE: &str = "errors.deadletterqueue.group.enable";
@@ -235,17 +239,13 @@ impl Scene {
         letters
     }
 
-    /// Lets the clocks of the node and of its tasks run for this many seconds.
-    async fn pass(&self, seconds: u32) {
-        for _ in 0..seconds * 10 {
-            self.metadata.rig.clock.advance(Duration::from_millis(100));
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+    fn blocked(&self) -> i64 {
+        self.metadata.rig.broker.shares.dead_letters_blocked().get(&GROUP).copied().unwrap_or(0)
     }
 
     /// A member acquires the first records, acknowledges them and closes its session.
     async fn visit(&self, acknowledgements: &[(i64, i64, i8)]) -> Vec<(i64, i64, i16)> {
-        let got = acquired(&ask(self, &ShareFetchRequest { max_wait_ms: 50, ..fetch("a", 0, &[]) }).await);
+        let got = acquired(&ask(self, &fetch("a", 0, &[])).await);
         ask(self, &ShareFetchRequest { max_wait_ms: 0, max_records: 0, ..fetch("a", -1, acknowledgements) })
             .await;
         got
@@ -268,31 +268,42 @@ async fn scene_with_letters(values: &[&[u8]]) -> Scene {
     scene
 }
 
-#[tokio::test(start_paused = true)]
+/// Lets the node's tasks and the coordinator's thread work until a condition holds. The node's clock stands still meanwhile.
+async fn until(holds: impl AsyncFn() -> bool) {
+    let begun = std::time::Instant::now();
+    while !holds().await {
+        assert!(begun.elapsed() < PATIENCE, "the condition never holds");
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
 async fn letters_wait_for_the_topics_consent_and_outlast_the_last_member() {
     let mut scene = scene_with_letters(&[b"good", b"bad"]).await;
     scene.visit(&[(0, 0, ACCEPT), (1, 1, REJECT)]).await;
-    scene.pass(2).await;
+    until(async || scene.blocked() == 1).await;
     assert_eq!(scene.letters(), [""; 0]);
-    assert_eq!(scene.metadata.rig.broker.shares.dead_letters_blocked()[&GROUP], 1);
     scene.set(LETTERS, ENABLE, "true");
-    scene.pass(6).await;
+    scene.metadata.rig.clock.advance(FIRST_PAUSE);
+    until(async || scene.blocked() == 0).await;
+    scene.metadata.rig.append(0, 1);
+    assert_eq!(scene.visit(&[]).await, [(2, 2, 1)]);
     assert_eq!(scene.letters(), ["-|topic|0|1|g|1|Offset rejected by client."]);
-    assert_eq!(scene.visit(&[]).await, []);
-    assert_eq!(scene.letters().len(), 1);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn next_leader_writes_the_letters_and_omits_only_copies_that_are_too_large() {
     let mut scene = scene_with_letters(&[b"one", &[b'x'; 600], b"three"]).await;
     scene.set("g", "errors.deadletterqueue.copy.record.enable", "true");
     scene.visit(&[(0, 2, REJECT)]).await;
+    until(async || scene.blocked() == 3).await;
     let delta = scene.metadata.next_epoch(TOPIC_ID, 1);
     super::SharePartitionPublisher(Arc::clone(&scene.metadata.rig.broker.shares)).apply(&delta);
     scene.set(LETTERS, "max.message.bytes", "500");
     scene.set(LETTERS, ENABLE, "true");
-    assert_eq!(scene.visit(&[]).await, []);
-    scene.pass(1).await;
+    scene.metadata.rig.append(0, 1);
+    assert_eq!(scene.visit(&[]).await, [(3, 3, 1)]);
+    until(async || scene.letters().len() >= 3).await;
     let expected = [
         "one|topic|0|0|g|1|Offset rejected by client.",
         "-|topic|0|1|g|1|Offset rejected by client.|The record exceeds max.message.bytes of the dead-letter topic.",
@@ -301,21 +312,24 @@ async fn next_leader_writes_the_letters_and_omits_only_copies_that_are_too_large
     assert_eq!(scene.letters(), expected);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn delay_runs_on_while_members_come_and_go_and_wakes_a_fetch() {
     let mut scene = new_scene().await;
-    scene.set("g", "ottla.share.retry.delay.ms", "3000");
-    scene.metadata.rig.append(0, 1);
+    scene.set("g", "ottla.share.retry.delay.ms", "50");
+    let rig = &scene.metadata.rig;
+    rig.append(0, 1);
     assert_eq!(scene.visit(&[(0, 0, RELEASE)]).await, [(0, 0, 1)]);
-    scene.pass(2).await;
-    assert_eq!(scene.visit(&[]).await, []);
-    let (waiting, begun) = (fetch("b", 0, &[]), tokio::time::Instant::now());
-    let (response, ()) = futures_util::future::join(ask(&scene, &waiting), scene.pass(2)).await;
-    assert_eq!(acquired(&response), [(0, 0, 2)]);
-    assert!(begun.elapsed() < Duration::from_secs(3), "the fetch does not wait for its deadline");
+    rig.clock.advance(Duration::from_millis(49));
+    rig.append(0, 1);
+    assert_eq!(acquired(&ask(&scene, &fetch("b", 0, &[])).await), [(1, 1, 1)]);
+    let waiting = ShareFetchRequest { max_wait_ms: i32::MAX, ..fetch("b", 1, &[]) };
+    let waiting = tokio::time::timeout(PATIENCE, ask(&scene, &waiting));
+    let end_delay = async { rig.clock.advance(Duration::from_millis(1)) };
+    let (response, ()) = futures_util::future::join(waiting, end_delay).await;
+    assert_eq!(acquired(&response.expect("the fetch is woken")), [(0, 0, 2)]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn key_that_is_set_after_the_fetch_applies_to_its_records() {
     let mut scene = scene_with_letters(&[b"bad"]).await;
     scene.set(LETTERS, ENABLE, "true");
@@ -323,18 +337,22 @@ async fn key_that_is_set_after_the_fetch_applies_to_its_records() {
     ask(&scene, &fetch("a", 0, &[])).await;
     scene.set("g", "errors.deadletterqueue.topic.name", LETTERS);
     ask(&scene, &ShareFetchRequest { max_records: 0, ..fetch("a", 1, &[(0, 0, REJECT)]) }).await;
-    scene.pass(1).await;
-    assert_eq!(scene.letters().len(), 1);
+    until(async || scene.letters().len() == 1).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn removing_the_key_gives_up_waiting_letters() {
     let mut scene = scene_with_letters(&[b"bad"]).await;
     scene.visit(&[(0, 0, REJECT)]).await;
+    until(async || scene.blocked() == 1).await;
     scene.set("g", "errors.deadletterqueue.topic.name", "");
-    scene.pass(1).await;
+    scene.metadata.rig.clock.advance(FIRST_PAUSE);
     let state = StatePartition { group_id: GROUP, topic_id: TOPIC_ID, partition: 0 };
-    let summary = scene.metadata.rig.broker.shares.states.ask(&state, &Request::ReadSummary).await;
-    assert!(matches!(summary, Response::ReadSummary(summary) if summary.start_offset == 1));
+    let states = &scene.metadata.rig.broker.shares.states;
+    until(async || {
+        let summary = states.ask(&state, &Request::ReadSummary).await;
+        matches!(summary, Response::ReadSummary(summary) if summary.start_offset == 1)
+    })
+    .await;
     assert_eq!(scene.letters(), [""; 0]);
 }

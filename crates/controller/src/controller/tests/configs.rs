@@ -180,8 +180,7 @@ fn unknown_keys_are_dropped_on_replay() {
 fn dead_letter_topic_needs_share_version_2_and_a_name_that_is_not_internal() {
     const GROUP: i8 = 32;
     let set = |level, topic| {
-        let mut cluster =
-            Cluster::new("", &[(METADATA_VERSION, 30), (crate::features::SHARE_VERSION, level)]);
+        let mut cluster = Cluster::new("", &[(METADATA_VERSION, 30), (features::SHARE_VERSION, level)]);
         alter(&mut cluster, GROUP, "g", &[("errors.deadletterqueue.topic.name", 0, Some(topic))])
     };
     assert_eq!([set(1, "dlq.g"), set(2, "__dlq")], [ErrorCode::InvalidConfig; 2]);
