@@ -6,7 +6,7 @@ use anyhow::ensure;
 use ottla_rival::Node;
 use tokio::runtime::Runtime;
 
-use super::{Deliveries, GROUP, LIMIT, PARTITIONS, TIMEOUT, TOPIC, create, is_drained, prepare};
+use super::{Deliveries, GROUP, LIMIT, PARTITIONS, SETTINGS, TIMEOUT, TOPIC, create, is_drained, prepare};
 use crate::process::{execute_ok, until_within};
 use crate::report::Report;
 use crate::test_bed::TestBed;
@@ -14,11 +14,11 @@ use crate::test_bed::TestBed;
 const LETTERS: &str = "dlq.jobs";
 /// Records in each partition.
 const RECORDS: i64 = 30;
-const SETTINGS: &[(&str, &str)] =
-    &[("group.share.heartbeat.interval.ms", "500"), ("group.share.min.heartbeat.interval.ms", "500")];
 
 pub(super) fn run(bed: &TestBed, report: &mut Report, runtime: &Runtime) -> anyhow::Result<()> {
-    let mut node = bed.fresh_with("dead-letters", SETTINGS)?;
+    // A lock that expires on a busy machine would change the delivery counts in the letters.
+    let settings: Vec<_> = SETTINGS.iter().copied().filter(|(key, _)| !key.contains("record.lock")).collect();
+    let mut node = bed.fresh_with("dead-letters", &settings)?;
     let bootstrap = node.bootstrap();
     let configure = |kind: &str, name: &str, keys: &str| {
         let mut configs = bed.tool(bed.subject, "configs")?;
