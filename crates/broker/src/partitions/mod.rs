@@ -36,10 +36,12 @@ mod role;
 mod room;
 mod safe;
 mod settings;
+mod stalls;
 mod strays;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod traffic;
 mod waiters;
 
 use std::hash::{BuildHasher, RandomState};
