@@ -34,7 +34,7 @@ pub(crate) const TRANSACTIONS_CHANNEL: u32 = u32::MAX - 1;
 /// The channel for share group state.
 pub(crate) const SHARE_STATES_CHANNEL: u32 = u32::MAX - 2;
 /// The channel for dead letters of share groups.
-pub(crate) const DEAD_LETTERS_CHANNEL: u32 = u32::MAX - 3;
+pub(crate) const DEAD_LETTERS_CHANNEL: u32 = u32::MAX - 4;
 
 /// The channel for probes of a broker's health.
 pub(crate) const PROBES_CHANNEL: u32 = u32::MAX - 3;

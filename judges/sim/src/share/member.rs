@@ -132,6 +132,9 @@ impl World {
                     return;
                 }
                 self.truth.release(acquired.epoch, acquired.range, sent_at);
+                if let Some(range) = unsettled.filter(|_| kind == AcknowledgeType::Release) {
+                    self.truth.delay(acquired.epoch, range, &self.log);
+                }
                 if let Some(range) = unsettled.filter(|_| kind.is_final()) {
                     self.truth.settle(range, kind, &self.log);
                 }

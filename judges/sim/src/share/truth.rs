@@ -120,6 +120,14 @@ impl Truth {
         for offset in offsets(range) {
             if let Some(holder) = self.holders.get_mut(&(epoch, offset)) {
                 holder.until = holder.until.min(since);
+            }
+        }
+    }
+
+    /// The leader has stored the release of these records, so later leaders must keep to their delays.
+    pub(super) fn delay(&mut self, epoch: i32, range: OffsetRange, log: &Log) {
+        for offset in offsets(range).filter(|offset| log.has(*offset)) {
+            if let Some(holder) = self.holders.get(&(epoch, offset)) {
                 let end = holder.end_of_delay(self.first_delay_ms);
                 self.fates.entry(offset).or_default().delayed = Some((epoch, end));
             }
