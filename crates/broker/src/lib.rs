@@ -20,6 +20,7 @@ mod mirror;
 mod net;
 mod node;
 mod partitions;
+mod probes;
 mod quotas;
 mod security;
 mod share;
@@ -38,4 +39,5 @@ pub use node::{
     UnsupportedError,
 };
 pub use partitions::{LocalLogs, OpenError as OpenLogsError};
+pub use probes::ProbesError;
 pub use security::LocalAccess;

@@ -13,6 +13,7 @@
 mod config_units;
 mod frame;
 mod java;
+mod membership;
 mod open_files;
 mod random;
 mod schemas;

@@ -19,6 +19,7 @@ mod limits;
 mod mirroring;
 mod moves;
 mod mqtt;
+mod operating;
 mod platform;
 mod programs;
 mod questions;
@@ -47,7 +48,8 @@ use crate::test_bed::TestBed;
 pub(crate) const WITHOUT_CLIENTS: &[&str] = &[copy::SCENARIO.name, questions::SCENARIO.name];
 
 /// The scenarios that need Python alone.
-pub(crate) const WITH_PYTHON_ALONE: &[&str] = &[platform::SCENARIO.name];
+pub(crate) const WITH_PYTHON_ALONE: &[&str] =
+    &[platform::SCENARIO.name, operating::JOINING.name, operating::KUBERNETES.name];
 
 /// A scenario.
 pub(crate) struct Scenario {
@@ -86,6 +88,8 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     platform::SCENARIO,
     segments::SCENARIO,
     container::SCENARIO,
+    operating::JOINING,
+    operating::KUBERNETES,
     directory::SCENARIO,
     crash::SCENARIO,
     failover::SCENARIO,

@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use ottla_config::ServerConfig;
 use ottla_http::server::{ConnectionOptions, Listener};
 use tokio::sync::watch;
 
@@ -30,18 +31,20 @@ pub struct EndpointError {
 pub(crate) struct MetricsEndpoint(Listener);
 
 impl MetricsEndpoint {
-    /// Opens the endpoint at `HOST:PORT`. `hosts` are its further names.
+    /// Opens the endpoint of `ottla.metrics.listener`, unless that is missing or empty.
     ///
     /// # Errors
     ///
     /// If the operating system refuses.
-    pub(crate) fn bind(address: &str, hosts: &str) -> Result<Self, EndpointError> {
+    pub(crate) fn bind(config: &ServerConfig) -> Result<Option<Self>, EndpointError> {
+        let address = config.keys.metrics.ottla_metrics_listener.as_deref();
+        let Some(address) = address.filter(|address| !address.is_empty()) else { return Ok(None) };
         let connections = ConnectionOptions { keepalive: true, ..ConnectionOptions::default() };
         let listener = Listener::bind(address);
         let mut listener =
             listener.map_err(|source| EndpointError { address: address.to_owned(), source })?;
-        listener.allow_hosts(hosts);
-        Ok(Self(listener.with_connections(connections)))
+        listener.allow_hosts(&config.http_hosts());
+        Ok(Some(Self(listener.with_connections(connections))))
     }
 
     /// The address on which it listens.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ottla_config::ServerConfig;
 use ottla_controller::image::MetadataImage;
 use ottla_io::{Clock, Disk, DiskSpace, EntryKind, MemoryDisk, OpenMode};
+use ottla_link::Security;
 use ottla_log::error::DiskError;
 use ottla_log::paths::{FileName, LOCK};
 use ottla_quorum::metadata::METADATA_LOG_DIR_NAME;
@@ -15,9 +16,10 @@ use ottla_quorum::storage::OpenStorageError;
 
 use super::error::SuperUserError;
 use super::start::{QuorumNetwork, bind_each, check_directories, open_metadata};
-use super::{NodeOptions, StartError, unsupported};
+use super::{InUseError, NodeOptions, StartError, in_use, unsupported};
 use crate::metrics::MetricsEndpoint;
 use crate::partitions::is_ample;
+use crate::probes::Probes;
 use crate::security::{AccessControl, ListenerSecurity, NodeLogins};
 
 /// Runs the first steps of a node's start for their errors alone. The metadata are opened on a copy in memory, so that nothing
@@ -88,11 +90,23 @@ impl StartCheck {
     pub fn listeners(&self) -> Vec<StartError> {
         let sockets = bind_each(&self.options.written, &self.config);
         let mut errors: Vec<StartError> = sockets.filter_map(|socket| Some(socket.err()?.into())).collect();
-        let metrics = self.config.keys.metrics.ottla_metrics_listener.as_deref();
-        errors.extend(
-            metrics.and_then(|address| MetricsEndpoint::bind(address, "").err()).map(StartError::from),
-        );
+        errors.extend(MetricsEndpoint::bind(&self.config).err().map(StartError::from));
+        errors.extend(Probes::open(&self.config).err().map(StartError::from));
         errors
+    }
+
+    /// The node that runs on the log directories, if one does.
+    pub fn in_use(&self) -> Option<InUseError> {
+        in_use::check(&*self.options.disk, &self.config).err()
+    }
+
+    /// The TLS and the login with which the node connects to other brokers.
+    ///
+    /// # Errors
+    ///
+    /// The login is incomplete, or a key store or trust store cannot be read.
+    pub fn broker_security(&self) -> Result<Security, StartError> {
+        Ok(NodeLogins::new(&self.config)?.brokers)
     }
 
     /// Whether a volume has too little space for new records, or soon will.

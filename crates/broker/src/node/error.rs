@@ -11,6 +11,7 @@ use super::unsupported::UnsupportedError;
 use crate::metrics::EndpointError;
 use crate::net::BindError;
 use crate::partitions::OpenError;
+use crate::probes::ProbesError;
 use crate::security::SecurityError;
 
 /// Why a node did not start.
@@ -37,6 +38,9 @@ pub enum StartError {
     /// The metrics endpoint could not be opened.
     #[error(transparent)]
     Metrics(#[from] EndpointError),
+    /// A port of the probes could not be opened.
+    #[error(transparent)]
+    Probes(#[from] ProbesError),
     /// The metadata of the cluster cannot be used, or this node may not take part in it.
     #[error(transparent)]
     Metadata(#[from] MetadataError),

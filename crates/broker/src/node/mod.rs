@@ -33,6 +33,7 @@ use crate::loggers::Loggers;
 use crate::metrics::Monitor;
 use crate::net::BoundSocket;
 use crate::partitions::{LocalLogs, Partitions};
+use crate::probes::{Phase, Probes};
 use crate::security::LocalAccess;
 use crate::share::SharePartitionManager;
 
@@ -65,6 +66,7 @@ pub struct Node {
     listeners: Vec<BoundListener>,
     metrics_address: Option<SocketAddr>,
     monitor: Monitor,
+    probes: Probes,
     logs: LocalLogs,
     access: LocalAccess,
     stop: Sender<bool>,
@@ -139,6 +141,7 @@ impl Node {
     /// Stops the node in order: moves its leaderships to other brokers, unless `controlled.shutdown.enable` is false, and closes
     /// the connections and then the logs. Blocks until all records are on disk. Must not be called in an async runtime.
     pub fn shutdown(self) {
+        self.probes.enter(Phase::Stopping);
         if self.has_controlled_shutdown {
             self.controlled_shutdown();
         }

@@ -52,6 +52,7 @@ use crate::net::{self, BindError, BoundSocket, Gates};
 use crate::partitions::{
     DirectoryToOpen, LocalLogs, OpenError, OpenPartitions, Opened, Partitions, log_configs,
 };
+use crate::probes::{Phase, Probes};
 use crate::quotas::Quotas;
 use crate::security::{AccessControl, ListenerSecurity, LocalAccess, NodeLogins, SecurityError};
 use crate::share::{SharePartitionManager, SharePartitionPublisher, ShareStates};
@@ -64,8 +65,8 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     }
     let storage = check_directories(&options, &config)?;
     let sockets = bind_all(&options.written, &config)?;
-    let metrics = config.keys.metrics.ottla_metrics_listener.as_deref();
-    let metrics = metrics.map(|address| MetricsEndpoint::bind(address, &config.http_hosts())).transpose()?;
+    let metrics = MetricsEndpoint::bind(&config)?;
+    let probes = Probes::open(&config)?;
 
     let logins = NodeLogins::new(&config)?;
     let access = AccessControl::new(&config, &options.clock).map_err(SuperUserError)?;
@@ -80,7 +81,8 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     }
     metadata.release_lock();
 
-    let opened = open_partitions(&options, &storage, &metadata)?;
+    let opened = open_partitions(&options, &storage, &metadata, &probes)?;
+    probes.enter(Phase::Registering);
     let directories = loaded_directories(&opened.partitions, &opened.summaries);
     let securities = securities(&config, &sockets, &metadata.cache())?;
     let parts = Parts::new(&options, &config, &metadata, opened.partitions, links);
@@ -113,10 +115,12 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
         // Testcontainers waits for Kafka's words before it connects.
         info!("The broker has been unfenced. Transitioning from RECOVERY to RUNNING.");
     }
+    probes.enter(Phase::Running { metadata: parts.metadata, controller: parts.controller.clone() });
     Ok(Node {
         listeners,
         metrics_address,
         monitor: Monitor::new(&broker),
+        probes,
         logs: LocalLogs::new(&broker),
         access,
         stop,
@@ -415,7 +419,9 @@ fn open_partitions(
     options: &NodeOptions,
     storage: &NodeStorage,
     metadata: &Metadata,
+    probes: &Probes,
 ) -> Result<Opened, OpenError> {
+    probes.enter(Phase::Loading { remaining_logs: 0 });
     let config = metadata.config().current();
     let to_open = |path: &String| DirectoryToOpen {
         path: PathBuf::from(path),
@@ -434,6 +440,7 @@ fn open_partitions(
         progress: &|progress| {
             let (loaded, total) = (progress.loaded, progress.total);
             debug!(dir = %progress.log.dir.display(), loaded, total, "log loaded");
+            probes.enter(Phase::Loading { remaining_logs: total.saturating_sub(loaded) });
             let now = clock.monotonic();
             let mut last_logged = last_logged.lock();
             // Recovery after a crash may take minutes.

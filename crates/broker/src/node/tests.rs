@@ -87,6 +87,13 @@ fn contents(disk: &SimDisk, dir: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[test]
+fn empty_listeners_open_no_ports() {
+    let (_disk, node) = start("ottla.metrics.listener=\nottla.probes.listener=\n");
+    assert_eq!(node.metrics_address(), None);
+    node.shutdown();
+}
+
+#[test]
 fn unfinished_metrics_request_does_not_delay_shutdown() {
     let (_disk, node) = start("ottla.metrics.listener=127.0.0.1:0\n");
     let address = node.metrics_address().unwrap();

@@ -171,6 +171,14 @@ fn tls(config: &ServerConfig, endpoint: &Endpoint) -> Result<Arc<rustls::ServerC
     Ok(tls_settings(&keys.ssl).server(client_auth(config, endpoint, &keys.ssl))?)
 }
 
+/// The settings of TLS for the ports of the probes, which count as the listener `PROBES`.
+pub(crate) fn probes_tls(config: &ServerConfig) -> Result<Arc<rustls::ServerConfig>, SecurityError> {
+    let listener = ottla_config::ListenerName::new("PROBES").expect("the name is not blank");
+    let security_protocol = SecurityProtocol::Ssl;
+    let endpoint = Endpoint { listener, security_protocol, host: None, port: 0 };
+    tls(config, &endpoint).map_err(|problem| SecurityError::new(&endpoint.listener, problem))
+}
+
 fn unavailable(mechanism: &str) -> SecurityProblem {
     SecurityProblem::Other(format!(
         "sasl.enabled.mechanisms: {mechanism} is not available; PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER are"

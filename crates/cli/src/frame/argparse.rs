@@ -158,8 +158,11 @@ fn parse_levels(
         *chosen = Some(command);
         parsed.choose(command.name);
         let level = Level { options: command.options, exclusive: command.exclusive };
-        if let Some(word) = parse_options(level, rest, parsed)? {
-            return Err(ParseError::Unrecognized(word));
+        while let Some(word) = parse_options(level, rest, parsed)? {
+            match level.options.iter().find(|spec| spec.is_operand && !parsed.has(spec)) {
+                Some(spec) => take(level, spec, Some(&word), rest, parsed)?,
+                None => return Err(ParseError::Unrecognized(word)),
+            }
         }
         check_presence(level, parsed)?;
     }

@@ -31,6 +31,8 @@ pub(crate) struct OptionSpec {
     pub(crate) is_repeated: bool,
     /// The allowed values; any if there are none. Only with argparse4j's syntax.
     pub(crate) choices: &'static [&'static str],
+    /// Whether its value may also stand by itself after the command. Only with argparse4j's syntax.
+    pub(crate) is_operand: bool,
     /// For the help.
     pub(crate) description: &'static str,
 }
@@ -113,6 +115,7 @@ impl OptionSpec {
             separator: None,
             is_repeated: false,
             choices: &[],
+            is_operand: false,
             description,
         }
     }
@@ -204,6 +207,11 @@ impl OptionSpec {
     /// Allows only these values.
     pub(crate) const fn one_of(self, choices: &'static [&'static str]) -> Self {
         Self { choices, ..self }
+    }
+
+    /// Its value may also stand by itself after the command.
+    pub(crate) const fn or_operand(self) -> Self {
+        Self { is_operand: true, ..self }
     }
 
     /// Repeating the option adds values.

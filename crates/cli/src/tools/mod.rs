@@ -23,6 +23,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     daily::top::TOOL,
     node::test_server::TOOL,
     node::server::TOOL,
+    node::join::TOOL,
     node::server_stop::TOOL,
     node::container::TOOL,
     node::scripts::TOOL,

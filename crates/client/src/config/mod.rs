@@ -18,7 +18,7 @@ mod values;
 pub use address::{Address, ParseAddressError};
 pub use error::ConfigError;
 pub(crate) use key::{ClassRole, Key};
-pub use providers::{ConfigProviders, UnknownVariable};
+pub use providers::{ConfigProviders, ReadSecret, UnknownVariable};
 pub(crate) use values::Values;
 
 /// The part of the configuration that all clients share: how to find the nodes of the cluster and how to talk to them.

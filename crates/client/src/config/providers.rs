@@ -14,13 +14,18 @@ use super::error::ConfigError;
 
 const PROVIDERS: &str = "config.providers";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
+const KUBERNETES_SECRET: &str = "io.strimzi.kafka.KubernetesSecretConfigProvider";
 const CLASSES: &str = "FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider";
 
 /// The config providers of a configuration.
 #[derive(Debug, Default)]
 pub struct ConfigProviders {
     providers: BTreeMap<String, Provider>,
+    read_secret: Option<ReadSecret>,
 }
+
+/// Returns the value of a key in the Kubernetes secret `NAMESPACE/NAME`, or why there is none.
+pub type ReadSecret = fn(secret: &str, key: &str) -> Result<String, String>;
 
 /// The source of values.
 #[derive(Debug)]
@@ -31,6 +36,8 @@ enum Provider {
     Directory(AllowedPaths),
     /// Environment variables whose names match.
     Environment(Regex),
+    /// Keys of a secret in Kubernetes; the path names the secret.
+    KubernetesSecret,
     /// The provider is listed, but `config.providers.NAME.class` is missing.
     Unset,
 }
@@ -59,7 +66,14 @@ impl ConfigProviders {
         for name in names.filter(|name| !name.is_empty()) {
             providers.insert(name.to_owned(), Provider::new(name, &keys)?);
         }
-        Ok(Self { providers })
+        Ok(Self { providers, read_secret: None })
+    }
+
+    /// The same providers, of which Strimzi's `KubernetesSecretConfigProvider` now has values. It has the rights of the whole
+    /// pod, so this is not for texts that clients send.
+    #[must_use]
+    pub fn with_secrets(self, read_secret: ReadSecret) -> Self {
+        Self { read_secret: Some(read_secret), ..self }
     }
 
     /// Replaces the variables in a text. Those of unknown providers are left unchanged, as in Kafka.
@@ -84,7 +98,7 @@ impl ConfigProviders {
                 continue;
             };
             let (path, key) = of.split_once(':').unwrap_or(("", of));
-            let value = provider.value(path, key);
+            let value = provider.value(path, key, self.read_secret);
             resolved.push_str(
                 &value.map_err(|reason| UnknownVariable { variable: variable[2..end].to_owned(), reason })?,
             );
@@ -121,6 +135,7 @@ impl Provider {
                 let wrong = |_| ConfigError::new(key, pattern, "a regular expression would be right");
                 whole_name.map(Self::Environment).map_err(wrong)
             }
+            _ if class == KUBERNETES_SECRET => Ok(Self::KubernetesSecret),
             _ => {
                 let expected =
                     format!("no such provider can be run; {CLASSES}, behind {PACKAGE}, would be right");
@@ -130,7 +145,7 @@ impl Provider {
     }
 
     /// The value of a key, or why there is none.
-    fn value(&self, path: &str, key: &str) -> Result<String, String> {
+    fn value(&self, path: &str, key: &str, read_secret: Option<ReadSecret>) -> Result<String, String> {
         match self {
             Self::File(allowed) => {
                 let file = allowed.check(path)?;
@@ -161,6 +176,12 @@ impl Provider {
             Self::Environment(_) => {
                 env::var(key).map_err(|_| format!("the environment has no variable {key}"))
             }
+            Self::KubernetesSecret => match read_secret {
+                Some(read) => read(path, key),
+                None => {
+                    Err("secrets of Kubernetes are read only for the configuration file of a node".to_owned())
+                }
+            },
             Self::Unset => Err(format!("the provider has no class, {CLASSES} would be right")),
         }
     }
@@ -245,6 +266,17 @@ mod tests {
         let only = ("config.providers.env.param.allowlist.pattern", "CARGO");
         let error = resolve(&[&entries[..], &[only]].concat(), "${env:CARGO_PKG_NAME}").unwrap_err();
         assert!(error.ends_with("allowlist.pattern does not allow CARGO_PKG_NAME"), "{error}");
+    }
+
+    #[test]
+    fn secrets_of_kubernetes_need_a_reader() {
+        let entries =
+            [("config.providers", "secrets"), ("config.providers.secrets.class", KUBERNETES_SECRET)];
+        let text = "${secrets:shop/kafka-0:tls.key}";
+        assert!(resolve(&entries, text).unwrap_err().ends_with("only for the configuration file of a node"));
+        let providers = ConfigProviders::new(entries).unwrap();
+        let providers = providers.with_secrets(|secret, key| Ok(format!("{key} of {secret}")));
+        assert_eq!(providers.resolve(text).unwrap(), "tls.key of shop/kafka-0");
     }
 
     #[test]

@@ -39,5 +39,9 @@ section! {
 
         /// Address of the HTTP endpoint for Prometheus, as `HOST:PORT`. Not set: none. Kafka does not have this key.
         ottla_metrics_listener: Option<String> = Key::optional(Type::String, "ottla.metrics.listener").internal(),
+
+        /// Addresses of the HTTP probes `/live` and `/ready`, as `HOST:PORT` or `https://HOST:PORT`, separated by commas. TLS uses the
+        /// keys `listener.name.probes.ssl.*`, or else `ssl.*`. Not set: none. Kafka does not have this key.
+        ottla_probes_listener: Option<String> = Key::optional(Type::String, "ottla.probes.listener").internal(),
     }
 }

@@ -1,8 +1,8 @@
 //! A description of the cluster, and its warnings.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_client::admin::{ClusterDescription, QuorumDescription};
+use ottla_client::admin::{ClusterDescription, QuorumDescription, QuorumReplica};
 
 use super::concern::{Concern, count, names};
 
@@ -42,6 +42,8 @@ pub(crate) struct TopicSummary {
     pub(crate) leaderless: Vec<i32>,
     /// Under-replicated partitions.
     pub(crate) under_replicated: Vec<i32>,
+    /// How many of its replicas each broker has.
+    pub(crate) replicas_by_broker: BTreeMap<i32, usize>,
     /// Brokers with offline replicas.
     pub(crate) missing_brokers: Vec<i32>,
     /// Bytes of all its replicas, if known.
@@ -77,6 +79,7 @@ impl ClusterView {
         found.extend(self.under_replicated());
         found.extend(self.disks.iter().filter_map(DiskSummary::concern));
         found.extend(self.controllers(now_ms, &down));
+        found.extend(self.empty_brokers());
         found.extend_from_slice(of_groups);
         found.sort_by_key(|concern| !concern.is_urgent);
         found
@@ -118,6 +121,11 @@ impl ClusterView {
             self.topics.iter().flat_map(|topic| topic.missing_brokers.iter().copied()).collect();
         missing.sort_unstable();
         missing.dedup();
+        if let Some(gone) = missing.iter().find(|id| self.cluster.nodes.iter().all(|node| node.id != **id)) {
+            return format!(
+                "Broker {gone} is not in the cluster. Start it, or, if it is gone for good, move its replicas: ottla drain {gone}"
+            );
+        }
         match missing.len() {
             0 => "The replicas are catching up. If they do not, see the logs of the brokers.".to_owned(),
             1 => format!("Start broker {}.", missing[0]),
@@ -146,8 +154,8 @@ impl ClusterView {
             [node] => format!("Node {node} is down, or does not reach the controllers."),
             _ => format!("The nodes {} are down, or do not reach the controllers.", names(nodes)),
         };
-        let remedy =
-            "Start each, or see its log. To remove a broker for good: ottla cluster unregister --id ID";
+        let remedy = "Start each, or see its log. After a lost disk: ottla join ADDRESS --id ID. To remove a broker for good: \
+                      ottla drain ID, then ottla cluster unregister --id ID";
         let is_urgent = self.topics.iter().any(|topic| !topic.leaderless.is_empty());
         Some(Concern { is_urgent, ..Concern::mild(text, remedy) })
     }
@@ -162,18 +170,45 @@ impl ClusterView {
             }
         };
         let is_behind = |caught_up: i64| now_ms - caught_up > CONTROLLER_DELAY_MAX_MS;
+        // A controller with a new disk fetches as an observer, while the quorum still waits for its old directory.
+        let is_replaced = |voter: &&QuorumReplica| {
+            let mut successors = quorum.observers.iter().filter(|observer| observer.id == voter.id);
+            successors.any(|observer| {
+                observer.directory_id != voter.directory_id && observer.last_fetch > voter.last_fetch
+            })
+        };
+        let replaced: Vec<i32> = quorum.voters.iter().filter(is_replaced).map(|voter| voter.id).collect();
+        let without_vote = |id: &i32| {
+            let remedy = "On its machine, run: ottla join ADDRESS --config FILE";
+            Concern::mild(format!("Controller {id} runs with a new disk, and has no vote."), remedy)
+        };
+        let mut found: Vec<Concern> = replaced.iter().map(without_vote).collect();
         let behind: Vec<i32> = quorum
             .voters
             .iter()
-            .filter(|voter| voter.id != quorum.leader && !down.contains(&voter.id))
+            .filter(|voter| {
+                voter.id != quorum.leader && !down.contains(&voter.id) && !replaced.contains(&voter.id)
+            })
             .filter(|voter| voter.last_caught_up.is_none_or(|time| is_behind(time.0)))
             .map(|voter| voter.id)
             .collect();
-        if behind.is_empty() {
-            return Vec::new();
+        if !behind.is_empty() {
+            let text = format!("Controllers that lag behind the metadata quorum: {}", names(&behind));
+            found
+                .push(Concern::mild(text, "Check that they run, and that they reach the other controllers."));
         }
-        let text = format!("Controllers that lag behind the metadata quorum: {}", names(&behind));
-        vec![Concern::mild(text, "Check that they run, and that they reach the other controllers.")]
+        found
+    }
+
+    /// Brokers without replicas, if there are enough replicas for each broker to have several.
+    fn empty_brokers(&self) -> Option<Concern> {
+        let running = || self.cluster.nodes.iter().filter(|node| !node.is_fenced).map(|node| node.id);
+        let replicas: usize = self.topics.iter().flat_map(|topic| topic.replicas_by_broker.values()).sum();
+        let is_empty = |id: &i32| self.topics.iter().all(|topic| !topic.replicas_by_broker.contains_key(id));
+        let empty: Vec<i32> = running().filter(is_empty).collect();
+        let remedy = "ottla balance spreads the partitions over all brokers. A broker that was drained can be stopped and unregistered.";
+        (!empty.is_empty() && replicas >= 2 * running().count())
+            .then(|| Concern::mild(format!("Brokers without partitions: {}", names(&empty)), remedy))
     }
 }
 
@@ -205,7 +240,7 @@ impl DiskSummary {
 #[cfg(test)]
 mod tests {
     use ottla_client::Address;
-    use ottla_client::admin::{ClusterNode, QuorumReplica};
+    use ottla_client::admin::ClusterNode;
     use ottla_record::{LeaderEpoch, Offset, Timestamp};
     use ottla_wire::Uuid;
 
@@ -288,6 +323,35 @@ mod tests {
                 "2 partitions are under-replicated: orders-0, orders-1 Start broker 2."
             ]
         );
+    }
+
+    #[test]
+    fn replicas_of_an_unregistered_broker_are_to_be_moved() {
+        let mut view = view();
+        view.topics[0].under_replicated = vec![0];
+        view.topics[0].missing_brokers = vec![4];
+        assert!(texts(&view)[1].ends_with("move its replicas: ottla drain 4"), "{:?}", texts(&view));
+    }
+
+    #[test]
+    fn empty_broker_is_named_unless_there_is_little_to_spread() {
+        let mut view = view();
+        view.topics[0].replicas_by_broker = BTreeMap::from([(1, 3)]);
+        assert_eq!(texts(&view), [""; 0]);
+        view.topics[0].replicas_by_broker = BTreeMap::from([(1, 4)]);
+        assert!(texts(&view)[0].starts_with("Brokers without partitions: 2 ottla balance"));
+    }
+
+    #[test]
+    fn controller_with_a_new_disk_is_not_told_to_run() {
+        let mut view = view();
+        if let Ok(Some(quorum)) = &mut view.quorum {
+            let running = QuorumReplica { last_fetch: Some(Timestamp(NOW)), ..quorum.voters[1] };
+            quorum.observers.push(QuorumReplica { directory_id: Uuid([7; 16]), ..running });
+            quorum.voters[1].last_caught_up = None;
+        }
+        let expected = "Controller 2 runs with a new disk, and has no vote. On its machine, run: ottla join ADDRESS --config FILE";
+        assert_eq!(texts(&view), [expected]);
     }
 
     #[test]

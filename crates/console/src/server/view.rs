@@ -148,6 +148,9 @@ fn summary(topic: &MetadataResponseTopic) -> Option<TopicSummary> {
         } else if partition.isr_nodes.len() < partition.replica_nodes.len() {
             summary.under_replicated.push(partition.partition_index);
         }
+        for broker in &partition.replica_nodes {
+            *summary.replicas_by_broker.entry(*broker).or_default() += 1;
+        }
         summary.missing_brokers.extend_from_slice(&partition.offline_replicas);
     }
     summary.leaderless.sort_unstable();

@@ -1,5 +1,8 @@
 //! `cluster`: prints the id and the nodes of a cluster and unregisters brokers, as Kafka's `ClusterTool` does.
 
+mod ready_to_stop;
+mod stranded;
+
 use ottla_client::admin::{ClusterNode, DescribeClusterOptions};
 use ottla_client::{Admin, ClientError};
 use ottla_wire::ErrorCode;
@@ -60,9 +63,13 @@ const COMMANDS: &[Command] = &[
         options: &[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER, CONFIG, COMMAND_CONFIG, TIMEOUT, INCLUDE_FENCED],
         exclusive: CONNECTION,
     },
+    ready_to_stop::COMMAND,
 ];
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    if arguments.command() == Some(ready_to_stop::COMMAND.name) {
+        return ready_to_stop::run(arguments, console).await;
+    }
     let (old, new) = (arguments.value(&CONFIG)?, arguments.value(&COMMAND_CONFIG)?);
     if old.is_some() && new.is_some() {
         return Err(Stop::Message("--config and --command-config cannot be specified together.".to_owned()));
@@ -101,7 +108,10 @@ async fn cluster_id(admin: &Admin, console: &mut Console<'_>) -> Result<(), Stop
 
 async fn unregister(admin: &Admin, id: i32, console: &mut Console<'_>) -> Result<(), Stop> {
     match admin.unregister_broker(id).await {
-        Ok(()) => writeln!(console.out(), "Broker {id} is no longer registered.")?,
+        Ok(()) => {
+            writeln!(console.out(), "Broker {id} is no longer registered.")?;
+            stranded::warn(admin, id, console).await?;
+        }
         Err(error) if is_unsupported(&error) => {
             writeln!(console.out(), "The target cluster does not support the broker unregistration API.")?;
         }

@@ -109,6 +109,15 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     }
 }
 
+/// The listeners at which the other voters reach a controller.
+pub(crate) fn voter_listeners(config: &ServerConfig) -> Vec<(KafkaString, Address)> {
+    let listeners = config.listeners.advertised_controller.iter().map(|endpoint| {
+        let host = endpoint.host.as_deref().unwrap_or("localhost");
+        (KafkaString::from(endpoint.listener.as_str()), Address::new(host, endpoint.port))
+    });
+    listeners.collect()
+}
+
 async fn add_controller(arguments: &Arguments, admin: &Admin, console: &mut Console<'_>) -> Result<(), Stop> {
     let file = arguments.value(&COMMAND_CONFIG)?.ok_or_else(|| {
         let message = "You must supply the configuration file of the controller you are adding when using add-controller.";
@@ -128,15 +137,7 @@ async fn add_controller(arguments: &Arguments, admin: &Admin, console: &mut Cons
             "{directory} has no directory id: run this where the controller is, after it was formatted"
         ))
     })?;
-    let listeners: Vec<(KafkaString, Address)> = config
-        .listeners
-        .advertised_controller
-        .iter()
-        .map(|endpoint| {
-            let host = endpoint.host.as_deref().unwrap_or("localhost");
-            (KafkaString::from(endpoint.listener.as_str()), Address::new(host, endpoint.port))
-        })
-        .collect();
+    let listeners = voter_listeners(&config);
     let voter = RaftVoter { id: config.node_id, directory_id };
     let is_dry_run = arguments.has(&DRY_RUN);
     if !is_dry_run {

@@ -243,6 +243,10 @@ fn configuration_file(line: &[u8]) -> Option<Option<PathBuf>> {
     match words.next() {
         None => Some(None),
         Some(word) if word == "start" || word.as_bytes().starts_with(b"--") => Some(None),
+        Some(word) if word == "join" => {
+            let words: Vec<_> = words.map(OsStr::to_string_lossy).collect();
+            Some(Some(PathBuf::from(super::join::file_among(&words))))
+        }
         Some(word) if is_any_of(word, &SERVER_NAMES) => Some(first_file(words)),
         Some(_) => None,
     }
@@ -289,6 +293,9 @@ mod tests {
         assert_eq!(file("/usr/bin/ottla server a.properties --override b=c "), some("a.properties"));
         assert_eq!(file("ottla kafka-server-start.sh a.properties"), some("a.properties"));
         assert_eq!(file("bin/kafka-server-start a.properties"), some("a.properties"));
+        assert_eq!(file("ottla join one:9092"), some("server.properties"));
+        assert_eq!(file("ottla join one:9092 --config a.properties --id 2"), some("a.properties"));
+        assert_eq!(file("ottla join --config=a.properties one:9092"), some("a.properties"));
         assert_eq!(file("ottla"), Some(None));
         assert_eq!(file("ottla --port 1"), Some(None));
         assert_eq!(file("./ottla start --port 1"), Some(None));

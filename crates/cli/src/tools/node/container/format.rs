@@ -62,7 +62,7 @@ fn check_only_controller(config: &ServerConfig) -> anyhow::Result<()> {
 }
 
 /// Whether all addresses of a host are this machine's own, which a socket can be bound to.
-fn is_this_machine(host: &str) -> bool {
+pub(crate) fn is_this_machine(host: &str) -> bool {
     let addresses: Vec<SocketAddr> = (host, 0).to_socket_addrs().into_iter().flatten().collect();
     let is_own = |address: &SocketAddr| address.ip().is_loopback() || UdpSocket::bind(address).is_ok();
     !addresses.is_empty() && addresses.iter().all(is_own)

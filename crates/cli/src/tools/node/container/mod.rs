@@ -17,6 +17,7 @@ use std::{env, fs};
 
 use anyhow::{Context, anyhow};
 
+pub(super) use self::format::is_this_machine;
 use super::server::{self, LOG_FORMAT, LOG_LEVEL};
 use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 

@@ -13,25 +13,38 @@ pub(crate) fn read_configuration<'a>(
     file: &str,
     overrides: impl IntoIterator<Item = &'a str>,
 ) -> Result<Written, Stop> {
-    let mut written = read_file(file, overrides)?;
+    Ok(completed(read_unresolved(file)?.with_overrides(overrides))?)
+}
+
+/// A configuration with variables resolved, and with the login modules that `KAFKA_OPTS` names.
+pub(crate) fn completed(written: Written) -> anyhow::Result<Written> {
+    let mut written = resolved(written)?;
     JavaOptions::of_process().complete_server(&mut written)?;
     Ok(written)
 }
 
-/// The same without the login modules that `KAFKA_OPTS` names.
+/// The file's configuration without the login modules that `KAFKA_OPTS` names.
 pub(super) fn read_file<'a>(
     file: &str,
     overrides: impl IntoIterator<Item = &'a str>,
 ) -> anyhow::Result<Written> {
+    resolved(read_unresolved(file)?.with_overrides(overrides))
+}
+
+/// The file's configuration as it is written, with its variables.
+pub(crate) fn read_unresolved(file: &str) -> anyhow::Result<Written> {
     let bytes = fs::read(file).with_context(|| format!("cannot read the configuration file {file}"))?;
-    let written = Written::from_file(file, &bytes).context("the configuration file cannot be read")?;
-    with_variables_resolved(written.with_overrides(overrides))
-        .map_err(|error| anyhow!("the configuration is not valid:\n  {error}"))
+    Written::from_file(file, &bytes).context("the configuration file cannot be read")
+}
+
+fn resolved(written: Written) -> anyhow::Result<Written> {
+    with_variables_resolved(written).map_err(|error| anyhow!("the configuration is not valid:\n  {error}"))
 }
 
 fn with_variables_resolved(mut written: Written) -> Result<Written, String> {
     let entries = written.iter().map(|(key, value)| (key, value.text.as_str()));
     let providers = ConfigProviders::new(entries).map_err(|error| error.to_string())?;
+    let providers = providers.with_secrets(super::kubernetes::read_secret);
     let mut resolved = Vec::new();
     for (key, value) in written.iter().filter(|(_, value)| value.text.contains("${")) {
         let text = providers.resolve(&value.text);

@@ -2,6 +2,7 @@
 
 mod check;
 mod configuration;
+mod kubernetes;
 mod logs;
 mod parent;
 mod platform;
@@ -11,7 +12,7 @@ mod supervisor;
 use ottla_config::{ConfigErrors, ServerConfig, Written};
 use ottla_io::SystemClock;
 
-pub(crate) use self::configuration::read_configuration;
+pub(crate) use self::configuration::{completed, read_configuration, read_unresolved};
 pub(crate) use self::logs::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 pub(crate) use self::parent::PARENT;
 pub(crate) use self::running::{Launch, Started, run_until_stopped};

@@ -132,6 +132,7 @@ impl Advice {
                 self.format("for that, format the directory", cluster_id)
                     + &self.file_lines()
                     + self.become_voter()
+                    + "\n`ottla join HOST:PORT --config FILE`, with the address of a broker that runs, does all of this"
             }
             StartError::Listener(BindError::InUse { .. }) => {
                 format!("\nstop that program, or choose another port with {}", self.ports)
@@ -143,8 +144,9 @@ impl Advice {
 
     /// An empty node cannot tell whether the other controllers are new, too.
     fn join_or_create(&self) -> String {
-        let join =
-            self.format("to join a cluster that exists, such as with a new disk, format this node", "ID");
+        const JOIN: &str = "\nto join a cluster that exists, such as with a new disk, run: ottla join HOST:PORT --config FILE\n  \
+                            HOST:PORT is a broker that runs; the command formats this node, starts it, and gives a controller its vote";
+        let join = self.format("to do that by hand, format this node", "ID");
         let voters =
             if self.is_dynamic_voter { " --initial-controllers NODE@HOST:PORT:DIRECTORY,..." } else { "" };
         let create = format!(
@@ -159,7 +161,7 @@ impl Advice {
             false => "",
         };
         format!(
-            "{join}\n  ID is cluster.id in meta.properties of another node; `ottla cluster cluster-id --bootstrap-server \
+            "{JOIN}{join}\n  ID is cluster.id in meta.properties of another node; `ottla cluster cluster-id --bootstrap-server \
              HOST:PORT` prints it{}\n{create}{}{list}",
             self.become_voter(),
             self.file_lines()
@@ -332,6 +334,10 @@ mod tests {
         let said = advice.on(&error.into()).to_string();
         let expected = "the others with the same id: this one with: ottla storage format --ignore-formatted --cluster-id";
         assert!(said.contains(expected), "{said}");
+        assert!(
+            said.find("ottla join HOST:PORT --config FILE")
+                .is_some_and(|at| Some(at) < said.find("--cluster-id"))
+        );
     }
 
     /// The advice of a controller with these `controller.quorum.bootstrap.servers`.

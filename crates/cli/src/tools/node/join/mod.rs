@@ -1,0 +1,435 @@
+//! `join`: makes a new or wiped machine a node of a cluster that runs.
+//!
+//! The steps are: ask the [`cluster`], write the [`configuration`] file unless there is one, format the [`directories`],
+//! run the node, and give a controller its [`vote`]. Nothing is written before all [`checks`] have passed, and each step skips
+//! what an earlier run has done, so the command can be run again after any failure. It never names initial controllers, so
+//! it cannot found a cluster.
+
+mod checks;
+mod cluster;
+mod configuration;
+mod directories;
+mod file;
+mod host;
+mod vote;
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, anyhow, bail};
+use ottla_broker::{NodeOptions, StartCheck};
+use ottla_client::{Admin, ClientConfig, find_node};
+use ottla_config::{ServerConfig, Written};
+use ottla_io::{RealDisk, SystemClock};
+use tokio::runtime::{Builder, Runtime};
+
+use self::cluster::Cluster;
+use self::configuration::Wishes;
+use self::directories::Directories;
+use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions};
+use crate::frame::{Arguments, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool, admin_client};
+use crate::membership::partitions_on;
+use crate::times::parse_duration;
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "join",
+    script: None,
+    summary: "Make this machine a node of a cluster that runs.",
+    description: "Makes a new or wiped machine a node of the cluster of the broker at ADDRESS. Takes the settings from that cluster, writes a configuration file unless it exists, formats the data directories and runs the node. Can be run again after any failure.",
+    syntax: Syntax::Operands {
+        operands: &[Operand::required("ADDRESS")],
+        options: &[
+            ID,
+            CONTROLLER,
+            CONFIG,
+            DIR,
+            HOST,
+            PORT,
+            RACK,
+            SECRETS,
+            OVERRIDE,
+            NO_START,
+            COMMAND_CONFIG,
+            TIMEOUT,
+            LOG_FORMAT,
+            LOG_LEVEL,
+        ],
+        examples: &[
+            ("ottla join one.example:9092", "A new broker."),
+            ("ottla join one.example:9092 --id 2", "In the place of node 2, whose machine is lost."),
+            (
+                "ottla join one.example:9092 --config server.properties",
+                "The node of this file, with a new disk.",
+            ),
+            (
+                "ottla join one.example:9092 --secrets one.properties",
+                "With the passwords in another node's file.",
+            ),
+        ],
+    },
+    run: Run::Plain(run),
+};
+
+const DEFAULT_FILE: &str = "server.properties";
+
+const ID: OptionSpec = OptionSpec::value(
+    "id",
+    "ID",
+    "The id of the node; by default one that is free. A node that is down passes on its address, rack and roles.",
+)
+.integer();
+const CONTROLLER: OptionSpec = OptionSpec::flag(
+    "controller",
+    "Also be a controller. Only in a cluster with controller.quorum.bootstrap.servers.",
+);
+const CONFIG: OptionSpec = OptionSpec::value(
+    "config",
+    "FILE",
+    "The node's configuration file: used if it exists, and written otherwise.",
+)
+.with_default(DEFAULT_FILE);
+const DIR: OptionSpec =
+    OptionSpec::value("dir", "DIR", "The data directories, separated by commas; by default ottla-data.");
+const HOST: OptionSpec = OptionSpec::value(
+    "host",
+    "HOST",
+    "The name by which clients and nodes reach this machine; by default its own name, or its address towards the cluster.",
+);
+const PORT: OptionSpec = OptionSpec::value(
+    "port",
+    "PORT",
+    "The port for clients; by default that of the other broker. The ports of further listeners move with it.",
+)
+.integer();
+const RACK: OptionSpec = OptionSpec::value("rack", "RACK", "The rack or zone of this machine.");
+const SECRETS: OptionSpec = OptionSpec::value(
+    "secrets",
+    "FILE",
+    "A copy of another node's configuration file, for what the cluster does not tell: passwords and super.users.",
+);
+const OVERRIDE: OptionSpec = OptionSpec::value(
+    "override",
+    "KEY=VALUE",
+    "A setting that differs from the cluster's. It becomes part of a new file, and overrides one that exists for this run.",
+)
+.repeated();
+const NO_START: OptionSpec =
+    OptionSpec::flag("no-start", "Only write the file and format, for a node that a service manager starts.");
+const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
+    "command-config",
+    "FILE",
+    "A properties file with client settings. By default the command logs in as the node does to other brokers.",
+);
+const TIMEOUT: OptionSpec =
+    OptionSpec::value("timeout", "DURATION", "How long to wait for each answer of the cluster.")
+        .with_default("10s");
+
+/// The configuration file among the words after `ottla join`.
+pub(super) fn file_among(words: &[impl AsRef<str>]) -> &str {
+    let mut words = words.iter().map(AsRef::as_ref);
+    while let Some(word) = words.next() {
+        match word.strip_prefix("--config") {
+            Some("") => return words.next().unwrap_or(DEFAULT_FILE),
+            Some(rest) if rest.starts_with('=') => return &rest[1..],
+            _ => {}
+        }
+    }
+    DEFAULT_FILE
+}
+
+/// A node's configuration, with its variables resolved.
+struct Resolved {
+    written: Written,
+    config: ServerConfig,
+}
+
+impl Resolved {
+    fn new(written: Written) -> Result<Self, Stop> {
+        let written = server::completed(written)?;
+        Ok(Self { config: server::resolve(&written)?, written })
+    }
+
+    fn start_check(&self) -> StartCheck {
+        StartCheck::new(NodeOptions {
+            written: self.written.clone(),
+            config: self.config.clone(),
+            disk: Arc::new(RealDisk),
+            clock: Arc::new(SystemClock::new()),
+            loggers: Arc::default(),
+        })
+    }
+}
+
+/// One run of the command.
+struct Join<'a> {
+    arguments: &'a Arguments,
+    file: &'a str,
+    wishes: Wishes,
+    admin: Admin,
+    cluster: Cluster,
+}
+
+fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let clock = SystemClock::new();
+    let logs = LogOptions::new(arguments, console)?.with_default_level("info");
+    let (file, wishes) = (arguments.value(&CONFIG)?.unwrap_or_default(), wishes(arguments)?);
+    let read = |file: &str| {
+        server::read_unresolved(file).map(|read| read.with_overrides(arguments.values(&OVERRIDE)))
+    };
+    let given = Path::new(file).exists().then(|| Resolved::new(read(file)?)).transpose()?;
+    let secrets = arguments.value(&SECRETS)?.filter(|_| given.is_none()).map(read).transpose()?;
+    // A file with nothing but secrets describes no node, and has no login of one.
+    let other_node = secrets.clone().and_then(|written| Resolved::new(written).ok());
+
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("cannot start the runtime for the network")?;
+    let (admin, cluster) =
+        runtime.block_on(Box::pin(connect(arguments, given.as_ref().or(other_node.as_ref()))))?;
+    let join = Join { arguments, file, wishes, admin, cluster };
+    let node = match given {
+        Some(node) if node.start_check().in_use().is_some() => {
+            return join.finish_running(&node.config, &runtime, console);
+        }
+        Some(node) => runtime.block_on(Box::pin(join.prepare_given(node, console)))?,
+        None => runtime.block_on(Box::pin(join.prepare_new(secrets.as_ref(), console)))?,
+    };
+    let config = node.config.clone();
+    let formatted = Directories::read(&config).format(&join.cluster.membership.cluster_id)?;
+    if !formatted.is_empty() {
+        writeln!(
+            console.out(),
+            "Formatted {} for the cluster {}.",
+            formatted.join(", "),
+            join.cluster.membership.cluster_id
+        )?;
+    }
+    if arguments.has(&NO_START) {
+        return Ok(join.write_next_steps(&config, console)?);
+    }
+    console.flush()?;
+    let loggers = logs.install(console)?;
+    let launch = Launch {
+        written: node.written,
+        config: node.config,
+        clock,
+        loggers,
+        ports: "`listeners`",
+        has_file: true,
+    };
+    server::run_until_stopped(launch, console, &mut |_, console| {
+        // The node serves clients already, so it keeps running without its vote.
+        if let Err(error) = join.take_vote(&config, &runtime, console) {
+            writeln!(console.err()?, "ottla join: {error:#}")?;
+        }
+        join.write_welcome(&config, console)?;
+        writeln!(console.out(), "From now on, this starts it: ottla server {file}")
+    })
+}
+
+fn wishes(arguments: &Arguments) -> Result<Wishes, Stop> {
+    let text = |spec: &OptionSpec| arguments.value(spec).map(|value| value.map(str::to_owned));
+    let port = |port: i32| {
+        let valid = u16::try_from(port).ok().filter(|port| *port > 0);
+        valid.ok_or_else(|| Stop::Usage(format!("--port {port} is no port: 1 to 65535 would be right.")))
+    };
+    let id = arguments.integer(&ID)?;
+    if let Some(id) = id.filter(|id| *id < 0) {
+        return Err(Stop::Usage(format!("--id {id} is negative.")));
+    }
+    Ok(Wishes {
+        id,
+        is_controller: arguments.has(&CONTROLLER),
+        dirs: text(&DIR)?,
+        host: text(&HOST)?,
+        port: arguments.integer(&PORT)?.map(port).transpose()?,
+        rack: text(&RACK)?,
+    })
+}
+
+/// `node` has the login for the cluster, unless the command line names another.
+async fn connect(arguments: &Arguments, node: Option<&Resolved>) -> Result<(Admin, Cluster), Stop> {
+    let text = arguments.value(&TIMEOUT)?.unwrap_or_default();
+    let wrong = || Stop::Usage(format!("--timeout {text} is no length of time: 30s or 2m would be right."));
+    let limit = parse_duration(text).ok_or_else(wrong)?;
+    let settings = arguments.value(&COMMAND_CONFIG)?;
+    let mut config = admin_client(settings, Some(&arguments.words()[0]))?.client().config().clone();
+    if let Some(node) = node.filter(|_| settings.is_none()) {
+        let security = node.start_check().broker_security().map_err(|error| anyhow!("{error}"))?;
+        config = ClientConfig { security, ..config };
+    }
+    let address = find_node(&config, limit).await.map_err(|none| {
+        anyhow!(
+            "{none}\nADDRESS is a broker that runs. If it requires TLS or a login, name its inter-broker listener and give a copy \
+             of its file with --secrets, or give client settings with --command-config.\nA node that has joined before needs no \
+             other to start: ottla server FILE"
+        )
+    })?;
+    let admin = Admin::new(config).with_timeout(limit);
+    let cluster = Cluster::describe(&admin, address).await?;
+    Ok((admin, cluster))
+}
+
+impl Join<'_> {
+    /// Derives the configuration from the cluster's, and writes it to the file.
+    async fn prepare_new(
+        &self,
+        secrets: Option<&Written>,
+        console: &mut Console<'_>,
+    ) -> Result<Resolved, Stop> {
+        let id = self.wishes.id.unwrap_or_else(|| self.cluster.free_id());
+        if self.wishes.id.is_some() {
+            cluster::wait_until_down(&self.admin, id).await?;
+        }
+        let host = || host::towards(&self.cluster.model.address);
+        let learnt = configuration::derive(&self.cluster, &self.wishes, id, &host, &host::is_free)?;
+        let overrides = self.arguments.values(&OVERRIDE);
+        let written = configuration::with_secrets(learnt, &self.cluster.model, secrets, &overrides)?;
+        let node = Resolved::new(written.clone())?;
+        if node.config.node_id != id {
+            return Err(Stop::Usage("--override cannot set node.id; --id does.".to_owned()));
+        }
+        self.check(&node).await?;
+        file::write(self.file, &written, self.wishes.id.is_none())?;
+        writeln!(console.out(), "Wrote {}: {}.", self.file, configuration::summary(&node.config))?;
+        Ok(node)
+    }
+
+    async fn prepare_given(&self, mut node: Resolved, console: &mut Console<'_>) -> Result<Resolved, Stop> {
+        checks::wishes(&self.wishes, &node.config, self.file)?;
+        let directories = Directories::read(&node.config);
+        let lost = node.config.node_id;
+        // Two machines that join at the same moment choose the same id, and the controller admits only one of them.
+        let has_lost_race = self.wishes.id.is_none()
+            && file::has_chosen_id(self.file, lost)?
+            && self
+                .cluster
+                .membership
+                .broker(lost)
+                .is_some_and(|holder| !checks::is_at(&node.config, &holder.address))
+            && self
+                .cluster
+                .membership
+                .voter(lost)
+                .is_none_or(|voter| Some(voter.directory_id) != directories.metadata_id())
+            && !directories.has_partitions()?;
+        if has_lost_race {
+            let id = self.cluster.free_id();
+            directories.change_node_id(&self.cluster.membership.cluster_id, id)?;
+            file::change_chosen_id(self.file, lost, id)?;
+            writeln!(console.out(), "Another machine has become node {lost}; this one is now node {id}.")?;
+            node = Resolved::new(
+                server::read_unresolved(self.file)?.with_overrides(self.arguments.values(&OVERRIDE)),
+            )?;
+        }
+        self.check(&node).await?;
+        writeln!(console.out(), "Using {}: {}.", self.file, configuration::summary(&node.config))?;
+        Ok(node)
+    }
+
+    /// Fails unless the node can start, and may.
+    async fn check(&self, node: &Resolved) -> anyhow::Result<()> {
+        let config = &node.config;
+        checks::fits(config, &self.cluster)?;
+        Directories::read(config).check(&self.cluster.membership.cluster_id)?;
+        cluster::wait_until_down(&self.admin, config.node_id).await?;
+        let check = node.start_check();
+        if let Some(error) = check.in_use() {
+            bail!("{error}");
+        }
+        if let Some(error) = check.configuration().first() {
+            bail!(
+                "the node could not start: {error}\nput the file there, or change the setting with --override KEY=VALUE"
+            );
+        }
+        if let Some(error) = check.listeners().first() {
+            bail!(
+                "the node could not start: {error}\nstop the program that uses the port, or choose others with --host and --port"
+            );
+        }
+        Ok(())
+    }
+
+    /// The node of the file runs on this machine already, so only its vote can be missing.
+    fn finish_running(
+        &self,
+        config: &ServerConfig,
+        runtime: &Runtime,
+        console: &mut Console<'_>,
+    ) -> Result<(), Stop> {
+        checks::wishes(&self.wishes, config, self.file)?;
+        Directories::read(config).check(&self.cluster.membership.cluster_id)?;
+        let id = config.node_id;
+        writeln!(console.out(), "Node {id} of {} runs already.", self.file)?;
+        let is_admitted =
+            self.cluster.membership.broker(id).is_some_and(|broker| checks::is_at(config, &broker.address));
+        if config.process_roles.broker && !is_admitted {
+            return Err(anyhow!(
+                "the cluster has not admitted it yet: see its log, and run this command again"
+            )
+            .into());
+        }
+        self.take_vote(config, runtime, console)?;
+        Ok(self.write_welcome(config, console)?)
+    }
+
+    /// The directory with which the node should be a voter, unless it is one or the voters are static.
+    fn missing_vote(&self, config: &ServerConfig) -> Option<ottla_wire::Uuid> {
+        let directory = Directories::read(config).metadata_id()?;
+        let has_vote = self
+            .cluster
+            .membership
+            .voter(config.node_id)
+            .is_some_and(|voter| voter.directory_id == directory);
+        (config.process_roles.controller && self.cluster.has_dynamic_voters && !has_vote).then_some(directory)
+    }
+
+    fn take_vote(
+        &self,
+        config: &ServerConfig,
+        runtime: &Runtime,
+        console: &mut Console<'_>,
+    ) -> anyhow::Result<()> {
+        let Some(directory) = self.missing_vote(config) else { return Ok(()) };
+        let id = config.node_id;
+        let taken = runtime.block_on(Box::pin(vote::take(&self.admin, config, directory)));
+        taken
+            .with_context(|| format!("node {id} runs, but has no vote; run this command again beside it"))?;
+        Ok(writeln!(console.out(), "Node {id} is a voter of the metadata quorum.")?)
+    }
+
+    fn write_welcome(&self, config: &ServerConfig, console: &mut Console<'_>) -> io::Result<()> {
+        let id = config.node_id;
+        writeln!(console.out(), "Node {id} is in the cluster {}.", self.cluster.membership.cluster_id)?;
+        self.write_source_of_partitions(config, console)
+    }
+
+    fn write_next_steps(&self, config: &ServerConfig, console: &mut Console<'_>) -> io::Result<()> {
+        writeln!(console.out(), "Start the node with: ottla server {}", self.file)?;
+        if self.missing_vote(config).is_some() && !config.keys.quorum.controller_quorum_auto_join_enable {
+            writeln!(console.out(), "Then run this command again, which gives the controller its vote.")?;
+        }
+        self.write_source_of_partitions(config, console)
+    }
+
+    fn write_source_of_partitions(&self, config: &ServerConfig, console: &mut Console<'_>) -> io::Result<()> {
+        if !config.process_roles.broker {
+            return Ok(());
+        }
+        match partitions_on(&self.cluster.topics, config.node_id).len() {
+            0 if self.cluster.model.balances_itself => {
+                writeln!(
+                    console.out(),
+                    "The cluster gives it partitions by itself, since it has ottla.balance=auto."
+                )
+            }
+            0 => writeln!(console.out(), "It has no partitions yet: `ottla balance` gives it its share."),
+            count => writeln!(
+                console.out(),
+                "Its replicas, {count} in all, catch up with their leaders; `ottla top` shows those that have not."
+            ),
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! What operators do, on machines that are namespaces. Each scenario is a story in Python, which prints the name of each
+//! step and then its outcome.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use ottla_rival::Product;
+
+use super::Scenario;
+use crate::process::{execute, execute_ok, follow};
+use crate::report::Report;
+use crate::test_bed::TestBed;
+
+pub(super) const JOINING: Scenario = Scenario {
+    name: "joining",
+    about: "ottla join for new and wiped machines, with TLS and logins; ready-to-stop and unregister",
+    is_of_our_tools: false,
+    run: |bed, report| tell(bed, report, "joining", || Ok(Vec::new())),
+};
+
+pub(super) const KUBERNETES: Scenario = Scenario {
+    name: "kubernetes",
+    about: "the Helm chart against Kubernetes' schemas; its pods, and one of Strimzi, played in namespaces",
+    is_of_our_tools: false,
+    run: |bed, report| {
+        tell(bed, report, "helm_chart", || Ok(vec![helm(bed)?, bed.work().join("container/packages")]))
+    },
+};
+
+const TIMEOUT: Duration = Duration::from_secs(900);
+
+fn tell(
+    bed: &TestBed,
+    report: &mut Report,
+    story: &str,
+    further_arguments: impl FnOnce() -> anyhow::Result<Vec<PathBuf>>,
+) -> anyhow::Result<()> {
+    if bed.subject == Product::Kafka {
+        // It has none of these commands.
+        return Ok(());
+    }
+    let mut program = bed.python(story);
+    program.arg(bed.work().join(story)).arg(&bed.pair.ottla).arg(bed.pick("full", "quick"));
+    program.args(further_arguments()?);
+    let errors = bed.work().join(format!("{story}.log"));
+    let mut told = follow(&program, TIMEOUT, &errors)?;
+    while let Some(step) = told.lines.next() {
+        report.check(&step?, || {
+            let outcome = told.lines.next().context("the story has ended")??;
+            let rest = told.lines.by_ref().map_while(Result::ok);
+            ensure!(outcome == "ok", "{outcome}\n{}", rest.collect::<Vec<_>>().join("\n"));
+            Ok(())
+        });
+    }
+    told.process.finish().with_context(|| fs::read_to_string(errors).unwrap_or_default())
+}
+
+/// The machine's own `helm`, or else one from conda-forge.
+fn helm(bed: &TestBed) -> anyhow::Result<PathBuf> {
+    let environment = bed.work().join("helm");
+    let fetched = environment.join("bin/helm");
+    for program in [PathBuf::from("helm"), fetched.clone()] {
+        let mut version = Command::new(&program);
+        version.arg("version");
+        if execute_ok(version, "").is_ok() {
+            return Ok(program);
+        }
+    }
+    let mut create = Command::new("micromamba");
+    create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]).arg(environment);
+    create.arg("kubernetes-helm=4");
+    let created = execute(create, "", TIMEOUT).and_then(|output| output.ok());
+    created.context("this scenario needs helm, or micromamba to fetch it")?;
+    Ok(fetched)
+}
