@@ -47,7 +47,7 @@ impl Membership {
     }
 }
 
-/// All topics that the user may describe, internal ones too.
+/// All topics that the user may describe. Internal ones come last, since messages name only the first few.
 pub(crate) async fn describe_all_topics(admin: &Admin) -> Result<Vec<TopicDescription>, ClientError> {
     let listed = admin.list_topics().await?;
     let names: Vec<TopicSelector> = listed.into_iter().map(|topic| TopicSelector::Name(topic.name)).collect();
@@ -55,7 +55,10 @@ pub(crate) async fn describe_all_topics(admin: &Admin) -> Result<Vec<TopicDescri
         return Ok(Vec::new());
     }
     let described = admin.describe_topics(&names, DescribeTopicsOptions::default()).await?;
-    described.into_values().filter(|topic| !topic.as_ref().is_err_and(is_deleted)).collect()
+    let existing = described.into_values().filter(|topic| !topic.as_ref().is_err_and(is_deleted));
+    let mut topics: Vec<TopicDescription> = existing.collect::<Result<_, _>>()?;
+    topics.sort_by_key(|topic| topic.name.starts_with('_'));
+    Ok(topics)
 }
 
 /// Whether a topic was deleted after it was listed.

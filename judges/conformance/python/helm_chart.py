@@ -1,4 +1,4 @@
-"""The Helm chart, and the image under Strimzi. Usage: PROGRAM WORK OTTLA quick|full HELM PACKAGES
+"""The Helm chart, and the image under Strimzi. Usage: PROGRAM WORK OTTLA quick|full HELM IMAGE
 
 No Kubernetes runs here. The rendered objects are checked against its schemas, and their pods are played in namespaces.
 """
@@ -14,11 +14,10 @@ from checking import until
 from machines import Load, Network, run, tell
 from pods import Pod, certificates
 
-OTTLA, IS_QUICK, HELM, PACKAGES = sys.argv[2], sys.argv[3] == "quick", sys.argv[4], sys.argv[5]
-PACKAGING = pathlib.Path(__file__).resolve().parents[3] / "packaging"
-CHART = PACKAGING / "helm/ottla"
+OTTLA, IS_QUICK, HELM, IMAGE = sys.argv[2], sys.argv[3] == "quick", sys.argv[4], sys.argv[5]
+CHART = pathlib.Path(__file__).resolve().parents[3] / "packaging/helm/ottla"
 ZONE = "topology.kubernetes.io/zone"
-SECURE = {"tls": {"secretName": "kafka-tls", "clientAuth": "required"}, "racks": {"label": ZONE}}
+SECURE = {"tls": {"secretName": "kafka-tls", "clientAuth": "required"}, "racks": {"label": ZONE}, "config": {"offsets.topic.num.partitions": 1}}
 EVERYTHING = {
     **SECURE,
     "nodes": 6,
@@ -126,10 +125,8 @@ def story(work):
     yield from chart()
 
     yield "a pod without its zone says so"
-    image, keys = work / "image", work / "keys"
-    run(PACKAGING / "container/assemble", OTTLA, image, PACKAGES)
-    network = Network(work)
-    release = Release(network, image, work, {"kafka-tls": certificates(keys, "DNS:*.kafka-nodes.shop.svc", "DNS:kafka.shop.svc")})
+    keys, network = work / "keys", Network(work)
+    release = Release(network, IMAGE, work, {"kafka-tls": certificates(keys, "DNS:*.kafka-nodes.shop.svc", "DNS:kafka.shop.svc")})
     release.apply(SECURE)
     assert f"no label {ZONE}" in release.prepare(0, has_zone=False).exec(*release.container["command"], status=1).stderr
     stores = {"ssl.ca.location": f"{keys}/ca.crt", "ssl.certificate.location": f"{keys}/tls.crt", "ssl.key.location": f"{keys}/tls.key"}
@@ -147,7 +144,7 @@ def story(work):
     yield "a rolling upgrade under load, which waits only for readiness"
     with Load(client, "orders", 6) as load:
         before = release.set["template"]
-        release.apply({**SECURE, "config": {"log.retention.hours": 48}})
+        release.apply({**SECURE, "config": {**SECURE["config"], "log.retention.hours": 48}})
         assert release.set["template"] != before, "Kubernetes would restart no pod"
         for index in 2, 1, 0:
             release.pods[index].machine.stop()
@@ -169,17 +166,20 @@ def story(work):
     assert "large-0" in release.tool("cluster", "ready-to-stop", "1", status=1)
     release.tool(*throttle, "--delete-config", "follower.replication.throttled.rate")
     release.wait_until_ready(2)
+    load.verify()
 
-    yield "the last pod stays ready when the others fail, and all start again after a crash"
+    yield "the last pod stays ready when the others fail"
     for index in 0, 1:
         release.pods[index].machine.kill()
     assert release.probe(2, "readiness")[0] == 200
-    release.pods[2].machine.kill()
-    release.start(0, 1, 2)
-    release.wait_until_ready(0, 1, 2)
-    load.verify()
 
     if not IS_QUICK:
+        yield "all pods start again after a crash"
+        release.pods[2].machine.kill()
+        release.start(0, 1, 2)
+        release.wait_until_ready(0, 1, 2)
+        load.verify()
+
         yield "a fourth pod gets partitions, and leaves again"
         release.tool("topics", "--create", "--topic", "scaled", "--partitions", "12")
         with Load(client, "scaled", 12):
@@ -198,7 +198,7 @@ def story(work):
     if not IS_QUICK:
         yield "a single pod without TLS"
         network.forget_names()
-        single = Release(network, image, work / "single", {})
+        single = Release(network, IMAGE, work / "single", {})
         single.apply({"nodes": 1, "controllers": 1})
         single.start(0)
         single.wait_until_ready(0)
@@ -206,7 +206,7 @@ def story(work):
             pass
         single.pods[0].machine.stop()
 
-    yield from strimzi.story(network, image, work)
+    yield from strimzi.story(network, IMAGE, work)
 
 
 tell(story)

@@ -44,7 +44,7 @@ def found(hosts, settings, *format_options):
             f"process.roles=broker,controller\nnode.id={id}\nlog.dirs={host.data}\ncontroller.listener.names=CONTROLLER\n"
             f"listeners=BROKER://:9092,CONTROLLER://:9093\ninter.broker.listener.name=BROKER\n"
             f"advertised.listeners=BROKER://{host.name}:9092,CONTROLLER://{host.name}:9093\n"
-            f"default.replication.factor=3\nmin.insync.replicas=2\nlog.retention.hours=77\n{settings}"
+            f"default.replication.factor=3\nmin.insync.replicas=2\noffsets.topic.num.partitions=1\nlog.retention.hours=77\n{settings}"
         )
         host.run("storage", "format", "--cluster-id", CLUSTER, "--config", host.file, *format_options)
     for host in hosts:

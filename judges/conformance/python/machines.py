@@ -157,13 +157,15 @@ class Load:
         consumer = Consumer({**self.settings, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10})
         consumer.assign([TopicPartition(self.topic, index, 0) for index in range(self.partitions)])
         read, ended = [[] for _ in range(self.partitions)], set()
-        while len(ended) < self.partitions:
+        # After a crash, a high watermark may be behind until enough replicas are in sync again.
+        while len(ended) < self.partitions or sum(map(len, read)) < self.sent:
             record = consumer.poll(60)
-            assert record is not None, "the records cannot be read"
+            assert record is not None, f"only {sum(map(len, read))} of {self.sent} records can be read"
             if record.error():
                 assert record.error().code() == KafkaError._PARTITION_EOF, record.error()
                 ended.add(record.partition())
             else:
+                ended.discard(record.partition())
                 read[record.partition()].append(int(record.value()))
         consumer.close()
         for index, numbers in enumerate(read):

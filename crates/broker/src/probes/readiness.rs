@@ -40,22 +40,19 @@ impl Readiness {
         if self.has_caught_up {
             return Ok(());
         }
-        // A replica without a leader cannot catch up, and its leader may be a node that waits for this one. A replica that is
-        // being added was never counted on.
+        // A replica that is being added was never counted on.
         let is_behind = |partition: &PartitionRegistration| {
-            partition.has_leader()
-                && partition.replicas.contains(&id)
+            partition.replicas.contains(&id)
                 && !partition.isr.contains(&id)
                 && !partition.adding_replicas.contains(&id)
         };
         let partitions = image.topics().iter().flat_map(|topic| topic.partitions.values());
-        match partitions.filter(|partition| is_behind(partition)).count() {
-            0 => {
-                self.has_caught_up = true;
-                Ok(())
-            }
-            count => Err(NotReady::Replicas(count)),
-        }
+        let (led, leaderless): (Vec<_>, Vec<_>) =
+            partitions.filter(|partition| is_behind(partition)).partition(|partition| partition.has_leader());
+        // A replica without a leader cannot catch up, and its leader may be a node that waits for this one. It counts once
+        // that leader is back.
+        self.has_caught_up = led.is_empty() && leaderless.is_empty();
+        if led.is_empty() { Ok(()) } else { Err(NotReady::Replicas(led.len())) }
     }
 
     /// For a node that is no broker. `committed` is the high watermark of the metadata log while a leader is known.
@@ -123,6 +120,13 @@ mod tests {
         for image in [image(false, -1, &[2], &[]), image(false, 2, &[2], &[1])] {
             assert_eq!(Readiness::default().of_broker(&image, 1, EPOCH), Ok(()));
         }
+    }
+
+    #[test]
+    fn replica_must_catch_up_once_its_leader_is_back() {
+        let mut readiness = Readiness::default();
+        assert_eq!(readiness.of_broker(&image(false, -1, &[2], &[]), 1, EPOCH), Ok(()));
+        assert_eq!(readiness.of_broker(&image(false, 2, &[2], &[]), 1, EPOCH), Err(NotReady::Replicas(1)));
     }
 
     #[test]

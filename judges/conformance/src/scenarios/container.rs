@@ -81,14 +81,20 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Builds the image and returns the archive of its files.
-fn build(bed: &TestBed) -> anyhow::Result<PathBuf> {
+/// Collects the files of the image and returns their folder.
+pub(super) fn assemble(bed: &TestBed) -> anyhow::Result<PathBuf> {
     let work = bed.work().join("container");
     fs::create_dir_all(&work)?;
     let files = work.join("files");
     let mut assemble = Command::new(format!("{SCRIPTS}/assemble"));
     assemble.arg(&bed.pair.ottla).arg(&files).arg(work.join("packages"));
     execute(assemble, "", BUILD_TIMEOUT)?.ok()?;
+    Ok(files)
+}
+
+/// Builds the image and returns the archive of its files.
+fn build(bed: &TestBed) -> anyhow::Result<PathBuf> {
+    let (files, work) = (assemble(bed)?, bed.work().join("container"));
     let mut pack = Command::new(format!("{SCRIPTS}/pack"));
     pack.arg(&files).args(["test", "0"]).arg(work.join("ottla.tar"));
     execute(pack, "", BUILD_TIMEOUT)?.ok()?;

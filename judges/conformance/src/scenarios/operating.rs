@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use ottla_rival::Product;
 
-use super::Scenario;
+use super::{Scenario, container};
 use crate::process::{execute, execute_ok, follow};
 use crate::report::Report;
 use crate::test_bed::TestBed;
@@ -25,9 +25,7 @@ pub(super) const KUBERNETES: Scenario = Scenario {
     name: "kubernetes",
     about: "the Helm chart against Kubernetes' schemas; its pods, and one of Strimzi, played in namespaces",
     is_of_our_tools: false,
-    run: |bed, report| {
-        tell(bed, report, "helm_chart", || Ok(vec![helm(bed)?, bed.work().join("container/packages")]))
-    },
+    run: |bed, report| tell(bed, report, "helm_chart", || Ok(vec![helm(bed)?, container::assemble(bed)?])),
 };
 
 const TIMEOUT: Duration = Duration::from_secs(900);

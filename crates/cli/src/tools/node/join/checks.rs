@@ -102,14 +102,22 @@ pub(super) fn fits(config: &ServerConfig, cluster: &Cluster) -> anyhow::Result<(
     Ok(())
 }
 
+/// Refuses a controller that a static quorum does not have.
+pub(super) fn may_vote(id: i32, cluster: &Cluster) -> anyhow::Result<()> {
+    ensure!(
+        cluster.has_dynamic_voters || cluster.membership.voter(id).is_some(),
+        "node {id} cannot become a controller: the voters of this cluster are fixed by controller.quorum.voters; join as a broker alone"
+    );
+    Ok(())
+}
+
 fn quorum(config: &ServerConfig, cluster: &Cluster) -> anyhow::Result<()> {
     let (id, quorum) = (config.node_id, &cluster.membership.quorum);
     let voters: BTreeSet<i32> = quorum.voters.iter().map(|voter| voter.id).collect();
     let is_static_controller = config.process_roles.controller && !cluster.has_dynamic_voters;
-    ensure!(
-        !is_static_controller || voters.contains(&id),
-        "node {id} cannot become a controller: the voters of this cluster are fixed by controller.quorum.voters; join as a broker alone"
-    );
+    if config.process_roles.controller {
+        may_vote(id, cluster)?;
+    }
     // With other voters, a node could elect itself and found a second cluster with the same id.
     let own: BTreeSet<i32> = config.quorum_voters.keys().copied().collect();
     ensure!(

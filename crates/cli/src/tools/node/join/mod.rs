@@ -283,6 +283,9 @@ impl Join<'_> {
         if self.wishes.id.is_some() {
             cluster::wait_until_down(&self.admin, id).await?;
         }
+        if self.wishes.is_controller {
+            checks::may_vote(id, &self.cluster)?;
+        }
         let host = || host::towards(&self.cluster.model.address);
         let learnt = configuration::derive(&self.cluster, &self.wishes, id, &host, &host::is_free)?;
         let overrides = self.arguments.values(&OVERRIDE);
