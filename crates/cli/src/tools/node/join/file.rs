@@ -20,7 +20,12 @@ pub(super) fn write(file: &str, written: &Written, is_id_chosen: bool) -> anyhow
         }
         writer.entry(key, &value.text);
     }
-    replace(file, &writer.into_text())
+    // Java escapes these in values, too, where they need none. People edit this file.
+    let readable = |line: &str| match line.split_once('=') {
+        Some((key, value)) => format!("{key}={}\n", value.replace("\\:", ":").replace("\\=", "=")),
+        None => format!("{line}\n"),
+    };
+    replace(file, &writer.into_text().lines().map(readable).collect::<String>())
 }
 
 pub(super) fn has_chosen_id(file: &str, id: i32) -> anyhow::Result<bool> {
@@ -55,6 +60,20 @@ fn replace(file: &str, text: &str) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_are_readable_and_read_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("server.properties").display().to_string();
+        let values = ["A://b:1", "=\\:\\=x", ": two\nlines ü"];
+        let overrides = [0, 1, 2].map(|index| format!("key{index}={}", values[index]));
+        write(&file, &Written::default().with_overrides(overrides.iter().map(String::as_str)), false)
+            .unwrap();
+        let text = read(&file).unwrap();
+        assert!(text.contains("\nkey0=A://b:1\n"), "{text}");
+        let read = Written::from_file(&file, text.as_bytes()).unwrap();
+        assert_eq!(read.iter().map(|(_, value)| value.text.as_str()).collect::<Vec<_>>(), values);
+    }
 
     #[test]
     fn only_a_chosen_id_can_change() {

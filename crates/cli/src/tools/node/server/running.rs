@@ -118,7 +118,16 @@ impl Advice {
                 self.join_or_create()
             }
             StartError::Storage(OpenStorageError::NoneFormatted { .. }) => {
-                self.format("for a new cluster, format", &random_uuid().to_string()) + &self.file_lines()
+                let create = self.format("for a new cluster, format", &random_uuid().to_string());
+                // The file of a cluster's first node names no others, however many have joined since.
+                let join = match self.is_dynamic_voter {
+                    true => {
+                        "\nif this node was in a cluster with other controllers, list them in controller.quorum.bootstrap.servers, \
+                         and run: ottla join HOST:PORT --config FILE"
+                    }
+                    false => "",
+                };
+                format!("{join}{create}{}", self.file_lines())
             }
             StartError::Storage(OpenStorageError::NotFormatted { cluster_id: Some(cluster_id), .. }) => {
                 let what = "if the directory is new, and not one whose disk is missing, format it";
@@ -361,6 +370,7 @@ mod tests {
         ] {
             let said =
                 advice_with(servers, OpenStorageError::NoneFormatted { dirs: vec!["/new".to_owned()] });
+            assert!(said.contains("ottla join HOST:PORT"), "{said}");
             let flags = ["--standalone", "--no-initial-controllers", " --initial-controllers"];
             assert_eq!(flags.map(|flag| said.contains(flag)), [is_alone, !is_alone, !is_alone], "{said}");
             let error =
