@@ -188,10 +188,10 @@ def story(work):
             release.wait_until_ready(3)
             release.tool("balance", "--yes")
             until(lambda: "Brokers without partitions" not in release.tool("top", "--interval", "1ms"), "partitions on broker 3")
-            release.tool("drain", "3", "--yes")
+            release.tool("drain", "3", "--unregister", "--yes")
             release.pods[3].machine.stop()
-            release.tool("cluster", "unregister", "--id", "3")
-        assert "The cluster is healthy" in release.tool("top", "--interval", "1ms")
+        assert "kafka-3" not in release.tool("cluster", "list-endpoints", "--include-fenced-brokers")
+        assert release.tool("topics", "--describe", "--under-replicated-partitions") == ""
     for pod in release.pods.values():
         pod.machine.kill()
 

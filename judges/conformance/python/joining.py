@@ -184,6 +184,13 @@ def dynamic_voters(network, work):
     assert voters()[3] == directory(fourth)
     until(lambda: tool("topics", "--describe", "--under-replicated-partitions") == "", "replicas in sync")
 
+    yield "a node that joins a cluster with ottla.balance=auto is not told to balance"
+    tool("configs", "--alter", "--entity-type", "brokers", "--entity-default", "--add-config", "ottla.balance=auto")
+    third.file.unlink()
+    shutil.rmtree(third.data)
+    third.start("join", address, "--secrets", first.file)
+    third.machine.says("since it has ottla.balance=auto")
+
     yield "top tells a controller that was formatted by hand how to get its vote"
     fourth.machine.kill()
     shutil.rmtree(fourth.data)

@@ -155,7 +155,7 @@ impl ClusterView {
             _ => format!("The nodes {} are down, or do not reach the controllers.", names(nodes)),
         };
         let remedy = "Start each, or see its log. After a lost disk: ottla join ADDRESS --id ID. To remove a broker for good: \
-                      ottla drain ID, then ottla cluster unregister --id ID";
+                      ottla drain ID --unregister";
         let is_urgent = self.topics.iter().any(|topic| !topic.leaderless.is_empty());
         Some(Concern { is_urgent, ..Concern::mild(text, remedy) })
     }
@@ -206,7 +206,7 @@ impl ClusterView {
         let replicas: usize = self.topics.iter().flat_map(|topic| topic.replicas_by_broker.values()).sum();
         let is_empty = |id: &i32| self.topics.iter().all(|topic| !topic.replicas_by_broker.contains_key(id));
         let empty: Vec<i32> = running().filter(is_empty).collect();
-        let remedy = "ottla balance spreads the partitions over all brokers. A broker that was drained can be stopped and unregistered.";
+        let remedy = "ottla balance spreads the partitions over all brokers. A drained broker leaves with: ottla drain ID --unregister";
         (!empty.is_empty() && replicas >= 2 * running().count())
             .then(|| Concern::mild(format!("Brokers without partitions: {}", names(&empty)), remedy))
     }
