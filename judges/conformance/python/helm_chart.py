@@ -17,7 +17,7 @@ from pods import Pod, certificates
 OTTLA, IS_QUICK, HELM, IMAGE = sys.argv[2], sys.argv[3] == "quick", sys.argv[4], sys.argv[5]
 CHART = pathlib.Path(__file__).resolve().parents[3] / "packaging/helm/ottla"
 ZONE = "topology.kubernetes.io/zone"
-SECURE = {"tls": {"secretName": "kafka-tls", "clientAuth": "required"}, "racks": {"label": ZONE}, "config": {"offsets.topic.num.partitions": 1}}
+SECURE = {"tls": {"secretName": "kafka-tls", "clientAuth": "required"}, "racks": {"label": ZONE}, "config": {"offsets.topic.num.partitions": 1, "broker.heartbeat.interval.ms": 300}}
 EVERYTHING = {
     **SECURE,
     "nodes": 6,

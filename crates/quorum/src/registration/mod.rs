@@ -199,13 +199,14 @@ impl Registration {
             if cause.is_final() {
                 return Err(RegistrationError::Refused(cause));
             }
-            if Instant::now() >= deadline {
-                return Err(RegistrationError::TimedOut { cause, timeout: self.timeout });
-            }
             if last_cause.replace(cause) != Some(cause) {
                 tracing::warn!(%cause, "this broker is not registered yet, retrying");
             }
             tokio::time::sleep_until(deadline.min(Instant::now() + backoff.next())).await;
+            // An attempt without any time left would report a missing controller, whatever the cause has been.
+            if Instant::now() >= deadline {
+                return Err(RegistrationError::TimedOut { cause, timeout: self.timeout });
+            }
         }
     }
 
