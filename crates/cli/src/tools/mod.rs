@@ -25,6 +25,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     node::balance::DRAIN,
     node::test_server::TOOL,
     node::server::TOOL,
+    node::join::TOOL,
     node::server_stop::TOOL,
     node::container::TOOL,
     node::scripts::TOOL,
