@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, ensure};
 use ottla_rival::files::renew;
+pub(crate) use ottla_rival::virtual_environment;
 use ottla_rival::{Kafka, TOOLS, run};
 
 /// The packages for kafka-python and its codecs.
@@ -58,35 +59,6 @@ transaction.state.log.min.isr=1
 /// A Python installation with kafka-python and the flights.
 pub(crate) fn python(work: &Path) -> anyhow::Result<PathBuf> {
     virtual_environment(&work.join("venv"), Path::new(REQUIREMENTS), &["--no-deps", FLIGHTS])
-}
-
-/// Creates a virtual environment with the packages in the file `requirements`. `further` has additional arguments for
-/// pip.
-pub(crate) fn virtual_environment(
-    environment: &Path,
-    requirements: &Path,
-    further: &[&str],
-) -> anyhow::Result<PathBuf> {
-    let python = environment.join("bin/python");
-    let installed = environment.join("requirements.txt");
-    let wanted = fs::read_to_string(requirements)?;
-    if fs::read_to_string(&installed).is_ok_and(|had| had == wanted) {
-        return Ok(python);
-    }
-    eprintln!("installing Python's packages of {}", requirements.display());
-    renew(environment)?;
-    run(Command::new("python3").args(["-m", "venv"]).arg(environment))?;
-    let pip = || {
-        let mut pip = Command::new(&python);
-        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-        pip
-    };
-    run(pip().arg("-r").arg(requirements))?;
-    if !further.is_empty() {
-        run(pip().args(further))?;
-    }
-    fs::write(installed, wanted)?;
-    Ok(python)
 }
 
 /// The folder with the kafkajs modules.

@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 
 use crate::files::{copy, renew};
 use crate::process::{execute_ok, until, until_within};
-use crate::{Server, ports, run};
+use crate::{Server, install_packages, ports, run};
 
 const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
 
@@ -228,7 +228,7 @@ impl Drop for Database {
 
 fn create_postgres(dir: &Path) -> anyhow::Result<()> {
     if !Path::new(POSTGRES).join("initdb").exists() {
-        install(&["postgresql-15"])?;
+        install_packages(&["postgresql-15"])?;
     }
     run(Command::new("chown").arg("postgres").arg(dir))?;
     let mut initdb = as_postgres("initdb", dir);
@@ -258,7 +258,7 @@ fn postgres(dir: &Path, port: u16) -> Command {
 
 fn create_mariadb(dir: &Path) -> anyhow::Result<()> {
     if !Path::new("/usr/sbin/mariadbd").exists() {
-        install(&["mariadb-server-core", "mariadb-client-core"])?;
+        install_packages(&["mariadb-server-core", "mariadb-client-core"])?;
     }
     let data = dir.join("data");
     let mut create = Command::new("mariadb-install-db");
@@ -298,10 +298,4 @@ fn mariadb(dir: &Path, port: u16) -> Command {
         .arg(format!("--socket={}", dir.join("socket").display()));
     mariadb.arg(format!("--init-file={}", dir.join(FIRST).display()));
     mariadb
-}
-
-fn install(packages: &[&str]) -> anyhow::Result<()> {
-    eprintln!("installing {}", packages.join(" "));
-    run(Command::new("apt-get").args(["-qq", "update"]))?;
-    run(Command::new("apt-get").args(["-qq", "install", "-y", "--no-install-recommends"]).args(packages))
 }

@@ -80,6 +80,11 @@ impl Kafka {
         Ok(kafka)
     }
 
+    /// The directory into which [`prepare`](Self::prepare) downloads the jars.
+    pub fn jars_in(work: &Path) -> PathBuf {
+        work.join("kafka-4.3.1")
+    }
+
     fn compile(&self, sources: &Path) -> anyhow::Result<()> {
         let mut javac = Command::new("javac");
         javac.args(["-nowarn", "-Xlint:none", "-proc:none", "-XDsuppressNotes", "-d"]).arg(self.classes());
@@ -146,7 +151,7 @@ pub fn class_of(tool: &str) -> anyhow::Result<&'static str> {
 
 /// The directory with the jars of Apache Kafka.
 fn fetch(work: &Path) -> anyhow::Result<PathBuf> {
-    let libs = work.join("kafka-4.3.1");
+    let libs = Kafka::jars_in(work);
     fetch_jars(Path::new(POM), &libs)?;
     Ok(libs)
 }

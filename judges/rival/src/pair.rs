@@ -46,7 +46,7 @@ impl Pair {
     }
 
     /// A node with the settings in this file.
-    pub(crate) fn server(&self, product: Product, properties: &Path) -> Command {
+    pub fn server(&self, product: Product, properties: &Path) -> Command {
         let mut server = match (product, self.machine) {
             (Product::Kafka, Machine::Quick) => self.kafka.java(NODE_HEAP_MIB),
             (Product::Kafka, Machine::AsShipped) => self.kafka.java_as_shipped(&["-Xmx1G", "-Xms1G"]),

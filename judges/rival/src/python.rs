@@ -1,0 +1,37 @@
+//! Installs Python's packages.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::files::renew;
+use crate::run;
+
+/// Creates a virtual environment with the packages in the file `requirements`. `further` has additional arguments for
+/// pip.
+pub fn virtual_environment(
+    environment: &Path,
+    requirements: &Path,
+    further: &[&str],
+) -> anyhow::Result<PathBuf> {
+    let python = environment.join("bin/python");
+    let installed = environment.join("requirements.txt");
+    let wanted = fs::read_to_string(requirements)?;
+    if fs::read_to_string(&installed).is_ok_and(|had| had == wanted) {
+        return Ok(python);
+    }
+    eprintln!("installing Python's packages of {}", requirements.display());
+    renew(environment)?;
+    run(Command::new("python3").args(["-m", "venv"]).arg(environment))?;
+    let pip = || {
+        let mut pip = Command::new(&python);
+        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
+        pip
+    };
+    run(pip().arg("-r").arg(requirements))?;
+    if !further.is_empty() {
+        run(pip().args(further))?;
+    }
+    fs::write(installed, wanted)?;
+    Ok(python)
+}
