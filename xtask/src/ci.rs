@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 
-use crate::{conformance, differential, fuzz, oracle, package, programs, shell, sim, tidy};
+use crate::{chaos, conformance, differential, fuzz, oracle, package, programs, shell, sim, tidy};
 
 #[derive(Debug, Args)]
 pub(crate) struct Options {
@@ -54,6 +54,7 @@ const STEPS: &[Step] = &[
     step(CONFORMANCE, Kind::Waits, conformance::smoke),
     step(ORACLE, Kind::Waits, oracle::smoke),
     step(DIFFERENTIAL, Kind::Waits, differential::smoke),
+    step(CHAOS, Kind::Waits, chaos::smoke),
 ];
 
 /// The heading of the list of times.
@@ -62,6 +63,7 @@ const TIMES: &str = "== seconds";
 const ORACLE: &str = "oracle";
 const CONFORMANCE: &str = "conformance";
 const DIFFERENTIAL: &str = "differential";
+const CHAOS: &str = "chaos";
 
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     // Looked up now, since a step may rebuild this program.
@@ -71,7 +73,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     }
     let wanted = |step: &&Step| {
         let named = options.only.is_empty() || options.only.iter().any(|name| name == step.name);
-        named && !(options.without_kafka && [ORACLE, CONFORMANCE, DIFFERENTIAL].contains(&step.name))
+        named && !(options.without_kafka && [ORACLE, CONFORMANCE, DIFFERENTIAL, CHAOS].contains(&step.name))
     };
     let steps: Vec<&Step> = STEPS.iter().filter(wanted).collect();
     ensure!(!steps.is_empty(), "no step was left to run");

@@ -4,6 +4,7 @@
 //! depends on none of our crates, so that it builds in seconds. Start at [`Command`].
 
 mod bench;
+mod chaos;
 mod ci;
 mod conformance;
 mod deny;
@@ -57,6 +58,8 @@ enum Command {
     Conformance(conformance::Options),
     /// Send the same requests to Apache Kafka and to Ottla and compare the answers
     Differential(differential::Options),
+    /// Kill, hang and cut off the nodes of a loaded cluster, and judge the records
+    Chaos(chaos::Options),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -74,5 +77,6 @@ fn main() -> anyhow::Result<()> {
         Command::Oracle(options) => oracle::run(&options),
         Command::Conformance(options) => conformance::run(&options),
         Command::Differential(options) => differential::run(&options),
+        Command::Chaos(options) => chaos::run(&options),
     }
 }

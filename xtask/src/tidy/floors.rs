@@ -347,6 +347,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         ],
     ),
     ("ottla-differential", &["ottla-wire", "ottla-record", "ottla-rival"]),
+    ("ottla-chaos", &["ottla-wire", "ottla-record", "ottla-client", "ottla-rival"]),
     ("ottla-peer", &[]),
     ("xtask", &[]),
 ];

@@ -1,0 +1,103 @@
+//! What a run needs from registries and compilers. The sandbox has no network, so this comes first, and stays.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context;
+use ottla_rival::files::renew;
+use ottla_rival::{Kafka, install_packages, run, virtual_environment};
+
+/// The folder of this crate.
+pub(crate) const SOURCES: &str = env!("CARGO_MANIFEST_DIR");
+
+/// The commit that rolling upgrades start from and go back to.
+const FORMER: &str = "9ccdbc39";
+
+/// Files that a run needs, each with its package of Debian.
+const PACKAGES: [(&str, &str); 4] = [
+    ("/sbin/ip", "iproute2"),
+    ("/usr/sbin/nft", "nftables"),
+    ("/sbin/mkfs.ext4", "e2fsprogs"),
+    ("/usr/lib/postgresql/15/bin/initdb", "postgresql-15"),
+];
+
+/// The work directory.
+#[derive(Debug)]
+pub(crate) struct Installed {
+    work: PathBuf,
+}
+
+impl Installed {
+    pub(crate) fn at(work: &Path) -> anyhow::Result<Self> {
+        fs::create_dir_all(work).with_context(|| format!("cannot create {}", work.display()))?;
+        Ok(Self { work: work.canonicalize()? })
+    }
+
+    /// Installs what is missing, except the former binary.
+    pub(crate) fn complete(&self) -> anyhow::Result<()> {
+        let _lock = self.lock()?;
+        let missing = PACKAGES.iter().filter(|(file, _)| !Path::new(file).exists());
+        let missing: Vec<&str> = missing.map(|(_, package)| *package).collect();
+        if !missing.is_empty() {
+            install_packages(&missing)?;
+        }
+        Kafka::prepare(&self.work, None, None)?;
+        virtual_environment(
+            &self.work.join("venv"),
+            &Path::new(SOURCES).join("python/requirements.txt"),
+            &[],
+        )?;
+        // The nodes of another run may have the library mapped, so it is replaced and not overwritten.
+        let part = self.clock_library().with_added_extension("part");
+        let mut cc = Command::new("cc");
+        run(cc.args(["-shared", "-fPIC", "-O1", "-o"]).arg(&part).arg(Path::new(SOURCES).join("c/clock.c")))?;
+        Ok(fs::rename(part, self.clock_library())?)
+    }
+
+    /// Builds the former binary, unless it is there.
+    pub(crate) fn build_former(&self) -> anyhow::Result<()> {
+        let _lock = self.lock()?;
+        if self.former().exists() {
+            return Ok(());
+        }
+        eprintln!("building commit {FORMER}, once");
+        let (source, archive) = (self.work.join("former"), self.work.join("former/source.tar"));
+        renew(&source)?;
+        let mut git = Command::new("git");
+        git.current_dir(Path::new(SOURCES).join("../..")).args(["archive", FORMER, "-o"]).arg(&archive);
+        run(&mut git)
+            .context("the blow `upgrade` needs the history of the repository; --blows can leave it out")?;
+        run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&source))?;
+        let mut cargo = Command::new("cargo");
+        cargo.args(["build", "--locked", "--package", "ottla-cli", "--target-dir", "target"]);
+        run(cargo.env("CARGO_INCREMENTAL", "0").current_dir(&source))?;
+        fs::rename(source.join("target/debug/ottla"), self.former())?;
+        Ok(fs::remove_dir_all(source)?)
+    }
+
+    fn lock(&self) -> anyhow::Result<File> {
+        let lock = File::create(self.work.join("install.lock"))?;
+        lock.lock()?;
+        Ok(lock)
+    }
+
+    pub(crate) fn former(&self) -> PathBuf {
+        self.work.join(format!("ottla-{FORMER}"))
+    }
+
+    pub(crate) fn jars(&self) -> PathBuf {
+        Kafka::jars_in(&self.work)
+    }
+
+    pub(crate) fn clock_library(&self) -> PathBuf {
+        self.work.join("clock.so")
+    }
+
+    /// Runs one of our Python programs.
+    pub(crate) fn python(&self, program: &str) -> Command {
+        let mut python = Command::new(self.work.join("venv/bin/python"));
+        python.arg("-B").arg(Path::new(SOURCES).join("python").join(program));
+        python
+    }
+}
