@@ -44,6 +44,8 @@ pub(crate) fn lay_out() -> anyhow::Result<()> {
              ip -n node{node} address add {}/24 dev eth0
              ip -n node{node} link set eth0 up
              ip -n node{node} link set lo up
+             touch /run/name{node}
+             unshare --uts=/run/name{node} sh -c 'echo node{node} >/proc/sys/kernel/hostname'
              nsenter --net=/run/netns/node{node} sh -c '{QUICK_REPEATS}'\n",
             host(node)
         );
@@ -53,10 +55,11 @@ pub(crate) fn lay_out() -> anyhow::Result<()> {
     execute_ok(shell, &script).map(drop)
 }
 
-/// The same command in the namespace of a node. It keeps its process id.
+/// The same command in the network of a node, and with its host name. It keeps its process id.
 pub(crate) fn inside(node: i32, command: &Command) -> Command {
     let mut nsenter = Command::new("nsenter");
-    nsenter.arg(format!("--net=/run/netns/node{node}")).arg(command.get_program()).args(command.get_args());
+    nsenter.args([format!("--net=/run/netns/node{node}"), format!("--uts=/run/name{node}")]);
+    nsenter.arg(command.get_program()).args(command.get_args());
     nsenter
 }
 

@@ -42,7 +42,7 @@ pub(crate) enum Blow {
 
 impl Blow {
     /// The blows that a cluster answers at once.
-    pub(crate) const QUICK: &[Self] = &[Self::Kill, Self::Stop, Self::FullDisk, Self::Wipe];
+    pub(crate) const QUICK: &[Self] = &[Self::Kill, Self::Stop, Self::Wipe];
 }
 
 impl fmt::Display for Blow {
