@@ -13,6 +13,7 @@ mod quiet;
 #[cfg(test)]
 mod replay_tests;
 mod restore;
+mod revoked;
 mod runner;
 mod runner_tasks;
 mod scan;

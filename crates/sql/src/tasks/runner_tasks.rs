@@ -17,6 +17,7 @@ use super::pace::schedule;
 use super::purge::Purge;
 use super::quiet::QuietChecks;
 use super::restore::restore;
+use super::revoked::Revoked;
 use super::runner::{Job, RunError};
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
 use crate::models::{Asker, rows_at_once};
@@ -77,7 +78,7 @@ pub(super) struct RunnerTasks {
     /// The tasks by partition.
     tasks: BTreeMap<i32, Task>,
     /// Tasks whose partitions were revoked in the current rebalance. Most are assigned again at its end.
-    revoked: BTreeMap<i32, Task>,
+    revoked: Revoked<Task>,
     /// The next offset of each input partition.
     offsets: BTreeMap<TopicPartition, i64>,
     /// The number of partitions of each output topic.
@@ -117,7 +118,7 @@ impl RunnerTasks {
             admin,
             producer,
             tasks: BTreeMap::new(),
-            revoked: BTreeMap::new(),
+            revoked: Revoked::new(),
             offsets: BTreeMap::new(),
             partitions: BTreeMap::new(),
             has_changes: false,
@@ -146,13 +147,18 @@ impl RunnerTasks {
         let committed = self.admin.list_group_offsets(&group.group_id, Some(partitions), true).await?;
         let mut missing = BTreeSet::new();
         for number in partitions.iter().map(|partition| partition.partition) {
-            match self.revoked.remove(&number) {
+            match self.revoked.take(number, group.generation_id) {
                 Some(task) => self.add_task(number, task),
                 None if self.tasks.contains_key(&number) => {}
                 None => {
                     missing.insert(number);
                 }
             }
+        }
+        // This comes first, since some of these may be restored now.
+        for (number, task) in self.revoked.drain() {
+            self.job.stores.remove(number, self.number);
+            task.committed().leave(Instant::now());
         }
         let (job, output, admin) = (&self.job, &self.output, &self.admin);
         let count = if missing.is_empty() { 0 } else { partitions_of(admin, &job.topics[0]).await?.len() };
@@ -178,10 +184,6 @@ impl RunnerTasks {
                 }
                 None => new.push(partition.clone()),
             }
-        }
-        for (number, task) in std::mem::take(&mut self.revoked) {
-            self.job.stores.remove(number, self.number);
-            task.committed().leave(Instant::now());
         }
         if !self.job.plan.models.is_empty() {
             self.find_answers(consumer, answered).await?;
@@ -252,13 +254,16 @@ impl RunnerTasks {
         group: ConsumerGroupMetadata,
         partitions: &[TopicPartition],
     ) -> Result<(), RunError> {
+        let generation = group.generation_id;
         self.commit(group).await?;
         for partition in partitions {
             self.offsets.remove(partition);
-            self.revoked.extend(self.tasks.remove_entry(&partition.partition));
+            if let Some(mut task) = self.tasks.remove(&partition.partition) {
+                // Queued records are fetched again.
+                task.clear_queues();
+                self.revoked.insert(partition.partition, generation, task);
+            }
         }
-        // Queued records are fetched again.
-        self.revoked.values_mut().for_each(Task::clear_queues);
         Ok(())
     }
 
