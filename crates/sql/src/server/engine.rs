@@ -82,7 +82,9 @@ pub(super) struct Engine {
 impl Engine {
     /// For a server that listens on this port.
     pub(super) fn new(config: ServerConfig, clients: Clients, port: u16) -> Result<Self, ConfigError> {
-        let process = format!("{}-{port}", rustix::system::uname().nodename().to_string_lossy());
+        let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let process = process_name(&machine, &config.listener, port);
+        let directory = config.state_dir.join(format!("{machine}-{port}"));
         let address = clients.context().advertised_host.as_ref().map(|host| format!("{host}:{port}"));
         let own = clients.context().cluster.own();
         let admin = own.admin(&[("client.id", "ottla-sql")])?;
@@ -93,7 +95,7 @@ impl Engine {
         Ok(Self {
             admin,
             commands: command_topic(&config, own),
-            directory: Arc::new(StateDirectory::new(config.state_dir.join(&process), budget.state_bytes())),
+            directory: Arc::new(StateDirectory::new(directory, budget.state_bytes())),
             budget: Arc::new(budget),
             models: Arc::new(Models::new(config.models.clone(), keys, audit)),
             pushes: Mutex::default(),
@@ -360,7 +362,33 @@ impl Engine {
     }
 }
 
+/// The name of a server in groups and transactional ids. Two servers with the same name would fence each other for ever. Those
+/// that listen on addresses of their own can have the same port on one machine, so the address names them.
+fn process_name(machine: &str, listener: &str, port: u16) -> String {
+    match listener.rsplit_once(':').map_or("", |(host, _)| host) {
+        "" | "0.0.0.0" | "[::]" | "localhost" | "127.0.0.1" | "[::1]" => format!("{machine}-{port}"),
+        // The names of members have only the characters of topics' names.
+        host => {
+            let is_refused = |letter: char| !letter.is_ascii_alphanumeric() && !".-".contains(letter);
+            format!("{}-{port}", host.trim_matches(['[', ']']).replace(is_refused, "_"))
+        }
+    }
+}
+
 /// `Stream` for `STREAM`.
 pub(super) fn capitalized(word: &str) -> String {
     format!("{}{}", &word[..1], word[1..].to_lowercase())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_on_one_machine_and_port_differ_by_their_addresses() {
+        let name = |listener| process_name("machine", listener, 8088);
+        let own = ["10.0.0.1:8088", "127.0.0.2:8088", "[fd00::1]:8088"];
+        assert_eq!(own.map(name), ["10.0.0.1-8088", "127.0.0.2-8088", "fd00__1-8088"]);
+        assert_eq!(["0.0.0.0:8088", "127.0.0.1:0", "[::]:8088"].map(name), ["machine-8088"; 3]);
+    }
 }
