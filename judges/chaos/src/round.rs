@@ -17,7 +17,7 @@ use crate::silence::{self, Silence, Window};
 
 /// The cluster has answered a blow when each partition has acknowledged [`STEADY_ANSWERS`] records of the probe within this time.
 const STEADY: Duration = Duration::from_secs(1);
-const STEADY_ANSWERS: usize = 4;
+const STEADY_ANSWERS: usize = 2;
 
 /// How long a blow goes on after that for clients that are still silent.
 const GRACE: Duration = Duration::from_secs(1);

@@ -35,7 +35,7 @@ pub(crate) const PARTITIONS: i32 = NODES.len() as i32;
 
 /// The pauses of producers. They are also the shortest silences that can be measured.
 const RECORD_PAUSE: Duration = Duration::from_millis(200);
-const TRANSACTION_PAUSE: Duration = Duration::from_millis(300);
+const TRANSACTION_PAUSE: Duration = Duration::from_millis(400);
 
 /// One of this many transactions is aborted.
 const ABORT_EVERY: u64 = 4;
@@ -123,12 +123,16 @@ impl Load {
         recorder: &Recorder,
         dir: &Path,
     ) -> anyhow::Result<Self> {
+        let has_services = cluster.product == Product::Ottla;
         let mut probes = topic(probe::NAME);
         probes.configs.insert("message.timestamp.type".into(), "LogAppendTime".into());
         Cluster::create_topics(&[topic(TOPIC), probes])?;
         let shared =
             Shared { recorder: recorder.clone(), is_finishing: Arc::default(), is_over: Arc::default() };
-        let mut load = Self { probe: Probe::start(&shared), shared, programs: Vec::new(), database: None };
+        // Services come first, since they are created faster without a load.
+        let start_services = || services::start(&shared, cluster, ottla);
+        let database = has_services.then(start_services).transpose()?;
+        let mut load = Self { probe: Probe::start(&shared), shared, programs: Vec::new(), database };
 
         let pauses = [RECORD_PAUSE, TRANSACTION_PAUSE].map(|pause| pause.as_millis().to_string());
         let arguments = [
@@ -142,8 +146,7 @@ impl Load {
         load.follow("java", kafka.java(128).arg("Load").args(arguments), dir)?;
         load.follow("librdkafka", installed.python("librdkafka.py").args(arguments), dir)?;
         rust_client::start(&load.shared);
-        if cluster.product == Product::Ottla {
-            load.database = Some(services::start(&load.shared, cluster, ottla)?);
+        if has_services {
             load.follow(services::DEVICES, &mut services::devices(installed), dir)?;
         }
         Ok(load)

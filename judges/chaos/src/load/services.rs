@@ -55,6 +55,7 @@ pub(crate) fn settings(host: &str) -> String {
 
 /// Creates queries, connector and webhooks by the commands of this binary, and starts all their clients but the devices.
 pub(super) fn start(shared: &Shared, cluster: &mut Cluster<'_>, ottla: &Path) -> anyhow::Result<Database> {
+    let database = database()?;
     let single = |name| NewTopic::new(name, Some(1), None);
     Cluster::create_topics(&[single(COPIES), single(CHANGES), topic(EVENTS), topic(READINGS)])?;
     cluster.until_in_sync()?;
@@ -85,7 +86,6 @@ pub(super) fn start(shared: &Shared, cluster: &mut Cluster<'_>, ottla: &Path) ->
     let send = ["webhook", "send", "out", "--topic", EVENTS, "--from-beginning", "--to", &receiver];
     command(&[&send[..], &["-b", &bootstrap, "--worker", &worker]].concat(), "")?;
 
-    let database = database()?;
     let mut settings = database.settings();
     settings.retain(|setting| !setting.starts_with("database.hostname="));
     settings.push(format!("database.hostname={HARNESS}"));
@@ -104,10 +104,12 @@ pub(super) fn devices(installed: &Installed) -> Command {
     devices
 }
 
-/// One query copies each record. The other has a repartition topic and a store.
+/// One query copies each record. The other has a repartition topic and a store. With the default of ten commits a second, their
+/// twelve threads would keep two cores busy with an unoptimised binary.
 fn statements() -> String {
     format!(
         "SET 'auto.offset.reset' = 'earliest';
+         SET 'commit.interval.ms' = '500';
          CREATE STREAM orders (producer VARCHAR, lane INT, number BIGINT) WITH (KAFKA_TOPIC='{TOPIC}', VALUE_FORMAT='JSON');
          CREATE STREAM copies WITH (KAFKA_TOPIC='{COPIES}', PARTITIONS=1) AS SELECT * FROM orders EMIT CHANGES;
          CREATE TABLE counts WITH (KAFKA_TOPIC='{COUNTS}') AS
