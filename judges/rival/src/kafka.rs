@@ -93,6 +93,11 @@ impl Kafka {
         Ok(kafka)
     }
 
+    /// The directory into which [`prepare`](Self::prepare) downloads the jars.
+    pub fn jars_in(work: &Path) -> PathBuf {
+        work.join(format!("kafka-{}", Release::default()))
+    }
+
     fn compile(&self, sources: &Path) -> anyhow::Result<()> {
         let mut javac = Command::new("javac");
         javac.args(["-nowarn", "-Xlint:none", "-proc:none", "-XDsuppressNotes", "-d"]).arg(self.classes());

@@ -118,7 +118,16 @@ impl Advice {
                 self.join_or_create()
             }
             StartError::Storage(OpenStorageError::NoneFormatted { .. }) => {
-                self.format("for a new cluster, format", &random_uuid().to_string()) + &self.file_lines()
+                let create = self.format("for a new cluster, format", &random_uuid().to_string());
+                // The file of a cluster's first node names no others, however many have joined since.
+                let join = match self.is_dynamic_voter {
+                    true => {
+                        "\nif this node was in a cluster with other controllers, list them in controller.quorum.bootstrap.servers, \
+                         and run: ottla join HOST:PORT --config FILE"
+                    }
+                    false => "",
+                };
+                format!("{join}{create}{}", self.file_lines())
             }
             StartError::Storage(OpenStorageError::NotFormatted { cluster_id: Some(cluster_id), .. }) => {
                 let what = "if the directory is new, and not one whose disk is missing, format it";
@@ -132,6 +141,7 @@ impl Advice {
                 self.format("for that, format the directory", cluster_id)
                     + &self.file_lines()
                     + self.become_voter()
+                    + "\n`ottla join HOST:PORT --config FILE`, with the address of a broker that runs, does all of this"
             }
             StartError::Listener(BindError::InUse { .. }) => {
                 format!("\nstop that program, or choose another port with {}", self.ports)
@@ -143,8 +153,9 @@ impl Advice {
 
     /// An empty node cannot tell whether the other controllers are new, too.
     fn join_or_create(&self) -> String {
-        let join =
-            self.format("to join a cluster that exists, such as with a new disk, format this node", "ID");
+        const JOIN: &str = "\nto join a cluster that exists, such as with a new disk, run: ottla join HOST:PORT --config FILE\n  \
+                            HOST:PORT is a broker that runs; the command formats this node, starts it, and gives a controller its vote";
+        let join = self.format("to do that by hand, format this node", "ID");
         let voters =
             if self.is_dynamic_voter { " --initial-controllers NODE@HOST:PORT:DIRECTORY,..." } else { "" };
         let create = format!(
@@ -159,7 +170,7 @@ impl Advice {
             false => "",
         };
         format!(
-            "{join}\n  ID is cluster.id in meta.properties of another node; `ottla cluster cluster-id --bootstrap-server \
+            "{JOIN}{join}\n  ID is cluster.id in meta.properties of another node; `ottla cluster cluster-id --bootstrap-server \
              HOST:PORT` prints it{}\n{create}{}{list}",
             self.become_voter(),
             self.file_lines()
@@ -332,6 +343,10 @@ mod tests {
         let said = advice.on(&error.into()).to_string();
         let expected = "the others with the same id: this one with: ottla storage format --ignore-formatted --cluster-id";
         assert!(said.contains(expected), "{said}");
+        assert!(
+            said.find("ottla join HOST:PORT --config FILE")
+                .is_some_and(|at| Some(at) < said.find("--cluster-id"))
+        );
     }
 
     /// The advice of a controller with these `controller.quorum.bootstrap.servers`.
@@ -355,6 +370,7 @@ mod tests {
         ] {
             let said =
                 advice_with(servers, OpenStorageError::NoneFormatted { dirs: vec!["/new".to_owned()] });
+            assert!(said.contains("ottla join HOST:PORT"), "{said}");
             let flags = ["--standalone", "--no-initial-controllers", " --initial-controllers"];
             assert_eq!(flags.map(|flag| said.contains(flag)), [is_alone, !is_alone, !is_alone], "{said}");
             let error =
