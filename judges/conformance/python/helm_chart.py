@@ -114,6 +114,7 @@ def chart():
         for selector in [each["spec"]["selector"] for each in objects if "spec" in each]:
             assert selector.get("matchLabels", selector).items() <= labels.items()
     assert "log.retention.bytes=50000000000\n" in only(objects, "ConfigMap")["data"]["server.properties"]
+    assert "quorum.voters" not in str(only(objects, "ConfigMap")), "a refused upgrade would still change the voters"
 
     yield "wrong values are refused, and scaling changes no pod"
     for values, reason in ({"nodes": 2}, "raise nodes"), ({"node": 4}, "node"), ({"config": {"log.dirs": "/a"}}, "sets this key itself"):

@@ -30,12 +30,7 @@ ssl.truststore.certificates=${secret:/etc/kafka/secrets:ca.crt}
 {{- define "ottla.server" -}}
 {{- $protocol := ternary "SSL" "PLAINTEXT" (ne .Values.tls.secretName "") }}
 {{- $replicas := min (int .Values.controllers) 3 }}
-{{- $inSync := min $replicas 2 }}
-{{- $voters := list }}
-{{- range $id := until (int .Values.controllers) }}
-{{- $voters = append $voters (printf "%d@%s-%d.%s:9093" $id $.Release.Name $id (include "ottla.domain" $)) }}
-{{- end -}}
-controller.quorum.voters={{ join "," $voters }}
+{{- $inSync := min $replicas 2 -}}
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=NODES
 listener.security.protocol.map=CLIENTS:{{ $protocol }},NODES:{{ $protocol }},CONTROLLER:{{ $protocol }}
@@ -64,8 +59,13 @@ listener.name.controller.ssl.client.auth=required
 {{- end }}
 {{- end }}
 
-{{/* The command of a pod. */}}
+{{/* The command of a pod. The voters are here, since Helm changes the ConfigMap even if Kubernetes then refuses the StatefulSet. */}}
 {{- define "ottla.start" -}}
+{{- $voters := list }}
+{{- range $id := until (int .Values.controllers) }}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:9093" $id $.Release.Name $id (include "ottla.domain" $)) }}
+{{- end -}}
+export KAFKA_CONTROLLER_QUORUM_VOTERS={{ join "," $voters }}
 id=${POD_NAME##*-}
 host=$POD_NAME.{{ include "ottla.domain" . }}
 export KAFKA_NODE_ID=$id KAFKA_PROCESS_ROLES=broker

@@ -1,6 +1,20 @@
 {{- if lt (int .Values.nodes) (int .Values.controllers) }}
 {{- fail (printf "nodes is %d, but the first %d pods are controllers: raise nodes, or install with controllers=1" (int .Values.nodes) (int .Values.controllers)) }}
 {{- end }}
+{{- /* Nothing is found at an installation, or by `helm template`. */}}
+{{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name).spec }}
+{{- $controllers := index .selector.matchLabels "ottla/controllers" }}
+{{- if and $controllers (ne (int $controllers) (int $.Values.controllers)) }}
+{{- fail (printf "controllers was %s at the installation, and cannot be changed" $controllers) }}
+{{- end }}
+{{- $hadTls := false }}
+{{- range .template.spec.volumes }}
+{{- $hadTls = or $hadTls (eq .name "tls") }}
+{{- end }}
+{{- if and $controllers (gt (int .replicas) 1) (ne $hadTls (ne $.Values.tls.secretName "")) }}
+{{- fail "tls.secretName: pods with and without TLS cannot reach each other, so uninstall the release and install it again; its volumes stay" }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
