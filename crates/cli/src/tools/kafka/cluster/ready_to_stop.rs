@@ -144,7 +144,8 @@ impl View {
                     others if others < needed => "fall below min.insync.replicas",
                     _ => continue,
                 };
-                let is_lasting = partition.replicas.len() <= needed;
+                // A second replica that catches up can lead, even if producers need both.
+                let is_lasting = partition.replicas.len() <= if others == 0 { 1 } else { needed };
                 found
                     .entry((is_lasting, harm))
                     .or_default()
@@ -232,6 +233,13 @@ mod tests {
             "Partitions that have no replica to spare would lose their leader: one-0",
         ];
         assert_eq!(reasons(&view, 1), expected.map(|text| (text.to_owned(), true)));
+    }
+
+    #[test]
+    fn last_in_sync_replica_of_two_waits_for_the_other() {
+        let view = view(vec![topic("two", &[1, 2], &[1])]);
+        let expected = "Partitions that have replicas that are not in sync would lose their leader: two-0";
+        assert_eq!(reasons(&view, 1), [(expected.to_owned(), false)]);
     }
 
     #[test]
