@@ -107,9 +107,15 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
 
 impl View {
     async fn of(cluster: &Admin, limit: Duration, node: i32) -> anyhow::Result<Self> {
-        let admin = cluster.survey(limit).await?;
-        let membership =
-            Membership::describe(&admin).await.context("the metadata quorum cannot be described")?;
+        const NO_QUORUM: &str = "the metadata quorum cannot be described";
+        let mut admin = cluster.survey(limit).await?;
+        let mut membership = Membership::describe(&admin).await.context(NO_QUORUM)?;
+        if depends_on_controllers_alone(&membership, node) {
+            // One that has just been stopped still counts as caught up for so long.
+            tokio::time::sleep(Duration::from_millis(VOTER_DELAY_MAX_MS.unsigned_abs()) + PAUSE).await;
+            admin = cluster.survey(limit).await?;
+            membership = Membership::describe(&admin).await.context(NO_QUORUM)?;
+        }
         let mut topics = describe_all_topics(&admin).await?;
         topics.retain(|topic| topic.partitions.iter().any(|partition| partition.in_sync.contains(&node)));
         let min_in_sync =
@@ -179,6 +185,12 @@ impl View {
             is_lasting: all <= majority,
         })
     }
+}
+
+/// Whether the quorum would need voters that are no brokers. A survey does not tell whether these run.
+fn depends_on_controllers_alone(membership: &Membership, node: i32) -> bool {
+    let mut others = membership.quorum.voters.iter().filter(|voter| voter.id != node);
+    membership.voter(node).is_some() && others.any(|voter| membership.broker(voter.id).is_none())
 }
 
 async fn min_in_sync(
@@ -261,6 +273,15 @@ mod tests {
         assert_eq!(reasons(&view, 3), []);
         view.membership.quorum.voters.pop();
         assert!(reasons(&view, 1)[0].1, "two voters can never spare one");
+    }
+
+    #[test]
+    fn only_voters_without_a_broker_are_watched_longer() {
+        let mut membership = three_nodes();
+        assert!(!depends_on_controllers_alone(&membership, 1));
+        membership.brokers.pop();
+        let answers = [1, 3, 9].map(|node| depends_on_controllers_alone(&membership, node));
+        assert_eq!(answers, [true, false, false]);
     }
 
     #[test]
