@@ -1,5 +1,6 @@
 //! The configuration of a joining node: the settings of one of the cluster's brokers, with this machine's own addresses.
 
+use std::collections::BTreeSet;
 use std::path::absolute;
 
 use anyhow::{Context, ensure};
@@ -107,6 +108,27 @@ pub(super) fn derive(
         written.set("broker.rack", rack, origin());
     }
     Ok(written)
+}
+
+/// Refuses to guess if the model is in several networks. With one host for all, a private listener could become public.
+pub(super) fn check_networks(model: &Model, wishes: &Wishes, overrides: &[&str]) -> anyhow::Result<()> {
+    for key in ["listeners", "advertised.listeners"] {
+        let listeners = model.listeners(key);
+        let hosts: BTreeSet<&str> = listeners
+            .iter()
+            .filter(|listener| wishes.is_controller || !model.is_for_controllers(listener))
+            .filter(|listener| !listener.is_on_all_addresses() && !is_loopback(listener.host))
+            .map(|listener| listener.host)
+            .collect();
+        let is_given = overrides.iter().any(|text| text.split_once('=').is_some_and(|(name, _)| name == key));
+        ensure!(
+            hosts.len() <= 1 || is_given,
+            "node {} has several hosts in {key}={}; name those of this machine with --override {key}=LIST",
+            model.id,
+            model.text(key).or_else(|| model.text("listeners")).unwrap_or_default()
+        );
+    }
+    Ok(())
 }
 
 pub(super) fn absolute_dirs(list: &str) -> anyhow::Result<Vec<String>> {
@@ -369,6 +391,18 @@ pub(super) mod tests {
         assert!(
             text(&written).contains("bootstrap.servers=n1.example:9093,n2.example:9093,n3.example:9093\n")
         );
+    }
+
+    #[test]
+    fn listeners_in_several_networks_must_be_given() {
+        let check = |cluster: &Cluster, overrides: &[&str]| {
+            check_networks(&cluster.model, &Wishes::default(), overrides)
+        };
+        check(&cluster(&[]), &[]).unwrap();
+        let split = cluster(&[("listeners", Some("PLAINTEXT://10.0.0.1:9092,SSL://n1.example:9094"))]);
+        let error = check(&split, &[]).unwrap_err().to_string();
+        assert!(error.ends_with("--override listeners=LIST"), "{error}");
+        check(&split, &["listeners=PLAINTEXT://10.0.0.4:9092,SSL://n4.example:9094"]).unwrap();
     }
 
     #[test]

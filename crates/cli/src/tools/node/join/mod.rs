@@ -289,6 +289,7 @@ impl Join<'_> {
         let host = || host::towards(&self.cluster.model.address);
         let learnt = configuration::derive(&self.cluster, &self.wishes, id, &host, &host::is_free)?;
         let overrides = self.arguments.values(&OVERRIDE);
+        configuration::check_networks(&self.cluster.model, &self.wishes, &overrides)?;
         let written = configuration::with_secrets(learnt, &self.cluster.model, secrets, &overrides)?;
         let node = Resolved::new(written.clone())?;
         if node.config.node_id != id {
