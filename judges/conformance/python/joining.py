@@ -151,6 +151,7 @@ def dynamic_voters(network, work):
     )
     found([first], settings, "--standalone", "--add-scram", "SCRAM-SHA-512=[name=node,password=secret]")
     second.refuses("--secrets", address, "--timeout", "1s")
+    assert "rename the copy" in second.run("join", address, "--secrets", first.file, "--config", first.file, status=None)
     second.refuses("sasl.jaas.config\n  super.users\n", address, "--command-config", client)
 
     yield "two controllers join a dynamic quorum, one of them under a service manager"

@@ -36,6 +36,11 @@ pub(super) fn change_chosen_id(file: &str, old: i32, new: i32) -> anyhow::Result
     replace(file, &read(file)?.replace(&chosen(old), &chosen(new)))
 }
 
+/// Whether two paths lead to one file that exists.
+pub(super) fn is_same(one: &str, other: &str) -> bool {
+    matches!((fs::canonicalize(one), fs::canonicalize(other)), (Ok(one), Ok(other)) if one == other)
+}
+
 fn chosen(id: i32) -> String {
     format!("#{CHOSEN}\nnode.id={id}\n")
 }
@@ -49,7 +54,9 @@ fn read(file: &str) -> anyhow::Result<String> {
 fn replace(file: &str, text: &str) -> anyhow::Result<()> {
     let part = format!("{file}.part");
     let write = || -> io::Result<()> {
-        let mut out = File::options().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
+        // One that is left over would keep its rights. If it cannot be removed, the next step fails.
+        let _ = fs::remove_file(&part);
+        let mut out = File::options().write(true).create_new(true).mode(0o600).open(&part)?;
         out.write_all(text.as_bytes())?;
         out.sync_all()?;
         fs::rename(&part, file)
@@ -73,6 +80,18 @@ mod tests {
         assert!(text.contains("\nkey0=A://b:1\n"), "{text}");
         let read = Written::from_file(&file, text.as_bytes()).unwrap();
         assert_eq!(read.iter().map(|(_, value)| value.text.as_str()).collect::<Vec<_>>(), values);
+    }
+
+    #[test]
+    fn rights_of_a_leftover_are_not_kept() {
+        use std::os::unix::fs::PermissionsExt;
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("server.properties").display().to_string();
+        let part = format!("{file}.part");
+        fs::write(&part, "").unwrap();
+        fs::set_permissions(&part, fs::Permissions::from_mode(0o644)).unwrap();
+        replace(&file, "a=b\n").unwrap();
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o077, 0);
     }
 
     #[test]

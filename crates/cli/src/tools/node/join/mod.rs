@@ -177,6 +177,11 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let read = |file: &str| {
         server::read_unresolved(file).map(|read| read.with_overrides(arguments.values(&OVERRIDE)))
     };
+    if arguments.value(&SECRETS)?.is_some_and(|secrets| file::is_same(secrets, file)) {
+        return Err(Stop::Usage(format!(
+            "--secrets names {file}, which is this node's own file, so it would take the other node's id: rename the copy."
+        )));
+    }
     let given = Path::new(file).exists().then(|| Resolved::new(read(file)?)).transpose()?;
     let secrets = arguments.value(&SECRETS)?.filter(|_| given.is_none()).map(read).transpose()?;
     // A file with nothing but secrets describes no node, and has no login of one.
