@@ -6,7 +6,7 @@ metadata:
   labels:
     {{- include "ottla.labels" . | nindent 4 }}
 spec:
-  # A pod counts as available only once its replicas are in sync.
+  # A pod that starts counts as available only once its replicas are in sync.
   maxUnavailable: 1
   selector:
     matchLabels:
