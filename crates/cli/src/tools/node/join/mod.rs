@@ -177,6 +177,11 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let read = |file: &str| {
         server::read_unresolved(file).map(|read| read.with_overrides(arguments.values(&OVERRIDE)))
     };
+    if arguments.value(&SECRETS)?.is_some_and(|secrets| file::is_same(secrets, file)) {
+        return Err(Stop::Usage(format!(
+            "--secrets names {file}, which is this node's own file, so it would take the other node's id: rename the copy."
+        )));
+    }
     let given = Path::new(file).exists().then(|| Resolved::new(read(file)?)).transpose()?;
     let secrets = arguments.value(&SECRETS)?.filter(|_| given.is_none()).map(read).transpose()?;
     // A file with nothing but secrets describes no node, and has no login of one.
@@ -289,6 +294,7 @@ impl Join<'_> {
         let host = || host::towards(&self.cluster.model.address);
         let learnt = configuration::derive(&self.cluster, &self.wishes, id, &host, &host::is_free)?;
         let overrides = self.arguments.values(&OVERRIDE);
+        configuration::check_networks(&self.cluster.model, &self.wishes, &overrides)?;
         let written = configuration::with_secrets(learnt, &self.cluster.model, secrets, &overrides)?;
         let node = Resolved::new(written.clone())?;
         if node.config.node_id != id {
