@@ -16,7 +16,7 @@ use ottla_log::producer_state::{
 };
 use ottla_log::validate::{ValidatedBatch, ValidationOptions, ValidationScratch, validate};
 use ottla_record::{LeaderEpoch, MarkerSettings, Offset, Timestamp};
-use ottla_wire::Uuid;
+use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
 use super::assignment::Assignment;
@@ -35,6 +35,9 @@ use super::waiters::{Progress, Waiters};
 pub(super) const NOT_LEADING: i32 = -1;
 /// Instead of a leader epoch: this node follows another broker.
 pub(super) const FOLLOWING: i32 = -2;
+
+/// How long after a refused batch those behind it may still arrive.
+const GAP_EXPLAINED_MS: i64 = 2000;
 
 /// A partition of which this node has a replica.
 ///
@@ -74,6 +77,8 @@ pub(crate) struct Partition {
     /// A copy of the log's high watermark, which requests read without the lock.
     pub(super) high_watermark: AtomicI64,
     waiters: Waiters,
+    /// See [`Partition::explain_gap`].
+    explains_gaps_until: AtomicI64,
     /// What clients write and read.
     pub(crate) traffic: Traffic,
     /// Held during a flush. Callers that waited for it often find their records flushed.
@@ -141,6 +146,7 @@ impl Partition {
             is_mirrored: AtomicBool::new(false),
             high_watermark: AtomicI64::new(high_watermark.0),
             waiters: Waiters::default(),
+            explains_gaps_until: AtomicI64::new(i64::MIN),
             traffic: Traffic::default(),
             flushing: Mutex::new(()),
         })
@@ -341,6 +347,23 @@ impl Partition {
             }
         });
         Ok((info, progress))
+    }
+
+    /// The failure that a producer should get. A gap in sequences just after a passing refusal is probably the refused batch, which the
+    /// producer will repeat, so the later batch gets a passing error, too. At OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka would raise its
+    /// epoch and send all unacknowledged batches again, also those that a former leader has stored.
+    pub(crate) fn explain_gap(&self, failure: AppendFailure) -> AppendFailure {
+        let now = self.replication.now().0;
+        match failure.code() {
+            ErrorCode::NotLeaderOrFollower | ErrorCode::NotEnoughReplicas | ErrorCode::KafkaStorageError => {
+                self.explains_gaps_until.store(now + GAP_EXPLAINED_MS, Ordering::Relaxed);
+                failure
+            }
+            ErrorCode::OutOfOrderSequenceNumber if now < self.explains_gaps_until.load(Ordering::Relaxed) => {
+                PartitionError::NotLeader.into()
+            }
+            _ => failure,
+        }
     }
 
     /// Runs an append, and notes if it stalls.

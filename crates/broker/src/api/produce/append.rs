@@ -354,6 +354,7 @@ fn append_to(
             Outcome::appended(partition, &info, progress)
         }
         Err(failure) => {
+            let failure = partition.explain_gap(failure);
             count_failure(topic, size, &failure);
             tracing::debug!(topic = %topic.state.name, partition = index, error = %failure, "append refused");
             Outcome::failed(partition, &failure)

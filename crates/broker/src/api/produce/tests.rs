@@ -225,6 +225,22 @@ async fn idempotent_producer_may_repeat_but_not_skip() {
 }
 
 #[tokio::test]
+async fn gap_behind_refused_batch_is_retriable() {
+    let rig = Rig::new();
+    rig.create_topic(1);
+    let produce = async |sequence| error(&produce_one(&rig, 9, idempotent_batch(1, 0, sequence)).await);
+    assert_eq!(produce(0).await, ErrorCode::None);
+    rig.disk.set_capacity(Some(rig.disk.used_bytes() + 8192));
+    rig.partitions().run_all_tasks();
+    assert_eq!(produce(1).await, ErrorCode::KafkaStorageError);
+    rig.disk.set_capacity(None);
+    rig.partitions().run_all_tasks();
+    assert_eq!(produce(2).await, ErrorCode::NotLeaderOrFollower);
+    rig.clock.advance(Duration::from_secs(2));
+    assert_eq!(produce(2).await, ErrorCode::OutOfOrderSequenceNumber);
+}
+
+#[tokio::test]
 async fn transactional_batches_need_an_id_and_a_coordinator() {
     let rig = Rig::new();
     rig.create_topic(1);

@@ -21,7 +21,8 @@ use crate::tools::kafka::reassign_partitions::throttles::{
     FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, broker, delete, set, topic,
 };
 
-/// The key of each rate, and that of its mark, whose value is such as `auto:52428800`.
+/// The key of each rate, and that of its mark, whose value is such as `auto:52428800`. Nodes only store the marks, as
+/// `balance_leader_mark` and `balance_follower_mark`.
 const RATES: [(&str, &str); 2] =
     [(LEADER_RATE, "ottla.balance.leader.mark"), (FOLLOWER_RATE, "ottla.balance.follower.mark")];
 const LISTS: [&str; 2] = [LEADER_REPLICAS, FOLLOWER_REPLICAS];
