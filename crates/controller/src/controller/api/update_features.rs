@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_config::GroupConfig;
 use ottla_record::Timestamp;
 use ottla_wire::api::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
@@ -13,8 +14,10 @@ use ottla_wire::{ErrorCode, KafkaString};
 use crate::controller::Controller;
 use crate::controller::error::ApiError;
 use crate::features::{
-    ELIGIBLE_LEADER_REPLICAS_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, VersionRange,
+    ELIGIBLE_LEADER_REPLICAS_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
+    SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS, VersionRange,
 };
+use crate::image::ConfigResourceType;
 use crate::outcome::{Outcome, VersionedRecord};
 
 /// The result of a request to change feature levels.
@@ -152,12 +155,32 @@ impl Controller {
                 feature.check_level(level, proposed).map_err(invalid)?;
             }
         }
+        if name == SHARE_VERSION && level < SHARE_VERSION_DEAD_LETTERS && level < current {
+            self.check_no_dead_letters().map_err(invalid)?;
+        }
         let record = FeatureLevelRecord {
             name: update.feature.clone(),
             feature_level: level,
             ..FeatureLevelRecord::default()
         };
         Ok(Some(VersionedRecord::new(record, 0)))
+    }
+
+    /// Kafka lowers `share.version` all the same, and then archives the records of such groups without dead letters.
+    fn check_no_dead_letters(&self) -> Result<(), String> {
+        let (configs, key) = (self.image.configs(), GroupConfig::DEAD_LETTER_TOPIC);
+        for (resource, _) in configs.resources() {
+            if resource.resource_type == ConfigResourceType::Group
+                && configs.value(resource, key).is_some_and(|topic| !topic.trim().is_empty())
+            {
+                let group = &resource.name;
+                return Err(format!(
+                    "The group {group} would get no more dead letters. First remove its key with: ottla configs --alter \
+                     --entity-type groups --entity-name {group} --delete-config {key}"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that every node of the cluster supports the level.

@@ -137,3 +137,15 @@ fn unregistered_controller_no_longer_holds_features_back() {
     assert_eq!(unregister(&mut cluster, 77), ErrorCode::ControllerIdNotRegistered);
     assert_eq!(update(&mut cluster, &[(GROUP_VERSION, 1, 1)]).error_code, 0);
 }
+
+#[test]
+fn share_version_stays_while_a_group_has_dead_letters() {
+    let mut cluster = Cluster::new("", &[(METADATA_VERSION, 30), (features::SHARE_VERSION, 2)]);
+    let group = ConfigResource::new(crate::image::ConfigResourceType::Group, "g");
+    for (topic, expected) in [(Some("dlq.g"), ErrorCode::InvalidUpdateVersion), (None, ErrorCode::None)] {
+        let key = crate::controller::configs::record(&group, "errors.deadletterqueue.topic.name", topic);
+        cluster.replay(&key.record);
+        let response = update(&mut cluster, &[(features::SHARE_VERSION, 1, 2)]);
+        assert_eq!(ErrorCode::from(response.error_code), expected);
+    }
+}
