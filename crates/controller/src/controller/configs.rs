@@ -175,10 +175,8 @@ impl Controller {
         via: Via,
     ) -> Result<(), ApiError> {
         let refused = |message: &str| Err(ApiError::new(ErrorCode::InvalidConfig, message));
-        // Kafka accepts the key, and then archives records without dead letters.
-        if resource.resource_type == ConfigResourceType::Group
-            && name == GroupConfig::DEAD_LETTER_TOPIC
-            && new.is_some_and(|topic| !topic.trim().is_empty())
+        // Kafka 4.4 accepts these keys and then archives records without dead letters. Nodes of 4.3 drop them.
+        if new.is_some_and(|value| is_for_dead_letters(resource, name, value.trim()))
             && self.image.features().level(SHARE_VERSION) < SHARE_VERSION_DEAD_LETTERS
         {
             return refused(&format!(
@@ -307,4 +305,16 @@ fn is_subset(new: Option<&str>, old: Option<&String>) -> bool {
     let Some(new) = new.filter(|text| !text.trim().is_empty()) else { return true };
     let old = old.map(|text| elements(text)).unwrap_or_default();
     elements(new).iter().all(|element| old.contains(element))
+}
+
+/// Whether a value turns on dead letters, or a part of them.
+fn is_for_dead_letters(resource: &ConfigResource, name: &str, value: &str) -> bool {
+    match (resource.resource_type, name) {
+        (ConfigResourceType::Group, GroupConfig::DEAD_LETTER_TOPIC) => !value.is_empty(),
+        (ConfigResourceType::Group, "errors.deadletterqueue.copy.record.enable")
+        | (ConfigResourceType::Topic, "errors.deadletterqueue.group.enable") => {
+            value.eq_ignore_ascii_case("true")
+        }
+        _ => false,
+    }
 }

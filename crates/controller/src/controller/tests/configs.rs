@@ -202,3 +202,18 @@ fn dead_letter_topic_needs_share_version_2_and_a_name_that_is_not_internal() {
     assert_eq!([set(1, "dlq.g"), set(2, "__dlq")], [ErrorCode::InvalidConfig; 2]);
     assert_eq!([set(2, "dlq.g"), set(1, "")], [ErrorCode::None; 2]);
 }
+
+#[test]
+fn copies_and_consent_for_dead_letters_need_share_version_2() {
+    const GROUP: i8 = 32;
+    let copies = [("errors.deadletterqueue.copy.record.enable", 0, Some("true"))];
+    for (level, expected) in [(1, ErrorCode::InvalidConfig), (2, ErrorCode::None)] {
+        let mut cluster = Cluster::new("", &[(METADATA_VERSION, 30), (features::SHARE_VERSION, level)]);
+        assert_eq!(alter(&mut cluster, GROUP, "g", &copies), expected);
+    }
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.create_assigned("t", &[&[1]]);
+    let key = "errors.deadletterqueue.group.enable";
+    assert_eq!(alter(&mut cluster, TOPIC, "t", &[(key, 0, Some("true"))]), ErrorCode::InvalidConfig);
+    assert_eq!(alter(&mut cluster, TOPIC, "t", &[(key, 0, Some("false"))]), ErrorCode::None);
+}
