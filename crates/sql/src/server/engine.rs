@@ -52,6 +52,9 @@ const OUTCOMES_MAX: usize = 10_000;
 /// How long a request waits for the commands of other servers, before it takes the catalogue as it is.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Stands between the address and the machine in the name of a server.
+const ON_MACHINE: &str = "_on_";
+
 /// The catalogue, the queries and what they share.
 #[derive(Debug)]
 pub(super) struct Engine {
@@ -363,16 +366,23 @@ impl Engine {
 }
 
 /// The name of a server in groups and transactional ids. Two servers with the same name would fence each other for ever. Those
-/// that listen on addresses of their own can have the same port on one machine, so the address names them.
+/// that listen on addresses of their own can have the same port on one machine, so the address is part of the name. It
+/// is not enough alone: containers on different machines can have the same address.
 fn process_name(machine: &str, listener: &str, port: u16) -> String {
     match listener.rsplit_once(':').map_or("", |(host, _)| host) {
         "" | "0.0.0.0" | "[::]" | "localhost" | "127.0.0.1" | "[::1]" => format!("{machine}-{port}"),
         // The names of members have only the characters of topics' names.
         host => {
             let is_refused = |letter: char| !letter.is_ascii_alphanumeric() && !".-".contains(letter);
-            format!("{}-{port}", host.trim_matches(['[', ']']).replace(is_refused, "_"))
+            format!("{}{ON_MACHINE}{machine}-{port}", host.trim_matches(['[', ']']).replace(is_refused, "_"))
         }
     }
+}
+
+/// The name of a server as `HOST:PORT`.
+pub(super) fn shown_address(process: &str) -> String {
+    let Some((host, port)) = process.rsplit_once('-') else { return process.to_owned() };
+    format!("{}:{port}", host.split_once(ON_MACHINE).map_or(host, |(address, _)| address))
 }
 
 /// `Stream` for `STREAM`.
@@ -388,7 +398,17 @@ mod tests {
     fn servers_on_one_machine_and_port_differ_by_their_addresses() {
         let name = |listener| process_name("machine", listener, 8088);
         let own = ["10.0.0.1:8088", "127.0.0.2:8088", "[fd00::1]:8088"];
-        assert_eq!(own.map(name), ["10.0.0.1-8088", "127.0.0.2-8088", "fd00__1-8088"]);
+        assert_eq!(
+            own.map(name),
+            ["10.0.0.1_on_machine-8088", "127.0.0.2_on_machine-8088", "fd00__1_on_machine-8088"]
+        );
         assert_eq!(["0.0.0.0:8088", "127.0.0.1:0", "[::]:8088"].map(name), ["machine-8088"; 3]);
+    }
+
+    #[test]
+    fn servers_with_one_address_differ_by_their_machines() {
+        let [one, other] = ["node-1", "node-2"].map(|machine| process_name(machine, "172.17.0.2:8088", 8088));
+        assert_ne!(one, other);
+        assert_eq!([one.as_str(), "node-1-8088"].map(shown_address), ["172.17.0.2:8088", "node-1:8088"]);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_service::Principal;
 use serde_json::{Value, json};
 
-use super::engine::{Engine, Outcome, Running};
+use super::engine::{Engine, Outcome, Running, shown_address};
 use super::error::ApiError;
 use crate::formats::Column;
 use crate::functions;
@@ -369,8 +369,7 @@ pub(super) fn explain(
             };
             let health = health(&running, query);
             // `HOST:PORT`, as in `/clusterStatus`.
-            let host = engine.process().rsplit_once('-').map(|(host, port)| format!("{host}:{port}"));
-            let host = host.unwrap_or_else(|| engine.process().to_owned());
+            let host = shown_address(engine.process());
             QueryDescription {
                 id,
                 statement: &query.statement,

@@ -6,7 +6,7 @@ use ottla_client::admin::DescribeClusterOptions;
 use serde_json::{Map, Value, json};
 
 use super::config::{STATEMENT_PROPERTIES, is_statement_property};
-use super::engine::Engine;
+use super::engine::{Engine, shown_address};
 use super::error::ApiError;
 use super::statements::{self, Request};
 use crate::rights::Rights;
@@ -64,8 +64,7 @@ pub(super) async fn cluster_status(engine: &Engine, rights: &Rights) -> Value {
         let query = |(id, partitions): (&str, Vec<Value>)| {
             (id.to_owned(), json!({ "activePartitions": partitions, "standByPartitions": [] }))
         };
-        let host =
-            process.rsplit_once('-').map_or_else(|| process.clone(), |(host, port)| format!("{host}:{port}"));
+        let host = shown_address(&process);
         let active: Map<String, Value> = queries.into_iter().map(query).collect();
         (host, json!({ "hostAlive": true, "activeStandbyPerQuery": active }))
     };
