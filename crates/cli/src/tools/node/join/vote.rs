@@ -5,12 +5,15 @@ use std::time::{Duration, Instant};
 use ottla_client::admin::RaftVoter;
 use ottla_client::{Admin, ClientError};
 use ottla_config::ServerConfig;
+use ottla_record::Timestamp;
 use ottla_wire::{ErrorCode, Uuid};
 
 use crate::tools::kafka::metadata_quorum::voter_listeners;
 
 /// The leader refuses while the node copies the metadata log, and while another change of the voters is under way.
 const LIMIT: Duration = Duration::from_secs(60);
+/// A voter that has not fetched for this long is gone.
+const LOST_MS: i64 = 3000;
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Returns once the node votes with this directory. A voter with its id and another directory is its lost disk, and is removed.
@@ -37,8 +40,13 @@ pub(super) async fn take(
 /// Makes one change, and returns whether it was the last.
 async fn step(admin: &Admin, config: &ServerConfig, own: RaftVoter) -> Result<bool, ClientError> {
     let quorum = admin.describe_quorum().await?;
+    let latest = quorum.voters.iter().filter_map(|voter| voter.last_fetch).max();
     match quorum.voters.iter().find(|voter| voter.id == own.id) {
         Some(voter) if voter.directory_id == own.directory_id => Ok(true),
+        // Another process with this id still votes, or has only just ended.
+        Some(other) if other.last_fetch.map(|then| Timestamp(then.0 + LOST_MS)) > latest => {
+            Err(ErrorCode::DuplicateVoter.into())
+        }
         Some(lost) => admin
             .remove_raft_voter(RaftVoter { directory_id: lost.directory_id, ..own })
             .await
