@@ -98,6 +98,14 @@ groups:
         annotations:
           summary: "{{ $value }} logs in {{ $labels.logDirectory }} of {{ $labels.instance }} cannot be compacted, and grow."
           description: "The node's log names them. If other replicas are intact, replace this one with a new copy."
+      - alert: OttlaDeadLettersBlocked
+        expr: "ottla_share_dead_letters_blocked > 0"
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the dead letters of the share group {{ $labels.group }}."
+          description: "ottla share-groups --describe and the node's log name the cause."
       - alert: OttlaConnectorHasFailed
         expr: "kafka_connect_connector_status{status=\"failed\"} > 0"
         for: 5m

@@ -26,6 +26,7 @@ const NAMES: &[&str] = &[
     "ottla_broker.net",
     "ottla_broker.node",
     "ottla_broker.partitions",
+    "ottla_broker.probes",
     "ottla_broker.security",
     "ottla_broker.share",
     "ottla_broker.telemetry",

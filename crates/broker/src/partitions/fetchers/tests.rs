@@ -594,17 +594,17 @@ async fn follower_stops_before_disk_is_full() {
 
 #[tokio::test(start_paused = true)]
 async fn high_watermark_ignores_replica_without_space() {
-    for (lost, high_watermark) in [(vec![], 1), (vec![OTHER], 2)] {
+    for (lost, high_watermark) in [(vec![], 2), (vec![OTHER], 3)] {
         let scene = Scene::new();
-        scene.assign(&replicated(NODE, &[NODE, OTHER], 0));
-        let mut fetcher = scene.fetcher();
-        scene.leader.append(0, 1);
-        fetch_once(&mut fetcher).await;
-        fetch_once(&mut fetcher).await;
         let candidates = Candidates { lost, ..Candidates::default() };
-        let without = Assignment { candidates, partition_epoch: 1, ..replicated(NODE, &[NODE], 0) };
-        set(&scene.leader, &without);
+        scene.assign(&Assignment { candidates, ..replicated(NODE, &[NODE], 0) });
+        let mut fetcher = scene.fetcher();
+        // The follower is always one record behind, and so about to join.
+        for _ in 0..2 {
+            scene.leader.append(0, 1);
+            fetch_once(&mut fetcher).await;
+        }
         scene.leader.append(0, 1);
-        assert_eq!(scene.offsets()[0], (2, high_watermark));
+        assert_eq!(scene.offsets()[0], (3, high_watermark));
     }
 }

@@ -269,6 +269,16 @@ mod tests {
         write_loads(&mut out, &cluster, Some(&plan)).unwrap();
         write_moves(&mut out, &plan).unwrap();
         write_summary(&mut out, &cluster, &plan, Some(50 << 20)).unwrap();
-        expect![[""]].assert_eq(&String::from_utf8(out).unwrap());
+        expect![[r#"
+            BROKER  RACK             DISK     FREE  TRAFFIC/S  LEADERS  REPLICAS
+                 1  a            30.0 GiB  1.0 TiB        0 B        0         1
+                 2  a     0 B -> 30.0 GiB  1.0 TiB        0 B   0 -> 1    0 -> 1
+                 3  b     30.0 GiB -> 0 B  1.0 TiB        0 B   1 -> 0    1 -> 0
+            PARTITION  FROM  TO     COPIES
+            orders-0   3,1   2,1  30.0 GiB
+            To move: 1 replica with 30.0 GiB, and 1 leader. About 10 min at 50.0 MiB a second for each broker.
+            Warning: 1 partition will be in fewer racks, since no broker with room is in another.
+        "#]]
+        .assert_eq(&String::from_utf8(out).unwrap());
     }
 }
