@@ -32,14 +32,15 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// A tool by the middle of its script's name, such as `topics` for `kafka-topics.sh`.
+    /// A tool by the middle of its script's name, such as `topics` for `kafka-topics.sh`, or one of Ottla's that change a cluster.
     pub fn tool(&self, product: Product, name: &str) -> anyhow::Result<Command> {
         match product {
             Product::Kafka => self.kafka.tool(name, TOOL_HEAP_MIB),
             Product::Ottla => {
                 let mut ottla = Command::new(&self.ottla);
                 // Called by the script's name, it has the exit status of Kafka's script.
-                ottla.arg(format!("kafka-{name}"));
+                let has_script = !["balance", "drain", "join"].contains(&name);
+                ottla.arg(if has_script { format!("kafka-{name}") } else { name.to_owned() });
                 Ok(ottla)
             }
         }
