@@ -99,7 +99,7 @@ pub(crate) async fn watch_health(broker: Arc<Broker>, prober: Arc<dyn Peers>) {
         let own = broker.health.observe(node_id, ticks, has_stalled_disk);
                         let all = std::iter::once(own).chain(relayed.drain(..));
                         let observations: Vec<_> = all.filter(|observation| !observation.is_empty()).collect();
-                        if active.len() < 2 {
+                        if matches!(active[..], [only] if only.id == node_id) {
                             tick.reset_after(IDLE_TICK);
                         } else if !observations.is_empty() && reports.is_empty() {
                             reports.spawn(report(Arc::clone(&broker), HealthReport { observations }));

@@ -108,7 +108,9 @@ impl SlowBrokers {
                     Evidence::StalledDisk => usize::MAX,
                     Evidence::Silent(observers) => observers.len(),
                 };
-                (observers, *broker != controller, *broker)
+                // A broker that finds many others silent is more likely at fault than they are.
+                let observed = self.silences.keys().filter(|(_, observer)| observer == broker).count();
+                (observers, observed, *broker != controller, *broker)
             });
             let Some((broker, evidence)) = worst else { break };
             self.slow.insert(broker, until);

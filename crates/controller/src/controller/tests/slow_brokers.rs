@@ -91,6 +91,13 @@ fn broken_link_demotes_the_end_without_the_controller() {
 }
 
 #[test]
+fn broken_link_demotes_the_end_that_reaches_no_broker() {
+    let (mut cluster, _) = with_topic(3, &[&[1, 2, 3]]);
+    report(&mut cluster, 5, &[silent(1, &[2, 3]), silent(3, &[1])]);
+    assert_eq!(cluster.state("t", 0), (2, vec![2, 3], vec![]));
+}
+
+#[test]
 fn minority_behind_a_cut_is_demoted() {
     let (mut cluster, _) = with_topic(5, &[&[1, 2, 3, 4, 5]]);
     let cut = [
