@@ -6,7 +6,7 @@
 
 mod world;
 
-use ottla_balance::{BrokerLoad, Cluster, Move, Mover, Obstacle, Plan, Tolerance, balance, drain};
+use ottla_balance::{Cluster, Move, Mover, Obstacle, Plan, Tolerance, balance, drain};
 use ottla_io::sim::Dice;
 
 use crate::rounds::{RoundFailure, Stats, run_all};
@@ -188,10 +188,8 @@ impl Run {
             return Ok(());
         }
         self.stats.even += 1;
-        let kinds: [(&str, fn(&BrokerLoad) -> u64); 2] =
-            [("disks", |load| load.bytes), ("leaders", |load| load.leaders)];
-        for (name, of) in kinds {
-            let values = || loads.values().map(of);
+        for (kind, name) in ["disks", "leaders"].into_iter().enumerate() {
+            let values = || loads.values().map(|load| [load.bytes, load.leaders][kind]);
             let (min, max) = (values().min().unwrap_or(0), values().max().unwrap_or(0));
             if (max - min) * 10 > max {
                 return Err(format!("{name} differ by more than 10 %: {:?}", values().collect::<Vec<_>>()));
