@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use ottla_balance::{Cluster, PartitionId, Tolerance};
+use ottla_balance::{Cluster, PartitionId, Plan, Tolerance};
 use ottla_broker::Node;
 use ottla_client::Admin;
 use ottla_client::admin::DescribeClusterOptions;
@@ -173,12 +173,12 @@ impl<'a> Balancer<'a> {
         let planning = tokio::task::spawn_blocking(move || {
             let is_uneven =
                 is_under_way || !ottla_balance::balance(&survey.cluster, Tolerance::Wide).moves.is_empty();
-            (
-                is_uneven
-                    .then(|| ottla_balance::balance(&survey.cluster, Tolerance::Narrow))
-                    .unwrap_or_default(),
-                survey,
-            )
+            let plan = if is_uneven {
+                ottla_balance::balance(&survey.cluster, Tolerance::Narrow)
+            } else {
+                Plan::default()
+            };
+            (plan, survey)
         });
         let (mut plan, survey) = planning.await?;
         if throttle.former_owner() == Some(Owner::Command) {

@@ -151,7 +151,8 @@ fn quorum(cluster: &Cluster) -> (&'static str, String) {
     let mut voters: Vec<_> =
         voters.filter_map(|voter| Some((voter.id, voter_address(cluster, voter.id)?))).collect();
     voters.sort_by_key(|(id, _)| *id);
-    let (key, entry): (_, fn(&(i32, &Address)) -> String) = match cluster.has_dynamic_voters {
+    type Entry = fn(&(i32, &Address)) -> String;
+    let (key, entry): (_, Entry) = match cluster.has_dynamic_voters {
         true => ("controller.quorum.bootstrap.servers", |(_, address)| address.to_string()),
         false => ("controller.quorum.voters", |(id, address)| format!("{id}@{address}")),
     };
