@@ -1,9 +1,10 @@
 //! What `balance` and `drain` do alike: show a plan, ask, and carry it out until it is done or the user stops it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use ottla_balance::{Move, Plan};
+use ottla_balance::{BrokerState, Move, Plan};
 use ottla_client::Admin;
 use tokio::time::Instant;
 
@@ -29,6 +30,8 @@ pub(super) struct Command<'a> {
     rate: u64,
     pub(super) survey: Survey,
     throttle: Throttle,
+    /// The brokers that are being drained, and whether a survey has shown their cordon.
+    pub(super) drained: BTreeMap<i32, bool>,
 }
 
 impl<'a> Command<'a> {
@@ -40,7 +43,7 @@ impl<'a> Command<'a> {
         let admin = arguments.admin().await?.with_timeout(REQUEST_MAX);
         let survey = Box::pin(Survey::take(&admin)).await?;
         let throttle = Throttle::find(&admin, &survey).await?;
-        Ok(Self { arguments, admin, rate, survey, throttle })
+        Ok(Self { arguments, admin, rate, survey, throttle, drained: BTreeMap::new() })
     }
 
     /// Whether an earlier run has left its throttle, and perhaps moves.
@@ -70,8 +73,14 @@ impl<'a> Command<'a> {
             report::write_moves(console.out(), plan)?;
             writeln!(console.out())?;
         }
-        report::write_summary(console.out(), cluster, plan, Some(rate).filter(|rate| *rate < UNLIMITED))?;
-        if rate > self.rate {
+        let slowest = self.throttle.lowest_own_rate().map_or(rate, |own| own.min(rate));
+        report::write_summary(console.out(), cluster, plan, Some(slowest).filter(|rate| *rate < UNLIMITED))?;
+        if slowest < plan.throttle_min(cluster) {
+            writeln!(
+                console.out(),
+                "Warning: under that throttle the busiest partition may never catch up."
+            )?;
+        } else if slowest > self.rate {
             writeln!(
                 console.out(),
                 "That is more than --throttle, under which the busiest partition would never catch up."
@@ -81,12 +90,16 @@ impl<'a> Command<'a> {
         if !brokers.is_empty() {
             writeln!(
                 console.out(),
-                "A throttle that is already set stays as it is, on {}.",
+                "A throttle that is already set stays as it is, on {}; `ottla configs --describe --entity-type brokers` shows it.",
                 report::brokers(&brokers)
             )?;
         }
         if let Some(owner) = self.throttle.former_owner() {
-            let whose = if owner == Owner::Auto { "automatic balancing" } else { "an earlier run" };
+            let whose = if owner == Owner::Auto {
+                "automatic balancing"
+            } else {
+                "an earlier run, which may still be at work"
+            };
             let moves = report::count(self.former_moves().len(), "running move");
             writeln!(console.out(), "This takes over the throttle and {moves} of {whose}.")?;
         }
@@ -111,7 +124,7 @@ impl<'a> Command<'a> {
             let mut run =
                 Run::new(&self.admin, &self.throttle, Owner::Command, rate, self.survey.clone(), plan.moves);
             let ended = tokio::select! {
-                ended = Box::pin(follow(&mut run, &mut line, console)) => ended.map(|()| None),
+                ended = Box::pin(follow(&mut run, &mut self.drained, &mut line, console)) => ended.map(|()| None),
                 signal = signals.next() => Ok(Some(signal)),
             };
             let finished = tokio::select! {
@@ -184,10 +197,24 @@ async fn insistence(signals: &mut StopSignals) -> StopSignal {
     }
 }
 
-async fn follow(run: &mut Run<'_>, line: &mut ProgressLine, console: &mut Console<'_>) -> Result<(), Stop> {
+async fn follow(
+    run: &mut Run<'_>,
+    drained: &mut BTreeMap<i32, bool>,
+    line: &mut ProgressLine,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
     while !run.is_done() {
         run.step().await?;
         line.update(console, run)?;
+        for (id, was_cordoned) in drained.iter_mut() {
+            match run.survey.cluster.brokers.get(id).map(|broker| broker.state) {
+                Some(BrokerState::Cordoned) => *was_cordoned = true,
+                Some(BrokerState::Serving) if *was_cordoned => {
+                    return Err(anyhow!("the drain ends, since broker {id} was uncordoned meanwhile").into());
+                }
+                _ => {}
+            }
+        }
     }
     Ok(())
 }

@@ -33,7 +33,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
                 anyhow!("a broker that is down cannot be uncordoned; start it, and run this again").into()
             );
         }
-        uncordon(&command.admin, &live).await?;
+        uncordon(&command, &live).await?;
         return Ok(writeln!(
             console.out(),
             "New partitions may go to {named} again; `ottla balance` moves others back."
@@ -71,6 +71,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
     if let Err(error) = configure(&command.admin, &live, &set(CORDONED, "*")).await {
         writeln!(console.err()?, "New topics may still get replicas on {named}: {error:#}")?;
     }
+    command.drained = live.iter().map(|&id| (id, false)).collect();
     // Topics may have come before the cordon.
     command.carry_out(console, plan, |survey, _| ottla_balance::drain(&survey.cluster, &nodes)).await?;
     check_empty(&command.survey, &nodes)?;
@@ -78,7 +79,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
         // A cordon would stay in the metadata, for the next broker with this id.
         let live: Vec<i32> =
             command.survey.live_brokers().into_iter().filter(|id| nodes.contains(id)).collect();
-        uncordon(&command.admin, &live).await?;
+        uncordon(&command, &live).await?;
         for id in nodes.iter().filter(|id| command.survey.cluster.brokers.contains_key(id)) {
             command
                 .admin
@@ -110,7 +111,7 @@ fn check_known(survey: &Survey, nodes: &[i32]) -> anyhow::Result<()> {
     let brokers = &survey.cluster.brokers;
     match nodes.iter().find(|id| !brokers.contains_key(id) && survey.partitions_on(**id).next().is_none()) {
         Some(id) => Err(anyhow!(
-            "the cluster has no broker {id}, only {}",
+            "the cluster has no broker {id}, only {}; a node that is only a controller has no partitions",
             report::brokers(&brokers.keys().copied().collect::<Vec<_>>())
         )),
         None => Ok(()),
@@ -141,9 +142,20 @@ async fn cordons(admin: &Admin, brokers: &[i32]) -> anyhow::Result<Vec<(i32, Str
 }
 
 /// A cluster with an old `metadata.version` refuses even the deletion of the key.
-async fn uncordon(admin: &Admin, brokers: &[i32]) -> anyhow::Result<()> {
-    let cordoned = cordons(admin, brokers).await?.into_iter().filter(|(_, cordon)| cordon == "*");
-    configure(admin, &cordoned.map(|(id, _)| id).collect::<Vec<_>>(), &delete(CORDONED)).await
+async fn uncordon(command: &Command<'_>, brokers: &[i32]) -> anyhow::Result<()> {
+    let is_closed = |id: &i32| {
+        command.survey.cluster.brokers.get(id).is_some_and(|broker| broker.state == BrokerState::Cordoned)
+    };
+    let cordons = cordons(&command.admin, brokers).await?.into_iter();
+    let cordoned: Vec<i32> =
+        cordons.filter(|(id, cordon)| cordon == "*" || is_closed(id)).map(|(id, _)| id).collect();
+    configure(&command.admin, &cordoned, &delete(CORDONED)).await?;
+    match brokers.iter().find(|id| is_closed(id) && !cordoned.contains(id)) {
+        Some(id) => Err(anyhow!(
+            "broker {id} has {CORDONED} in its file, or no working log directory; mend that, and restart it"
+        )),
+        None => Ok(()),
+    }
 }
 
 async fn configure(admin: &Admin, brokers: &[i32], change: &ConfigChange) -> anyhow::Result<()> {
@@ -164,6 +176,9 @@ async fn write_next_steps(
             None => ", and no longer registered.".to_owned(),
             Some(BrokerState::Down) if is_unregistered => format!(
                 ", and no longer registered. If it was cordoned, so is the next broker {id}, until `ottla drain {id} --cancel`."
+            ),
+            Some(BrokerState::Down) => format!(
+                ", but was not cordoned, since it is down: it gets partitions again if it returns. `ottla drain {id} --unregister` removes it."
             ),
             _ if is_unregistered => {
                 ", and no longer registered. Stop it for good: at a start it would register again.".to_owned()

@@ -70,10 +70,21 @@ pub(super) fn write_notes(out: &mut dyn Write, survey: &Survey) -> io::Result<()
     if notes.is_empty() { Ok(()) } else { writeln!(out, "{}\n", notes.join("\n")) }
 }
 
+/// The loads after a plan, with the real leaders of the partitions that it leaves alone.
+fn loads(cluster: &Cluster, plan: &Plan) -> BTreeMap<i32, BrokerLoad> {
+    let mut loads = plan.loads(cluster);
+    loads.values_mut().for_each(|load| load.leaders = 0);
+    let mut leaders: BTreeMap<_, _> =
+        cluster.partitions.iter().map(|(id, partition)| (id, partition.leader)).collect();
+    leaders.extend(plan.moves.iter().map(|one| (&one.partition, one.to.first().copied())));
+    leaders.into_values().flatten().for_each(|leader| loads.entry(leader).or_default().leaders += 1);
+    loads
+}
+
 /// The brokers as they are, and as a plan leaves them.
 pub(super) fn write_loads(out: &mut dyn Write, cluster: &Cluster, plan: Option<&Plan>) -> io::Result<()> {
-    let before = Plan::default().loads(cluster);
-    let after = plan.map_or_else(|| before.clone(), |plan| plan.loads(cluster));
+    let before = loads(cluster, &Plan::default());
+    let after = plan.map_or_else(|| before.clone(), |plan| loads(cluster, plan));
     let row = |(id, before): (&i32, &BrokerLoad)| {
         let cell = |text: fn(&BrokerLoad) -> String| match (
             text(before),

@@ -50,6 +50,8 @@ struct Rate {
     is_of_user: bool,
     /// Whether the broker has a value of its own.
     is_set: bool,
+    /// The value that applies, if one is set.
+    value: Option<u64>,
     is_marked: bool,
     /// The value of its mark. Apache Kafka hides those of keys that it does not know.
     mark: Option<String>,
@@ -89,6 +91,11 @@ impl Throttle {
         let brokers: BTreeSet<i32> =
             self.rates.iter().filter(|(_, rate)| rate.is_of_user).map(|((id, _), _)| *id).collect();
         brokers.into_iter().collect()
+    }
+
+    /// The lowest of those rates.
+    pub(super) fn lowest_own_rate(&self) -> Option<u64> {
+        self.rates.values().filter(|rate| rate.is_of_user).filter_map(|rate| rate.value).min()
     }
 
     /// The reassignments of that former run.
@@ -282,10 +289,9 @@ async fn rates(admin: &Admin, brokers: &[i32]) -> anyhow::Result<Rates> {
                 value(key, ConfigSource::DynamicBrokerConfig),
                 value(mark_key, ConfigSource::DynamicBrokerConfig),
             );
-            rates.insert(
-                (id, place),
-                Rate::of(own, value(key, ConfigSource::DynamicDefaultBrokerConfig).is_some(), mark),
-            );
+            let default = value(key, ConfigSource::DynamicDefaultBrokerConfig);
+            let value = own.or(default).flatten().and_then(|text| text.parse().ok());
+            rates.insert((id, place), Rate { value, ..Rate::of(own, default.is_some(), mark) });
         }
     }
     Ok(rates)
@@ -304,6 +310,7 @@ impl Rate {
         Self {
             is_of_user,
             is_set: own.is_some(),
+            value: None,
             is_marked: mark.is_some(),
             mark: mark.filter(|_| own.is_some()).flatten().map(str::to_owned),
         }
