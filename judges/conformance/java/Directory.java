@@ -112,7 +112,11 @@ final class Directory {
         own.putAll(properties);
         own.putAll(settings);
         Random random = new Random(count);
-        try (KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(own)) {
+        try (KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(own); Admin admin = Admin.create(properties)) {
+            // Apache Kafka may refuse the first batch of a new partition and take the second. The first then never fits.
+            Map<TopicPartition, OffsetSpec> ends = new HashMap<>();
+            producer.partitionsFor(topic).forEach(known -> ends.put(new TopicPartition(topic, known.partition()), OffsetSpec.latest()));
+            admin.listOffsets(ends).all().get();
             List<Future<?>> sent = new ArrayList<>();
             for (int n = 0; n < count; n++) {
                 byte[] value = new byte[size];
