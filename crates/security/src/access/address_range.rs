@@ -41,7 +41,7 @@ impl FromStr for AddressRange {
         let address: IpAddr = address.parse().map_err(|_| MalformedAddressRange)?;
         let prefix_bits: u32 = prefix.parse().map_err(|_| MalformedAddressRange)?;
         let bits = if address.is_ipv4() { 32 } else { 128 };
-        // Clients of IPv4 never appear as `::ffff:10.0.0.1`, so such a range would match nobody.
+        // Clients of IPv4 never appear as `::ffff:10.0.0.1`, so such a range would match no client.
         let is_valid = prefix_bits <= bits && !prefix.starts_with('+') && address == address.to_canonical();
         is_valid.then_some(Self { address, prefix_bits }).ok_or(MalformedAddressRange)
     }

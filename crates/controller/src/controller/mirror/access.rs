@@ -132,7 +132,7 @@ impl Controller {
                 continue;
             }
             if id.is_none() && AddressRange::is_meant_by(&acl.rule().host) {
-                // Without an error, a denial would be copied and match nobody.
+                // Without an error, a denial would be copied and match no client.
                 check_host(&acl.rule().host, self.metadata_version()?)?;
             }
             // The first copy brings denials that the source's producers live with already.
