@@ -35,6 +35,7 @@ mod segments;
 mod sharing;
 mod sql;
 mod streams;
+mod tiered;
 mod tools;
 mod transactions;
 mod verifiable;
@@ -100,6 +101,9 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     moves::SCENARIO,
     balancing::SCENARIO,
     volumes::SCENARIO,
+    tiered::SCENARIO,
+    tiered::FAULTS,
+    tiered::AIVEN,
     transactions::SCENARIO,
     streams::SCENARIO,
     sql::SCENARIO,

@@ -5,8 +5,10 @@
 //! [`Server`], which is any process that listens on a port. Three nodes make a [`Cluster`]. This crate compares nothing
 //! itself and is never released.
 //!
-//! For connectors there are [`Database`]s and Apache Kafka's [`ConnectWorker`].
+//! For connectors there are [`Database`]s and Apache Kafka's [`ConnectWorker`], and for tiered storage a [`Bucket`]
+//! and [`AivenPlugin`].
 
+mod bucket;
 mod cluster;
 mod command;
 mod connect_worker;
@@ -24,6 +26,7 @@ mod release;
 mod server;
 pub mod usage;
 
+pub use bucket::{AivenPlugin, Bucket, Settings};
 pub use cluster::Cluster;
 pub use command::{allow_open_files, install_packages, run};
 pub use connect_worker::{ConnectWorker, connect_tool};

@@ -34,6 +34,7 @@ pub struct Node<'a> {
     product: Product,
     dir: PathBuf,
     ports: [u16; 2],
+    environment: Vec<(String, String)>,
     server: Option<Server>,
 }
 
@@ -137,7 +138,7 @@ impl<'a> Node<'a> {
     ) -> anyhow::Result<Self> {
         let dir = pair.kafka.work.join("nodes").join(name);
         renew(&dir)?;
-        let node = Self { pair, product, dir, ports, server: None };
+        let node = Self { pair, product, dir, ports, environment: Vec::new(), server: None };
         let [port, controller] = ports;
         let more = |wanted: &str| {
             let values = settings.iter().filter(|(key, _)| *key == wanted);
@@ -165,9 +166,15 @@ impl<'a> Node<'a> {
         self.product = product;
     }
 
+    /// Gives its process these environment variables from the next start on.
+    pub fn set_environment(&mut self, variables: &[(&str, &str)]) {
+        self.environment = variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+    }
+
     /// Starts the node and returns when it listens.
     pub fn start(&mut self) -> anyhow::Result<()> {
-        let command = self.pair.server(self.product, &self.properties());
+        let mut command = self.pair.server(self.product, &self.properties());
+        command.envs(self.environment.iter().cloned());
         self.server = Some(Server::start(command, self.ports[0], &self.log())?);
         Ok(())
     }

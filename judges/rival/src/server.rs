@@ -89,6 +89,16 @@ impl Server {
         }
     }
 
+    /// Makes the process hang, with its connections open.
+    pub fn suspend(&self) -> anyhow::Result<()> {
+        run(Command::new("kill").args(["-STOP", &self.pid().to_string()]))
+    }
+
+    /// Lets a suspended process continue.
+    pub fn resume(&self) -> anyhow::Result<()> {
+        run(Command::new("kill").args(["-CONT", &self.pid().to_string()]))
+    }
+
     /// Kills the process: no file is closed or flushed.
     pub fn kill(mut self) -> anyhow::Result<()> {
         self.child.kill()?;

@@ -1,0 +1,21 @@
+<project>
+  <!-- The jar of Apache Kafka's tests that has LocalTieredStorage, a storage manager that keeps segments in a folder. -->
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>ottla</groupId>
+  <artifactId>tiered</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <properties><k>4.3.1</k><jar>test</jar></properties>
+  <profiles>
+    <profile>
+      <id>4.4.0</id>
+      <properties><k>4.4.0</k><jar>test-fixtures</jar></properties>
+    </profile>
+  </profiles>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId><artifactId>kafka-storage</artifactId><version>${k}</version><classifier>${jar}</classifier>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+  </dependencies>
+</project>
