@@ -17,7 +17,7 @@ use ottla_wire::header::{RequestHeader, ResponseHeader};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The longest accepted response.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const ANSWER_BYTES_MAX: usize = 2 << 20;
 
 /// Topics created by one request.
 const TOPICS_EACH: usize = 500;

@@ -10,7 +10,7 @@
 //! schema registries, [`partitions`] what idle partitions cost, [`sql`] streaming SQL with Kafka Streams, [`connectors`] the connector for
 //! PostgreSQL with Debezium, [`mirror`] the mirror with `MirrorMaker` 2. [`hostile`] and [`console`] measure a node under disturbing load.
 //! [`production`] has the loads of services, with TLS and a warm JVM, and [`isolation`] what clients notice of the work for other partitions.
-//! [`questions`] compares SQL over a topic with a plain read of it.
+//! [`questions`] compares SQL over a topic with a plain read of it, and [`tiered`] reads of remote segments with local ones.
 
 pub mod allocations;
 mod benches;
@@ -35,6 +35,7 @@ pub mod registry;
 mod session;
 mod spread;
 pub mod sql;
+pub mod tiered;
 pub mod transactions;
 mod turns;
 

@@ -20,6 +20,7 @@ use ottla_bench::production::{self, ProductionOptions};
 use ottla_bench::questions::{self, QuestionsOptions};
 use ottla_bench::registry::{self, RegistryOptions};
 use ottla_bench::sql::{self, SqlOptions};
+use ottla_bench::tiered::{self, TieredOptions};
 use ottla_bench::transactions::{self, TransactionsOptions};
 use ottla_bench::{BENCHES, Scale, Session};
 
@@ -76,6 +77,8 @@ enum SideBySide {
     Connectors(ConnectorsOptions),
     /// The mirror of another cluster, compared with `MirrorMaker` 2
     Mirror(MirrorOptions),
+    /// Reads of remote segments, compared with local reads and with Aiven's plugin in Apache Kafka
+    Tiered(TieredOptions),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -104,6 +107,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Questions(options) => questions::run(options),
             SideBySide::Connectors(options) => connectors::run(options),
             SideBySide::Mirror(options) => mirror::run(options),
+            SideBySide::Tiered(options) => tiered::run(options),
         };
     }
     let wanted =

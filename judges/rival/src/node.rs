@@ -80,6 +80,17 @@ impl<'a> Node<'a> {
         )
     }
 
+    /// Formats a node that is only a broker, with the id 2, for the cluster of this single node. It is not started.
+    pub fn second_broker(&self, name: &str, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
+        let controller = format!("127.0.0.1:{}", self.controller_port());
+        let own = [
+            ("node.id", "2"),
+            ("process.roles", "broker"),
+            ("controller.quorum.bootstrap.servers", &controller),
+        ];
+        Self::member(self.pair, self.product, name, &[&own, settings].concat(), ports::free()?, &[])
+    }
+
     /// Formats a node of a cluster.
     pub(crate) fn member(
         pair: &'a Pair,
