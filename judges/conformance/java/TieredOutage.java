@@ -47,7 +47,7 @@ final class TieredOutage {
         for (Instant end = Instant.now().plus(length); Instant.now().isBefore(end); Thread.sleep(20)) {
             Instant sent = Instant.now();
             // Large enough that segments are rolled, which the node then cannot copy.
-            long offset = producer.send(new ProducerRecord<>(hot.topic(), new byte[15_000])).get().offset();
+            long offset = producer.send(new ProducerRecord<>(hot.topic(), new byte[40_000])).get().offset();
             boolean hasAlone = false;
             boolean hasBeside = false;
             while (!hasAlone || !hasBeside) {

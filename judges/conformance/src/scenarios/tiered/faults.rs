@@ -88,6 +88,7 @@ impl Trial<'_> {
             self.create(cold, &format!("1,2,3 1000 {SMALL_SEGMENTS}"))?;
             self.create(hot, &format!("1,2,3 1000 {SMALL_SEGMENTS}"))?;
             self.clients.run(&format!("write {cold} 600000"))?;
+            self.clients.run(&format!("write {hot} 200000"))?;
             self.clients.run(&format!("settle {cold}"))?;
             match outage {
                 Outage::Hung => self.store.server()?.suspend()?,

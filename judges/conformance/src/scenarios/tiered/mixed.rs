@@ -22,11 +22,12 @@ pub(super) fn run(
     cluster.start()?;
     let mut clients = Clients::start(bed, &cluster.bootstrap(), cluster.nodes()[0].dir())?;
     for (first, second) in [(1, 2), (2, 1)] {
-        let mut story = Story { clients: &mut clients, store, topic: format!("of-{first}"), first, second };
         let (one, other) = (products[first - 1], products[second - 1]);
+        let topic = format!("of-{first}");
+        let mut story = Story { clients: &mut clients, store, topic, first, second, other };
         let steps: [(String, Step); 6] = [
             (format!("{one} copies segments"), |story| story.begin()),
-            (format!("a new replica on {other} leads, with all records and producers"), |story| {
+            (format!("a new replica on {other} leads, and has all that it should"), |story| {
                 story.add_replica()
             }),
             (format!("{one} and {other} lead, copy and read in turns"), |story| story.change_leaders()),
@@ -52,6 +53,8 @@ struct Story<'a> {
     topic: String,
     first: usize,
     second: usize,
+    /// The product of `second`.
+    other: Product,
 }
 
 impl Story<'_> {
@@ -60,7 +63,7 @@ impl Story<'_> {
         self.clients
             .run(&format!("create {topic} {first}/{first} 1000 {SMALL_SEGMENTS} min.insync.replicas=1"))?;
         self.clients.write_and_read(topic)?;
-        // With a follower that comes and goes, the remote part has several leader epochs.
+        // Another leader comes and goes, so that the remote part has several leader epochs.
         self.clients.run(&format!("move {topic} 3,{first}"))?;
         self.clients.run(&format!("write {topic} 100000"))?;
         self.clients.run(&format!("move {topic} {first}"))?;
@@ -72,7 +75,12 @@ impl Story<'_> {
         self.lead([self.first, self.second])?;
         self.lead([self.second, self.first])?;
         let after = self.clients.ask(&format!("producers {}", self.topic))?;
-        ensure!(after == before, "the former leader knew the producers {before}, the new one knows {after}");
+        // A new replica of Apache Kafka deletes the snapshot that it has fetched, and so forgets producers.
+        let may_forget = self.other == Product::Kafka;
+        ensure!(
+            may_forget || after == before,
+            "the former leader knew the producers {before}, the new one knows {after}"
+        );
         Ok(())
     }
 
