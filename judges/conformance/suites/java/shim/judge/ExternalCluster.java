@@ -75,6 +75,7 @@ public class ExternalCluster implements ClusterInstance {
     private final Set<Integer> controllerIds = new TreeSet<>();
     private String label = "test";
     private Path dir;
+    private Tiers tiers;
     private final boolean repeated;
     private boolean started;
     private boolean stopped;
@@ -82,7 +83,8 @@ public class ExternalCluster implements ClusterInstance {
     public ExternalCluster(ClusterConfig config, boolean combined) {
         this.repeated = ONE_NODE && combined && config.clusterTypes().contains(Type.KRAFT);
         this.config = config = ONE_NODE ? oneNode(config) : config;
-        this.combined = combined = combined || ONE_NODE;
+        // Tests of tiered storage stop brokers, which as processes would take the only controller with them.
+        this.combined = combined = combined && !Tiers.isTiered(config.serverProperties()) || ONE_NODE;
         int first = combined ? TestKitDefaults.BROKER_ID_OFFSET : TestKitDefaults.CONTROLLER_ID_OFFSET;
         for (int i = 0; i < config.numControllers(); i++) controllerIds.add(first + i);
         for (int i = 0; i < config.numBrokers(); i++) brokerIds.add(TestKitDefaults.BROKER_ID_OFFSET + i);
@@ -114,6 +116,11 @@ public class ExternalCluster implements ClusterInstance {
         return internals;
     }
 
+    Tiers tiers() {
+        if (tiers == null) tiers = new Tiers(this);
+        return tiers;
+    }
+
     // ---- tests that an external server cannot run ----
 
     /** Server-side Java classes that are not part of the server itself (test policies, callbacks, reporters). */
@@ -128,6 +135,7 @@ public class ExternalCluster implements ClusterInstance {
 
     private void checkPlugins(Map<String, String> props) {
         props.forEach((key, value) -> {
+            if (Tiers.replaces(key)) return;
             for (String name : value.split(",")) {
                 if (!name.trim().matches("[a-z][\\w]*(\\.[\\w$]+)+")) continue;
                 try {
@@ -294,6 +302,7 @@ public class ExternalCluster implements ClusterInstance {
         p.putIfAbsent("log.cleaner.dedupe.buffer.size", "2097152");
         if (!controller) p.remove("controller.quorum.auto.join.enable");
         p.putAll(own);
+        if (Tiers.isTiered(p)) Tiers.configure(p, dir.resolve("store"), brokerListener);
         p.putIfAbsent("unstable.feature.versions.enable", "true");
         p.putIfAbsent("unstable.api.versions.enable", "true");
         p.put("listeners", withPorts(p.get("listeners"), ports));
@@ -412,6 +421,7 @@ public class ExternalCluster implements ClusterInstance {
     public void stop() {
         if (stopped) return;
         stopped = true;
+        if (tiers != null) tiers.close();
         nodes.values().forEach(Node::kill);
         if (dir != null && !env("SHIM_KEEP", "0").equals("1")) Node.deleteTree(dir);
     }
@@ -486,7 +496,7 @@ public class ExternalCluster implements ClusterInstance {
     }
 
     /** An IllegalStateException from the condition ends the wait at once, any other exception counts as "not yet". */
-    private static void poll(long seconds, String failure, Callable<Boolean> condition) throws InterruptedException {
+    static void poll(long seconds, String failure, Callable<Boolean> condition) throws InterruptedException {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
         Throwable last = null;
         do {

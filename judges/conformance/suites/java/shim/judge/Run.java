@@ -26,6 +26,7 @@ import java.util.concurrent.ConcurrentHashMap;
 public final class Run {
     public static void main(String[] args) throws Exception {
         Hooks.install();
+        Tiers.install(args[1]);
         List<DiscoverySelector> selectors = new ArrayList<>();
         for (int i = 1; i < args.length; i++) {
             int hash = args[i].indexOf('#');
