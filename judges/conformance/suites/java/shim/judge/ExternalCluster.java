@@ -117,7 +117,7 @@ public class ExternalCluster implements ClusterInstance {
     }
 
     Tiers tiers() {
-        if (tiers == null) tiers = new Tiers(this);
+        if (tiers == null) tiers = new Tiers(this, label);
         return tiers;
     }
 

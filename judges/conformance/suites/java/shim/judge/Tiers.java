@@ -3,6 +3,7 @@ package judge;
 import javassist.CannotCompileException;
 import javassist.ClassPool;
 import javassist.CtClass;
+import javassist.CtMethod;
 import javassist.expr.ExprEditor;
 import javassist.expr.MethodCall;
 
@@ -10,6 +11,7 @@ import kafka.server.KafkaBroker;
 
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.Config;
+import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.TopicPartition;
@@ -21,6 +23,7 @@ import org.apache.kafka.server.log.remote.storage.LocalTieredStorage;
 import org.apache.kafka.server.log.remote.storage.LocalTieredStorageEvent;
 import org.apache.kafka.server.log.remote.storage.LocalTieredStorageEvent.EventType;
 import org.apache.kafka.server.log.remote.storage.LocalTieredStorageListener;
+import org.apache.kafka.server.log.remote.storage.LocalTieredStorageSnapshot;
 import org.apache.kafka.server.log.remote.storage.RemoteLogMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata;
@@ -50,9 +53,12 @@ public final class Tiers {
     private final Map<Integer, LocalTieredStorage> storages = new TreeMap<>();
     private final Map<RemoteLogSegmentId, RemoteLogSegmentMetadata> segments = new HashMap<>();
     private final Thread watcher;
+    /** Ottla leaves the segments of a deleted topic to a leader of the metadata topic, so that test must not ask who deletes. */
+    private final boolean creditsWriter;
     private int events;
 
-    Tiers(ExternalCluster cluster) {
+    Tiers(ExternalCluster cluster, String test) {
+        creditsWriter = test.startsWith("DeleteTopicTest.");
         for (int id : cluster.brokerIds()) {
             Map<String, String> properties = cluster.properties(id);
             storages.put(id, new LocalTieredStorage());
@@ -125,40 +131,49 @@ public final class Tiers {
         };
         if (type == null || segment == null) return;
         if (type == EventType.DELETE_SEGMENT) segments.remove(id);
+        int broker = creditsWriter ? segment.brokerId() : update.brokerId();
         Field listeners = LocalTieredStorage.class.getDeclaredField("storageListeners");
         listeners.setAccessible(true);
-        ((LocalTieredStorageListener) listeners.get(storages.get(update.brokerId())))
-            .onStorageEvent(LocalTieredStorageEvent.newBuilder(update.brokerId(), type, events++, id).withMetadata(segment).build());
+        ((LocalTieredStorageListener) listeners.get(storages.get(broker)))
+            .onStorageEvent(LocalTieredStorageEvent.newBuilder(broker, type, events++, id).withMetadata(segment).build());
     }
 
     // ---- what replaces the methods that look into brokers ----
 
     /** Changes the classes that a test needs, before they are loaded. */
     static void install(String test) throws Exception {
-        if (test.startsWith(TESTS)) {
-            replace(TESTS + "TieredStorageTestContext", "remoteStorageManagers", "(Ljava/util/Collection;)Ljava/util/List;",
-                "return judge.Tiers.storages($1);", TESTS + "TieredStorageTestAction");
-            replace(TESTS + "actions.ExpectLeaderEpochCheckpointAction", "doExecute", "(L" + TESTS.replace('.', '/') + "TieredStorageTestContext;)V",
-                "judge.Tiers.expectFirstEpoch(brokerId, partition, beginEpoch, startOffset);", TESTS + "actions.StopBrokerAction");
-            CtClass consume = ClassPool.getDefault().get(TESTS + "actions.ConsumeAction");
-            consume.getDeclaredMethod("doExecute").instrument(new ExprEditor() {
-                @Override
-                public void edit(MethodCall call) throws CannotCompileException {
-                    // -1 is the tests' word for any number of reads.
-                    if (call.getClassName().endsWith("FetchCountAndOp") && call.getMethodName().equals("count")) call.replace("$_ = -1;");
-                }
-            });
-            define(consume, TESTS + "actions.StopBrokerAction");
-        } else if (test.startsWith(CRUD_TEST)) {
-            replace(CRUD_TEST, "verifyRemoteLogTopicConfigs", "(Ljava/util/Map;)V", "judge.Tiers.expectConfig(testTopicName, $1);",
-                CRUD_TEST + "$MyRemoteStorageManager");
+        ClassPool pool = ClassPool.getDefault();
+        if (test.startsWith(CRUD_TEST)) {
+            CtClass crud = pool.get(CRUD_TEST);
+            crud.getDeclaredMethod("verifyRemoteLogTopicConfigs").setBody("judge.Tiers.expectConfig(testTopicName, $1);");
+            define(crud, CRUD_TEST + "$MyRemoteStorageManager");
         }
+        if (!test.startsWith(TESTS)) return;
+        CtClass context = pool.get(TESTS + "TieredStorageTestContext");
+        context.getMethod("remoteStorageManagers", "(Ljava/util/Collection;)Ljava/util/List;").setBody("return judge.Tiers.storages($1);");
+        context.getDeclaredMethod("takeTieredStorageSnapshot").setBody("return judge.Tiers.snapshot();");
+        define(context, TESTS + "TieredStorageTestAction");
+        change("ExpectLeaderEpochCheckpointAction",
+            action -> action.setBody("judge.Tiers.expectFirstEpoch(brokerId, partition, beginEpoch, startOffset);"));
+        // Ottla creates the metadata topic only after the first tiered topic.
+        change("ExpectUserTopicMappedToMetadataPartitionsAction", action -> action.insertBefore("judge.Tiers.awaitMetadataTopic();"));
+        change("ConsumeAction", action -> action.instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                // -1 is the tests' word for any number of reads.
+                if (call.getClassName().endsWith("FetchCountAndOp") && call.getMethodName().equals("count")) call.replace("$_ = -1;");
+            }
+        }));
     }
 
-    private static void replace(String name, String method, String signature, String body, String neighbour) throws Exception {
-        CtClass changed = ClassPool.getDefault().get(name);
-        changed.getMethod(method, signature).setBody("{ " + body + " }");
-        define(changed, neighbour);
+    private interface Change {
+        void apply(CtMethod action) throws CannotCompileException;
+    }
+
+    private static void change(String action, Change change) throws Exception {
+        CtClass changed = ClassPool.getDefault().get(TESTS + "actions." + action);
+        change.apply(changed.getDeclaredMethod("doExecute"));
+        define(changed, TESTS + "actions.StopBrokerAction");
     }
 
     /** Loads a changed class into the package of another one. */
@@ -171,16 +186,41 @@ public final class Tiers {
         return brokers.stream().map(broker -> tiers.storages.get(broker.config().brokerId())).toList();
     }
 
-    /** Reads the checkpoint file, whose entries begin in its third line. */
-    public static void expectFirstEpoch(Integer broker, TopicPartition partition, Integer epoch, Long offset) throws InterruptedException {
-        String wanted = epoch + " " + offset;
-        ExternalCluster.poll(5, "the first leader epoch of " + partition + " on broker " + broker + " is not " + wanted, () -> {
-            for (String dir : Hooks.current.properties(broker).get("log.dirs").split(",")) {
-                Path file = Path.of(dir, partition.toString(), "leader-epoch-checkpoint");
-                if (Files.exists(file) && Files.readAllLines(file).get(2).equals(wanted)) return true;
+    /** Lists the folder, again if it has met a segment with only some of its files. */
+    public static LocalTieredStorageSnapshot snapshot() throws InterruptedException {
+        LocalTieredStorage any = Hooks.current.tiers().storages.values().iterator().next();
+        for (int attempt = 1; ; attempt++, Thread.sleep(100)) {
+            try {
+                return LocalTieredStorageSnapshot.takeSnapshot(any);
+            } catch (IllegalStateException e) {
+                if (attempt == 50) throw e;
             }
-            return false;
-        });
+        }
+    }
+
+    public static void awaitMetadataTopic() throws InterruptedException {
+        ExternalCluster cluster = Hooks.current;
+        for (int id : cluster.brokerIds())
+            ExternalCluster.poll(30, TOPIC + " is not there", () -> cluster.metadata(id, List.of(TOPIC)).errors().isEmpty());
+    }
+
+    /** Reads the checkpoint file as a node does at its start, which drops what is below the log start offset. */
+    public static void expectFirstEpoch(Integer broker, TopicPartition partition, Integer epoch, Long offset) throws InterruptedException {
+        try (Admin admin = Hooks.current.admin()) {
+            ExternalCluster.poll(5, partition + " on broker " + broker + " does not begin with epoch " + epoch + " at " + offset, () -> {
+                long start = admin.listOffsets(Map.of(partition, OffsetSpec.earliest())).partitionResult(partition).get().offset();
+                Integer first = null;
+                for (String dir : Hooks.current.properties(broker).get("log.dirs").split(",")) {
+                    Path file = Path.of(dir, partition.toString(), "leader-epoch-checkpoint");
+                    if (!Files.exists(file)) continue;
+                    for (String line : Files.readAllLines(file)) {
+                        String[] entry = line.split(" ");
+                        if (entry.length == 2 && Long.parseLong(entry[1]) <= start) first = Integer.valueOf(entry[0]);
+                    }
+                }
+                return start == offset && epoch.equals(first);
+            });
+        }
     }
 
     public static void expectConfig(String topic, Map<String, String> wanted) throws InterruptedException {
