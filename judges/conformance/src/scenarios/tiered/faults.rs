@@ -21,6 +21,45 @@ const SPREAD: &str = "1,2,3/2,3,1/3,1,2";
 /// A topic whose segments are uploaded in parts and read in several chunks.
 const LARGE_SEGMENTS: &str = "remote.storage.enable=true segment.bytes=10000000 local.retention.bytes=1";
 
+/// A topic that is written and read throughout.
+struct Load {
+    topic: &'static str,
+    replicas: &'static str,
+    value_bytes: u32,
+    configs: &'static [&'static str],
+    /// It begins with enough records that some are remote, however short the run is.
+    first_bytes: u32,
+    bytes_per_second: u32,
+}
+
+/// A quick run has the first two.
+const LOADS: [Load; 3] = [
+    Load {
+        topic: "kept",
+        replicas: SPREAD,
+        value_bytes: 4000,
+        configs: &[SMALL_SEGMENTS],
+        first_bytes: 800_000,
+        bytes_per_second: 80_000,
+    },
+    Load {
+        topic: "bounded",
+        replicas: SPREAD,
+        value_bytes: 4000,
+        configs: &[SMALL_SEGMENTS, "retention.bytes=500000"],
+        first_bytes: 1_500_000,
+        bytes_per_second: 80_000,
+    },
+    Load {
+        topic: "large",
+        replicas: "2,3,1",
+        value_bytes: 50_000,
+        configs: &[LARGE_SEGMENTS],
+        first_bytes: 11_000_000,
+        bytes_per_second: 400_000,
+    },
+];
+
 /// Settings by which a killed node soon loses its partitions, and gets them back.
 const SHORT_SESSIONS: [(&str, &str); 3] = [
     ("broker.session.timeout.ms", "4000"),
@@ -85,8 +124,8 @@ impl Trial<'_> {
         let goes_on =
             format!("new records reach consumers while the store {state}, also beside a remote partition");
         report.check(&goes_on, || {
-            self.create(cold, &format!("1,2,3 1000 {SMALL_SEGMENTS}"))?;
-            self.create(hot, &format!("1,2,3 1000 {SMALL_SEGMENTS}"))?;
+            self.create(cold, &format!("1,2,3 4000 {SMALL_SEGMENTS}"))?;
+            self.create(hot, &format!("1,2,3 4000 {SMALL_SEGMENTS}"))?;
             self.clients.run(&format!("write {cold} 600000"))?;
             self.clients.run(&format!("write {hot} 200000"))?;
             self.clients.run(&format!("settle {cold}"))?;
@@ -117,27 +156,25 @@ impl Trial<'_> {
 
     fn kills(&mut self, report: &mut Report) {
         let rounds = self.bed.pick(50, 3);
-        let loaded = ["kept", "bounded", "large"];
+        let loads = self.bed.pick(&LOADS[..], &LOADS[..2]);
+        let leaders = self.bed.pick(&["1,2,3", "2,3,1", "3,1,2"][..], &["3,1,2"]);
         let _ = report.check(&format!("clients write and read through {rounds} rounds of kills"), || {
-            self.start_load()?;
+            loads.iter().try_for_each(|load| self.start(load))?;
             for round in 0..rounds {
                 self.round(round).with_context(|| format!("round {round}"))?;
             }
             self.clients.run("progress")?;
             self.clients.run(&format!("delete brief-{}", (rounds - 1) / 2 * 2))?;
-            loaded.iter().try_for_each(|topic| self.clients.run(&format!("unload {topic}")))
-        }) && report.check(
-            "each node has every offset from the log start on, as it was acknowledged",
-            || {
-                for replicas in ["1,2,3", "2,3,1", "3,1,2"] {
-                    for topic in loaded {
-                        self.clients.run(&format!("move {topic} {replicas}"))?;
-                        self.clients.settle_and_read(topic)?;
-                    }
+            loads.iter().try_for_each(|load| self.clients.run(&format!("unload {}", load.topic)))
+        }) && report.check("every offset from the log start on has the acknowledged bytes", || {
+            for replicas in leaders {
+                for Load { topic, .. } in loads {
+                    self.clients.run(&format!("move {topic} {replicas}"))?;
+                    self.clients.settle_and_read(topic)?;
                 }
-                Ok(())
-            },
-        ) && report.check("objects and metadata topic match, without any of deleted topics", || {
+            }
+            Ok(())
+        }) && report.check("objects and metadata topic match, without any of deleted topics", || {
             match self.bed.subject {
                 Product::Ottla => must_match(&self.store, &mut self.clients, &self.topics),
                 // It leaves abandoned copies, and the segments of topics that are deleted while a leader is down.
@@ -146,25 +183,18 @@ impl Trial<'_> {
         });
     }
 
-    /// Each topic begins with enough records that some are remote, however short the run is.
-    fn start_load(&mut self) -> anyhow::Result<()> {
-        self.create("kept", &format!("{SPREAD} 1000 {SMALL_SEGMENTS}"))?;
-        self.create("bounded", &format!("{SPREAD} 1000 {SMALL_SEGMENTS} retention.bytes=600000"))?;
-        self.create("large", &format!("2,3,1 50000 {LARGE_SEGMENTS}"))?;
-        for (topic, bytes, pace) in
-            [("kept", 1_000_000, 80_000), ("bounded", 2_000_000, 80_000), ("large", 11_000_000, 400_000)]
-        {
-            self.clients.run(&format!("write {topic} {bytes}"))?;
-            self.clients.run(&format!("load {topic} {pace}"))?;
-        }
-        Ok(())
+    fn start(&mut self, load: &Load) -> anyhow::Result<()> {
+        let Load { topic, replicas, value_bytes, configs, first_bytes, bytes_per_second } = load;
+        self.create(topic, &format!("{replicas} {value_bytes} {}", configs.join(" ")))?;
+        self.clients.run(&format!("write {topic} {first_bytes}"))?;
+        self.clients.run(&format!("load {topic} {bytes_per_second}"))
     }
 
     fn round(&mut self, round: u64) -> anyhow::Result<()> {
         self.clients.run("progress")?;
         self.cluster.until_in_sync()?;
         if round.is_multiple_of(2) {
-            self.clients.run(&format!("create brief-{round} {SPREAD} 1000 {SMALL_SEGMENTS}"))?;
+            self.clients.run(&format!("create brief-{round} {SPREAD} 4000 {SMALL_SEGMENTS}"))?;
             self.clients.run(&format!("write brief-{round} 600000"))?;
             self.clients.run(&format!("load brief-{round} 80000"))?;
             if round > 0 {
@@ -174,7 +204,7 @@ impl Trial<'_> {
         }
         let victim = 1 + (round / 3 + round) as usize % 3;
         // In some rounds the other nodes take over before the killed one returns, in others not.
-        let pause = Duration::from_millis(round * 2399 % 6000);
+        let pause = Duration::from_millis(round * 2399 % self.bed.pick(6000, 1000));
         match round % 3 {
             0 => {
                 self.cluster.node(victim).kill()?;

@@ -1,4 +1,7 @@
-//! SeaweedFS, a store that speaks S3, as one process on the loopback interface.
+//! SeaweedFS, a store that speaks S3, on the loopback interface.
+//!
+//! One process has the objects and answers requests. Its master is another, which is never killed: after a restart it would
+//! refuse new objects for 15 seconds.
 
 use std::fs;
 use std::path::PathBuf;
@@ -15,17 +18,9 @@ use crate::clients::own_or_from_conda;
 use crate::process::{execute_ok, until};
 use crate::test_bed::TestBed;
 
-/// The flags of all its ports, that for S3 first.
-const PORT_FLAGS: [&str; 8] = [
-    "s3.port",
-    "s3.port.grpc",
-    "master.port",
-    "master.port.grpc",
-    "volume.port",
-    "volume.port.grpc",
-    "filer.port",
-    "filer.port.grpc",
-];
+/// The flags of the ports of the process that has the objects, that for S3 first.
+const PORT_FLAGS: [&str; 6] =
+    ["s3.port", "s3.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"];
 
 /// A store with one bucket, whose objects have the names of Aiven's plugin. It is killed when dropped.
 #[derive(Debug)]
@@ -34,7 +29,9 @@ pub(super) struct Seaweed {
     pub(super) is_compressed: bool,
     program: PathBuf,
     dir: PathBuf,
-    ports: [u16; 8],
+    ports: [u16; 6],
+    master_address: String,
+    _master: Server,
     server: Option<Server>,
 }
 
@@ -48,7 +45,25 @@ impl Seaweed {
         let user =
             json!({ "name": "judge", "credentials": [key], "actions": ["Admin", "Read", "Write", "List"] });
         fs::write(dir.join("users.json"), json!({ "identities": [user] }).to_string())?;
-        let mut seaweed = Self { is_compressed: false, program, dir, ports: ports::free()?, server: None };
+        let [port, grpc] = ports::free()?;
+        let mut master = Command::new(&program);
+        master.current_dir(&dir).args([
+            "master",
+            "-mdir=.",
+            "-ip=127.0.0.1",
+            "-telemetry=false",
+            "-peers=none",
+        ]);
+        master.args([format!("-port={port}"), format!("-port.grpc={grpc}")]).arg("-volumeSizeLimitMB=1024");
+        let mut seaweed = Self {
+            is_compressed: false,
+            ports: ports::free()?,
+            master_address: format!("127.0.0.1:{port}.{grpc}"),
+            _master: Server::start(master, port, &dir.join("master.log"))?,
+            server: None,
+            program,
+            dir,
+        };
         seaweed.restart()?;
         seaweed.request("PUT", "")?;
         seaweed.until_writable()?;
@@ -70,16 +85,16 @@ impl Seaweed {
     /// Starts it with the objects that it has, and returns when it listens.
     pub(super) fn restart(&mut self) -> anyhow::Result<()> {
         let mut weed = Command::new(&self.program);
-        weed.current_dir(&self.dir).args(["server", "-dir=.", "-ip=127.0.0.1", "-master.telemetry=false"]);
-        weed.args(["-master.electionTimeout=1s", "-master.volumeSizeLimitMB=1024", "-volume.max=100"]);
+        weed.current_dir(&self.dir).args(["server", "-dir=.", "-ip=127.0.0.1", "-volume.max=100"]);
+        weed.arg("-master=false").arg(format!("-master.peers={}", self.master_address));
         weed.args(["-s3", "-s3.config=users.json", "-s3.port.iceberg=0"]);
         weed.args(PORT_FLAGS.iter().zip(self.ports).map(|(flag, port)| format!("-{flag}={port}")));
         self.server = Some(Server::start(weed, self.ports[0], &self.dir.join("server.log"))?);
         Ok(())
     }
 
-    /// Waits until it takes an object, which after a start can be much later than it listens.
-    pub(super) fn until_writable(&self) -> anyhow::Result<()> {
+    /// Waits until it takes an object, which can be later than it listens.
+    fn until_writable(&self) -> anyhow::Result<()> {
         let writable = until(|| Ok(self.request("PUT", "/probe").is_ok()));
         writable
             .with_context(|| format!("the store takes no object, {}", see(&self.dir.join("server.log"))))?;
