@@ -44,10 +44,11 @@ final class TieredOutage {
     /** Sends record after record, each when both consumers have the one before. Returns the longest time that one took. */
     Duration endure(Duration length) throws Exception {
         Duration longest = Duration.ZERO;
+        // Large enough that some segments are rolled, which the node then cannot copy.
+        byte[] value = new byte[(int) (100_000 / length.toSeconds())];
         for (Instant end = Instant.now().plus(length); Instant.now().isBefore(end); Thread.sleep(20)) {
             Instant sent = Instant.now();
-            // Large enough that segments are rolled, which the node then cannot copy.
-            long offset = producer.send(new ProducerRecord<>(hot.topic(), new byte[40_000])).get().offset();
+            long offset = producer.send(new ProducerRecord<>(hot.topic(), value)).get().offset();
             boolean hasAlone = false;
             boolean hasBeside = false;
             while (!hasAlone || !hasBeside) {
