@@ -17,6 +17,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-java", &[]),
     ("ottla-sasl", &[]),
     ("ottla-tls", &[]),
+    ("ottla-objects", &["ottla-java"]),
     ("ottla-config", &["ottla-java", "ottla-sasl"]),
     ("ottla-log", &["ottla-wire", "ottla-record", "ottla-io", "ottla-java"]),
     ("ottla-raft", &["ottla-wire", "ottla-record"]),
@@ -116,6 +117,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-connectors",
         &[
+            "ottla-objects",
             "ottla-io",
             "ottla-link",
             "ottla-wire",

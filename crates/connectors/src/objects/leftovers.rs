@@ -8,6 +8,7 @@ use object_store::client::{HttpClient, HttpConnector as _, HttpRequest, HttpRequ
 use object_store::multipart::MultipartStore as _;
 use object_store::path::Path;
 use ottla_http::percent;
+use ottla_objects::element;
 
 /// Finds and ends such uploads.
 #[derive(Debug)]
@@ -60,22 +61,6 @@ fn uploads(list: &str, file: &str) -> Vec<String> {
     let uploads = list.split("<Upload>").skip(1);
     let is_of_file = |upload: &&str| element(upload, "Key").as_deref() == Some(file);
     uploads.filter(is_of_file).filter_map(|upload| element(upload, "UploadId")).collect()
-}
-
-/// The text of the first element with this name.
-pub(super) fn element(xml: &str, name: &str) -> Option<String> {
-    let start = xml.split_once(&format!("<{name}>"))?.1;
-    let text = start.split_once("</")?.0;
-    let pairs = [
-        ("&lt;", "<"),
-        ("&gt;", ">"),
-        ("&quot;", "\""),
-        ("&#34;", "\""),
-        ("&apos;", "'"),
-        ("&#39;", "'"),
-        ("&amp;", "&"),
-    ];
-    Some(pairs.iter().fold(text.to_owned(), |text, (escaped, character)| text.replace(escaped, character)))
 }
 
 #[cfg(test)]

@@ -1,26 +1,19 @@
 //! The connection to a store.
-//!
-//! Without keys, the library would ask the cloud's metadata address for some. It gets keys in any case, so that this happens
-//! only with `ottla.credentials=machine`.
 
-use std::error::Error as _;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::aws::AmazonS3ConfigKey;
 use object_store::path::Path;
-use object_store::{BackoffConfig, ClientOptions, Error, ObjectStore, ObjectStoreExt as _, RetryConfig};
+use object_store::{Error, ObjectStore, ObjectStoreExt as _};
 use ottla_connect_core::{KeyValues, TaskError};
+use ottla_objects::cloud::{Azure, AzureLogin, Gcs, GcsLogin, Requests, S3, S3Login, Secret};
+use ottla_objects::shown;
 
-use super::leftovers::{Leftovers, element};
+use super::leftovers::Leftovers;
 use super::settings::Retries;
 
 /// For so long a request may take, with all its repetitions.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// So much of an error stands in messages.
-const SHOWN_CHARS: usize = 600;
 
 /// Where files go.
 #[derive(Debug)]
@@ -99,17 +92,15 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-fn retry(retries: Retries) -> RetryConfig {
-    RetryConfig {
-        backoff: BackoffConfig { init_backoff: retries.pause, ..BackoffConfig::default() },
-        max_retries: retries.count,
+fn requests(values: &KeyValues<'_>, retries: Retries) -> Requests {
+    Requests {
+        endpoint: values.optional("store.url").map(str::to_owned),
+        timeout: REQUEST_TIMEOUT,
+        retries: retries.count,
+        pause: retries.pause,
         retry_timeout: REQUEST_TIMEOUT,
+        checks_certificate: true,
     }
-}
-
-fn client(url: Option<&str>) -> ClientOptions {
-    let is_plain = url.is_some_and(|url| url.starts_with("http://"));
-    ClientOptions::new().with_allow_http(is_plain).with_timeout(REQUEST_TIMEOUT)
 }
 
 fn stop(error: &Error) -> TaskError {
@@ -120,38 +111,24 @@ fn stop(error: &Error) -> TaskError {
 pub(super) fn s3(values: &KeyValues<'_>, retries: Retries) -> Result<Store, TaskError> {
     let sources =
         [("aws.access.key.id", "AWS_ACCESS_KEY_ID"), ("aws.secret.access.key", "AWS_SECRET_ACCESS_KEY")];
-    let builder = match login(values, sources, variable)? {
-        Login::Machine => AmazonS3Builder::from_env(),
+    let login = match login(values, sources, variable)? {
+        Login::Machine => S3Login::Machine,
         Login::Keys([id, secret]) => {
-            let mut builder = AmazonS3Builder::new().with_access_key_id(&id).with_secret_access_key(&secret);
             // The token belongs to the key in the environment.
-            if let Some(token) = variable("AWS_SESSION_TOKEN")
-                && variable("AWS_ACCESS_KEY_ID") == Some(id)
-                && variable("AWS_SECRET_ACCESS_KEY").as_ref() == Some(&secret)
-            {
-                builder = builder.with_token(token);
-            }
-            builder
+            let is_from_environment = variable("AWS_ACCESS_KEY_ID").as_ref() == Some(&id)
+                && variable("AWS_SECRET_ACCESS_KEY").as_ref() == Some(&secret);
+            let token = variable("AWS_SESSION_TOKEN").filter(|_| is_from_environment).map(Secret);
+            S3Login::Keys { id, secret: Secret(secret), token }
         }
     };
-    let (bucket, region) = (values.text("s3.bucket.name"), values.text("s3.region"));
-    let url = values.optional("store.url").map(|url| url.trim_end_matches('/'));
-    let host = url.map_or_else(|| format!("https://s3.{region}.amazonaws.com"), str::to_owned);
-    let (endpoint, bucket_url, has_bucket_in_host) = match host.split_once("://") {
-        Some((scheme, host)) if !values.is_true("s3.path.style.access.enabled") => {
-            let url = format!("{scheme}://{bucket}.{host}");
-            (url.clone(), format!("{url}/"), true)
-        }
-        _ => (host.clone(), format!("{host}/{bucket}"), false),
+    let requests = requests(values, retries);
+    let s3 = S3 {
+        bucket: values.text("s3.bucket.name").to_owned(),
+        region: values.text("s3.region").to_owned(),
+        is_path_style: values.is_true("s3.path.style.access.enabled"),
+        login,
     };
-    let options = client(url);
-    let mut builder = builder
-        .with_bucket_name(bucket)
-        .with_region(region)
-        .with_endpoint(endpoint)
-        .with_virtual_hosted_style_request(has_bucket_in_host)
-        .with_client_options(options.clone())
-        .with_retry(retry(retries));
+    let mut builder = s3.builder(&requests);
     match (values.text("s3.ssea.name"), values.text("s3.sse.kms.key.id")) {
         ("", _) => {}
         ("aws:kms", key) if !key.is_empty() => builder = builder.with_sse_kms_encryption(key),
@@ -162,31 +139,23 @@ pub(super) fn s3(values: &KeyValues<'_>, retries: Retries) -> Result<Store, Task
         }
     }
     let files = builder.build().map_err(|error| stop(&error))?;
-    let leftovers = Leftovers::new(files.clone(), &options, region, bucket_url);
+    let leftovers = Leftovers::new(files.clone(), &requests.client(), &s3.region, s3.url(&requests));
     Ok(Store { leftovers: Some(leftovers.map_err(|error| stop(&error))?), ..Store::new(files) })
 }
 
 /// A bucket of Google Cloud Storage.
 pub(super) fn gcs(values: &KeyValues<'_>, retries: Retries) -> Result<Store, TaskError> {
-    let builder = match values.optional("gcs.credentials.json") {
-        Some(json) => GoogleCloudStorageBuilder::new().with_service_account_key(json),
+    let login = match values.optional("gcs.credentials.json") {
+        Some(json) => GcsLogin::Json(Secret(json.to_owned())),
         None => {
-            let sources = [("gcs.credentials.path", "GOOGLE_APPLICATION_CREDENTIALS")];
-            match login(values, sources, variable)? {
-                Login::Machine => GoogleCloudStorageBuilder::from_env(),
-                Login::Keys([path]) => GoogleCloudStorageBuilder::new().with_service_account_path(path),
+            match login(values, [("gcs.credentials.path", "GOOGLE_APPLICATION_CREDENTIALS")], variable)? {
+                Login::Machine => GcsLogin::Machine,
+                Login::Keys([path]) => GcsLogin::File(path),
             }
         }
     };
-    let url = values.optional("store.url");
-    let mut builder = builder
-        .with_bucket_name(values.text("gcs.bucket.name"))
-        .with_client_options(client(url))
-        .with_retry(retry(retries));
-    if let Some(url) = url {
-        builder = builder.with_base_url(url.trim_end_matches('/'));
-    }
-    Ok(Store::new(builder.build().map_err(|error| stop(&error))?))
+    let gcs = Gcs { bucket: values.text("gcs.bucket.name").to_owned(), login };
+    Ok(Store::new(gcs.builder(&requests(values, retries)).build().map_err(|error| stop(&error))?))
 }
 
 /// A container of Azure Blob Storage.
@@ -195,50 +164,17 @@ pub(super) fn azure(values: &KeyValues<'_>, retries: Retries) -> Result<Store, T
         ("azblob.account.name", "AZURE_STORAGE_ACCOUNT_NAME"),
         ("azblob.account.key", "AZURE_STORAGE_ACCOUNT_KEY"),
     ];
-    let builder = match login(values, sources, variable)? {
-        Login::Machine => match values.optional("azblob.account.name") {
-            Some(account) => MicrosoftAzureBuilder::from_env().with_account(account),
-            None => MicrosoftAzureBuilder::from_env(),
-        },
-        Login::Keys([account, key]) => {
-            MicrosoftAzureBuilder::new().with_account(account).with_access_key(key)
-        }
+    let (account, login) = match login(values, sources, variable)? {
+        Login::Machine => (values.optional("azblob.account.name").map(str::to_owned), AzureLogin::Machine),
+        Login::Keys([account, key]) => (Some(account), AzureLogin::Key(Secret(key))),
     };
-    let url = values.optional("store.url");
-    let mut builder = builder
-        .with_container_name(values.text("azblob.container.name"))
-        .with_client_options(client(url))
-        .with_retry(retry(retries));
-    if let Some(url) = url {
-        builder = builder.with_endpoint(url.trim_end_matches('/').to_owned());
-    }
-    Ok(Store::new(builder.build().map_err(|error| stop(&error))?))
+    let azure = Azure { account, container: values.text("azblob.container.name").to_owned(), login };
+    Ok(Store::new(azure.builder(&requests(values, retries)).build().map_err(|error| stop(&error))?))
 }
 
 /// What a failed request means for the task. Buckets, rights and regions can be mended while it waits.
 pub(super) fn again(error: &Error) -> TaskError {
     TaskError::Again { cause: shown(error), after: Duration::ZERO }
-}
-
-/// The error with its causes, each once, or only what the store itself says.
-fn shown(error: &Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let cause_text = cause.to_string();
-        if !text.contains(&cause_text) {
-            text = format!("{text}: {cause_text}");
-        }
-        source = cause.source();
-    }
-    answer(&text).unwrap_or(text).chars().take(SHOWN_CHARS).collect()
-}
-
-/// `PUT http://…: NoSuchBucket: The specified bucket does not exist`, if that is the cause.
-fn answer(text: &str) -> Option<String> {
-    let request = text.split_once("Error performing ")?.1.split_once(" in ")?.0.split('?').next()?;
-    let (code, message) = (element(text, "Code")?, element(text, "Message").unwrap_or_default());
-    Some(format!("{request}: {code}: {}", message.lines().next().unwrap_or_default()))
 }
 
 #[cfg(test)]
@@ -288,15 +224,5 @@ mod tests {
     #[test]
     fn identity_of_the_machine_needs_its_setting() {
         assert_eq!(found(&[("ottla.credentials", "machine")], &[]), Ok(Login::Machine));
-    }
-
-    #[test]
-    fn answer_of_the_store_is_the_cause() {
-        let text = "Object at location a not found: Error performing PUT http://x/missing/a in 97.2ms - Server returned \
-                    non-2xx status code: 404 Not Found: <?xml version=\"1.0\"?><Error><Code>NoSuchBucket</Code>\
-                    <Message>The specified bucket does not exist\nRequestId:1</Message></Error>";
-        let expected = "PUT http://x/missing/a: NoSuchBucket: The specified bucket does not exist";
-        assert_eq!(answer(text).as_deref(), Some(expected));
-        assert_eq!(answer("Error performing PUT http://x in 1ms - connection refused"), None);
     }
 }
