@@ -23,6 +23,7 @@ mod node;
 mod partitions;
 mod probes;
 mod quotas;
+mod remote;
 mod security;
 mod share;
 mod telemetry;
@@ -41,4 +42,5 @@ pub use node::{
 };
 pub use partitions::{LocalLogs, OpenError as OpenLogsError};
 pub use probes::ProbesError;
+pub use remote::RemoteError;
 pub use security::LocalAccess;

@@ -7,7 +7,7 @@ use crate::section::section;
 section! {
     /// The topic with the metadata of remote segments. These keys have the prefix from
     /// `remote.log.metadata.manager.impl.prefix`.
-    pub struct RemoteLogMetadataConfig without_effect {
+    pub struct RemoteLogMetadataConfig {
         /// Partitions of the topic. Must not change once the topic exists.
         remote_log_metadata_topic_num_partitions: i32 =
             Key::int("remote.log.metadata.topic.num.partitions", 50)
@@ -39,12 +39,12 @@ section! {
         remote_log_metadata_initialization_retry_interval_ms: i64 =
             Key::long("remote.log.metadata.initialization.retry.interval.ms", 100)
             .at_least(0)
-            .low(),
+            .low().without_effect(),
 
         /// Milliseconds after which initialization fails.
         remote_log_metadata_initialization_retry_max_timeout_ms: i64 =
             Key::long("remote.log.metadata.initialization.retry.max.timeout.ms", 120_000)
             .at_least(0)
-            .low(),
+            .low().without_effect(),
     }
 }

@@ -43,33 +43,28 @@ section! {
 
         /// Milliseconds a segment of a tiered topic stays on local disk. -2: as long as `retention.ms` says.
         local_retention_ms: i64 = Key::long("local.retention.ms", -2).at_least(-2)
-            .inherits(&["log.local.retention.ms"])
-            .without_effect(),
+            .inherits(&["log.local.retention.ms"]),
 
         /// Bytes of a tiered partition kept on local disk. -2: as many as `retention.bytes` says.
         local_retention_bytes: i64 = Key::long("local.retention.bytes", -2).at_least(-2)
-            .inherits(&["log.local.retention.bytes"])
-            .without_effect(),
+            .inherits(&["log.local.retention.bytes"]),
 
         /// Whether a tiered topic stops copying; segments in remote storage stay readable (KIP-950).
-        remote_log_copy_disable: bool = Key::boolean("remote.log.copy.disable", false).without_effect(),
+        remote_log_copy_disable: bool = Key::boolean("remote.log.copy.disable", false),
 
         /// Whether disabling tiered storage deletes the segments in remote storage (KIP-950).
-        remote_log_delete_on_disable: bool = Key::boolean("remote.log.delete.on.disable", false)
-            .without_effect(),
+        remote_log_delete_on_disable: bool = Key::boolean("remote.log.delete.on.disable", false),
 
         /// Milliseconds that a segment of a tiered topic waits before it is copied. -1: as long as it stays on local disk
         /// (KIP-1241).
         remote_copy_lag_ms: i64 = Key::long("remote.copy.lag.ms", 0).at_least(-1)
             .inherits(&["log.remote.copy.lag.ms"])
-            .needs_4_4()
-            .without_effect(),
+            .needs_4_4(),
 
         /// Bytes that follow a segment of a tiered topic before it is copied. -1: as many as stay on local disk (KIP-1241).
         remote_copy_lag_bytes: i64 = Key::long("remote.copy.lag.bytes", -1).at_least(-1)
             .inherits(&["log.remote.copy.lag.bytes"])
-            .needs_4_4()
-            .without_effect(),
+            .needs_4_4(),
 
         /// Maximum size in bytes of one record of a compressed batch after decompression. A producer's batch with a larger
         /// record is refused; stored records are not checked.

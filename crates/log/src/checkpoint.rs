@@ -73,10 +73,16 @@ pub(crate) fn read_table<T>(
     expected: &'static str,
     parse: impl Fn(&[&str]) -> Option<T>,
 ) -> Result<Vec<T>, CheckpointError> {
-    let text = match read_text(disk, path)? {
-        Some(text) => text,
-        None => return Ok(Vec::new()),
-    };
+    parse_table(path, &read_text(disk, path)?.unwrap_or_default(), expected, parse)
+}
+
+/// Parses the text of the table at `path`.
+pub(crate) fn parse_table<T>(
+    path: &Path,
+    text: &str,
+    expected: &'static str,
+    parse: impl Fn(&[&str]) -> Option<T>,
+) -> Result<Vec<T>, CheckpointError> {
     let malformed = |line: usize, found: &str, expected| {
         let found = found.chars().take(LINE_SHOWN_MAX).collect();
         CheckpointError::from(MalformedLineError { path: path.to_owned(), line, found, expected })
@@ -113,11 +119,16 @@ pub(crate) fn write_table(
     path: &Path,
     lines: impl ExactSizeIterator<Item = String>,
 ) -> Result<(), DiskError> {
+    write_text(disk, path, &table_text(lines))
+}
+
+/// The text of a table with these lines.
+pub(crate) fn table_text(lines: impl ExactSizeIterator<Item = String>) -> String {
     let mut text = format!("{VERSION}\n{}\n", lines.len());
     for line in lines {
         let _ = writeln!(text, "{line}");
     }
-    write_text(disk, path, &text)
+    text
 }
 
 /// Reads a text file; `None` if it does not exist. If the bytes are not UTF-8, the first line is reported as malformed.

@@ -61,6 +61,8 @@ pub struct LogConfig {
     pub producer_id_expiration_ms: i64,
     /// Longest transaction timeout, in milliseconds. A transaction that is open five minutes longer counts as late.
     pub transaction_max_timeout_ms: i64,
+    /// Whether older segments lie in a remote store.
+    pub tiering: Tiering,
 }
 
 impl LogConfig {
@@ -122,8 +124,53 @@ impl Default for LogConfig {
             preallocate: false,
             producer_id_expiration_ms: 24 * HOUR_MS,
             transaction_max_timeout_ms: HOUR_MS / 4,
+            tiering: Tiering::Off { deletes_remote: false },
         }
     }
+}
+
+/// Whether older segments of a log lie in a remote store (KIP-405).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tiering {
+    /// The log is all on this disk.
+    Off {
+        /// `remote.log.delete.on.disable`: segments that were copied earlier are deleted.
+        deletes_remote: bool,
+    },
+    /// The node has not applied the current metadata yet. The log forgets nothing and deletes nothing meanwhile.
+    Unknown,
+    /// `remote.storage.enable`.
+    On(TierConfig),
+}
+
+impl Tiering {
+    /// Whether the log may start below its first segment.
+    pub const fn may_be_remote(&self) -> bool {
+        !matches!(self, Self::Off { .. })
+    }
+
+    /// The configuration, if segments are copied.
+    pub const fn copying(&self) -> Option<&TierConfig> {
+        match self {
+            Self::On(config) if config.copies => Some(config),
+            _ => None,
+        }
+    }
+}
+
+/// When the segments of a tiered log are copied, and how long they stay on the disk. `None` is no limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TierConfig {
+    /// Age above which copied segments leave the disk, in milliseconds.
+    pub local_retention_ms: Option<i64>,
+    /// Size above which copied segments leave the disk, in bytes.
+    pub local_retention_bytes: Option<u64>,
+    /// False for `remote.log.copy.disable`.
+    pub copies: bool,
+    /// Age at which a rolled segment is copied, in milliseconds.
+    pub copy_lag_ms: Option<i64>,
+    /// A rolled segment is also copied once this many bytes follow it.
+    pub copy_lag_bytes: Option<u64>,
 }
 
 /// `cleanup.policy`: delete, compact, both, or neither.

@@ -53,7 +53,7 @@ pub fn copy_some(
     buffer: &mut Vec<u8>,
     now: Timestamp,
 ) -> Result<CopyStep, CopyError> {
-    let next = next_portion(&mut lock(source), &mut lock(copy), bytes_max)?;
+    let next = next_portion(&mut lock(source), &mut lock(copy), bytes_max, now)?;
     match next {
         Next::Step(step) => Ok(step),
         Next::Portion(portion) => {
@@ -78,7 +78,7 @@ pub fn copy_rest(
 ) -> Result<bool, CopyError> {
     let mut room = bytes_max;
     loop {
-        let Next::Portion(portion) = next_portion(source, copy, room)? else { return Ok(false) };
+        let Next::Portion(portion) = next_portion(source, copy, room, now)? else { return Ok(false) };
         portion.read(buffer)?;
         let CopyStep::Copied(bytes) = portion.append(buffer, copy, now)? else { return Ok(true) };
         match room.checked_sub(bytes) {
@@ -123,12 +123,16 @@ enum Next {
     Portion(Portion),
 }
 
-fn next_portion(source: &mut Log, copy: &mut Log, bytes_max: u32) -> Result<Next, ReadError> {
+fn next_portion(source: &mut Log, copy: &mut Log, bytes_max: u32, now: Timestamp) -> Result<Next, CopyError> {
     if !Arc::ptr_eq(source.config(), copy.config()) {
         copy.set_config(Arc::clone(source.config()));
     }
     if let Some(common) = common_end(source, copy) {
         return Ok(Next::Step(CopyStep::Cut(common)));
+    }
+    if copy.log_end_offset() < source.local_start_offset() && source.has_remote_part() {
+        let start = source.start_behind_remote_part().map_err(ReadError::from)?;
+        copy.start_behind_remote(&start, now).map_err(AppendError::from)?;
     }
     let end = copy.log_end_offset();
     let log_start_offset = source.log_start_offset();

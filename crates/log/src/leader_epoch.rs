@@ -20,6 +20,21 @@ pub struct EpochEntry {
     pub start_offset: Offset,
 }
 
+/// Epochs as the text of their file.
+pub fn epochs_text(entries: &[EpochEntry]) -> String {
+    checkpoint::table_text(entries.iter().map(|entry| format!("{} {}", entry.epoch, entry.start_offset)))
+}
+
+/// The epochs in the text of their file. Errors name `path`.
+pub fn parse_epochs(path: &Path, text: &str) -> Result<Vec<EpochEntry>, CheckpointError> {
+    checkpoint::parse_table(path, text, "an epoch and a start offset", |fields| {
+        let &[epoch, start_offset] = fields else { return None };
+        let epoch = LeaderEpoch(epoch.parse().ok()?);
+        let start_offset = Offset(start_offset.parse().ok()?);
+        (epoch.is_some() && start_offset.is_some()).then_some(EpochEntry { epoch, start_offset })
+    })
+}
+
 /// The leader epochs of a partition, kept in `leader-epoch-checkpoint`.
 ///
 /// Both epochs and start offsets grow from entry to entry. Changes are made in memory; [`LeaderEpochCache::flush`]
@@ -40,13 +55,7 @@ impl LeaderEpochCache {
     /// Reads the file in `dir`. A missing file means no epochs.
     pub fn open(disk: Arc<dyn Disk>, dir: Arc<Path>) -> Result<Self, CheckpointError> {
         let path = dir.join(LEADER_EPOCH_CHECKPOINT);
-        let read = checkpoint::read_table(&*disk, &path, "an epoch and a start offset", |fields| {
-            let &[epoch, start_offset] = fields else { return None };
-            let epoch = LeaderEpoch(epoch.parse().ok()?);
-            let start_offset = Offset(start_offset.parse().ok()?);
-            let entry = EpochEntry { epoch, start_offset };
-            (epoch.is_some() && start_offset.is_some()).then_some(entry)
-        })?;
+        let read = parse_epochs(&path, &checkpoint::read_text(&*disk, &path)?.unwrap_or_default())?;
         let mut cache =
             Self { disk, dir, entries: Vec::with_capacity(read.len()), dirty: false, has_forgotten: false };
         for entry in read {
@@ -178,8 +187,7 @@ impl LeaderEpochCache {
         if !self.dirty && !self.has_forgotten {
             return Ok(());
         }
-        let lines = self.entries.iter().map(|entry| format!("{} {}", entry.epoch, entry.start_offset));
-        checkpoint::write_table(&*self.disk, &self.path(), lines)?;
+        checkpoint::write_text(&*self.disk, &self.path(), &epochs_text(&self.entries))?;
         (self.dirty, self.has_forgotten) = (false, false);
         Ok(())
     }

@@ -26,6 +26,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-connect-core", &["ottla-connect-data", "ottla-java"]),
     ("ottla-coordinator", &["ottla-wire", "ottla-record"]),
     ("ottla-security", &["ottla-java", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-coordinator"]),
+    ("ottla-remote", &["ottla-wire", "ottla-record", "ottla-io", "ottla-log"]),
     ("ottla-balance", &["ottla-wire"]),
     ("ottla-mirror", &["ottla-wire", "ottla-record", "ottla-java"]),
     (
@@ -182,6 +183,8 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-broker",
         &[
+            "ottla-remote",
+            "ottla-objects",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",

@@ -15,6 +15,7 @@ const PURE: &[&str] = &[
     "log",
     "mqtt",
     "mirror",
+    "remote",
     "balance",
     "controller",
     "replica",

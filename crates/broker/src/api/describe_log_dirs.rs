@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 use ottla_balance::messages::TrafficReport;
+use ottla_remote::report::TierReport;
 use ottla_wire::api::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -24,7 +25,8 @@ pub(super) async fn handle(
     let version = broker.metadata.image().features().metadata_version();
     let has_cordoned = version.is_none_or(|version| version.has_cordoned_directories());
     let wants_traffic = TrafficReport::within(&request.unknown_tagged_fields).is_some();
-    let unknown_tagged_fields =
+    let wants_tiers = TierReport::within(&request.unknown_tagged_fields).is_some();
+    let mut unknown_tagged_fields =
         if wants_traffic { partitions.traffic().to_fields() } else { Default::default() };
     let describe = move || {
         let wanted = request.topics.as_deref().map(wanted);
@@ -33,10 +35,15 @@ pub(super) async fn handle(
             let result = describe(&partitions, directory, wanted.as_ref());
             DescribeLogDirsResult { is_cordoned: result.is_cordoned && has_cordoned, ..result }
         };
-        directories.map(describe).collect()
+        let is_wanted =
+            |topic: &str, index| wanted.as_ref().is_none_or(|wanted| wanted.contains(&(topic, index)));
+        let tiers =
+            partitions.remote().filter(|_| wants_tiers).map(|remote| remote.report(&partitions, is_wanted));
+        (directories.map(describe).collect(), tiers)
     };
     match tokio::task::spawn_blocking(describe).await {
-        Ok(results) => {
+        Ok((results, tiers)) => {
+            tiers.iter().for_each(|tiers| tiers.add_to(&mut unknown_tagged_fields));
             DescribeLogDirsResponse { results, unknown_tagged_fields, ..DescribeLogDirsResponse::default() }
         }
         Err(_) => DescribeLogDirsResponse {

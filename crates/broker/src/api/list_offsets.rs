@@ -1,8 +1,10 @@
 //! ListOffsets, versions 1 to 11: finds offsets by timestamp, and special ones such as the start and end offset.
 //!
-//! There is no tiered storage, so that the timestamps -5 and -6 find nothing and the request's timeout does not matter.
+//! A search in remote segments is repeated whenever a download ends, until the request's timeout.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hashbrown::HashSet;
 use ottla_log::log::{FetchIsolation, TimestampQuery};
@@ -16,7 +18,8 @@ use ottla_wire::api::list_offsets::{
 use super::RequestContext;
 use super::distinct::distinct;
 use crate::broker::Broker;
-use crate::partitions::{Partitions, TimestampAnswer};
+use crate::partitions::{Partitions, ReadFailure, TimestampAnswer};
+use crate::remote::{Arrival, RemoteFailure};
 
 const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
@@ -46,10 +49,29 @@ pub(super) async fn handle(
     let (partitions, version) = (Arc::clone(&broker.partitions), context.api_version);
     let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
     if !asked.any(|asked| is_lookup(asked.timestamp)) {
-        return answer(&Query { partitions: &partitions, version, isolation }, &request);
+        return answer(&Query::new(&partitions, version, isolation), &request);
     }
-    let look_up = move || answer(&Query { partitions: &partitions, version, isolation }, &request);
-    tokio::task::spawn_blocking(look_up).await.unwrap_or_default()
+    let timeout_ms = match request.timeout_ms {
+        asked @ 1.. => asked.into(),
+        _ => partitions.config().keys.remote_log.remote_list_offsets_request_timeout_ms,
+    };
+    let deadline =
+        tokio::time::Instant::now() + Duration::from_millis(timeout_ms.unsigned_abs().min(u32::MAX.into()));
+    let request = Arc::new(request);
+    loop {
+        let (partitions, request) = (Arc::clone(&partitions), Arc::clone(&request));
+        let look_up = move || {
+            let query = Query::new(&partitions, version, isolation);
+            (answer(&query, &request), query.arrival.into_inner())
+        };
+        let (response, arrival) = tokio::task::spawn_blocking(look_up).await.unwrap_or_default();
+        let Some(arrival) = arrival else { return response };
+        if tokio::time::timeout_at(deadline, arrival.done()).await.is_err()
+            || tokio::time::Instant::now() >= deadline
+        {
+            return response;
+        }
+    }
 }
 
 /// Whether the log must be searched, which may wait for the disk.
@@ -104,9 +126,15 @@ struct Query<'a> {
     partitions: &'a Partitions,
     version: i16,
     isolation: Option<FetchIsolation>,
+    /// Set by the first partition that waits for the remote store.
+    arrival: OnceCell<Arrival>,
 }
 
-impl Query<'_> {
+impl<'a> Query<'a> {
+    fn new(partitions: &'a Partitions, version: i16, isolation: Option<FetchIsolation>) -> Self {
+        Self { partitions, version, isolation, arrival: OnceCell::new() }
+    }
+
     fn offset(&self, topic: &str, asked: &ListOffsetsPartition) -> ListOffsetsPartitionResponse {
         let Some(query) = query(asked.timestamp, self.version) else {
             return error(asked, ErrorCode::UnsupportedVersion);
@@ -133,6 +161,10 @@ impl Query<'_> {
                 error(asked, ErrorCode::OffsetNotAvailable)
             }
             Ok(TimestampAnswer::NotAvailable) => error(asked, ErrorCode::LeaderNotAvailable),
+            Err(ReadFailure::Remote(RemoteFailure::Pending(arrival))) => {
+                self.arrival.get_or_init(|| arrival);
+                error(asked, ErrorCode::RequestTimedOut)
+            }
             Err(failure) => error(asked, failure.code()),
         }
     }

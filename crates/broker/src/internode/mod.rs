@@ -36,6 +36,12 @@ pub(crate) const SHARE_STATES_CHANNEL: u32 = u32::MAX - 2;
 /// The channel for dead letters of share groups.
 pub(crate) const DEAD_LETTERS_CHANNEL: u32 = u32::MAX - 4;
 
+/// The channel to read the metadata of remote segments.
+pub(crate) const REMOTE_READS_CHANNEL: u32 = u32::MAX - 5;
+
+/// The channel to write them.
+pub(crate) const REMOTE_WRITES_CHANNEL: u32 = u32::MAX - 6;
+
 /// The channel for probes of a broker's health.
 pub(crate) const PROBES_CHANNEL: u32 = u32::MAX - 3;
 

@@ -12,6 +12,7 @@ mod monitor;
 mod partitions;
 mod per_thread;
 mod reference;
+mod remote;
 mod requests;
 mod services;
 mod shares;

@@ -2,7 +2,7 @@
 
 use super::exposition::{Exposition, Format, Labels};
 use super::table::node;
-use super::{clients, controller, mirrors, partitions, shares, sockets};
+use super::{clients, controller, mirrors, partitions, remote, shares, sockets};
 use crate::broker::Broker;
 use crate::mirror;
 
@@ -20,6 +20,7 @@ pub(crate) fn text(broker: &Broker, format: Format) -> String {
     shares::encode(&mut out, &broker.shares);
     broker.services.encode(&mut out);
     mirrors::encode(&mut out, &mirror::status(broker));
+    remote::encode(&mut out, &broker.partitions);
     out.finish()
 }
 

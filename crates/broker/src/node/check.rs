@@ -83,7 +83,7 @@ impl StartCheck {
 
     /// What the metadata require, but the node does not support.
     pub fn unsupported(&self, stored: &StoredNode) -> Vec<StartError> {
-        unsupported::in_topics(&stored.image).map(StartError::from).collect()
+        unsupported::in_topics(&stored.image, &self.config).map(StartError::from).collect()
     }
 
     /// Binds each listener for a moment. Clients cannot connect to it.

@@ -12,6 +12,7 @@ use crate::metrics::EndpointError;
 use crate::net::BindError;
 use crate::partitions::OpenError;
 use crate::probes::ProbesError;
+use crate::remote::RemoteError;
 use crate::security::SecurityError;
 
 /// Why a node did not start.
@@ -44,6 +45,9 @@ pub enum StartError {
     /// The metadata of the cluster cannot be used, or this node may not take part in it.
     #[error(transparent)]
     Metadata(#[from] MetadataError),
+    /// Tiered storage could not be set up.
+    #[error(transparent)]
+    Remote(#[from] RemoteError),
     /// The log directories could not be opened.
     #[error(transparent)]
     Partitions(#[from] OpenError),

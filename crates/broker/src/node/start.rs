@@ -55,6 +55,7 @@ use crate::partitions::{
 };
 use crate::probes::{Phase, Probes};
 use crate::quotas::Quotas;
+use crate::remote::{RemotePublisher, RemoteSettings, RemoteTier};
 use crate::security::{AccessControl, ListenerSecurity, LocalAccess, NodeLogins, SecurityError};
 use crate::share::{SharePartitionManager, SharePartitionPublisher, ShareStates};
 use crate::telemetry::Telemetry;
@@ -77,12 +78,15 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     let network = QuorumNetwork { links: Arc::<Links>::clone(&links), suspects: suspects.clone() };
     let mut metadata = open_metadata(&options, &config, &storage, &sockets, network)?;
     // The cache is empty until other voters have said which records are committed.
-    if let Some(unsupported) = unsupported::in_topics(&metadata.image()).next() {
+    if let Some(unsupported) = unsupported::in_topics(&metadata.image(), &config).next() {
         return Err(unsupported.into());
     }
     metadata.release_lock();
 
     let opened = open_partitions(&options, &storage, &metadata, &probes)?;
+    if let Some(settings) = RemoteSettings::of(&config)? {
+        RemoteTier::open(settings, &opened.partitions, &options.disk, &options.clock)?;
+    }
     probes.enter(Phase::Registering);
     let directories = loaded_directories(&opened.partitions, &opened.summaries);
     let securities = securities(&config, &sockets, &metadata.cache())?;
@@ -95,7 +99,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
 
     let listeners = sockets.iter().map(BoundListener::of).collect();
     let metrics_address = metrics.as_ref().map(MetricsEndpoint::address);
-    let publishers = publishers(&broker, &coordinators, &securities);
+    let publishers = publishers(&broker, &coordinators, &securities, &parts.peers);
     let is_controller =
         |name: &&ListenerName| config.listeners.controller_listener_names.contains(&name.to_string());
     let for_clients = securities.iter().filter(|(name, _)| !is_controller(name));
@@ -328,6 +332,7 @@ fn publishers(
     broker: &Arc<Broker>,
     coordinators: &Coordinators,
     securities: &Securities,
+    peers: &Arc<dyn Peers>,
 ) -> Vec<Box<dyn MetadataPublisher>> {
     let config = || Arc::clone(&broker.dynamic_config);
     let certificates = CertificatesPublisher::new(securities.values().cloned().collect(), config());
@@ -339,6 +344,7 @@ fn publishers(
         Box::new(SharePublisher(Arc::clone(&coordinators.share_states))),
         Box::new(SharePartitionPublisher(Arc::clone(&coordinators.shares))),
         Box::new(MirrorPublisher::new(broker)),
+        Box::new(RemotePublisher::new(broker, peers)),
         Box::new(GatesPublisher::new(Arc::clone(&broker.gates), config())),
         Box::new(certificates),
         Box::new(AccessPublisher(broker.access.clone())),

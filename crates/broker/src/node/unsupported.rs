@@ -11,6 +11,7 @@ use ottla_log::paths::{PartitionDir, PartitionDirState};
 use ottla_quorum::metadata::METADATA_LOG_DIR_NAME;
 use ottla_wire::KafkaString;
 
+use crate::remote::{RemoteError, RemoteSettings};
 use crate::security::AUTHORIZER_CLASS;
 
 /// An unsupported feature that the node needs.
@@ -29,15 +30,13 @@ pub enum UnsupportedError {
         /// The class of the policy.
         class: String,
     },
-    /// Tiered storage is enabled.
+    /// The keys of tiered storage are wrong, or need what is not supported.
+    #[error(transparent)]
+    TieredStorage(#[from] RemoteError),
+    /// A topic is tiered, but the node has no store.
     #[error(
-        "remote.log.storage.system.enable: tiered storage is not supported yet; set it to false unless topics use it"
-    )]
-    TieredStorage,
-    /// A topic has records in tiered storage.
-    #[error(
-        "topic {0} has remote.storage.enable=true, but tiered storage is not supported yet, so older records would be missing; \
-         keep Apache Kafka, or delete the topic there first"
+        "topic {0} has remote.storage.enable=true, but this node has no store, so older records would be missing; start it with \
+         --remote, or set ottla.remote.storage"
     )]
     TieredTopic(String),
     /// The cluster of a log directory was never migrated to KRaft.
@@ -63,21 +62,25 @@ pub(super) fn in_configuration(config: &ServerConfig) -> Vec<UnsupportedError> {
     for (key, class) in policies {
         found.extend(class.clone().map(|class| UnsupportedError::Policy { key, class }));
     }
-    if config.keys.remote_log.remote_log_storage_system_enable {
-        found.push(UnsupportedError::TieredStorage);
-    }
+    found.extend(RemoteSettings::of(config).err().map(UnsupportedError::from));
     found
 }
 
-/// Topics with tiered storage, which this node would serve without their older records.
-pub(super) fn in_topics(image: &MetadataImage) -> impl Iterator<Item = UnsupportedError> {
+/// Topics with tiered storage, which a broker without a store would serve without their older records.
+pub(super) fn in_topics(
+    image: &MetadataImage,
+    config: &ServerConfig,
+) -> impl Iterator<Item = UnsupportedError> {
+    let lacks_store = config.process_roles.broker && !config.keys.remote_log.remote_log_storage_system_enable;
     let is_tiered = move |name: &KafkaString| {
         let resource = ConfigResource::new(ConfigResourceType::Topic, name.clone());
         let value = image.configs().value(&resource, "remote.storage.enable");
         value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     };
     let names = image.topics().iter().map(|topic| &topic.name);
-    names.filter(move |name| is_tiered(name)).map(|name| UnsupportedError::TieredTopic(name.to_string()))
+    names
+        .filter(move |name| lacks_store && is_tiered(name))
+        .map(|name| UnsupportedError::TieredTopic(name.to_string()))
 }
 
 /// Refuses log directories whose cluster still has its metadata in ZooKeeper: the node would start an empty cluster and set all
@@ -119,13 +122,16 @@ mod tests {
 
     use super::*;
 
-    fn checked(more: &str) -> Result<(), String> {
+    fn config(more: &str) -> ServerConfig {
         let file = format!(
             "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
              controller.quorum.bootstrap.servers=localhost:9093\nlog.dirs=/data\n{more}"
         );
-        let config = ServerConfig::from_properties("server.properties", file.as_bytes());
-        let found = in_configuration(&config.expect("a valid configuration"));
+        ServerConfig::from_properties("server.properties", file.as_bytes()).expect("a valid configuration")
+    }
+
+    fn checked(more: &str) -> Result<(), String> {
+        let found = in_configuration(&config(more));
         found.first().map_or(Ok(()), |error| Err(error.to_string()))
     }
 
@@ -162,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn tiered_topics_are_refused() {
+    fn tiered_topics_are_refused_without_a_store() {
         let topic = TopicRecord { name: "t".into(), topic_id: Uuid([1; 16]), ..TopicRecord::default() };
         let tiered = ConfigRecord {
             resource_type: ConfigResourceType::Topic.id(),
@@ -173,16 +179,16 @@ mod tests {
         };
         let mut loader = MetadataLoader::new();
         for (offset, record) in (0..).map(Offset).zip([MetadataRecord::from(topic), tiered.into()]) {
-            assert_eq!(in_topics(loader.published()).next(), None);
+            assert_eq!(in_topics(loader.published(), &config(PLAIN)).next(), None);
             loader.replay(Provenance { offset, ..Provenance::NONE }, &record).expect("fits");
             loader.publish();
         }
-        let refused = in_topics(loader.published()).next().expect("is tiered").to_string();
+        let refused = in_topics(loader.published(), &config(PLAIN)).next().expect("is tiered").to_string();
         assert!(refused.starts_with("topic t has remote.storage.enable=true"), "{refused}");
     }
 
     #[test]
-    fn tiered_storage_is_refused() {
+    fn unknown_storage_manager_is_refused() {
         let tiered = "remote.log.storage.system.enable=true\n\
             remote.log.metadata.manager.listener.name=PLAINTEXT\nremote.log.storage.manager.class.name=x\n";
         assert!(

@@ -3,8 +3,11 @@
 use ottla_log::error::SegmentError;
 use ottla_log::log::{AppendError, IncrementError, ReadError, StorageError};
 use ottla_log::producer_state::ProducerStateError;
+use ottla_record::Offset;
 use ottla_replica::UnusableFetch;
 use ottla_wire::ErrorCode;
+
+use crate::remote::RemoteFailure;
 
 /// Why a request to a partition fails, at least on this node or now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -142,6 +145,17 @@ pub(crate) enum ReadFailure {
     /// The log does not reach back to the epoch of the reader's last record.
     #[error("the log does not reach back to the leader epoch of the request")]
     EpochOutOfRange,
+    /// The records are in the remote store, and cannot be read now.
+    #[error(transparent)]
+    Remote(#[from] RemoteFailure),
+    /// A follower asks for records that are only in the remote store.
+    #[error("the offset is only in tiered storage")]
+    MovedToRemote {
+        /// The log start offset, at which the follower's log will start.
+        log_start_offset: Offset,
+        /// The high watermark.
+        high_watermark: Offset,
+    },
 }
 
 impl ReadFailure {
@@ -152,7 +166,9 @@ impl ReadFailure {
             Self::Log(ReadError::Storage(StorageError::Segment(SegmentError::Batch(_)))) => {
                 ErrorCode::CorruptMessage
             }
-            Self::Log(ReadError::Storage(_)) => ErrorCode::KafkaStorageError,
+            Self::Log(ReadError::Storage(_) | ReadError::Remote(_)) => ErrorCode::KafkaStorageError,
+            Self::Remote(failure) => failure.code(),
+            Self::MovedToRemote { .. } => ErrorCode::OffsetMovedToTieredStorage,
             Self::Log(ReadError::OffsetOutOfRange(_)) | Self::EpochOutOfRange => ErrorCode::OffsetOutOfRange,
         }
     }

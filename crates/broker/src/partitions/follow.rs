@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use ottla_log::log::{AppendError, FollowerAppendOptions, Log, StorageError};
+use ottla_log::log::{AppendError, FollowerAppendOptions, Log, RemoteStart, StorageError};
 use ottla_log::manager::{LogKind, LogManager, ManagerError};
 use ottla_log::offsets::LogOffsetMetadata;
 use ottla_log::producer_state::AppendOrigin;
@@ -105,6 +105,16 @@ impl Partition {
             }),
             Step::AskBounds | Step::Wait | Step::Ignore => Ok(()),
         }
+    }
+
+    /// Empties the log, which continues behind a remote segment.
+    pub(super) fn start_behind_remote(
+        &self,
+        epoch: LeaderEpoch,
+        start: &RemoteStart,
+        now: Timestamp,
+    ) -> Result<(), FollowError> {
+        self.truncate(epoch, |name, manager| manager.start_behind_remote(name, start, now))
     }
 
     fn append_as_follower(

@@ -40,6 +40,7 @@ mod stalls;
 mod strays;
 #[cfg(test)]
 mod tests;
+mod tiered;
 mod topic;
 mod traffic;
 mod waiters;

@@ -9,7 +9,7 @@ use std::sync::mpsc;
 use arc_swap::ArcSwap;
 use ottla_config::ServerConfig;
 use ottla_io::{Clock, Disk};
-use ottla_log::config::LogConfig;
+use ottla_log::config::{LogConfig, Tiering};
 use ottla_log::log::OpenError as LogOpenError;
 use ottla_log::manager::{
     LoadProgress, LogManager, ManagerError, ManagerOptions, ManagerSummary, OfflineError,
@@ -154,11 +154,21 @@ impl Partitions {
 }
 
 fn open_all(open: &OpenPartitions<'_>) -> Vec<Result<(LogManager, ManagerSummary), ManagerError>> {
-    let default_config = Arc::new(log_config(&open.config.topic_defaults, &open.config));
+    // The stored metadata may not know yet that a topic is tiered. Its log would then forget the records that are only remote.
+    let until_applied =
+        |config: &Arc<LogConfig>| match open.config.keys.remote_log.remote_log_storage_system_enable {
+            true => Arc::new(LogConfig { tiering: Tiering::Unknown, ..LogConfig::clone(config) }),
+            false => Arc::clone(config),
+        };
+    let default_config = until_applied(&Arc::new(log_config(&open.config.topic_defaults, &open.config)));
     let threads = usize::try_from(open.config.keys.log.num_recovery_threads_per_data_dir).unwrap_or(1);
     let options = ManagerOptions {
         default_config,
-        topic_configs: open.topics.clone(),
+        topic_configs: open
+            .topics
+            .iter()
+            .map(|(topic, config)| (topic.clone(), until_applied(config)))
+            .collect(),
         threads: threads.max(1),
         now: Timestamp(open.clock.now_ms()),
         progress: open.progress,

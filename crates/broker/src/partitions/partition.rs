@@ -16,6 +16,7 @@ use ottla_log::producer_state::{
 };
 use ottla_log::validate::{ValidatedBatch, ValidationOptions, ValidationScratch, validate};
 use ottla_record::{LeaderEpoch, MarkerSettings, Offset, Timestamp};
+use ottla_remote::LogView;
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
@@ -478,7 +479,19 @@ impl Partition {
     ) -> Result<TimestampAnswer, ReadFailure> {
         let leader_epoch = self.check_epoch(current_leader_epoch)?;
         read_segment_times(&self.home().log, query);
-        self.with_log(|log| self.timestamp_answer(query, isolation, leader_epoch, log))
+        // The answer of the local segments and the local start must be of one moment.
+        let (local, remote) = self.with_log(|log| {
+            (
+                self.timestamp_answer(query, isolation, leader_epoch, log),
+                log.has_remote_part().then(|| LogView::of(log)),
+            )
+        });
+        if let (TimestampQuery::At(timestamp), Some(log)) = (query, remote)
+            && let Some(found) = self.remote()?.offset_for_timestamp(self, &log, timestamp)?
+        {
+            return Ok(TimestampAnswer::Found(found));
+        }
+        local
     }
 
     fn timestamp_answer(

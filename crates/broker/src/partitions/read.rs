@@ -4,10 +4,12 @@ use ottla_log::error::DiskError;
 use ottla_log::log::{FetchIsolation, Log, LogRead, ReadError, ReadOptions, StorageError};
 use ottla_log::offsets::OffsetAndEpoch;
 use ottla_record::{LeaderEpoch, Offset};
+use ottla_remote::{LogView, RemoteRecords};
 use ottla_replica::Fetch;
 
 use super::Partition;
 use super::error::{PartitionError, ReadFailure};
+use crate::remote::{Arrival, RemoteFailure};
 
 /// The kind of reader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +54,13 @@ pub(crate) struct Read {
     pub(crate) last_fetched_epoch: Option<LeaderEpoch>,
 }
 
+impl Read {
+    fn options(&self) -> ReadOptions {
+        let Self { offset, bytes_max, min_one_message, isolation, .. } = *self;
+        ReadOptions { start_offset: offset, bytes_max, min_one_message, isolation }
+    }
+}
+
 /// The result of a read.
 #[derive(Debug)]
 pub(crate) struct PartitionRead {
@@ -80,6 +89,8 @@ pub(crate) enum Found {
     },
     /// The reader's log diverges: the last epoch that both know, and its end offset here.
     Diverging(OffsetAndEpoch),
+    /// The records are on their way from the remote store.
+    Pending(Arrival),
 }
 
 impl Partition {
@@ -101,8 +112,37 @@ impl Partition {
         }
         match &read.reader {
             Reader::Follower(follower) => self.read_for_follower(read, follower),
-            Reader::OfLeader | Reader::OfAnyReplica => self.with_log(|log| read_log(self, log, read)),
+            Reader::OfLeader | Reader::OfAnyReplica => match self.with_log(|log| read_log(self, log, read)) {
+                Err(ReadFailure::Log(ReadError::Remote(_))) => self.read_remote(read),
+                result => result,
+            },
         }
+    }
+
+    /// Reads below the local start, without the log's lock.
+    fn read_remote(&self, read: &Read) -> Result<PartitionRead, ReadFailure> {
+        let (log, last_stable_offset) = self.with_log(|log| (LogView::of(log), log.last_stable_offset()));
+        let visible_end = match read.isolation {
+            FetchIsolation::TransactionCommitted => last_stable_offset,
+            FetchIsolation::HighWatermark | FetchIsolation::LogEnd => log.high_watermark,
+        };
+        let read_local = |offset| {
+            self.with_log(|log| read_log(self, log, &Read { offset, last_fetched_epoch: None, ..*read }))
+        };
+        let found = match self.remote()?.read(self, &log, read.options(), visible_end) {
+            Ok(RemoteRecords::Found(read)) => Found::Records { read, is_behind: true },
+            Ok(RemoteRecords::NoneBelow(offset)) => return read_local(offset),
+            Err(RemoteFailure::Pending(arrival)) => Found::Pending(arrival),
+            Err(failure) => return Err(failure.into()),
+        };
+        let LogView { high_watermark, log_start, log_end, .. } = log;
+        Ok(PartitionRead {
+            high_watermark,
+            last_stable_offset,
+            log_start_offset: log_start,
+            log_end_offset: log_end,
+            found,
+        })
     }
 
     fn read_for_follower(&self, read: &Read, follower: &FollowerFetch) -> Result<PartitionRead, ReadFailure> {
@@ -117,7 +157,13 @@ impl Partition {
                 };
                 return Err(error.into());
             }
-            let mut found = read_log(self, log, read)?;
+            let mut found = read_log(self, log, read).map_err(|failure| match failure {
+                ReadFailure::Log(ReadError::Remote(_)) => ReadFailure::MovedToRemote {
+                    log_start_offset: log.log_start_offset(),
+                    high_watermark: log.high_watermark(),
+                },
+                failure => failure,
+            })?;
             if let Found::Records { read: records, .. } = &found.found
                 && follower.is_first_look
             {
@@ -182,13 +228,7 @@ fn read_log(partition: &Partition, log: &mut Log, read: &Read) -> Result<Partiti
     let found = match diverging_epoch(partition, log, read)? {
         Some(diverging) => Found::Diverging(diverging),
         None => {
-            let options = ReadOptions {
-                start_offset: read.offset,
-                bytes_max: read.bytes_max,
-                min_one_message: read.min_one_message,
-                isolation: read.isolation,
-            };
-            let found = log.read(&options)?;
+            let found = log.read(&read.options())?;
             let is_behind = is_behind(log, &found, read.isolation);
             Found::Records { read: found, is_behind }
         }

@@ -1,8 +1,8 @@
 //! State that all partitions share: the live brokers, and requests to change in-sync replicas.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 
 use super::metrics::Counter;
 use super::quota::ReplicationQuotas;
+use crate::remote::RemoteTier;
 
 /// The brokers that are registered and not fenced.
 #[derive(Debug, Default)]
@@ -53,6 +54,8 @@ pub(crate) struct Replication {
     pub(super) has_updates: Notify,
     /// The replication quotas.
     pub(crate) quotas: ReplicationQuotas,
+    /// The remote tier, if the node has a store.
+    pub(super) remote: OnceLock<Arc<RemoteTier>>,
     /// The metrics.
     pub(crate) metrics: ReplicationMetrics,
 }
@@ -73,6 +76,7 @@ impl Replication {
             isr_updates: Mutex::default(),
             has_updates: Notify::new(),
             quotas: ReplicationQuotas::new(config),
+            remote: OnceLock::new(),
             metrics: ReplicationMetrics::default(),
         })
     }

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use ottla_config::{ServerConfig, TopicConfig, Written};
 use ottla_controller::image::{ConfigResource, MetadataImage};
-use ottla_log::config::{CleanupPolicy, CompressionPolicy, LogConfig};
+use ottla_log::config::{CleanupPolicy, CompressionPolicy, LogConfig, TierConfig, Tiering};
 use ottla_record::{Codec, Compression, TimestampType};
+use ottla_remote::METADATA_TOPIC;
 use ottla_wire::KafkaString;
 
+use super::INTERNAL_TOPICS;
 use super::mirrored::MirrorSettings;
 use super::quota::ThrottledReplicas;
 
@@ -40,7 +42,11 @@ impl TopicSettings {
 
     /// The settings of a topic in the metadata.
     pub(super) fn of_topic(image: &MetadataImage, topic: &KafkaString, node: &ServerConfig) -> Self {
-        let settings = Self::with_overrides(image, topic, node);
+        let mut settings = Self::with_overrides(image, topic, node);
+        // The node reads these itself, from its disk. Kafka does not tier them either.
+        if INTERNAL_TOPICS.contains(&topic.as_str()) || topic.as_str() == METADATA_TOPIC {
+            Arc::make_mut(&mut settings.log).tiering = Tiering::Off { deletes_remote: false };
+        }
         let mirror = image.topics().topic_id(topic).and_then(|id| image.mirrors().of_topic(topic, id));
         let Some((name, link, mirrored)) = mirror else { return settings };
         let refusal = format!("{topic} follows {}; ottla mirror promote {name} opens it", link.source());
@@ -100,7 +106,27 @@ pub(crate) fn log_config(topic: &TopicConfig, node: &ServerConfig) -> LogConfig 
         preallocate: topic.preallocate,
         producer_id_expiration_ms: transaction.producer_id_expiration_ms.into(),
         transaction_max_timeout_ms: transaction.transaction_max_timeout_ms.into(),
+        tiering: tiering(topic),
     }
+}
+
+fn tiering(topic: &TopicConfig) -> Tiering {
+    /// A local limit that follows the whole one, and a lag that follows the local limit.
+    const AS_WHOLE: i64 = -2;
+    const AS_LOCAL: i64 = -1;
+    if !topic.remote_storage_enable || topic.compacts() {
+        return Tiering::Off { deletes_remote: topic.remote_log_delete_on_disable };
+    }
+    let or = |value: i64, default: i64, other: i64| if value == default { other } else { value };
+    let local_ms = or(topic.local_retention_ms, AS_WHOLE, topic.retention_ms);
+    let local_bytes = or(topic.local_retention_bytes, AS_WHOLE, topic.retention_bytes);
+    Tiering::On(TierConfig {
+        local_retention_ms: (local_ms >= 0).then_some(local_ms),
+        local_retention_bytes: u64::try_from(local_bytes).ok(),
+        copies: !topic.remote_log_copy_disable,
+        copy_lag_ms: Some(or(topic.remote_copy_lag_ms, AS_LOCAL, local_ms)).filter(|ms| *ms >= 0),
+        copy_lag_bytes: u64::try_from(or(topic.remote_copy_lag_bytes, AS_LOCAL, local_bytes)).ok(),
+    })
 }
 
 fn compression_policy(topic: &TopicConfig) -> CompressionPolicy {

@@ -6,6 +6,13 @@ use crate::section::section;
 section! {
     /// The services beside Kafka that run in a node.
     pub struct PlatformConfig {
+        /// Where older segments of topics with `remote.storage.enable` lie: `s3://bucket/prefix`, `gs://…`, `az://…` or a folder. It stands for
+        /// `remote.log.storage.system.enable` and the keys of a remote storage manager.
+        remote_storage: Option<String> = Key::optional(Type::String, "ottla.remote.storage").non_empty().internal(),
+        /// Milliseconds after which the objects of an unfinished copy are deleted.
+        remote_abandoned_copy_ms: i64 = Key::long("ottla.remote.abandoned.copy.ms", 3_600_000).at_least(0).internal(),
+        /// Milliseconds for which the objects of a deleted remote segment stay for running reads.
+        remote_delete_delay_ms: i64 = Key::long("ottla.remote.delete.delay.ms", 60_000).at_least(0).internal(),
         /// With `auto`, the cluster moves replicas and leaders in small steps whenever brokers differ in disk, traffic or leaders.
         balance: String = Key::string("ottla.balance", "off").one_of(&["off", "auto"]).cluster_wide().internal(),
         /// Bytes per second that a broker sends or copies for these moves.

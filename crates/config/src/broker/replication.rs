@@ -96,7 +96,6 @@ section! {
         /// rebuilding the whole local log (KIP-1023).
         follower_fetch_last_tiered_offset_enable: bool =
             Key::boolean("follower.fetch.last.tiered.offset.enable", false)
-            .cluster_wide()
-            .without_effect(),
+            .cluster_wide(),
     }
 }

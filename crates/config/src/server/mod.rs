@@ -89,7 +89,7 @@ impl ServerConfig {
     /// # Errors
     /// All missing or invalid values, or else those that contradict others.
     pub fn from_written(written: &Written) -> Result<Self, ConfigErrors> {
-        let written = with_node_id(written);
+        let written = with_remote_storage(with_node_id(written));
         let values = Definition::BROKER.parse(&written).map_err(ConfigErrors)?;
         let keys = BrokerConfig::resolve(&values);
         Self::resolve(keys, values, &written)
@@ -107,6 +107,17 @@ impl ServerConfig {
     }
 
     /// Fails with all contradictions, in Kafka's order.
+    /// The keys that begin with this prefix, without it: those of a plug-in in Kafka.
+    pub fn keys_with_prefix(&self, prefix: &str) -> Written {
+        let mut keys = Written::default();
+        for (name, value) in self.written.iter() {
+            if let Some(rest) = name.strip_prefix(prefix) {
+                keys.set(rest, value.text.trim(), value.origin.clone());
+            }
+        }
+        keys
+    }
+
     fn resolve(keys: BrokerConfig, values: Values, written: &Written) -> Result<Self, Vec<String>> {
         let mut problems: Vec<String> = group_checks::check(&keys).err().into_iter().collect();
         let listeners = kept(ListenersConfig::resolve(&keys, written), &mut problems);
@@ -272,6 +283,15 @@ pub(crate) fn with_node_id(written: &Written) -> Written {
         if let (Some(value), None) = (written.get(from).cloned(), written.get(to)) {
             written.set(to, value.text, value.origin);
         }
+    }
+    written
+}
+
+/// `ottla.remote.storage` turns tiered storage on.
+fn with_remote_storage(mut written: Written) -> Written {
+    const ENABLE: &str = "remote.log.storage.system.enable";
+    if let (Some(url), None) = (written.get("ottla.remote.storage").cloned(), written.get(ENABLE)) {
+        written.set(ENABLE, "true", url.origin);
     }
     written
 }

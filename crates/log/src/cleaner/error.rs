@@ -74,7 +74,7 @@ impl From<ReadError> for CleanError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Storage(error) => error.into(),
-            ReadError::OffsetOutOfRange(_) => Self::Changed,
+            ReadError::OffsetOutOfRange(_) | ReadError::Remote(_) => Self::Changed,
         }
     }
 }

@@ -131,6 +131,9 @@ pub enum ReadError {
     /// The offset is not in the log.
     #[error(transparent)]
     OffsetOutOfRange(#[from] OffsetOutOfRangeError),
+    /// The offset is in the log, but below its first segment on this disk.
+    #[error("offset {0} is only in the remote store")]
+    Remote(Offset),
 }
 
 impl From<SegmentError> for ReadError {

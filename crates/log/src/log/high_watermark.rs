@@ -37,8 +37,8 @@ impl Log {
 
     /// Sets the high watermark within the bounds of the log; it may decrease. Returns its new value.
     pub fn update_high_watermark(&mut self, high_watermark: LogOffsetMetadata) -> Offset {
-        let bounded = if high_watermark.offset < self.log_start_offset {
-            LogOffsetMetadata::offset_only(self.log_start_offset)
+        let bounded = if high_watermark.offset < self.local_start_offset() {
+            LogOffsetMetadata::offset_only(self.local_start_offset())
         } else if high_watermark.offset >= self.log_end_offset {
             self.log_end_offset_metadata()
         } else {

@@ -29,6 +29,7 @@ mod retention;
 mod roll;
 mod segments;
 mod take_over;
+mod tier;
 mod timestamps;
 mod truncate;
 
@@ -52,6 +53,7 @@ pub use handle::{LogHandle, lock};
 pub use load::{LoadSummary, LostFlushedRecords, OpenError, TopicIdMismatchError, TruncatedTail};
 pub use options::{FetchIsolation, LogOffsetSnapshot, OpenOptions, ReadOptions, TimestampQuery};
 pub use read::{LogRead, LogSlice};
+pub use tier::{FilePart, RemoteStart, SegmentToCopy, Waiting};
 pub use timestamps::read_segment_times;
 
 use crate::config::LogConfig;
@@ -85,6 +87,8 @@ pub struct Log {
     producers: ProducerStateManager,
     /// First offset that may be read; at most the high watermark.
     log_start_offset: Offset,
+    /// All records of the segments below it are in the remote store. `None` until the broker has read what is there.
+    copied_end_offset: Option<Offset>,
     /// Offset of the next record.
     log_end_offset: Offset,
     /// At least the log start offset, at most the log end offset.
@@ -147,6 +151,10 @@ impl Log {
         }
         self.producers.set_config(config.producer_state());
         self.config = config;
+        if !self.config.tiering.may_be_remote() {
+            self.copied_end_offset = None;
+            self.raise_log_start_offset(self.first_segment_base_offset());
+        }
     }
 
     /// First offset that may be read.

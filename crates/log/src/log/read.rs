@@ -42,7 +42,7 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// If the offset is below the log start offset or above the log end offset, or the files fail.
+    /// If the offset is below the log start offset or above the log end offset, is only in the remote store, or the files fail.
     pub fn read(&mut self, options: &ReadOptions) -> Result<LogRead, ReadError> {
         self.check_usable().map_err(StorageError::from)?;
         let ReadOptions { start_offset, isolation, .. } = *options;
@@ -57,6 +57,9 @@ impl Log {
         }
         if start_offset > bound.offset {
             return Ok(LogRead::nothing(self.with_position(start_offset), isolation));
+        }
+        if start_offset < self.local_start_offset() {
+            return Err(ReadError::Remote(start_offset));
         }
         self.read_below(options, &bound)
     }

@@ -1,9 +1,10 @@
 //! Deleting old segments.
 
-use ottla_record::Timestamp;
+use ottla_record::{Offset, Timestamp};
 
 use super::Log;
 use super::error::StorageError;
+use crate::config::Tiering;
 use crate::segment::Segment;
 
 impl Log {
@@ -11,7 +12,8 @@ impl Log {
     /// their number.
     ///
     /// A segment is deleted only if all of it is below the high watermark, and only together with all older ones. For a
-    /// topic that is compacted but not deleted, only segments below the log start offset are.
+    /// topic that is compacted but not deleted, only segments below the log start offset are. A tiered log applies its
+    /// local limits instead, and only to copied segments.
     ///
     /// This waits for the disk. To do so without the log's lock, use
     /// [`delete_old_segments`](crate::manager::delete_old_segments).
@@ -28,13 +30,45 @@ impl Log {
     /// [`Log::directory_sync`].
     pub(crate) fn rename_old_segments(&mut self, now: Timestamp) -> Result<usize, StorageError> {
         self.check_usable()?;
+        if self.config.tiering == Tiering::Unknown {
+            return Ok(0);
+        }
         let mut deleted = self.delete_oldest(self.below_log_start(), now)?;
-        if self.config.cleanup_policy.delete {
-            deleted += self.delete_oldest(self.beyond_size(), now)?;
-            let beyond_age = self.beyond_age(now)?;
+        if let Some(tier) = self.config.tiering.copying().copied() {
+            let beyond_age = self.beyond_age(tier.local_retention_ms, now)?;
+            let removed =
+                self.remove_copied(self.beyond_size(tier.local_retention_bytes).max(beyond_age), now);
+            deleted += self.poison_on_failure(removed)?;
+        } else if self.config.cleanup_policy.delete {
+            deleted += self.delete_oldest(self.beyond_size(self.config.retention_bytes), now)?;
+            let beyond_age = self.beyond_age(self.config.retention_ms, now)?;
             deleted += self.delete_oldest(beyond_age, now)?;
         }
         Ok(deleted)
+    }
+
+    /// Removes the oldest `count` segments from the disk, as far as they are copied. The log start offset stays. If the active
+    /// segment is among them, it is rolled, so that it can be copied.
+    fn remove_copied(&mut self, count: usize, now: Timestamp) -> Result<usize, StorageError> {
+        let copied_end = self.copied_end_offset.unwrap_or(Offset::NONE).min(self.high_watermark.offset);
+        let is_copied =
+            |index: &usize| self.segments.base_offset_after(*index).is_some_and(|end| end <= copied_end);
+        let copied = (0..count).take_while(is_copied).count();
+        let is_only_active_left = copied < count && copied + 1 == self.segments.as_slice().len();
+        if is_only_active_left && self.segments.active().size() > 0 && self.check_room_for_segment().is_ok() {
+            self.roll_to(self.log_end_offset, now)?;
+        }
+        if copied == 0 || self.check_spare_files().is_err() {
+            return Ok(0);
+        }
+        // After a crash, only the file of the epochs shows how far the log reaches down.
+        self.leader_epochs.flush()?;
+        self.segments_version += 1;
+        let removed = self.segments.split_off_oldest(copied);
+        let local_start_offset = self.local_start_offset();
+        tracing::info!(partition = %self.partition, count = copied, %local_start_offset, "removed copied segments from the disk");
+        self.retire(removed, now)?;
+        Ok(copied)
     }
 
     /// Rolls the active segment if all its records are below the log start offset, so that it can be deleted.
@@ -55,8 +89,8 @@ impl Log {
     }
 
     /// Number of the oldest segments that can be deleted while the rest is at least `retention.bytes` large.
-    fn beyond_size(&self) -> usize {
-        let Some(retention_bytes) = self.config.retention_bytes else { return 0 };
+    fn beyond_size(&self, retention_bytes: Option<u64>) -> usize {
+        let Some(retention_bytes) = retention_bytes else { return 0 };
         let Some(mut excess) = self.size().checked_sub(retention_bytes) else { return 0 };
         let mut count = 0;
         for segment in self.segments.as_slice() {
@@ -70,11 +104,11 @@ impl Log {
     }
 
     /// Number of the oldest segments whose records are all older than `retention.ms`.
-    fn beyond_age(&mut self, now: Timestamp) -> Result<usize, StorageError> {
-        let Some(retention_ms) = self.config.retention_ms else { return Ok(0) };
+    fn beyond_age(&mut self, retention_ms: Option<i64>, now: Timestamp) -> Result<usize, StorageError> {
+        let Some(retention_ms) = retention_ms else { return Ok(0) };
         let mut count = 0;
         for index in 0..self.segments.as_slice().len() {
-            let largest = self.query_segment_and_release(index, Segment::largest_timestamp)?;
+            let largest = self.time_of_segment(index, now)?;
             let segment = self.segments.as_slice()[index].base_offset();
             if largest > now && self.future_timestamp_segment.replace(segment) != Some(segment) {
                 tracing::warn!(partition = %self.partition, %segment, %largest, "a timestamp in the future keeps a segment");
@@ -85,6 +119,17 @@ impl Log {
             count += 1;
         }
         Ok(count)
+    }
+
+    /// The time from which a segment's age counts. A timestamp in the future keeps it in the log, but not on the disk of a tiered log.
+    pub(super) fn time_of_segment(
+        &mut self,
+        index: usize,
+        now: Timestamp,
+    ) -> Result<Timestamp, StorageError> {
+        let largest = self.query_segment_and_release(index, Segment::largest_timestamp)?;
+        let is_ignored = largest > now && self.config.tiering.copying().is_some();
+        Ok(if is_ignored { self.segments.as_slice()[index].modified() } else { largest })
     }
 
     /// Deletes the oldest `count` segments, or fewer if the high watermark is below their end.

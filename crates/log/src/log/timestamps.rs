@@ -72,20 +72,34 @@ impl Log {
         query: TimestampQuery,
     ) -> Result<Option<TimestampAndOffset>, StorageError> {
         self.check_usable()?;
+        let is_tiered = self.config.tiering.may_be_remote();
         Ok(match query {
+            TimestampQuery::EarliestLocal if is_tiered => Some(self.with_epoch(self.local_start_offset())),
+            TimestampQuery::LatestTiered if is_tiered && let Some(end) = self.copied_end_offset => {
+                Some(self.with_epoch(Offset(end.0 - 1)))
+            }
+            TimestampQuery::EarliestPendingUpload
+                if is_tiered && let Some(pending) = self.first_uncopied_offset() =>
+            {
+                Some(self.with_epoch(pending))
+            }
             TimestampQuery::Earliest | TimestampQuery::EarliestLocal => {
                 let earliest = self.leader_epochs.earliest_entry();
                 let known = earliest.filter(|entry| entry.start_offset <= self.log_start_offset);
                 Some(bound(self.log_start_offset, known.map(|entry| entry.epoch)))
             }
             TimestampQuery::Latest => Some(bound(self.log_end_offset, self.latest_epoch())),
-            // There is no tiered storage; Kafka then returns -1 for offset and epoch.
+            // Nothing is known to be copied; Kafka then returns -1 for offset and epoch.
             TimestampQuery::LatestTiered | TimestampQuery::EarliestPendingUpload => {
                 Some(bound(Offset::NONE, Some(LeaderEpoch::NONE)))
             }
             TimestampQuery::MaxTimestamp => self.offset_of_max_timestamp()?,
             TimestampQuery::At(timestamp) => self.first_at_or_after(timestamp)?,
         })
+    }
+
+    fn with_epoch(&self, offset: Offset) -> TimestampAndOffset {
+        bound(offset, self.leader_epochs.epoch_for_offset(offset))
     }
 
     fn first_at_or_after(

@@ -6,6 +6,7 @@ use super::Log;
 use super::deletions::stay_from;
 use super::directory::sync_dir;
 use super::error::StorageError;
+use super::tier::RemoteStart;
 use crate::paths::{FileKind, FileName, FileState};
 use crate::segment::Segment;
 
@@ -32,7 +33,10 @@ impl Log {
             tracing::warn!(%partition, %target, %high_watermark, "truncating below the high watermark");
         }
         let cut = if target < self.segments.first().base_offset() {
-            self.restart_at(target, target, now)
+            // A tiered log must not lose its remote part. Its follower finds it again from the start.
+            let start =
+                if self.config.tiering.may_be_remote() { target.min(self.log_start_offset) } else { target };
+            self.restart_at(start, start, None, now)
         } else {
             self.cut_to(target, now)
         };
@@ -58,7 +62,7 @@ impl Log {
             "{log_start_offset} to {new_offset}"
         );
         self.check_usable()?;
-        let started = self.restart_at(new_offset, log_start_offset, now);
+        let started = self.restart_at(new_offset, log_start_offset, None, now);
         self.poison_on_failure(started)
     }
 
@@ -86,6 +90,7 @@ impl Log {
         active.flush()?;
 
         self.log_end_offset = end;
+        self.copied_end_offset = self.copied_end_offset.map(|copied| copied.min(end));
         self.recovery_point = self.recovery_point.min(end);
         self.log_start_offset = self.log_start_offset.min(end);
         self.leader_epochs.truncate_from_end(end);
@@ -99,10 +104,11 @@ impl Log {
         Ok(())
     }
 
-    fn restart_at(
+    pub(super) fn restart_at(
         &mut self,
         new_offset: Offset,
         log_start_offset: Offset,
+        remote: Option<&RemoteStart>,
         now: Timestamp,
     ) -> Result<(), StorageError> {
         self.touched = true;
@@ -118,12 +124,24 @@ impl Log {
         self.producers.truncate_fully_and_start_at(new_offset)?;
         // The removal of the old segments must be durable before the new one exists.
         sync_dir(&*self.disk, &self.dir)?;
+        if let Some(remote) = remote {
+            // The new segment must never exist without them. Without a segment, loading drops them.
+            self.leader_epochs.replace(&remote.epochs);
+            self.leader_epochs.truncate_from_end(new_offset);
+            self.leader_epochs.truncate_from_start(log_start_offset);
+            self.leader_epochs.flush()?;
+            self.producers.start_with(remote.producers.clone(), now)?;
+            sync_dir(&*self.disk, &self.dir)?;
+        }
         let segment = self.create_segment(new_offset, now)?;
         self.segments.replace_all(segment);
         self.delete_later(names, now);
+        self.copied_end_offset = None;
 
-        self.leader_epochs.clear();
-        self.leader_epochs.flush()?;
+        if remote.is_none() {
+            self.leader_epochs.clear();
+            self.leader_epochs.flush()?;
+        }
         sync_dir(&*self.disk, &self.dir)?;
 
         self.log_end_offset = new_offset;

@@ -3,7 +3,7 @@
 use ottla_record::{Offset, Timestamp};
 
 use super::{LogHandle, LogKind, LogManager, ManagerError, lock};
-use crate::log::{DeletionJob, StorageError};
+use crate::log::{DeletionJob, RemoteStart, StorageError};
 use crate::paths::TopicPartition;
 
 /// Flushes a log to stable storage without holding its lock meanwhile.
@@ -144,6 +144,29 @@ impl LogManager {
             Ok(true)
         })?;
         // New replicas start at their leader's first offset. Their recovery point stays, and there may be thousands of them.
+        if is_lower {
+            self.checkpoint_truncations()?;
+        }
+        Ok(changed)
+    }
+
+    /// Removes all records of a log, which continues behind a remote segment.
+    ///
+    /// # Errors
+    ///
+    /// If the directory is or goes offline.
+    pub fn start_behind_remote(
+        &mut self,
+        partition: &TopicPartition,
+        start: &RemoteStart,
+        now: Timestamp,
+    ) -> Result<bool, ManagerError> {
+        let mut is_lower = false;
+        let changed = self.change(LogKind::Current, partition, start.next_offset, |handle| {
+            let mut log = lock(handle);
+            is_lower = start.next_offset < log.recovery_point();
+            log.start_behind_remote(start, now).map(|()| true)
+        })?;
         if is_lower {
             self.checkpoint_truncations()?;
         }

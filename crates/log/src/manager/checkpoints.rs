@@ -123,7 +123,7 @@ impl LogManager {
         Ok(())
     }
 
-    /// Writes the start offset of each log that does not start at its first segment's base offset. Called every
+    /// Writes the start offset of each log that is tiered or does not start at its first segment's base offset. Called every
     /// `log.flush.start.offset.checkpoint.interval.ms`.
     ///
     /// # Errors
@@ -134,7 +134,9 @@ impl LogManager {
         let start = |(partition, handle)| {
             let log = lock(handle);
             let start = log.log_start_offset();
-            (start > log.first_segment_base_offset()).then_some((partition, start))
+            // Without its line, Kafka would take a tiered log to start at 0. A copy starts where its leader epochs do.
+            let is_tiered = log.config().tiering.may_be_remote() && !log.is_future();
+            (is_tiered || start > log.first_segment_base_offset()).then_some((partition, start))
         };
         let offsets: BTreeMap<_, _> = self.all_logs().filter_map(start).collect();
         let written = self.checkpoints.log_starts.write(offsets.into_iter());

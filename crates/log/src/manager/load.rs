@@ -23,8 +23,8 @@ use crate::paths::{LOCK, PartitionDir, PartitionDirState, TopicPartition};
 
 /// The metadata log, which the quorum opens itself.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// Directory of cached indexes from tiered storage.
-const REMOTE_INDEX_CACHE: &str = "remote-log-index-cache";
+/// Directory of the cache of tiered storage.
+pub const REMOTE_INDEX_CACHE: &str = "remote-log-index-cache";
 /// Directory where fsck puts recovered files; ext4 creates it with the file system.
 const LOST_AND_FOUND: &str = "lost+found";
 

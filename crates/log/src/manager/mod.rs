@@ -29,7 +29,7 @@ pub use cleaning::{CompactedLog, LastCleaning};
 pub use close::CloseOptions;
 pub use created::CreatedLogs;
 pub use error::{CreateError, LockedError, ManagerError, OfflineError};
-pub use load::{LoadProgress, LoadedLog, ManagerOptions, ManagerSummary};
+pub use load::{LoadProgress, LoadedLog, ManagerOptions, ManagerSummary, REMOTE_INDEX_CACHE};
 pub use removal::{DirectoryDeletionJob, RemoveLog};
 
 use crate::config::LogConfig;

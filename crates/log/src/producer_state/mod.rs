@@ -269,6 +269,16 @@ impl ProducerStateManager {
         Ok(())
     }
 
+    /// Sets the producers of a log without records, and makes them durable.
+    pub(crate) fn start_with(
+        &mut self,
+        entries: Vec<ProducerStateEntry>,
+        now: Timestamp,
+    ) -> Result<(), DiskError> {
+        self.load(entries, now);
+        self.take_snapshot().map(drop)
+    }
+
     /// Writes and syncs a snapshot at the current end offset, unless there is one. Returns its path.
     pub fn take_snapshot(&mut self) -> Result<Option<PathBuf>, DiskError> {
         let Some(snapshot) = self.write_snapshot()? else { return Ok(None) };

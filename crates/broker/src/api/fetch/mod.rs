@@ -25,6 +25,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::future::select;
 use hashbrown::HashSet;
 use ottla_log::log::FetchIsolation;
 use ottla_record::{LeaderEpoch, Offset};
@@ -220,9 +221,19 @@ impl Fetch {
         read_all(&self.broker, &self.sender, &self.targets, &self.limits, is_first_look)
     }
 
+    /// How long to wait at most. A fetch that has nothing but remote partitions waits for the store, as in Kafka.
+    fn wait_time(&self, reading: &ReadResults) -> Duration {
+        let is_all_remote = reading.results.iter().all(|result| result.arrival.is_some());
+        if reading.results.is_empty() || !is_all_remote || self.session.has_others() {
+            return self.max_wait;
+        }
+        let remote_ms = self.broker.partitions.config().keys.remote_log.remote_fetch_max_wait_ms;
+        self.max_wait.max(Duration::from_millis(remote_ms.unsigned_abs().into()))
+    }
+
     /// Whether to respond now.
     fn is_satisfied(&self, reading: &ReadResults) -> bool {
-        self.max_wait.is_zero()
+        self.wait_time(reading).is_zero()
             || reading.is_urgent
             || reading.bytes_available >= self.limits.bytes_min
             || !self.session.has_others() && !self.targets.iter().any(|target| target.partition.is_ok())
@@ -231,10 +242,12 @@ impl Fetch {
     /// Waits until there is enough or `max_wait` is over, then responds.
     async fn wait(mut self, first: ReadResults) -> Reply {
         let mut latest = first;
-        let deadline = tokio::time::Instant::now() + self.max_wait;
+        let deadline = tokio::time::Instant::now() + self.wait_time(&latest);
         let mut has_waited = false;
         loop {
             let awaited = self.awaited(&latest);
+            // The first partition's is the earliest, and ends with any download.
+            let arrival = latest.results.iter_mut().find_map(|result| result.arrival.take());
             // The records are read again later. Until then, keep no log file open.
             drop(latest);
             let done = async {
@@ -243,7 +256,10 @@ impl Fetch {
                 if has_waited {
                     tokio::task::yield_now().await;
                 }
-                awaited.done().await;
+                match arrival {
+                    Some(arrival) => drop(select(pin!(awaited.done()), pin!(arrival.done())).await),
+                    None => awaited.done().await,
+                }
             };
             let is_over = self.wait_until(deadline, done).await;
             has_waited = true;

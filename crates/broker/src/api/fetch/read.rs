@@ -14,6 +14,7 @@ use crate::fetch_sessions::{TopicKey, WantedPartition};
 use crate::partitions::{
     Found, Partition, PartitionError, PartitionRead, Read, ReadFailure, Reader, Topic, TopicState, Topics,
 };
+use crate::remote::Arrival;
 
 /// In place of an offset that is not known.
 const UNKNOWN_OFFSET: i64 = -1;
@@ -81,6 +82,8 @@ pub(super) struct PartitionResult {
     pub(super) is_at_end: bool,
     /// The replica that the consumer should read from instead of this one.
     pub(super) preferred_replica: Option<i32>,
+    /// Ends when the records may have come from the remote store.
+    pub(super) arrival: Option<Arrival>,
 }
 
 impl PartitionResult {
@@ -96,6 +99,7 @@ impl PartitionResult {
             log_end_offset: Offset::NONE,
             is_at_end: false,
             preferred_replica: None,
+            arrival: None,
         }
     }
 
@@ -118,6 +122,10 @@ impl PartitionResult {
                 result.diverging = Some(diverging);
                 (result, Available::default())
             }
+            Found::Pending(arrival) => {
+                result.arrival = Some(arrival);
+                (result, Available::default())
+            }
             Found::Records { read, is_behind } => {
                 let bytes = read.slice.as_ref().map_or(0, |slice| slice.len);
                 result.is_at_end = offset >= end;
@@ -125,7 +133,7 @@ impl PartitionResult {
                 let is_whole = !read.first_batch_incomplete;
                 result.slice = read.slice.filter(|_| is_whole);
                 result.aborted_transactions = read.aborted_transactions.filter(|_| is_whole || bytes == 0);
-                (result, Available { bytes, is_behind: is_behind && bytes > 0 })
+                (result, Available { bytes, is_behind: is_behind && bytes > 0, is_store_failing: false })
             }
         }
     }
@@ -143,6 +151,9 @@ struct Available {
     bytes: u32,
     /// Whether waiting cannot add to them.
     is_behind: bool,
+    /// Whether the remote store has failed. The client learns that with the records of other partitions, or at the end of its wait,
+    /// since it would ask again at once.
+    is_store_failing: bool,
 }
 
 /// The results of all partitions of a fetch.
@@ -192,7 +203,8 @@ pub(super) fn read_all(
             // As in Kafka, an unknown topic or partition does not end the wait.
             Err(error) => (PartitionResult::error(error.code()), Available::default()),
         };
-        let is_failed_read = target.partition.is_ok() && result.error != ErrorCode::None;
+        let is_failed_read =
+            target.partition.is_ok() && result.error != ErrorCode::None && !available.is_store_failing;
         reading.is_urgent |= is_failed_read || result.diverging.is_some() || available.is_behind;
         reading.is_urgent |= result.preferred_replica.is_some();
         reading.is_urgent |= matches!(target.partition, Err(error) if is_answered_at_once(error));
@@ -234,6 +246,21 @@ fn read_one(
             ErrorCode::UnknownServerError
         }
         Ok(read) => return PartitionResult::of(read, wanted.fetch_offset, limits.isolation),
+        Err(ReadFailure::Remote(failure)) => {
+            return (
+                PartitionResult::error(failure.code()),
+                Available { is_store_failing: true, ..Available::default() },
+            );
+        }
+        Err(ReadFailure::MovedToRemote { log_start_offset, high_watermark }) => {
+            let error = PartitionResult::error(ErrorCode::OffsetMovedToTieredStorage);
+            let result = PartitionResult {
+                log_start_offset: log_start_offset.0,
+                high_watermark: high_watermark.0,
+                ..error
+            };
+            return (result, Available::default());
+        }
         Err(failure) => {
             log_failure(broker, partition, wanted.fetch_offset, &failure);
             failure.code()

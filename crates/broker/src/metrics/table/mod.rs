@@ -12,6 +12,7 @@ pub(crate) mod connectors;
 pub(crate) mod logs;
 pub(crate) mod mirrors;
 pub(crate) mod node;
+pub(crate) mod remote;
 pub(crate) mod replicas;
 pub(crate) mod requests;
 pub(crate) mod services;
@@ -35,4 +36,5 @@ pub(super) const FAMILIES: &[Family] = &[
     connectors::FAMILY,
     services::FAMILY,
     mirrors::FAMILY,
+    remote::FAMILY,
 ];

@@ -48,6 +48,7 @@ impl Partition {
             Ok(Found::Records { .. }) => {
                 records = leader.read_batches(position.offset, u32::MAX >> 1).unwrap().unwrap_or_default()
             }
+            Ok(Found::Pending(_)) => unreachable!("the topic is not tiered"),
             Ok(Found::Diverging(end)) => answer.diverging = Some((end.leader_epoch, end.offset)),
             Err(failure) => answer.error = failure.code(),
         }

@@ -10,7 +10,7 @@ use ottla_share::{DeadLetters, OffsetRange};
 use ottla_wire::ErrorCode;
 
 use super::Source;
-use crate::partitions::{Read, Reader};
+use crate::partitions::{Found, Read, Reader};
 use crate::share::read::{READ_BYTES_MAX, read_records};
 
 /// Limit on the decompressed size of a batch whose records are copied.
@@ -60,8 +60,8 @@ impl Copies {
             last_fetched_epoch: None,
         });
         let read = read.map_err(|error| error.code())?;
-        // A new leader may not know yet that the record is committed.
-        if read.high_watermark <= first {
+        // A new leader may not know yet that the record is committed, and a remote record may not have arrived.
+        if read.high_watermark <= first || matches!(read.found, Found::Pending(_)) {
             return Err(ErrorCode::OffsetNotAvailable);
         }
         let mut copies = up_to(first);

@@ -310,6 +310,7 @@ impl LedSharePartition {
             Ok((PartitionRead { found: Found::Records { read, .. }, .. }, _)) => {
                 read.slice.map_or(0, |slice| slice.len)
             }
+            Ok((PartitionRead { found: Found::Pending(_), .. }, _)) => 0,
             // Lets the fetch run, which then returns the error.
             _ => u32::MAX,
         }

@@ -68,7 +68,8 @@ impl Log {
         let segments = Segments::new(segments);
         // If the log is empty, the process that created it may have crashed before [`Log::anchor`].
         let unanchored = Unanchored { name: segments.size() == 0, topic_id: false };
-        let log_start_offset = options.log_start_offset.max(segments.first().base_offset());
+        let log_start_offset = start_offset(options, segments.first(), &leader_epochs);
+        let local_start_offset = log_start_offset.max(segments.first().base_offset());
         let recovery_point =
             if options.clean_shutdown { log_end_offset } else { options.recovery_point.min(log_end_offset) };
         let mut log = Self {
@@ -85,18 +86,19 @@ impl Log {
             recovers_epochs: false,
             producers,
             log_start_offset,
+            copied_end_offset: None,
             log_end_offset,
-            high_watermark: LogOffsetMetadata::offset_only(log_start_offset),
+            high_watermark: LogOffsetMetadata::offset_only(local_start_offset),
             first_unstable_offset: None,
             recovery_point,
-            decided_point: log_start_offset,
+            decided_point: local_start_offset,
             last_flush: options.now,
             last_append_time: Timestamp::NONE,
             unsynced: UnsyncedFiles::default(),
             // An empty log may just have been created.
             touched: !options.clean_shutdown
                 || summary != LoadSummary::default()
-                || log_end_offset == log_start_offset,
+                || log_end_offset == local_start_offset,
             deletions: Deletions::default(),
             segments_version: 0,
             future_timestamp_segment: None,
@@ -113,6 +115,18 @@ impl Log {
         }
         Ok((log, summary))
     }
+}
+
+/// The log start offset. A tiered log may start below its first segment, as far down as it knows the leader epochs: only with them
+/// can its remote segments be found.
+fn start_offset(options: &OpenOptions, first: &Segment, epochs: &LeaderEpochCache) -> Offset {
+    let lowest = match epochs.earliest_entry() {
+        Some(earliest) if options.config.tiering.may_be_remote() => {
+            earliest.start_offset.min(first.base_offset())
+        }
+        _ => first.base_offset(),
+    };
+    options.log_start_offset.max(lowest)
 }
 
 /// Loads the log, and starts again after each segment that had to be split.
@@ -239,7 +253,7 @@ impl<'a> Loader<'a> {
         self.find_log_end()?;
         self.check_overflow()?;
         self.report_lost_flushed();
-        let log_start_offset = self.options.log_start_offset.max(self.segments[0].base_offset());
+        let log_start_offset = start_offset(self.options, &self.segments[0], &self.leader_epochs);
         self.leader_epochs.truncate_from_end(self.log_end_offset);
         self.leader_epochs.truncate_from_start(log_start_offset);
         self.load_producers()
@@ -324,7 +338,8 @@ impl<'a> Loader<'a> {
             return Ok(());
         }
         let replay = Replay {
-            first_offset: self.segments[0].base_offset(),
+            first_offset: start_offset(self.options, &self.segments[0], &self.leader_epochs)
+                .min(self.segments[0].base_offset()),
             end_offset: self.log_end_offset,
             takes_snapshots: true,
             now: self.options.now,

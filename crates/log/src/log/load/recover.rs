@@ -16,7 +16,7 @@ use crate::error::{IndexError, SegmentError};
 use crate::index::TransactionIndex;
 use crate::leader_epoch::{EpochEntry, LeaderEpochCache};
 use crate::paths::{FileKind, FileName, FileState};
-use crate::producer_state::ProducerStateManager;
+use crate::producer_state::{ProducerStateManager, encode_snapshot, read_snapshot};
 use crate::segment::{Recovered, Segment};
 
 impl Loader<'_> {
@@ -199,22 +199,39 @@ impl Log {
     /// Rebuilds the indexes of the segment at `index`, which were found corrupt while the log is in use.
     pub(in super::super) fn rebuild_indexes(&mut self, index: usize) -> Result<(), StorageError> {
         self.touched = true;
-        let base_offset = self.segments.as_slice()[index].base_offset();
-        let replay = Replay {
-            first_offset: self.first_segment_base_offset(),
-            end_offset: base_offset,
-            takes_snapshots: false,
-            now: self.last_flush,
-        };
-        let listing: Vec<_> =
-            self.producers.snapshots().filter(|offset| *offset <= base_offset).map(listed).collect();
-        let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
-        let mut producers = ProducerStateManager::new(disk, dir, self.config.producer_state(), &listing);
+        let (replay, mut producers) = self.replay_up_to(self.segments.as_slice()[index].base_offset());
         let segments = self.segments.as_mut_slice();
         let known_epochs = self.leader_epochs.entries().to_vec();
         rebuild(segments, index, &replay, &mut producers, &mut self.leader_epochs)?;
         self.leader_epochs.replace(&known_epochs);
         Ok(())
+    }
+
+    /// The snapshot of the producers at the base offset of a segment. If its file is missing or damaged, the records are replayed on
+    /// the snapshot before.
+    pub(crate) fn producer_snapshot_at(&self, offset: Offset) -> Result<Vec<u8>, StorageError> {
+        let path = FileName::live(offset, FileKind::ProducerSnapshot).in_dir(&self.dir);
+        if let Ok(entries) = read_snapshot(&*self.disk, &path) {
+            return Ok(encode_snapshot(entries.iter()));
+        }
+        let (replay, mut producers) = self.replay_up_to(offset);
+        replay.run(&mut producers, self.segments.as_slice())?;
+        Ok(encode_snapshot(producers.active_producers()))
+    }
+
+    /// The producers' state counts records and snapshots above this offset.
+    pub(super) fn first_known_offset(&self) -> Offset {
+        self.first_segment_base_offset().min(self.log_start_offset)
+    }
+
+    /// A separate state of the producers, and the replay that brings it to `end_offset`.
+    fn replay_up_to(&self, end_offset: Offset) -> (Replay, ProducerStateManager) {
+        let first_offset = self.first_known_offset();
+        let replay = Replay { first_offset, end_offset, takes_snapshots: false, now: self.last_flush };
+        let listing: Vec<_> =
+            self.producers.snapshots().filter(|offset| *offset <= end_offset).map(listed).collect();
+        let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
+        (replay, ProducerStateManager::new(disk, dir, self.config.producer_state(), &listing))
     }
 }
 

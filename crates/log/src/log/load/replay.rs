@@ -14,7 +14,7 @@ const MARKER_BYTES_MAX: usize = 64 << 10;
 /// Brings the producers' state to an offset.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Replay {
-    /// Base offset of the first segment. Records below the log start offset count as long as they exist, so that the
+    /// Base offset of the first segment, or the start of a tiered log if that is lower. Records below the log start offset count as long as they exist, so that the
     /// state does not depend on when the log start moved.
     pub(super) first_offset: Offset,
     /// Offset after the last record to replay.
@@ -95,7 +95,7 @@ impl Replay {
 impl Log {
     /// Brings the producers' state in line with a truncated log.
     pub(in super::super) fn rebuild_producers(&mut self, now: Timestamp) -> Result<(), StorageError> {
-        let (first_offset, end_offset) = (self.first_segment_base_offset(), self.log_end_offset);
+        let (first_offset, end_offset) = (self.first_known_offset(), self.log_end_offset);
         let replay = Replay { first_offset, end_offset, takes_snapshots: true, now };
         replay.run(&mut self.producers, self.segments.as_slice())
     }

@@ -28,7 +28,7 @@ pub(crate) const TOOL: Tool = Tool {
     script: None,
     summary: "Run a node without a configuration file; so does ottla alone.",
     description: "Runs a node, broker and controller in one, without a configuration file. Formats its data directory at the first start.",
-    syntax: Syntax::Options(&[NODES, SECURE, DIRECTORY, HOST, PORT, OVERRIDE, LOG_FORMAT, LOG_LEVEL]),
+    syntax: Syntax::Options(&[NODES, SECURE, DIRECTORY, HOST, PORT, REMOTE, OVERRIDE, LOG_FORMAT, LOG_LEVEL]),
     run: Run::Plain(run),
 };
 
@@ -50,6 +50,11 @@ pub(super) const DIRECTORY: OptionSpec = OptionSpec::value(
     "The data directory; with several nodes ottla-data-NUMBER by default.",
 )
 .with_default("ottla-data");
+const REMOTE: OptionSpec = OptionSpec::value(
+    "remote",
+    "url",
+    "The store for older segments of topics with remote.storage.enable=true: s3://bucket/prefix, gs://…, az://… or a folder.",
+);
 const HOST: OptionSpec =
     OptionSpec::value("host", "host", "The address to listen on for clients.").with_default("127.0.0.1");
 pub(super) const PORT: OptionSpec = OptionSpec::value(
@@ -98,7 +103,8 @@ pub(super) fn run_alone(
         host: arguments.value(&HOST)?.unwrap_or_default().to_owned(),
         port: port(arguments, 1)?,
     };
-    let overrides = guest.overrides.iter().map(String::as_str).chain(arguments.values(&OVERRIDE));
+    let given = overrides(arguments)?;
+    let overrides = guest.overrides.iter().chain(&given).map(String::as_str);
     let written = with_local_pages(configuration.to_written().with_overrides(overrides));
     let config = server::resolve(&written)?;
     let shows_page = !logs.is_for_programs() && !guest.hides_page;
@@ -119,6 +125,23 @@ pub(super) fn run_alone(
         }
         when_started(started, console)
     })
+}
+
+/// The settings of the command line, in the form of `--override`.
+fn overrides(arguments: &Arguments) -> Result<Vec<String>, Stop> {
+    let remote = match arguments.value(&REMOTE)? {
+        Some(url) if url.contains("://") => Some(url.to_owned()),
+        // The nodes of a cluster run in other directories.
+        Some(folder) => Some(
+            absolute(folder)
+                .with_context(|| format!("--remote: invalid path {folder:?}"))?
+                .display()
+                .to_string(),
+        ),
+        None => None,
+    };
+    let given = arguments.values(&OVERRIDE).into_iter().map(str::to_owned);
+    Ok(remote.map(|url| format!("ottla.remote.storage={url}")).into_iter().chain(given).collect())
 }
 
 fn text_of(directory: &Path) -> anyhow::Result<String> {

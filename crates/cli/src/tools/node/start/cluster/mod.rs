@@ -32,7 +32,7 @@ use super::{HOST, SECURE, format, port, text_of};
 use crate::frame::{Arguments, Console, Stop};
 use crate::random::random_uuid;
 use crate::tools::node::server;
-use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions, OVERRIDE};
+use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 
 /// More nodes are of no use on one machine: all are voters of the quorum.
 pub(super) const NODES_MAX: u16 = 9;
@@ -57,7 +57,7 @@ pub(super) fn run(
         host: arguments.value(&HOST)?.unwrap_or_default().to_owned(),
         port: port(arguments, count)?,
         count,
-        overrides: arguments.values(&OVERRIDE).into_iter().map(str::to_owned).collect(),
+        overrides: super::overrides(arguments)?,
         secure: None,
         services: BTreeMap::new(),
     };

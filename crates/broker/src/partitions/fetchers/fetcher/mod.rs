@@ -1,5 +1,7 @@
 //! A fetcher: copies partitions from one broker, with one request at a time.
 
+mod tiered;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::{Arc, Weak};
@@ -290,7 +292,7 @@ impl Fetcher {
     }
 
     async fn handle(&mut self, partitions: &Partitions, response: FetchResponse, now: Timestamp) {
-        let mut out_of_range = Vec::new();
+        let (mut out_of_range, mut moved) = (Vec::new(), Vec::new());
         for topic in response.responses {
             for data in topic.partitions {
                 let id = TopicIdPartition { topic: topic.topic_id, partition: data.partition_index };
@@ -299,13 +301,20 @@ impl Fetcher {
                 if self.makes_way(partitions, id, &data, now) {
                     continue;
                 }
-                if self.handle_partition(id, &position, data, now) == Some(Step::AskBounds) {
-                    out_of_range.push(id);
+                let is_moved = data.error_code == ErrorCode::OffsetMovedToTieredStorage.number();
+                let log_start = Offset(data.log_start_offset);
+                match self.handle_partition(id, &position, data, now) {
+                    Some(Step::AskBounds) => out_of_range.push(id),
+                    Some(Step::Wait) if is_moved => moved.push((id, log_start)),
+                    _ => {}
                 }
             }
         }
         for id in out_of_range {
             self.fetch_leader_bounds(id, now).await;
+        }
+        for (id, log_start) in moved {
+            Box::pin(self.start_behind_remote(partitions, id, log_start)).await;
         }
     }
 
