@@ -85,7 +85,8 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
 
     let opened = open_partitions(&options, &storage, &metadata, &probes)?;
     if let Some(settings) = RemoteSettings::of(&config)? {
-        RemoteTier::open(settings, &opened.partitions, &options.disk, &options.clock)?;
+        let remote = RemoteTier::open(settings, &opened.partitions, &options.disk, &options.clock)?;
+        opened.partitions.set_remote(Arc::new(remote));
     }
     probes.enter(Phase::Registering);
     let directories = loaded_directories(&opened.partitions, &opened.summaries);

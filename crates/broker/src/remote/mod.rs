@@ -83,13 +83,13 @@ pub(crate) struct RemoteTier {
 }
 
 impl RemoteTier {
-    /// Opens the cache, and lets the partitions read through it. The store is not asked yet.
+    /// Opens the cache. The store is not asked yet.
     pub(crate) fn open(
         settings: RemoteSettings,
         partitions: &Partitions,
         disk: &Arc<dyn Disk>,
         clock: &Arc<dyn Clock>,
-    ) -> Result<(), RemoteError> {
+    ) -> Result<Self, RemoteError> {
         let store = Store::open(&settings.store).map_err(|error| RemoteError(error.to_string()))?;
         let online = partitions.directories().iter().find(|directory| directory.is_online());
         let dir = settings
@@ -108,7 +108,7 @@ impl RemoteTier {
             RemoteError(format!("the cache of remote segments in {} cannot be used: {error}", dir.display()))
         })?;
         tracing::info!(store = %settings.store, cache = %dir.display(), "tiered storage is on");
-        partitions.set_remote(Arc::new(Self {
+        Ok(Self {
             metadata: MetadataState::new(settings.metadata.remote_log_metadata_topic_num_partitions),
             settings,
             store,
@@ -120,8 +120,7 @@ impl RemoteTier {
             problems: Problems::new(Arc::clone(clock)),
             counts: Mutex::default(),
             requests: Mutex::default(),
-        }));
-        Ok(())
+        })
     }
 
     fn count(&self, topic: &KafkaString, change: impl FnOnce(&mut TopicCounts)) {

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use ottla_config::RemoteLogConfig;
 use ottla_remote::{
-    Copier, Download, LogView, PartitionId, TierError, expire, note_copies, sweep_deleted_topic,
+    Copier, Download, LogView, Objects as _, PartitionId, RemoteSegment, Tier as _, TierError, expire,
+    note_copies, sweep_deleted_topic,
 };
 use ottla_wire::KafkaString;
 use tokio::sync::Semaphore;
@@ -21,13 +22,16 @@ use super::tier::PartitionTier;
 use super::{Action, RemoteTier};
 use crate::broker::Broker;
 use crate::internode::Peers;
-use crate::partitions::Partitions;
+use crate::partitions::{Partition, Partitions};
 
 /// How often rolled segments are looked for, unless `remote.log.manager.task.interval.ms` is shorter.
 const TICK: Duration = Duration::from_secs(1);
 
 /// How often the leaders of the metadata topic are looked up.
 const METADATA_TICK: Duration = Duration::from_millis(200);
+
+/// For so long the leader of the metadata leaves the segments of a deleted topic to their last leader.
+const SWEEP_DELAY: Duration = Duration::from_secs(5);
 
 /// The most parts of uploads in memory, 8 MiB each.
 const PARTS_MAX: usize = 6;
@@ -48,6 +52,8 @@ pub(super) struct Worker {
     /// The partitions that this broker has led last, as far as it knows. It deletes their segments when their topic is deleted,
     /// since a broker of Apache Kafka that leads the metadata would not.
     led: RefCell<BTreeSet<PartitionId>>,
+    /// The brokers whose copies this one has found in its store.
+    seen: RefCell<BTreeSet<i32>>,
 }
 
 /// Limits how much work of one kind runs at once. The limit may change.
@@ -89,6 +95,7 @@ impl<K: Ord> Running<K> {
 impl Worker {
     pub(super) fn new(broker: Arc<Broker>, remote: Arc<RemoteTier>, peers: Arc<dyn Peers>) -> Rc<Self> {
         Rc::new(Self {
+            seen: RefCell::new([broker.config.node_id].into()),
             broker,
             remote,
             peers,
@@ -150,43 +157,81 @@ struct Need {
     has_copy_due: bool,
     /// Whether its log starts below all its segments.
     starts_too_low: bool,
+    /// A copy that this follower would rely on, by a broker whose store it has not seen yet.
+    unseen: Option<Arc<RemoteSegment>>,
 }
 
 /// Lets each tiered log know what is copied, so that its local retention can work. Waits for the locks of the logs.
-fn survey(remote: &RemoteTier, partitions: &Partitions) -> Vec<Need> {
-    let need = |partition: Arc<crate::partitions::Partition>| {
+fn survey(remote: &RemoteTier, partitions: &Partitions, seen: &BTreeSet<i32>) -> Vec<Need> {
+    let need = |partition: Arc<Partition>| {
         let (segments, is_led) = (remote.segments(&partition)?, partition.is_leader());
-        let (has_copy_due, starts_too_low) = partition.with_log(|log| {
-            note_copies(log, &segments);
-            let has_first = |log: LogView| log.lineage(&segments).at(log.log_start).is_some();
-            // The copy reports an error.
-            (
-                is_led && log.is_copy_due(remote.now()).unwrap_or(true),
-                is_led && log.has_remote_part() && !has_first(LogView::of(log)),
-            )
+        let (topic, id) = (partition.topic().name.clone(), partition.remote_id());
+        let mut need = Need { topic, id, is_led, has_copy_due: false, starts_too_low: false, unseen: None };
+        partition.with_log(|log| {
+            if is_led {
+                note_copies(log, &segments);
+                // The copy reports an error.
+                need.has_copy_due = log.is_copy_due(remote.now()).unwrap_or(true);
+                let has_first = |log: LogView| log.lineage(&segments).at(log.log_start).is_some();
+                need.starts_too_low = log.has_remote_part() && !has_first(LogView::of(log));
+                return;
+            }
+            need.unseen = segments
+                .finished_from(log.local_start_offset())
+                .find(|segment| !seen.contains(&segment.broker))
+                .cloned();
+            if need.unseen.is_none() {
+                note_copies(log, &segments);
+            }
         });
-        Some(Need {
-            topic: partition.topic().name.clone(),
-            id: partition.remote_id(),
-            is_led,
-            has_copy_due,
-            starts_too_low,
-        })
+        Some(need)
     };
     partitions.tiered().into_iter().filter_map(need).collect()
 }
 
+/// Looks for a segment that another broker has copied. If each machine has a folder of its own, or a bucket is misspelt, a follower
+/// must keep its records.
+async fn look_for(tier: PartitionTier, segment: Arc<RemoteSegment>) {
+    const PAUSE: Duration = Duration::from_secs(5);
+    let Requests { worker, subject } = &tier.requests;
+    let (remote, key) = (&worker.remote, tier.settings().layout.key(&segment, "log"));
+    let found = worker.deletions.run(async {
+        let is_seen = worker.seen.borrow().contains(&segment.broker) || segment.size == 0;
+        if is_seen { Ok(Vec::new()) } else { tier.get_range(&key, 0..1).await }
+    });
+    let Err(error) = Box::pin(found).await else {
+        worker.seen.borrow_mut().insert(segment.broker);
+        return remote.problems.clear(subject);
+    };
+    if tier.segments().get(segment.id).is_some_and(|known| known.state == segment.state) {
+        let hint =
+            if matches!(error, TierError::Missing(_)) { "; all brokers need the same store" } else { "" };
+        let broker = segment.broker;
+        remote.problems.note(subject, format!("this broker keeps its segments, since it cannot read the copies of broker {broker}: {error}{hint}"));
+        sleep(PAUSE).await;
+    }
+}
+
 async fn lead(worker: &Rc<Worker>) {
     let (mut copying, mut deleting) = (Running(BTreeMap::new()), Running(BTreeMap::new()));
+    let (mut looking, mut unknown_since) = (Running(BTreeMap::new()), BTreeMap::new());
     let mut next_round = Instant::now();
     loop {
         worker.copies.resize(worker.key(|keys| keys.remote_log_manager_copier_thread_pool_size));
         worker.deletions.resize(worker.key(|keys| keys.remote_log_manager_expiration_thread_pool_size));
         let (remote, partitions) = (Arc::clone(&worker.remote), Arc::clone(&worker.broker.partitions));
-        let needs = blocking(move || survey(&remote, &partitions)).await;
+        let seen = worker.seen.borrow().clone();
+        let needs = blocking(move || survey(&remote, &partitions, &seen)).await;
+        looking.forget_ended();
         copying.forget_ended();
         deleting.forget_ended();
-        for Need { topic, id, is_led, has_copy_due, starts_too_low } in needs {
+        for Need { topic, id, is_led, has_copy_due, starts_too_low, unseen } in needs {
+            if let Some(segment) = unseen {
+                looking.start(
+                    id,
+                    look_for(PartitionTier::new(worker, Action::Read, topic.clone(), id), segment),
+                );
+            }
             if is_led {
                 worker.led.borrow_mut().insert(id);
             } else {
@@ -203,24 +248,32 @@ async fn lead(worker: &Rc<Worker>) {
         let interval = milliseconds(worker.key(|keys| keys.remote_log_manager_task_interval_ms));
         if Instant::now() >= next_round {
             next_round = Instant::now() + interval;
-            start_deletions(worker, &mut deleting);
+            start_deletions(worker, &mut deleting, &mut unknown_since);
         }
         sleep(interval.min(TICK)).await;
     }
 }
 
 /// Starts a round for each partition with segments that this broker leads, or whose topic it does not know.
-fn start_deletions(worker: &Rc<Worker>, deleting: &mut Running<PartitionId>) {
+fn start_deletions(
+    worker: &Rc<Worker>,
+    deleting: &mut Running<PartitionId>,
+    unknown_since: &mut BTreeMap<PartitionId, Instant>,
+) {
     let (image, node, all) =
         (worker.broker.metadata.image(), worker.broker.config.node_id, worker.remote.metadata.all());
     worker.led.borrow_mut().retain(|id| all.contains_key(id) || image.topics().topic(id.topic).is_some());
     worker.remote.counts.lock().retain(|topic, _| image.topics().topic_id(topic).is_some());
+    unknown_since.retain(|id, _| all.contains_key(id) && image.topics().topic(id.topic).is_none());
     for (id, segments) in all {
         let is_deleted = image.topics().topic(id.topic).is_none();
         let is_own = match is_deleted {
             true => {
                 let leader = worker.metadata_leader(worker.remote.metadata.place_of(id));
-                leader.is_ok_and(|(_, leader)| leader == node) || worker.led.borrow().contains(&id)
+                let has_waited =
+                    unknown_since.entry(id).or_insert_with(Instant::now).elapsed() >= SWEEP_DELAY;
+                has_waited && leader.is_ok_and(|(_, leader)| leader == node)
+                    || worker.led.borrow().contains(&id)
             }
             false => {
                 image.topics().partition(id.topic, id.index).is_some_and(|partition| partition.leader == node)
@@ -283,7 +336,7 @@ async fn delete(tier: PartitionTier, is_topic_deleted: bool) {
     }
 }
 
-async fn run_downloads(worker: &Rc<Worker>) {
+pub(super) async fn run_downloads(worker: &Rc<Worker>) {
     /// Frees its slot even if the download panics.
     struct Slot(Rc<Cell<i32>>, Rc<Worker>);
     impl Drop for Slot {
