@@ -257,6 +257,7 @@ impl Begun {
 
     /// Deletes a copy that cannot count any more. Any other is left to the leader's next round of retention.
     async fn discard(self, tier: &impl Tier) -> Result<(), TierError> {
+        tier.read_to_end().await?;
         match self.state(tier) {
             Some(SegmentState::CopyStarted) if !self.may_count => {
                 tier.write(vec![self.segment.update(

@@ -23,6 +23,9 @@ use crate::tier::{Tier, TierError, TierSettings};
 /// The most segments whose deletion begins with one write, after one confirmation.
 const STARTED_AT_ONCE: usize = 500;
 
+/// The most segments whose objects one round deletes.
+const FINISHED_AT_ONCE: usize = 100;
+
 /// What a round has deleted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Expired {
@@ -208,7 +211,7 @@ async fn finish_deletions(tier: &impl Tier) -> Result<Expired, TierError> {
     let is_due = |segment: &&Arc<RemoteSegment>| {
         segment.state == SegmentState::DeleteStarted && is_older(segment, delay_ms, now)
     };
-    let due: Vec<_> = tier.segments().iter().filter(is_due).cloned().collect();
+    let due: Vec<_> = tier.segments().iter().filter(is_due).take(FINISHED_AT_ONCE).cloned().collect();
     for segment in &due {
         finish_deletion(tier, segment).await?;
     }

@@ -15,6 +15,7 @@ use ottla_wire::{ErrorCode, KafkaString};
 use super::RequestContext;
 use crate::broker::Broker;
 use crate::partitions::{Directory, Partitions};
+use crate::remote;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -37,8 +38,7 @@ pub(super) async fn handle(
         };
         let is_wanted =
             |topic: &str, index| wanted.as_ref().is_none_or(|wanted| wanted.contains(&(topic, index)));
-        let tiers =
-            partitions.remote().filter(|_| wants_tiers).map(|remote| remote.report(&partitions, is_wanted));
+        let tiers = wants_tiers.then(|| remote::report(&partitions, is_wanted)).flatten();
         (directories.map(describe).collect(), tiers)
     };
     match tokio::task::spawn_blocking(describe).await {

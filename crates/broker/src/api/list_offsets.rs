@@ -6,14 +6,14 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hashbrown::HashSet;
+use hashbrown::{HashMap, HashSet};
 use ottla_log::log::{FetchIsolation, TimestampQuery};
 use ottla_record::{LeaderEpoch, Timestamp};
-use ottla_wire::ErrorCode;
 use ottla_wire::api::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic, ListOffsetsTopicResponse,
 };
+use ottla_wire::{ErrorCode, KafkaString};
 
 use super::RequestContext;
 use super::distinct::distinct;
@@ -57,21 +57,33 @@ pub(super) async fn handle(
     };
     let deadline =
         tokio::time::Instant::now() + Duration::from_millis(timeout_ms.unsigned_abs().min(u32::MAX.into()));
-    let request = Arc::new(request);
+    let (request, mut found) = (Arc::new(request), Answers::default());
     loop {
         let (partitions, request) = (Arc::clone(&partitions), Arc::clone(&request));
         let look_up = move || {
-            let query = Query::new(&partitions, version, isolation);
+            let query = Query { earlier: found, ..Query::new(&partitions, version, isolation) };
             (answer(&query, &request), query.arrival.into_inner())
         };
         let (response, arrival) = tokio::task::spawn_blocking(look_up).await.unwrap_or_default();
         let Some(arrival) = arrival else { return response };
+        found = settled(&response);
         if tokio::time::timeout_at(deadline, arrival.done()).await.is_err()
             || tokio::time::Instant::now() >= deadline
         {
             return response;
         }
     }
+}
+
+/// Answers by topic and partition.
+type Answers = HashMap<(KafkaString, i32), ListOffsetsPartitionResponse>;
+
+/// The answers that do not wait for the store. They are kept, since the cache may not hold the pieces of all partitions at once.
+fn settled(response: &ListOffsetsResponse) -> Answers {
+    let all =
+        response.topics.iter().flat_map(|topic| topic.partitions.iter().map(|answer| (&topic.name, answer)));
+    let settled = all.filter(|(_, answer)| answer.error_code != ErrorCode::RequestTimedOut.number());
+    settled.map(|(topic, answer)| ((topic.clone(), answer.partition_index), answer.clone())).collect()
 }
 
 /// Whether the log must be searched, which may wait for the disk.
@@ -128,14 +140,20 @@ struct Query<'a> {
     isolation: Option<FetchIsolation>,
     /// Set by the first partition that waits for the remote store.
     arrival: OnceCell<Arrival>,
+    earlier: Answers,
 }
 
 impl<'a> Query<'a> {
     fn new(partitions: &'a Partitions, version: i16, isolation: Option<FetchIsolation>) -> Self {
-        Self { partitions, version, isolation, arrival: OnceCell::new() }
+        Self { partitions, version, isolation, arrival: OnceCell::new(), earlier: Answers::default() }
     }
 
     fn offset(&self, topic: &str, asked: &ListOffsetsPartition) -> ListOffsetsPartitionResponse {
+        if !self.earlier.is_empty()
+            && let Some(answer) = self.earlier.get(&(KafkaString::from(topic), asked.partition_index))
+        {
+            return answer.clone();
+        }
         let Some(query) = query(asked.timestamp, self.version) else {
             return error(asked, ErrorCode::UnsupportedVersion);
         };

@@ -10,7 +10,13 @@ use crate::partitions::Partitions;
 use crate::remote::{Action, TopicCounts};
 
 pub(super) fn encode(out: &mut Exposition, partitions: &Partitions) {
-    let Some(remote) = partitions.remote() else { return };
+    let Some(remote) = partitions.remote() else {
+        let stuck = Some(partitions.tiered().len() as f64).filter(|count| *count > 0.0);
+        return out.gauges(
+            &table::PROBLEMS,
+            stuck.map(|count| (vec![("action", Action::Copy.name().to_owned())], count)),
+        );
+    };
     let of = |topic: &str| -> Labels { vec![("topic", topic.to_owned())] };
     let counts = remote.topic_counts();
     let mut count = |metric, value: fn(&TopicCounts) -> u64| {

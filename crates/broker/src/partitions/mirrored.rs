@@ -111,6 +111,11 @@ impl Partition {
             let is_new_epoch = self.known_epoch.load(Ordering::Acquire) != assignment.leader_epoch.0;
             let applies =
                 is_new_epoch && (log.log_end_offset(), last_epoch) == (cut.end_offset, cut.last_epoch);
+            if applies && log.has_remote_part() && cut.offset < log.local_start_offset() {
+                // The log would lose all its remote records, also those below the cut.
+                tracing::error!(partition = %log.partition(), offset = %cut.offset, "cannot cut within remote segments; delete the topic");
+                return false;
+            }
             if applies {
                 // The state of a leader cannot follow a log that gets shorter.
                 *self.role.lock() = Role::Idle;

@@ -205,7 +205,11 @@ impl Partition {
             current_leader_epoch: None,
             last_fetched_epoch: None,
         };
-        let Found::Records { read, .. } = self.read(&read)?.found else { return Ok(None) };
+        let read = match self.read(&read)?.found {
+            Found::Records { read, .. } => read,
+            Found::Pending(arrival) => return Err(RemoteFailure::Pending(arrival).into()),
+            Found::Diverging(_) => return Ok(None),
+        };
         let Some(slice) = read.slice else { return Ok(None) };
         let mut bytes = vec![0; slice.len as usize];
         slice.file.read_exact_at(&mut bytes, slice.position.into()).map_err(|source| {

@@ -42,11 +42,7 @@ impl TopicSettings {
 
     /// The settings of a topic in the metadata.
     pub(super) fn of_topic(image: &MetadataImage, topic: &KafkaString, node: &ServerConfig) -> Self {
-        let mut settings = Self::with_overrides(image, topic, node);
-        // The node reads these itself, from its disk. Kafka does not tier them either.
-        if INTERNAL_TOPICS.contains(&topic.as_str()) || topic.as_str() == METADATA_TOPIC {
-            Arc::make_mut(&mut settings.log).tiering = Tiering::Off { deletes_remote: false };
-        }
+        let settings = Self::with_overrides(image, topic, node);
         let mirror = image.topics().topic_id(topic).and_then(|id| image.mirrors().of_topic(topic, id));
         let Some((name, link, mirrored)) = mirror else { return settings };
         let refusal = format!("{topic} follows {}; ottla mirror promote {name} opens it", link.source());
@@ -66,10 +62,17 @@ impl TopicSettings {
         let Some(overrides) = image.configs().values(&ConfigResource::topic(topic.clone())) else {
             return Self::new(&node.topic_defaults, node);
         };
-        let overrides = overrides.iter().map(|(key, value)| (key.to_string(), value.to_string()));
+        // The node reads these topics itself, from its disk. Kafka does not tier them either.
+        let is_internal = INTERNAL_TOPICS.contains(&topic.as_str()) || topic.as_str() == METADATA_TOPIC;
+        let overrides =
+            overrides.iter().filter(|(key, _)| !is_internal || key.as_str() != "remote.storage.enable");
+        let overrides = overrides.map(|(key, value)| (key.to_string(), value.to_string()));
         let (config, errors) = node.lenient_topic_config(&Written::from_metadata_log(overrides));
         for error in errors {
             tracing::warn!(%topic, %error, "a setting of a topic is invalid, the node's default applies");
+        }
+        if config.remote_storage_enable && !node.keys.remote_log.remote_log_storage_system_enable {
+            tracing::error!(%topic, "the topic is tiered, but this broker has no store, and keeps all its segments; set ottla.remote.storage");
         }
         Self::new(&config, node)
     }
@@ -88,7 +91,11 @@ pub(crate) fn log_config(topic: &TopicConfig, node: &ServerConfig) -> LogConfig 
         flush_ms: topic.flush_ms,
         retention_bytes: u64::try_from(topic.retention_bytes).ok(),
         retention_ms: (topic.retention_ms >= 0).then_some(topic.retention_ms),
-        cleanup_policy: CleanupPolicy { delete: topic.deletes(), compact: topic.compacts() },
+        // A tiered topic may inherit `compact` from a changed default of the brokers. It stays tiered, or its remote part would be lost.
+        cleanup_policy: CleanupPolicy {
+            delete: topic.deletes(),
+            compact: topic.compacts() && !topic.remote_storage_enable,
+        },
         min_compaction_lag_ms: topic.min_compaction_lag_ms,
         max_compaction_lag_ms: topic.max_compaction_lag_ms,
         min_cleanable_dirty_ratio: topic.min_cleanable_dirty_ratio,
@@ -114,7 +121,7 @@ fn tiering(topic: &TopicConfig) -> Tiering {
     /// A local limit that follows the whole one, and a lag that follows the local limit.
     const AS_WHOLE: i64 = -2;
     const AS_LOCAL: i64 = -1;
-    if !topic.remote_storage_enable || topic.compacts() {
+    if !topic.remote_storage_enable {
         return Tiering::Off { deletes_remote: topic.remote_log_delete_on_disable };
     }
     let or = |value: i64, default: i64, other: i64| if value == default { other } else { value };

@@ -6,8 +6,8 @@ use ottla_log::config::Tiering;
 use ottla_log::log::Log;
 use ottla_remote::PartitionId;
 
-use super::{Partition, Partitions};
-use crate::remote::{RemoteFailure, RemoteTier};
+use super::{Partition, Partitions, Progress};
+use crate::remote::{NO_STORE, RemoteFailure, RemoteTier};
 
 impl Partitions {
     /// The remote tier, if the node has a store.
@@ -41,12 +41,16 @@ impl Partition {
 
     /// The remote tier of the node.
     pub(super) fn remote(&self) -> Result<&Arc<RemoteTier>, RemoteFailure> {
-        let missing = || {
-            RemoteFailure::Failed(
-                "the topic is tiered, but this broker has no store; set ottla.remote.storage".to_owned(),
-            )
-        };
-        self.replication.remote.get().ok_or_else(missing)
+        self.replication.remote.get().ok_or_else(|| RemoteFailure::Failed(NO_STORE.to_owned()))
+    }
+
+    /// Wakes the fetches that wait for records, since some have come from the store.
+    pub(crate) fn announce_download(&self) {
+        self.announce(&Progress {
+            high_watermark: self.high_watermark(),
+            visible_bytes: u32::MAX,
+            appended_bytes: 0,
+        });
     }
 
     /// Calls `work` with the locked log, if this node leads.

@@ -142,6 +142,14 @@ impl Worker {
                  to the number that the topic was created with",
                 topic.partitions.len()
             )),
+            Some(topic) if self.remote.settings.adapts_replicas && image.cluster().brokers.len() >= 3 => {
+                topic.partitions.values().any(|partition| partition.replicas.len() == 1).then(|| {
+                    format!(
+                        "{METADATA_TOPIC} has one replica, from when the cluster had one node. If that disk is lost, no remote segment \
+                         can be found: add replicas with ottla reassign-partitions"
+                    )
+                })
+            }
             None if is_needed => self.create_metadata_topic().await.err().map(|cause| {
                 format!("{METADATA_TOPIC} cannot be created; see rlmm.config.remote.log.metadata.topic.replication.factor: {cause}")
             }),

@@ -36,12 +36,17 @@ use self::metadata::MetadataState;
 pub(crate) use self::problems::Action;
 use self::problems::Problems;
 pub(crate) use self::read::{Arrival, RemoteFailure};
+pub(crate) use self::report::report;
 pub use self::settings::RemoteError;
 pub(crate) use self::settings::RemoteSettings;
 use crate::broker::Broker;
 use crate::internode::Peers;
 use crate::io_pool::WatchedDisk;
 use crate::partitions::Partitions;
+
+/// What a broker without a store says about a tiered topic.
+pub(crate) const NO_STORE: &str =
+    "the topic is tiered, but this broker has no store; set ottla.remote.storage";
 
 /// Bytes of a segment that are downloaded at once.
 const PIECE_BYTES: u32 = 4 << 20;
@@ -136,7 +141,7 @@ impl RemoteTier {
         const FREE_BYTES_MAX: u64 = 1 << 30;
         let (used, configured) = (self.cache.counts().bytes, self.settings.cache_bytes);
         let bytes_max = self.disk.space(self.cache.dir()).map_or_else(
-            |_| configured.unwrap_or(0),
+            |_| configured.unwrap_or(used),
             |space| {
                 let room =
                     used.saturating_add(space.usable).saturating_sub((space.total / 8).min(FREE_BYTES_MAX));

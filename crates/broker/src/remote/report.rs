@@ -1,24 +1,36 @@
 //! The state of tiered storage, for DescribeLogDirs and metrics.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ottla_remote::report::{Problem, TierReport, TieredPartition};
 use ottla_remote::{CacheCounts, SegmentState, Segments};
 use ottla_wire::KafkaString;
 
-use super::{RemoteTier, TopicCounts};
+use super::{Action, NO_STORE, RemoteTier, TopicCounts};
 use crate::partitions::{Partition, Partitions};
 
 /// The most problems in a report. When a store is away, each partition has the same one.
 const PROBLEMS_MAX: usize = 100;
 
+/// The report about the partitions that are wanted; `None` if the broker has no store and needs none. Waits for the locks of their logs.
+pub(crate) fn report(partitions: &Partitions, is_wanted: impl Fn(&str, i32) -> bool) -> Option<TierReport> {
+    if let Some(remote) = partitions.remote() {
+        return Some(remote.report(partitions, is_wanted));
+    }
+    let problem = |partition: &Arc<Partition>| Problem {
+        action: Action::Copy.name().into(),
+        topic: partition.topic().name.clone(),
+        partition: partition.index(),
+        since_ms: partition.with_log(|log| log.last_flush().0),
+        message: NO_STORE.into(),
+    };
+    let problems: Vec<_> = partitions.tiered().iter().take(PROBLEMS_MAX).map(problem).collect();
+    (!problems.is_empty()).then(|| TierReport { problems, ..TierReport::default() })
+}
+
 impl RemoteTier {
-    /// The report about the partitions that are wanted. Waits for the locks of their logs.
-    pub(crate) fn report(
-        &self,
-        partitions: &Partitions,
-        is_wanted: impl Fn(&str, i32) -> bool,
-    ) -> TierReport {
+    fn report(&self, partitions: &Partitions, is_wanted: impl Fn(&str, i32) -> bool) -> TierReport {
         let mut problems = self.problems();
         problems.truncate(PROBLEMS_MAX);
         let led = self.led(partitions).into_iter().map(|(led, _)| led);
@@ -32,7 +44,7 @@ impl RemoteTier {
     }
 
     /// The tiered partitions that this broker leads, with their remote segments. Waits for the locks of their logs.
-    pub(crate) fn led(&self, partitions: &Partitions) -> Vec<(TieredPartition, std::sync::Arc<Segments>)> {
+    pub(crate) fn led(&self, partitions: &Partitions) -> Vec<(TieredPartition, Arc<Segments>)> {
         let describe = |partition: &Partition| {
             let segments = self.metadata.segments(partition.remote_id()).unwrap_or_default();
             let described = partition.with_log(|log| TieredPartition {

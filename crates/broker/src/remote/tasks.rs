@@ -33,6 +33,9 @@ const METADATA_TICK: Duration = Duration::from_millis(200);
 /// For so long the leader of the metadata leaves the segments of a deleted topic to their last leader.
 const SWEEP_DELAY: Duration = Duration::from_secs(5);
 
+/// The most requests at once for the copies of other brokers.
+const LOOKS_MAX: i32 = 4;
+
 /// The most parts of uploads in memory, 8 MiB each.
 const PARTS_MAX: usize = 6;
 
@@ -49,6 +52,7 @@ pub(super) struct Worker {
     pub(super) read_pace: Pace,
     copies: Slots,
     deletions: Slots,
+    looks: Slots,
     /// The partitions that this broker has led last, as far as it knows. It deletes their segments when their topic is deleted,
     /// since a broker of Apache Kafka that leads the metadata would not.
     led: RefCell<BTreeSet<PartitionId>>,
@@ -104,6 +108,7 @@ impl Worker {
             read_pace: Pace::default(),
             copies: Slots::new(),
             deletions: Slots::new(),
+            looks: Slots::new(),
             led: RefCell::default(),
         })
     }
@@ -157,7 +162,7 @@ struct Need {
     has_copy_due: bool,
     /// Whether its log starts below all its segments.
     starts_too_low: bool,
-    /// A copy that this follower would rely on, by a broker whose store it has not seen yet.
+    /// A copy that this replica would rely on, by a broker whose store it has not seen yet.
     unseen: Option<Arc<RemoteSegment>>,
 }
 
@@ -168,20 +173,17 @@ fn survey(remote: &RemoteTier, partitions: &Partitions, seen: &BTreeSet<i32>) ->
         let (topic, id) = (partition.topic().name.clone(), partition.remote_id());
         let mut need = Need { topic, id, is_led, has_copy_due: false, starts_too_low: false, unseen: None };
         partition.with_log(|log| {
-            if is_led {
-                note_copies(log, &segments);
-                // The copy reports an error.
-                need.has_copy_due = log.is_copy_due(remote.now()).unwrap_or(true);
-                let has_first = |log: LogView| log.lineage(&segments).at(log.log_start).is_some();
-                need.starts_too_low = log.has_remote_part() && !has_first(LogView::of(log));
-                return;
-            }
+            note_copies(log, &segments);
             need.unseen = segments
                 .finished_from(log.local_start_offset())
                 .find(|segment| !seen.contains(&segment.broker))
                 .cloned();
-            if need.unseen.is_none() {
-                note_copies(log, &segments);
+            log.keep_copied_segments(need.unseen.is_some());
+            if is_led {
+                // The copy reports an error.
+                need.has_copy_due = log.is_copy_due(remote.now()).unwrap_or(true);
+                let has_first = |log: LogView| log.lineage(&segments).at(log.log_start).is_some();
+                need.starts_too_low = log.has_remote_part() && !has_first(LogView::of(log));
             }
         });
         Some(need)
@@ -189,13 +191,13 @@ fn survey(remote: &RemoteTier, partitions: &Partitions, seen: &BTreeSet<i32>) ->
     partitions.tiered().into_iter().filter_map(need).collect()
 }
 
-/// Looks for a segment that another broker has copied. If each machine has a folder of its own, or a bucket is misspelt, a follower
+/// Looks for a segment that another broker has copied. If each machine has a folder of its own, or a bucket is misspelt, a replica
 /// must keep its records.
 async fn look_for(tier: PartitionTier, segment: Arc<RemoteSegment>) {
     const PAUSE: Duration = Duration::from_secs(5);
     let Requests { worker, subject } = &tier.requests;
     let (remote, key) = (&worker.remote, tier.settings().layout.key(&segment, "log"));
-    let found = worker.deletions.run(async {
+    let found = worker.looks.run(async {
         let is_seen = worker.seen.borrow().contains(&segment.broker) || segment.size == 0;
         if is_seen { Ok(Vec::new()) } else { tier.get_range(&key, 0..1).await }
     });
@@ -215,6 +217,7 @@ async fn look_for(tier: PartitionTier, segment: Arc<RemoteSegment>) {
 async fn lead(worker: &Rc<Worker>) {
     let (mut copying, mut deleting) = (Running(BTreeMap::new()), Running(BTreeMap::new()));
     let (mut looking, mut unknown_since) = (Running(BTreeMap::new()), BTreeMap::new());
+    worker.looks.resize(LOOKS_MAX);
     let mut next_round = Instant::now();
     loop {
         worker.copies.resize(worker.key(|keys| keys.remote_log_manager_copier_thread_pool_size));
@@ -321,17 +324,23 @@ async fn copy(tier: PartitionTier) {
 async fn delete(tier: PartitionTier, is_topic_deleted: bool) {
     let Requests { worker, subject } = &tier.requests;
     let round =
-        async { if is_topic_deleted { sweep_deleted_topic(&tier).await } else { expire(&tier).await } };
+        async || if is_topic_deleted { sweep_deleted_topic(&tier).await } else { expire(&tier).await };
     let remote = &worker.remote;
-    match worker.deletions.run(Box::pin(round)).await {
-        Ok(expired) => {
-            remote.problems.clear(subject);
-            remote.count(&subject.topic, |counts| counts.deletions += expired.segments);
-        }
-        Err(TierError::NotLeader) => remote.problems.clear(subject),
-        Err(error) => {
-            remote.problems.note(subject, error.to_string());
-            remote.count(&subject.topic, |counts| counts.deletion_errors += 1);
+    // A round deletes a limited number of segments, so that other partitions get their turn.
+    loop {
+        match worker.deletions.run(Box::pin(round())).await {
+            Ok(expired) => {
+                remote.problems.clear(subject);
+                remote.count(&subject.topic, |counts| counts.deletions += expired.segments);
+                if expired.segments == 0 {
+                    return;
+                }
+            }
+            Err(TierError::NotLeader) => return remote.problems.clear(subject),
+            Err(error) => {
+                remote.problems.note(subject, error.to_string());
+                return remote.count(&subject.topic, |counts| counts.deletion_errors += 1);
+            }
         }
     }
 }
@@ -374,4 +383,7 @@ async fn download(worker: &Rc<Worker>, download: &Download) {
         counts.fetch_errors += u64::from(result.is_err());
         counts.fetched_bytes += result.as_ref().unwrap_or(&0);
     });
+    if let Ok(partition) = worker.broker.partitions.partition(&segment.topic, segment.partition.index) {
+        partition.announce_download();
+    }
 }

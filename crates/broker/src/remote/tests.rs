@@ -108,11 +108,15 @@ async fn tiered() -> (Rig, Rc<Worker>) {
     (rig, worker)
 }
 
-async fn fetch(rig: &Rig, fetch_offset: i64) -> PartitionData {
+async fn fetch(rig: &Rig, offset: i64) -> PartitionData {
+    fetch_within(rig, offset, 0).await
+}
+
+async fn fetch_within(rig: &Rig, fetch_offset: i64, max_wait_ms: i32) -> PartitionData {
     let partitions =
         vec![FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..FetchPartition::default() }];
     let topics = vec![FetchTopic { topic_id: TOPIC_ID, partitions, ..FetchTopic::default() }];
-    let request = FetchRequest { min_bytes: 1, topics, ..FetchRequest::default() };
+    let request = FetchRequest { min_bytes: 1, max_wait_ms, topics, ..FetchRequest::default() };
     let ResponseBody::Fetch(mut response) = answer(&rig.broker, request.into()).await else {
         panic!("no fetch")
     };
@@ -189,6 +193,32 @@ async fn remote_records_after_a_power_loss() {
         assert_eq!(fetch(&rig, 0).await.error_code, ErrorCode::ReplicaNotAvailable.number());
         read_metadata(&rig, &worker).await;
         assert_eq!(fetched_base_offsets(&rig, 0).await, [0]);
+    };
+    Box::pin(LocalSet::new().run_until(test)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn compaction_as_the_new_default_leaves_the_remote_part() {
+    let test = async {
+        let (rig, _worker) = tiered().await;
+        let changed = Rig::with_config(&format!("{CONFIG}log.cleanup.policy=compact\n"));
+        rig.partitions().configure(Arc::clone(&changed.broker.config), &rig.broker.metadata.image());
+        assert_eq!(fetched_base_offsets(&rig, 0).await, [0]);
+    };
+    Box::pin(LocalSet::new().run_until(test)).await;
+}
+
+/// The paused clock only moves while all tasks wait.
+#[tokio::test(start_paused = true)]
+async fn fetch_rests_while_remote_records_cannot_be_read() {
+    let test = async {
+        let (rig, worker) = tiered().await;
+        for (key, _) in worker.remote.store.list("").await.unwrap() {
+            worker.remote.store.delete(&key).await.unwrap();
+        }
+        let began = tokio::time::Instant::now();
+        assert_eq!(fetch_within(&rig, 0, 700).await.error_code, ErrorCode::KafkaStorageError.number());
+        assert_eq!(began.elapsed().as_millis() / 100, 7);
     };
     Box::pin(LocalSet::new().run_until(test)).await;
 }

@@ -159,6 +159,7 @@ impl Log {
     pub fn is_flush_due(&self, now: Timestamp) -> bool {
         self.log_end_offset > self.recovery_point
             && (self.unsynced.rolled
+                || self.copy_waits_for_flush()
                 || self.reached_flush_messages()
                 || now.0.saturating_sub(self.last_flush.0) >= self.config.flush_ms)
     }

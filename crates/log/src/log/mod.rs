@@ -89,6 +89,8 @@ pub struct Log {
     log_start_offset: Offset,
     /// All records of the segments below it are in the remote store. `None` until the broker has read what is there.
     copied_end_offset: Option<Offset>,
+    /// Whether local retention is suspended.
+    keeps_copied: bool,
     /// Offset of the next record.
     log_end_offset: Offset,
     /// At least the log start offset, at most the log end offset.

@@ -50,7 +50,11 @@ impl Log {
     /// Removes the oldest `count` segments from the disk, as far as they are copied. The log start offset stays. If the active
     /// segment is among them, it is rolled, so that it can be copied.
     fn remove_copied(&mut self, count: usize, now: Timestamp) -> Result<usize, StorageError> {
-        let copied_end = self.copied_end_offset.unwrap_or(Offset::NONE).min(self.high_watermark.offset);
+        let copied_end = self
+            .copied_end_offset
+            .filter(|_| !self.keeps_copied)
+            .unwrap_or(Offset::NONE)
+            .min(self.high_watermark.offset);
         let is_copied =
             |index: &usize| self.segments.base_offset_after(*index).is_some_and(|end| end <= copied_end);
         let copied = (0..count).take_while(is_copied).count();
@@ -121,14 +125,15 @@ impl Log {
         Ok(count)
     }
 
-    /// The time from which a segment's age counts. A timestamp in the future keeps it in the log, but not on the disk of a tiered log.
+    /// The time from which a segment's age counts. A timestamp in the future keeps a rolled segment in a tiered log, but not on the disk.
     pub(super) fn time_of_segment(
         &mut self,
         index: usize,
         now: Timestamp,
     ) -> Result<Timestamp, StorageError> {
         let largest = self.query_segment_and_release(index, Segment::largest_timestamp)?;
-        let is_ignored = largest > now && self.config.tiering.copying().is_some();
+        let is_rolled = self.segments.base_offset_after(index).is_some();
+        let is_ignored = largest > now && is_rolled && self.config.tiering.copying().is_some();
         Ok(if is_ignored { self.segments.as_slice()[index].modified() } else { largest })
     }
 

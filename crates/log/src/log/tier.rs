@@ -92,6 +92,16 @@ impl Log {
         self.copied_end_offset = end.map(|end| end.min(self.log_end_offset));
     }
 
+    /// Suspends local retention, as long as the broker doubts that it can read the copies back.
+    pub fn keep_copied_segments(&mut self, keeps: bool) {
+        self.keeps_copied = keeps;
+    }
+
+    /// Whether a rolled segment waits for a flush before it can be copied. After a crash no roll asks for that.
+    pub(super) fn copy_waits_for_flush(&self) -> bool {
+        self.config.tiering.copying().is_some() && self.recovery_point < self.active_segment_base_offset()
+    }
+
     /// `None` if records are remote, but it is unknown which.
     pub(super) fn first_uncopied_offset(&self) -> Option<Offset> {
         match self.copied_end_offset {

@@ -11,7 +11,7 @@ mod download;
 mod files;
 mod read;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -165,6 +165,10 @@ impl Cache {
 
     /// Sets its size, and removes what exceeds that, was long unused, or belongs to a deleted segment. Waits for the disk.
     pub fn trim(&self, bytes_max: u64, now: Timestamp, exists: impl Fn(&RemoteSegment) -> bool) {
+        let cached: Vec<_> =
+            self.state.lock().contents.values().map(|contents| Arc::clone(&contents.segment)).collect();
+        let deleted: BTreeSet<Uuid> =
+            cached.iter().filter(|segment| !exists(segment)).map(|segment| segment.id).collect();
         let mut state = self.state.lock();
         state.bytes_max = bytes_max;
         let is_stale = |((id, _), entry): &(&Key, &Entry)| match entry.place {
@@ -172,7 +176,7 @@ impl Cache {
             Place::Queued { .. } | Place::Loading => false,
             Place::There { .. } => {
                 self.options.retention_ms.is_some_and(|retention| now - entry.used >= retention)
-                    || state.contents.get(id).is_some_and(|contents| !exists(&contents.segment))
+                    || deleted.contains(id)
             }
         };
         let stale: Vec<Key> = state.entries.iter().filter(is_stale).map(|(key, _)| *key).collect();
@@ -268,15 +272,23 @@ impl State {
 
     /// Evicts the pieces that were unused longest. Returns whether the cache is within its size then.
     fn make_room(&mut self, now: Timestamp) -> bool {
-        while self.counts.bytes > self.bytes_max {
-            let is_idle = |entry: &Entry| matches!(entry.place, Place::There { is_read, .. } if is_read || now - entry.used >= UNREAD_MS);
-            let idle = self.entries.iter().filter(|(_, entry)| is_idle(entry));
-            // Each read uses the indexes of its segment, so they go after its batches.
-            let oldest = idle.min_by_key(|((_, piece), entry)| (entry.used, *piece == Piece::Indexes));
-            let Some((&key, _)) = oldest else { return false };
+        if self.counts.bytes <= self.bytes_max {
+            return true;
+        }
+        let is_idle = |entry: &Entry| matches!(entry.place, Place::There { is_read, .. } if is_read || now - entry.used >= UNREAD_MS);
+        let idle = self.entries.iter().filter(|(_, entry)| is_idle(entry));
+        // Each read uses the indexes of its segment, so they go after its batches.
+        let mut idle: Vec<_> = idle.map(|(key, entry)| (entry.used, key.1 == Piece::Indexes, *key)).collect();
+        idle.sort_unstable();
+        // Some more go, so that not each download sorts them all.
+        let target = self.bytes_max - self.bytes_max / 64;
+        for (.., key) in idle {
+            if self.counts.bytes <= target {
+                break;
+            }
             self.remove(&key);
         }
-        true
+        self.counts.bytes <= self.bytes_max
     }
 
     fn remove(&mut self, key: &Key) {

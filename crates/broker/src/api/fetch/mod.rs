@@ -333,6 +333,10 @@ impl Fetch {
             let Ok(partition) = &target.partition else { continue };
             let wanted = match self.sender.is_follower() {
                 true => Wanted::Appended { seen: result.log_end_offset },
+                // The remote store has failed, and the result has no high watermark.
+                false if result.error != ErrorCode::None => {
+                    Wanted::Bytes { seen: partition.high_watermark() }
+                }
                 false => Wanted::Bytes { seen: Offset(result.high_watermark) },
             };
             registration.add(partition, wanted);

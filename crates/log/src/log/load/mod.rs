@@ -87,6 +87,7 @@ impl Log {
             producers,
             log_start_offset,
             copied_end_offset: None,
+            keeps_copied: false,
             log_end_offset,
             high_watermark: LogOffsetMetadata::offset_only(local_start_offset),
             first_unstable_offset: None,

@@ -313,7 +313,12 @@ impl Fetcher {
         for id in out_of_range {
             self.fetch_leader_bounds(id, now).await;
         }
+        let began = partitions.replication.now();
         for (id, log_start) in moved {
+            // Each takes requests and syncs. The others come again with their next fetch, after the partitions that are in sync.
+            if partitions.replication.now() - began >= NEW_LOGS_MS {
+                break;
+            }
             Box::pin(self.start_behind_remote(partitions, id, log_start)).await;
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_record::{LeaderEpoch, Offset};
-use ottla_remote::RemoteSegment;
+use ottla_remote::{RemoteSegment, Segments};
 use ottla_replica::TopicIdPartition;
 use ottla_wire::api::ResponseBody;
 use ottla_wire::api::offset_for_leader_epoch::{
@@ -33,6 +33,7 @@ impl Fetcher {
             .remote()
             .inspect_err(|error| tracing::error!(%topic, partition = index, %error, "cannot follow"))
             .ok()?;
+        let segments = remote.segments(&partition)?;
         let mut first = None;
         if partitions.config().keys.replication.follower_fetch_last_tiered_offset_enable
             && partition.with_log(|log| log.size() == 0)
@@ -42,7 +43,8 @@ impl Fetcher {
         if first.is_none() {
             first = self.leader_offset(&partition, epoch, EARLIEST_LOCAL).await;
         }
-        let segment = self.segment_of_leader(partitions, &partition, epoch, first?).await?;
+        let segment =
+            self.segment_of_leader(partitions.node_id, &segments, &partition, epoch, first?).await?;
         let start = remote.start_behind(&partition, &segment, log_start).ok()?;
         let follower = &mut self.followed.get_mut(&id)?.follower;
         let started = partition.start_behind_remote(epoch, &start, partitions.now());
@@ -62,12 +64,12 @@ impl Fetcher {
     /// there up to its end.
     async fn segment_of_leader(
         &mut self,
-        partitions: &Partitions,
+        replica_id: i32,
+        segments: &Segments,
         partition: &Partition,
         epoch: LeaderEpoch,
         first: Offset,
     ) -> Option<Arc<RemoteSegment>> {
-        let segments = partitions.remote()?.segments(partition)?;
         let mut foreign = Vec::new();
         for segment in segments.finished_from(Offset(first.0 - 1)) {
             let Some(last) = segment.last_epoch().filter(|last| !foreign.contains(last)) else { continue };
@@ -82,11 +84,8 @@ impl Fetcher {
                 partitions: vec![asked],
                 ..Default::default()
             };
-            let request = OffsetForLeaderEpochRequest {
-                replica_id: partitions.node_id,
-                topics: vec![topic],
-                ..Default::default()
-            };
+            let request =
+                OffsetForLeaderEpochRequest { replica_id, topics: vec![topic], ..Default::default() };
             let ResponseBody::OffsetForLeaderEpoch(response) = self.send(request.into()).await? else {
                 return None;
             };
