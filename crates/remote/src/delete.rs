@@ -139,8 +139,9 @@ fn retained_start(log: &LogView, uncopied: u64, segments: &Segments, now: Timest
         return log.log_start;
     }
     let lineage = log.lineage(segments);
-    let spans =
-        std::iter::successors(lineage.at_or_after(log.log_start), |span| lineage.at_or_after(span.end));
+    // A hole on the disk ends them: the segments behind it count as not copied, and its own records may not have expired.
+    let next = |end: Offset| lineage.at_or_after(end).filter(|span| span.start <= end.max(log.local_start));
+    let spans = std::iter::successors(next(log.log_start), |span| next(span.end));
     // Copies of two leaders may overlap. Such records count once.
     let sized = spans.map(|span| {
         let start = if span.start == log.log_start { span.segment.start_offset } else { span.start };
@@ -284,6 +285,14 @@ mod tests {
         assert_eq!(start(log(None, Some(2501))), 0);
         assert_eq!(start(log(None, Some(1500))), 200);
         assert_eq!(start(LogView { high_watermark: Offset(150), ..log(None, Some(0)) }), 100);
+    }
+
+    #[test]
+    fn copies_behind_a_hole_on_the_disk_do_not_count_twice() {
+        let segments = finished(&[segment(2, &[(1, 100)], 199), segment(3, &[(1, 200)], 299)]);
+        let log = |local_start| LogView { local_start: Offset(local_start), ..log(None, Some(2500)) };
+        assert_eq!(retained_start(&log(50), 3500, &segments, Timestamp(0)), Offset(0));
+        assert_eq!(retained_start(&log(100), 1500, &segments, Timestamp(0)), Offset(200));
     }
 
     #[test]
