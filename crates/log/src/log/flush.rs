@@ -157,8 +157,12 @@ impl Log {
     /// Whether the log should be flushed: segments were rolled, `flush.messages` records are unflushed, or `flush.ms`
     /// have passed since the last flush.
     pub fn is_flush_due(&self, now: Timestamp) -> bool {
+        // A segment that was rolled before a crash is not copied to the remote store until it is flushed.
+        let delays_copy = self.config.tiering.copying().is_some()
+            && self.recovery_point < self.active_segment_base_offset();
         self.log_end_offset > self.recovery_point
             && (self.unsynced.rolled
+                || delays_copy
                 || self.reached_flush_messages()
                 || now.0.saturating_sub(self.last_flush.0) >= self.config.flush_ms)
     }
