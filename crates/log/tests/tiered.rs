@@ -111,6 +111,24 @@ fn remote_part_survives_reopening() {
 }
 
 #[test]
+fn epochs_come_back_with_a_log_start_that_a_crash_has_lowered() {
+    let mut rig = four_segments();
+    let epochs = rig.log.leader_epochs().entries().to_vec();
+    rig.log.maybe_increment_log_start_offset(Offset(12)).unwrap();
+    // The next epoch writes the file, without those below the start.
+    rig.epoch = LeaderEpoch(4);
+    rig.append_many(1);
+    rig.log.flush(NOW).unwrap();
+    let options = OpenOptions {
+        clean_shutdown: false,
+        recovery_point: Offset(19),
+        ..open_options(&config(Tiering::Unknown))
+    };
+    let (log, _) = open(&rig.sim.crash(1), &options).unwrap();
+    assert_eq!((offsets(&log), &log.leader_epochs().entries()[..4]), ((0, 0, 19), &epochs[..]));
+}
+
+#[test]
 fn log_of_unknown_tiering_deletes_nothing() {
     let mut rig = half_remote();
     rig.log.set_config(Arc::new(LogConfig { retention_bytes: Some(0), ..config(Tiering::Unknown) }));

@@ -255,6 +255,11 @@ impl<'a> Loader<'a> {
         self.report_lost_flushed();
         let log_start_offset = start_offset(self.options, &self.segments[0], &self.leader_epochs);
         self.leader_epochs.truncate_from_end(self.log_end_offset);
+        if self.options.config.tiering.may_be_remote()
+            && let Err(error) = self.restore_epochs(log_start_offset)
+        {
+            tracing::warn!(dir = %self.dir.display(), %error, "cannot read the leader epochs of the oldest records");
+        }
         self.leader_epochs.truncate_from_start(log_start_offset);
         self.load_producers()
     }

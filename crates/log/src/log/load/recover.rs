@@ -68,6 +68,36 @@ impl Loader<'_> {
         }
     }
 
+    /// Reads the leader epochs that the file lacks at its front from the batches. A crash can take the log start offset back below
+    /// them, and a segment without epochs can be neither copied to the remote store nor found there.
+    pub(super) fn restore_epochs(&mut self, log_start_offset: Offset) -> Result<(), SegmentError> {
+        let known = self.leader_epochs.entries();
+        let end = known.first().map_or(self.log_end_offset, |first| first.start_offset);
+        if end <= log_start_offset {
+            return Ok(());
+        }
+        let mut restored: Vec<EpochEntry> = Vec::new();
+        for segment in self.segments.iter().take_while(|segment| segment.base_offset() < end) {
+            let Some(first) = segment.translate_offset(log_start_offset)? else { continue };
+            let mut scanner = segment.scan(first.position);
+            while let Some(scanned) = scanner.next()?.filter(|scanned| scanned.header.base_offset < end) {
+                let (epoch, start_offset) =
+                    (scanned.header.partition_leader_epoch, scanned.header.base_offset);
+                // Records from before Kafka 0.11 have none.
+                if !epoch.is_some() || known.first().is_some_and(|first| first.epoch < epoch) {
+                    return Ok(());
+                }
+                if restored.last().is_none_or(|last| last.epoch < epoch) {
+                    restored.push(EpochEntry { epoch, start_offset });
+                }
+            }
+        }
+        let last = restored.last().map(|last| last.epoch);
+        restored.extend(known.iter().filter(|entry| Some(entry.epoch) != last));
+        self.leader_epochs.replace(&restored);
+        Ok(())
+    }
+
     /// The offset from which on producer snapshots count. Retention may have deleted segments before the log start was
     /// checkpointed. Then the snapshot at the first segment's base offset describes their producers and open
     /// transactions. An older snapshot does not: the records between it and the base offset are gone.
