@@ -88,6 +88,8 @@ impl Log {
 
     /// Notes that the store has all records of this disk below `end`, so that local retention may remove them.
     pub fn set_copied_end_offset(&mut self, end: Option<Offset>) {
+        // ListOffsets goes on naming the last copy after retention has deleted it.
+        let end = end.or_else(|| self.copied_end_offset.filter(|known| *known <= self.log_start_offset));
         let end = end.filter(|_| self.config.tiering.may_be_remote());
         self.copied_end_offset = end.map(|end| end.min(self.log_end_offset));
     }
