@@ -9,6 +9,7 @@
 //! - [`topics`] and [`offsets`] decide what is copied beside the records.
 //! - [`messages`] has the requests of `ottla mirror`, and [`Overview`] merges the brokers' answers and says what keeps a
 //!   promotion waiting.
+//! - [`restore`] has the batches of `ottla restore`, whose mirror has no source.
 //!
 //! The crate does no IO and reads no clock. The controller writes the metadata, and `ottla_broker` talks to the source.
 
@@ -18,6 +19,7 @@ mod link;
 pub mod messages;
 pub mod offsets;
 mod overview;
+pub mod restore;
 mod settings;
 mod text;
 pub mod topics;

@@ -20,6 +20,7 @@ use ottla_wire::Uuid;
 
 use crate::Settings;
 use crate::messages::{Transaction, numbered};
+use crate::settings::BACKUP;
 
 /// The resource type of mirrors in a `ConfigRecord`. Apache Kafka and earlier releases ignore such records, and no request
 /// describes them, since they contain secrets.
@@ -193,7 +194,15 @@ impl Link {
 
     /// The bootstrap servers of the source. Cheaper than [`Link::settings`].
     pub fn source(&self) -> &str {
-        self.entries.get("client/bootstrap.servers").map_or("", String::as_str)
+        self.entries
+            .get("client/bootstrap.servers")
+            .or_else(|| self.entries.get(BACKUP))
+            .map_or("", String::as_str)
+    }
+
+    /// Whether it is a [restore](Settings::backup).
+    pub fn is_restore(&self) -> bool {
+        self.entries.contains_key(BACKUP)
     }
 
     /// Increases with each command of an operator. Brokers then copy everything at once, and report the generation that they have

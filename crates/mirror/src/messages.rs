@@ -77,6 +77,8 @@ numbered! {
         EndTransactions = 14,
         /// The last step: the `topics` take writes.
         Open = 15,
+        /// Creates these `topics` for a restore.
+        RestoreTopics = 16,
     }
 }
 

@@ -10,6 +10,7 @@ const TOPICS: &str = "topics";
 const EXCLUDE: &str = "exclude";
 const GROUPS: &str = "groups";
 const WITHOUT: &str = "without";
+pub(crate) const BACKUP: &str = "backup";
 
 const NAME_LEN_MAX: usize = 100;
 
@@ -62,6 +63,8 @@ pub struct Settings {
     pub groups: Option<String>,
     /// What is left out.
     pub without: BTreeSet<Part>,
+    /// The URL of a backup, if the mirror is a restore. It then has no source, and gets its batches from a command.
+    pub backup: Option<String>,
 }
 
 impl std::fmt::Debug for Settings {
@@ -74,9 +77,9 @@ impl Settings {
     /// The key of the source's address in [`Settings::client`].
     pub const SERVERS: &str = "bootstrap.servers";
 
-    /// The bootstrap servers of the source.
+    /// The bootstrap servers of the source, or the URL of the backup.
     pub fn source(&self) -> &str {
-        self.client.get(Self::SERVERS).map_or("", String::as_str)
+        self.client.get(Self::SERVERS).or(self.backup.as_ref()).map_or("", String::as_str)
     }
 
     /// Whether the mirror copies this part.
@@ -137,6 +140,7 @@ impl Settings {
             (TOPICS, self.topics.clone()),
             (EXCLUDE, self.exclude.clone()),
             (GROUPS, self.groups.clone()),
+            (BACKUP, self.backup.clone()),
             (WITHOUT, Some(without.collect::<Vec<_>>().join(","))),
         ];
         let plain = plain.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
@@ -154,6 +158,7 @@ impl Settings {
                 (TOPICS, _) => settings.topics = Some(value.to_owned()),
                 (EXCLUDE, _) => settings.exclude = Some(value.to_owned()),
                 (GROUPS, _) => settings.groups = Some(value.to_owned()),
+                (BACKUP, _) => settings.backup = Some(value.to_owned()),
                 (WITHOUT, _) => settings.without = value.split(',').filter_map(Part::from_name).collect(),
                 _ => {}
             }

@@ -68,6 +68,10 @@ const FLOORS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "ottla-backup",
+        &["ottla-wire", "ottla-record", "ottla-objects", "ottla-mirror", "ottla-security", "ottla-client"],
+    ),
+    (
         "ottla-registry",
         &[
             "ottla-service",
@@ -279,6 +283,8 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-service",
             "ottla-share",
             "ottla-table-files",
+            "ottla-backup",
+            "ottla-objects",
         ],
     ),
     (

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_config::{Change, Operation};
 use ottla_controller::image::ConfigResourceType;
 use ottla_mirror::messages::MirrorRequest;
+use ottla_mirror::restore::AppendRequest;
 use ottla_wire::KafkaString;
 use ottla_wire::api::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -27,6 +28,9 @@ pub(super) async fn handle(
 ) -> IncrementalAlterConfigsResponse {
     if let Some(within) = MirrorRequest::within(&request) {
         return mirror::handle(broker, context, request, within).await;
+    }
+    if let Some(within) = AppendRequest::within(&request) {
+        return mirror::append(broker, context, within).await;
     }
     let resources = request.resources;
     if context.connection.listener == Listener::Controller {

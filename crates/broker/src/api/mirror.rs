@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_mirror::messages::{Action, MirrorRequest, MirrorResponse};
+use ottla_mirror::restore::{AppendRequest, AppendResponse, AppendResult};
 use ottla_security::AclOperation;
 use ottla_wire::api::incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
@@ -40,6 +41,23 @@ pub(super) async fn handle(
     }
     let decided = forwarding::ask(broker, context, carrier).await;
     decided.unwrap_or_else(|error| MirrorResponse::error(UNAVAILABLE, error).wrap())
+}
+
+/// Appends the batches of a restore.
+pub(super) async fn append(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: Result<AppendRequest, DecodeError>,
+) -> IncrementalAlterConfigsResponse {
+    let Ok(request) = request else { return AppendResponse::default().wrap() };
+    if context.access(broker).is_some_and(|access| !access.cluster(AclOperation::Alter)) {
+        let refusal = AppendResult::error(
+            ErrorCode::ClusterAuthorizationFailed,
+            "a restore needs ALTER on the cluster",
+        );
+        return AppendResponse { results: vec![refusal; request.appends.len()] }.wrap();
+    }
+    mirror::append_restored(broker, request).await.wrap()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 mod offsets;
 mod records;
 mod requests;
+mod restore;
 mod source;
 mod status;
 mod survey;
@@ -27,6 +28,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 
 pub(crate) use requests::{handle, is_for_controller};
+pub(crate) use restore::append_restored;
 use source::Source;
 pub(crate) use status::status;
 use status::{LinkState, Work};
@@ -158,6 +160,9 @@ struct LinkTask {
 
 impl LinkTask {
     async fn run(self) {
+        if self.settings.backup.is_some() {
+            return records::end_transactions(&self).await;
+        }
         // Fetches wait at the source, so they get connections of their own. Without a client a promotion must still be possible.
         let (for_records, for_others) = (self.source(), self.source());
         tokio::join!(records::run(&self, for_records), records::end_transactions(&self), async {

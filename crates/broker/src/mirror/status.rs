@@ -143,6 +143,7 @@ fn link_status(broker: &Broker, image: &MetadataImage, link: &Link, state: &Link
         let status = match copied.filter(|copied| Some(copied.epoch) == partition.leader_epoch()) {
             _ if mirrored.phase != Phase::Following => in_state(State::Stopped),
             _ if link.is_paused() => in_state(State::Paused),
+            _ if link.is_restore() => in_state(State::Copying),
             Some(copied) => copied.copy.status(now),
             None => in_state(State::Starting),
         };

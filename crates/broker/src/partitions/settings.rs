@@ -43,7 +43,10 @@ impl TopicSettings {
         let settings = Self::with_overrides(image, topic, node);
         let mirror = image.topics().topic_id(topic).and_then(|id| image.mirrors().of_topic(topic, id));
         let Some((name, link, mirrored)) = mirror else { return settings };
-        let refusal = format!("{topic} follows {}; ottla mirror promote {name} opens it", link.source());
+        let refusal = match link.is_restore() {
+            true => format!("{topic} is being restored from {}", link.source()),
+            false => format!("{topic} follows {}; ottla mirror promote {name} opens it", link.source()),
+        };
         // The log starts where the source's does.
         let log = LogConfig { retention_bytes: None, retention_ms: None, ..LogConfig::clone(&settings.log) };
         let mirror = MirrorSettings {

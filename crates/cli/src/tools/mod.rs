@@ -40,6 +40,8 @@ pub(crate) const TOOLS: &[Tool] = &[
     platform::connector::TOOL,
     platform::webhook::TOOL,
     platform::mirror::TOOL,
+    platform::backup::TOOL,
+    platform::restore::TOOL,
     platform::connect::STANDALONE,
     platform::connect::DISTRIBUTED,
     platform::connect::MIRROR_MAKER,

@@ -1,5 +1,6 @@
 //! The services beside Kafka, and the tools that call them.
 
+pub(crate) mod backup;
 pub(crate) mod connect;
 pub(crate) mod connector;
 pub(crate) mod console;
@@ -7,6 +8,7 @@ pub(crate) mod console_clusters;
 pub(crate) mod mirror;
 pub(crate) mod query;
 pub(crate) mod registry;
+pub(crate) mod restore;
 pub(crate) mod schema;
 pub(crate) mod sql;
 pub(crate) mod standalone;

@@ -81,6 +81,8 @@ impl Controller {
             }
             Action::Throttle | Action::Refresh => {}
             Action::SyncTopics => self.sync_topics(&mut change, &request.topics),
+            Action::RestoreTopics if link.is_restore() => self.sync_topics(&mut change, &request.topics),
+            Action::RestoreTopics => return Err(refused(format!("the mirror {name} is no restore"))),
             Action::SyncAcls => self.sync_acls(&mut change, &request.acls)?,
             Action::AddUsers => self.add_users(&mut change, &request.users)?,
             Action::Cut => self.accept_cuts(&mut change, &request.cuts)?,
@@ -149,10 +151,13 @@ impl Controller {
             self.image.topics().topic_id(topic).and_then(|id| self.image.mirrors().of_topic(topic, id));
         let is_copied = |link: &Link| part.is_none_or(|part| link.settings().copies(part));
         let Some((name, link, _)) = mirror.filter(|(_, link, _)| is_copied(link)) else { return Ok(()) };
-        let message = format!(
-            "{topic} follows {}; change it there, or after ottla mirror promote {name}",
-            link.source()
-        );
+        let source = link.source();
+        let message = match link.is_restore() {
+            true => format!("{topic} is being restored from {source}; see ottla mirror status {name}"),
+            false => {
+                format!("{topic} follows {source}; change it there, or after ottla mirror promote {name}")
+            }
+        };
         Err(ApiError::new(ErrorCode::PolicyViolation, message))
     }
 }

@@ -22,15 +22,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A mirror, which need not exist yet.
-pub(super) struct Mirror<'a> {
-    pub(super) admin: Admin,
-    pub(super) name: &'a str,
+pub(crate) struct Mirror<'a> {
+    pub(crate) admin: Admin,
+    pub(crate) name: &'a str,
     /// The topics that the command is about.
-    pub(super) filter: Filter,
+    pub(crate) filter: Filter,
 }
 
 impl<'a> Mirror<'a> {
-    pub(super) async fn open(arguments: &Arguments, name: &'a str) -> Result<Self, Stop> {
+    pub(crate) async fn open(arguments: &Arguments, name: &'a str) -> Result<Self, Stop> {
         let filter = Filter::new(arguments.value(&super::TOPICS)?, None).map_err(Stop::Usage)?;
         Ok(Self { admin: arguments.admin().await?, name, filter })
     }
@@ -66,17 +66,17 @@ impl<'a> Mirror<'a> {
     }
 
     /// Sends a request to any broker.
-    pub(super) async fn send(&self, request: &MirrorRequest) -> anyhow::Result<MirrorResponse> {
+    pub(crate) async fn send(&self, request: &MirrorRequest) -> anyhow::Result<MirrorResponse> {
         self.ask(&Target::Any, request, TIMEOUT).await
     }
 
     /// Sends a command for some topics. Returns the generation that it has begun.
-    pub(super) async fn command(&self, action: Action, topics: Vec<SourceTopic>) -> anyhow::Result<i64> {
+    pub(crate) async fn command(&self, action: Action, topics: Vec<SourceTopic>) -> anyhow::Result<i64> {
         self.send_for(&MirrorRequest::new(action, self.name), topics).await
     }
 
     /// The same for a request with further fields.
-    pub(super) async fn send_for(
+    pub(crate) async fn send_for(
         &self,
         request: &MirrorRequest,
         topics: Vec<SourceTopic>,
@@ -89,7 +89,7 @@ impl<'a> Mirror<'a> {
     }
 
     /// Sends a request to each live broker.
-    pub(super) async fn ask_all(
+    pub(crate) async fn ask_all(
         &self,
         request: &MirrorRequest,
     ) -> anyhow::Result<Vec<anyhow::Result<MirrorResponse>>> {
@@ -103,7 +103,7 @@ impl<'a> Mirror<'a> {
     }
 
     /// All mirrors. The partitions of a broker that does not answer count as without a leader.
-    pub(super) async fn overviews(&self) -> anyhow::Result<Vec<Overview>> {
+    pub(crate) async fn overviews(&self) -> anyhow::Result<Vec<Overview>> {
         let mut answers = self.ask_all(&MirrorRequest::new(Action::Status, "")).await?;
         if answers.iter().all(Result::is_err) {
             answers.pop().unwrap_or_else(|| Err(anyhow!("the cluster has no live broker")))?;
@@ -112,7 +112,7 @@ impl<'a> Mirror<'a> {
     }
 
     /// This mirror, with the topics that the command is about.
-    pub(super) async fn overview(&self) -> anyhow::Result<Overview> {
+    pub(crate) async fn overview(&self) -> anyhow::Result<Overview> {
         let (found, others): (Vec<_>, Vec<_>) =
             self.overviews().await?.into_iter().partition(|overview| overview.name == self.name);
         match found.into_iter().next() {
@@ -129,7 +129,7 @@ impl<'a> Mirror<'a> {
     }
 
     /// Waits until `obstacle` finds none, and says now and then what it has found. At the deadline, returns the last one.
-    pub(super) async fn wait(
+    pub(crate) async fn wait(
         &self,
         deadline: Instant,
         console: &mut Console<'_>,

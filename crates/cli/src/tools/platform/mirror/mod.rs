@@ -1,10 +1,10 @@
 //! `mirror`: lets this cluster follow another one with the same offsets, and take its place.
 
-mod cluster;
+pub(super) mod cluster;
 mod cut;
 mod offsets;
 mod promote;
-mod records;
+pub(super) mod records;
 mod start;
 mod status;
 mod users;

@@ -45,7 +45,7 @@ pub(super) async fn fetch(
 }
 
 /// Whether a registry's topic has only the records that a leader writes after its election.
-pub(super) async fn has_no_schemas(admin: &Admin, topic: &KafkaString) -> anyhow::Result<bool> {
+pub(crate) async fn has_no_schemas(admin: &Admin, topic: &KafkaString) -> anyhow::Result<bool> {
     let (mut next, mut decompressor) = (Offset(0), Decompressor::with_limit(FETCH_BYTES as usize));
     loop {
         let (records, before) = (fetch(admin, topic, 0, next).await?, next);

@@ -135,6 +135,7 @@ fn settings(arguments: &Arguments) -> Result<Settings, Stop> {
         exclude: pattern(&EXCLUDE)?,
         groups: pattern(&GROUPS)?,
         without: parts(arguments.value(&WITHOUT)?.unwrap_or_default())?,
+        backup: None,
     };
     settings.check().map_err(Stop::Usage)?;
     Ok(settings)

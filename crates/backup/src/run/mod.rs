@@ -1,0 +1,432 @@
+//! A run: it adds what is new in a cluster to a backup.
+//!
+//! A run goes in rounds. Each takes the cluster's topics, groups and offsets, and copies up to there. The last round counts. Another one
+//! follows after any trouble, and after one that took long: compaction has then had little time to remove a record for the sake of a
+//! newer one that the run does not copy.
+
+pub(crate) mod chunks;
+mod copy;
+mod survey;
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::{Duration, SystemTime};
+
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::{Admin, TopicPartition};
+use ottla_mirror::{Filter, count, listed};
+use ottla_wire::KafkaString;
+use ottla_wire::api::metadata::MetadataResponseTopic;
+use tokio::time::{Instant, sleep};
+
+use crate::manifest::{FullRun, Manifest, Partition, Topic, first_series};
+use crate::{Backup, BackupError, OFFSETS_TOPIC};
+use chunks::Chunks;
+use copy::{Job, Jobs};
+use survey::{Offsets, name_of};
+
+/// For so long a run bears with a cluster that fails.
+const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The limit of a request with its retries, after which a new round begins.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A round that takes longer is followed by another, at most [`ROUNDS_MAX`] times.
+const SHORT_ROUND: Duration = Duration::from_secs(10);
+const ROUNDS_MAX: usize = 4;
+
+/// What a run copies.
+#[derive(Debug, Clone)]
+pub struct RunOptions {
+    /// The topics.
+    pub topics: Filter,
+    /// Whether it copies everything again, so that it needs no earlier run.
+    pub is_full: bool,
+    /// How far back a restore must be possible. Older runs are deleted; without it, none are.
+    pub keep: Option<Duration>,
+}
+
+/// Makes a run, and returns its manifest. `progress` gets the bytes that are copied so far.
+///
+/// # Errors
+///
+/// The cluster or the store fails for longer than a minute, or refuses. The backup is then as it was, unless only the last steps have
+/// failed, which delete what is no longer needed.
+pub async fn back_up(
+    admin: &Admin,
+    backup: &Backup,
+    options: &RunOptions,
+    progress: &mut dyn FnMut(i64),
+) -> Result<Manifest, BackupError> {
+    let last = backup.last_run_or_zero().await?;
+    let (previous, mut full_runs) = match last {
+        0 => (None, Vec::new()),
+        _ => match backup.manifest(last).await {
+            Ok(previous) => (Some(previous.clone()), previous.full_runs),
+            Err(BackupError::Damaged(_)) if options.is_full => (
+                None,
+                backup
+                    .first_listed_run()
+                    .await?
+                    .map(|run| FullRun { run, time_ms: now_ms() })
+                    .into_iter()
+                    .collect(),
+            ),
+            Err(BackupError::Damaged(cause)) => {
+                return Err(BackupError::Damaged(format!(
+                    "{cause}; --full makes a run that does not need it"
+                )));
+            }
+            Err(error) => return Err(error),
+        },
+    };
+    let keep_ms = options.keep.map(|keep| i64::try_from(keep.as_millis()).unwrap_or(i64::MAX));
+    let is_full = options.is_full || is_full_run_due(&full_runs, keep_ms, now_ms());
+    let manifest = Manifest {
+        run: last + 1,
+        token: (RandomState::new().hash_one(last) >> 1 | 1).cast_signed(),
+        previous_token: previous.as_ref().map_or(0, |previous| previous.token),
+        ..Manifest::default()
+    };
+    let admin = &admin.with_timeout(REQUEST_TIMEOUT);
+    let chunks = Chunks::new(backup, manifest.run, manifest.token);
+    let mut run = Run {
+        admin,
+        backup,
+        options,
+        progress,
+        previous,
+        manifest,
+        chunks,
+        next_series: 0,
+        reads_offsets_topic: true,
+    };
+    run.inherit(is_full);
+    if let Err(error) = Box::pin(run.rounds()).await {
+        run.chunks.discard().await;
+        return Err(error);
+    }
+    let mut manifest = run.finish();
+    if is_full {
+        full_runs.push(FullRun { run: manifest.run, time_ms: manifest.time_ms });
+    }
+    forget_old(&mut full_runs, keep_ms, manifest.time_ms);
+    manifest.full_runs = full_runs;
+    backup.commit(&manifest).await?;
+    backup.tidy(&manifest).await?;
+    Ok(manifest)
+}
+
+pub(crate) fn now_ms() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+}
+
+/// Runs can only be deleted up to a full one, so there is one in each period that is kept.
+fn is_full_run_due(full_runs: &[FullRun], keep_ms: Option<i64>, now_ms: i64) -> bool {
+    full_runs.last().is_none_or(|full| keep_ms.is_some_and(|keep| now_ms - full.time_ms >= keep))
+}
+
+/// Keeps the full runs that a restore needs for any moment within `keep_ms`.
+fn forget_old(full_runs: &mut Vec<FullRun>, keep_ms: Option<i64>, now_ms: i64) {
+    let is_old = |full: &FullRun| keep_ms.is_some_and(|keep| now_ms - full.time_ms >= keep);
+    full_runs.drain(..full_runs.iter().rposition(is_old).unwrap_or(0));
+}
+
+struct Run<'a> {
+    admin: &'a Admin,
+    backup: &'a Backup,
+    options: &'a RunOptions,
+    progress: &'a mut dyn FnMut(i64),
+    previous: Option<Manifest>,
+    /// Its topics have the series as far as they are copied.
+    manifest: Manifest,
+    chunks: Chunks,
+    /// How many series it has begun.
+    next_series: i64,
+    /// Until the cluster refuses that.
+    reads_offsets_topic: bool,
+}
+
+/// The offsets of one round, in the order in which they are read.
+struct Bounds {
+    stable: Offsets,
+    floors: Offsets,
+    ends: Offsets,
+    starts: Offsets,
+}
+
+impl Run<'_> {
+    /// Takes over what the run before has reached.
+    fn inherit(&mut self, is_full: bool) {
+        let Some(previous) = &self.previous else { return };
+        let markers = previous.pieces.iter().map(|piece| piece.last_marker_ms);
+        self.chunks.marker_time_ms = markers.fold(previous.marker_time_ms, i64::max);
+        if !is_full {
+            self.manifest.topics = previous.user_topics().cloned().collect();
+        }
+    }
+
+    async fn rounds(&mut self) -> Result<(), BackupError> {
+        let (mut complete, mut failing_since) = (0, None);
+        loop {
+            let began = Instant::now();
+            let bytes = self.chunks.bytes;
+            let outcome = self.round().await;
+            // Each of several long rounds may meet an election.
+            if self.chunks.bytes > bytes && began.elapsed() > PATIENCE * 2 {
+                failing_since = None;
+            }
+            match outcome {
+                Ok(has_all_partitions) => {
+                    (complete, failing_since) = (complete + 1, None);
+                    if complete == ROUNDS_MAX || (has_all_partitions && began.elapsed() < SHORT_ROUND) {
+                        return self.chunks.finish().await;
+                    }
+                }
+                Err(BackupError::Unavailable(_))
+                    if failing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE =>
+                {
+                    sleep(RETRY_PAUSE).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Returns false if the cluster has got partitions meanwhile, to which a transaction may have written.
+    async fn round(&mut self) -> Result<bool, BackupError> {
+        let (admin, filter) = (self.admin, &self.options.topics);
+        let (cluster_id, mut topics) = survey::metadata(admin, filter).await?;
+        self.check_cluster(cluster_id)?;
+        let all = survey::partitions_of(&topics);
+        topics.retain(|topic| self.reads_offsets_topic || name_of(topic) != OFFSETS_TOPIC);
+        let partitions = survey::partitions_of(&topics);
+        let mut configs = survey::configs(admin, &topics).await?;
+        survey::add_access(admin, &mut self.manifest).await?;
+
+        // Groups come before the floors, so that no group has read a record that the run lacks.
+        let of_groups = partitions.iter().filter(|partition| partition.topic == OFFSETS_TOPIC);
+        let stable =
+            survey::offsets(admin, of_groups, OffsetSpec::Latest, IsolationLevel::ReadCommitted).await?;
+        self.manifest.groups = survey::groups(admin, filter).await?;
+        let floors = survey::high_watermarks(admin, &partitions).await?;
+        self.manifest.time_ms =
+            now_ms().max(self.previous.as_ref().map_or(0, |previous| previous.time_ms + 1));
+        let ends = survey::ends(admin, &partitions).await?;
+        let starts =
+            survey::offsets(admin, &partitions, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)
+                .await?;
+        let has_all_partitions = survey::partitions_of(&survey::metadata(admin, filter).await?.1) == all;
+
+        // All that earlier rounds have copied is below the new floors.
+        let markers = self.chunks.pieces.iter().map(|piece| piece.last_marker_ms);
+        self.chunks.marker_time_ms = markers.fold(self.chunks.marker_time_ms, i64::max);
+        let jobs = self.adopt(&topics, &Bounds { stable, floors, ends, starts });
+        for topic in &mut self.manifest.topics {
+            topic.configs = configs.remove(&topic.name).unwrap_or_default();
+        }
+        self.compare(&jobs).await?;
+        self.copy(jobs).await?;
+        Ok(has_all_partitions)
+    }
+
+    fn check_cluster(&mut self, found: KafkaString) -> Result<(), BackupError> {
+        if self.previous.as_ref().is_some_and(|previous| previous.cluster_id != found) && self.options.is_full
+        {
+            // Nothing of the other cluster says anything about this one.
+            (self.previous, self.chunks.marker_time_ms) = (None, -1);
+        }
+        let known = self.previous.as_ref().map_or(&self.manifest.cluster_id, |previous| &previous.cluster_id);
+        if !known.is_empty() && *known != found {
+            return Err(BackupError::Refused(format!(
+                "{} is a backup of the cluster {known}, and this one is {found}; choose another place, or add --full once if this cluster has taken the other's place",
+                self.backup
+            )));
+        }
+        self.manifest.cluster_id = found;
+        Ok(())
+    }
+
+    /// Makes the manifest's topics those of the cluster.
+    fn adopt(&mut self, topics: &[MetadataResponseTopic], bounds: &Bounds) -> Jobs {
+        let (former, mut jobs) = (std::mem::take(&mut self.manifest.topics), Jobs::new());
+        let mut former = former.into_iter().peekable();
+        for (position, found) in topics.iter().enumerate() {
+            let name = name_of(found);
+            while former.next_if(|topic| topic.name < name).is_some() {}
+            let same = former.next_if(|topic| topic.name == name).filter(|topic| topic.id == found.topic_id);
+            let mut partitions = same.map_or_else(Vec::new, |topic| topic.partitions);
+            partitions.resize(found.partitions.len(), Partition::default());
+            // During a reassignment a partition has more replicas.
+            let replicas =
+                found.partitions.iter().map(|partition| partition.replica_nodes.len()).min().unwrap_or(1);
+            let replication_factor = i16::try_from(replicas).unwrap_or(i16::MAX);
+            self.manifest.topics.push(Topic {
+                name: name.clone(),
+                id: found.topic_id,
+                replication_factor,
+                configs: Vec::new(),
+                partitions,
+            });
+            for (index, found) in (0..).zip(&found.partitions) {
+                let key = TopicPartition::new(name.clone(), index);
+                let [stable, floor, end, start] =
+                    [&bounds.stable, &bounds.floors, &bounds.ends, &bounds.starts]
+                        .map(|offsets| offsets.get(&key).copied().unwrap_or(0));
+                // Of the groups' offsets, only the commits since the run before are needed.
+                let start = if name == OFFSETS_TOPIC {
+                    start.max(self.first_commit(index, stable).min(stable))
+                } else {
+                    start
+                };
+                let job = Job {
+                    topic: position,
+                    partition: index,
+                    leader_epoch: found.leader_epoch,
+                    limit: end.max(start),
+                };
+                let partition = self.partition(&job);
+                (partition.start_offset, partition.stable_offset) = (start, stable);
+                partition.floor_offset = floor.clamp(start, job.limit);
+                if partition.end_offset > job.limit {
+                    self.begin_anew(&job, Some(job.limit));
+                } else if partition.series == 0 || partition.end_offset < start {
+                    self.begin_anew(&job, None);
+                }
+                jobs.entry(found.leader_id).or_default().push(job);
+            }
+        }
+        jobs
+    }
+
+    fn first_commit(&self, partition: i32, stable: i64) -> i64 {
+        let Some(previous) = &self.previous else { return stable };
+        let known = previous
+            .topic(OFFSETS_TOPIC)
+            .and_then(|topic| topic.partitions.get(partition.unsigned_abs() as usize));
+        known.map_or(0, |partition| partition.stable_offset)
+    }
+
+    fn partition(&mut self, job: &Job) -> &mut Partition {
+        &mut self.manifest.topics[job.topic].partitions[job.partition.unsigned_abs() as usize]
+    }
+
+    /// Gives a partition a new series from its log start offset. `lost_from` is where the cluster's log has parted from the old one.
+    fn begin_anew(&mut self, job: &Job, lost_from: Option<i64>) {
+        self.next_series += 1;
+        let series = first_series(self.manifest.run) + self.next_series;
+        let partition = self.partition(job);
+        let (start, end) = (partition.start_offset, partition.end_offset);
+        (partition.series, partition.first_offset, partition.end_offset) = (series, start, start);
+        (partition.last_epoch, partition.open) = (-1, Vec::new());
+        if let Some(from) = lost_from {
+            let name = &self.manifest.topics[job.topic].name;
+            let loss = format!(
+                "the cluster has lost offsets {from} to {} of {name}-{}, which only earlier runs have",
+                end - 1,
+                job.partition
+            );
+            self.manifest.losses.push(loss.into());
+        }
+    }
+
+    fn finish(self) -> Manifest {
+        let Self { mut manifest, chunks, previous, .. } = self;
+        (manifest.pieces, manifest.marker_time_ms) = (chunks.pieces, chunks.marker_time_ms);
+        if manifest.topic(OFFSETS_TOPIC).is_none() && !manifest.groups.is_empty() {
+            let note = format!(
+                "this user may not read {OFFSETS_TOPIC}, so groups are restored to the start of a run, and exactly-once applications process some records twice"
+            );
+            manifest.notes.push(note.into());
+        }
+        if let Some(previous) = previous {
+            note_changes(&previous, &mut manifest);
+        }
+        manifest
+    }
+}
+
+/// Says what the backup has missed since the run before, and which topics are gone.
+fn note_changes(previous: &Manifest, manifest: &mut Manifest) {
+    let (mut gone, mut missed) = (Vec::new(), Vec::new());
+    for before in previous.user_topics() {
+        let Some(topic) = manifest.topic(&before.name).filter(|topic| topic.id == before.id) else {
+            gone.push(&before.name);
+            continue;
+        };
+        // Stream processors delete the records of these as soon as they are processed.
+        if topic.name.ends_with("-repartition") {
+            continue;
+        }
+        for (index, (before, now)) in before.partitions.iter().zip(&topic.partitions).enumerate() {
+            if now.first_offset > before.end_offset {
+                missed.push(format!(
+                    "offsets {} to {} of {}-{index}",
+                    before.end_offset,
+                    now.first_offset - 1,
+                    topic.name
+                ));
+            }
+        }
+    }
+    if !missed.is_empty() {
+        let (partitions, which) = (count(missed.len(), "partition"), listed(missed));
+        let loss = format!(
+            "records of {partitions} were deleted before they were backed up; back up more often, or keep them longer: {which}"
+        );
+        manifest.losses.push(loss.into());
+    }
+    if !gone.is_empty() {
+        let note = format!(
+            "these topics were deleted, made anew or left out; --run {} restores them: {}",
+            previous.run,
+            listed(gone)
+        );
+        manifest.notes.push(note.into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_moment_that_is_kept_has_a_full_run_before_it() {
+        let (mut full_runs, keep) = (Vec::new(), Some(10));
+        for now in 0..100 {
+            if is_full_run_due(&full_runs, keep, now) {
+                full_runs.push(FullRun { run: now + 1, time_ms: now });
+            }
+            forget_old(&mut full_runs, keep, now);
+            assert!(
+                full_runs[0].time_ms <= (now - 10).max(0) && full_runs[0].time_ms > now - 20,
+                "{now}: {full_runs:?}"
+            );
+        }
+        forget_old(&mut full_runs, None, 1000);
+        assert!(full_runs.len() == 2 && !is_full_run_due(&full_runs, None, 1000));
+    }
+
+    #[test]
+    fn missed_records_are_a_loss_and_a_deleted_topic_is_a_note() {
+        let topic = |name: &str, first_offset, end_offset| Topic {
+            name: name.into(),
+            partitions: vec![Partition { first_offset, end_offset, ..Partition::default() }],
+            ..Topic::default()
+        };
+        let topics = vec![topic("a", 0, 5), topic("b", 0, 5), topic("c", 0, 5), topic("d-repartition", 0, 5)];
+        let previous = Manifest { run: 1, topics, ..Manifest::default() };
+        let topics = vec![topic("a", 8, 9), topic("b", 5, 9), topic("d-repartition", 8, 9)];
+        let mut manifest = Manifest { topics, ..Manifest::default() };
+        note_changes(&previous, &mut manifest);
+        assert!(
+            matches!(&manifest.losses[..], [loss] if loss.ends_with(": offsets 5 to 7 of a-0")),
+            "{:?}",
+            manifest.losses
+        );
+        assert!(
+            matches!(&manifest.notes[..], [note] if note.ends_with("--run 1 restores them: c")),
+            "{:?}",
+            manifest.notes
+        );
+    }
+}

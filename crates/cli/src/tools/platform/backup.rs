@@ -1,0 +1,262 @@
+//! `backup`: adds what is new in a cluster to a backup, lists its runs, or checks it.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow};
+use futures_util::StreamExt as _;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
+use ottla_backup::{Backup, BackupError, Manifest, RunOptions, back_up, verify};
+use ottla_client::Admin;
+use ottla_mirror::{Filter, Settings, count};
+use ottla_objects::StoreSettings;
+
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
+    TIMEOUT, Tool, write_columns,
+};
+use crate::times::parse_age;
+use crate::tools::node::disk::size;
+
+pub(super) const TOPICS: OptionSpec =
+    OptionSpec::value("topics", "REGEX", "Only the topics whose whole name matches.");
+pub(super) const EXCLUDE: OptionSpec =
+    OptionSpec::value("exclude", "REGEX", "Leave out the topics whose whole name matches.");
+const FOLLOW: OptionSpec = OptionSpec::flag("follow", "Make a run after each interval, until it is stopped.");
+const INTERVAL: OptionSpec =
+    OptionSpec::value("interval", "DURATION", "With --follow: the time from one run to the next.")
+        .with_default("1m");
+const FULL: OptionSpec =
+    OptionSpec::flag("full", "Copy everything again, so that this run needs no earlier one.");
+const KEEP: OptionSpec = OptionSpec::value(
+    "keep",
+    "DURATION",
+    "Keep what a restore needs for any moment of this time, such as 30d, and delete older runs. One run in each such period is a full one.",
+);
+
+/// How often a long copy says how far it has come.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "backup",
+    script: None,
+    summary: "Back up any Kafka cluster to S3, another object store or a folder.",
+    description: "Copies the topics of a running cluster to URL, with their configurations, the offsets of groups, ACLs and quotas. Schemas, SQL queries and connectors are in topics. URL is s3://bucket/prefix, gs://, az:// or a folder. Each run adds only what is new, and counts only once it is whole. The exit status is 1 also after a whole run, if records were deleted or lost before it could copy them. list URL shows the runs. verify URL reads everything, and names what is damaged. ottla restore brings it back.",
+    syntax: Syntax::Operands {
+        operands: &[Operand::required("URL_OR_COMMAND"), Operand::optional("URL")],
+        options: &[TOPICS, EXCLUDE, FOLLOW, INTERVAL, FULL, KEEP, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        examples: &[
+            ("ottla backup /mnt/backups/kafka", "Adds what is new to the backup in this folder."),
+            (
+                "ottla backup 's3://backups/kafka?region=eu-west-1' --follow --keep 30d",
+                "A run each minute. Any moment of the last 30 days can be restored.",
+            ),
+            ("ottla backup list /mnt/backups/kafka", "The runs with their times."),
+            ("ottla backup verify /mnt/backups/kafka", "Reads all of it, and compares the checksums."),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
+    let (command, url) = match words[..] {
+        [command @ ("list" | "verify"), url] => (command, url),
+        [command @ ("list" | "verify")] => {
+            return Err(Stop::Usage(format!("{command} needs the URL of the backup.")));
+        }
+        [url] => return make_runs(arguments, url, console).await,
+        _ => return Err(Stop::Usage("Give a URL alone, or after list or verify.".to_owned())),
+    };
+    if let Some(option) =
+        [TOPICS, EXCLUDE, FOLLOW, INTERVAL, FULL, KEEP].iter().find(|option| arguments.has(option))
+    {
+        return Err(Stop::Usage(format!("--{} is for a run, not for {command}.", option.name)));
+    }
+    let backup = open(&store_settings(url, console)?)?;
+    if command == "list" { list(&backup, console).await } else { check(&backup, console).await }
+}
+
+pub(super) fn store_settings(url: &str, console: &Console<'_>) -> Result<StoreSettings, Stop> {
+    StoreSettings::from_url(url, &|name| console.variable(name)).map_err(|error| anyhow!(error).into())
+}
+
+pub(super) fn open(settings: &StoreSettings) -> Result<Backup, Stop> {
+    Backup::open(settings).map_err(failed)
+}
+
+fn failed(error: BackupError) -> Stop {
+    anyhow!(error).into()
+}
+
+/// The selected topics, without those of the brokers themselves.
+pub(super) fn topic_filter(arguments: &Arguments) -> Result<Filter, Stop> {
+    let pattern = |option| Ok::<_, Stop>(arguments.value(option)?.map(str::to_owned));
+    Settings { topics: pattern(&TOPICS)?, exclude: pattern(&EXCLUDE)?, ..Settings::default() }
+        .topic_filter()
+        .map_err(Stop::Usage)
+}
+
+/// As `--until` reads it.
+pub(super) fn shown_time(time_ms: i64) -> String {
+    let time = Timestamp::from_millisecond(time_ms).unwrap_or_default();
+    time.to_zoned(TimeZone::UTC).strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string()
+}
+
+/// Says now and then how many bytes are copied.
+pub(super) fn progress<'a>(console: &'a mut Console<'_>) -> impl FnMut(i64) + 'a {
+    let (out, mut said_at) = (console.err_alone(), Instant::now());
+    move |bytes| {
+        if said_at.elapsed() >= PROGRESS_INTERVAL {
+            said_at = Instant::now();
+            // The copy matters more than this line.
+            let _ = writeln!(out, "Copied {} so far.", size(bytes));
+        }
+    }
+}
+
+fn length_of_time(arguments: &Arguments, option: &OptionSpec) -> Result<Option<Duration>, Stop> {
+    let Some(text) = arguments.value(option)? else { return Ok(None) };
+    let length =
+        parse_age(text).and_then(|span| Duration::try_from(span.to_duration(&Zoned::now()).ok()?).ok());
+    let wrong = || {
+        Stop::Usage(format!(
+            "--{} {text}: a length of time such as 30s, 10m, 12h or 30d would be right.",
+            option.name
+        ))
+    };
+    length.filter(|length| !length.is_zero()).map(Some).ok_or_else(wrong)
+}
+
+async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) -> Result<(), Stop> {
+    if arguments.has(&INTERVAL) && !arguments.has(&FOLLOW) {
+        return Err(Stop::Usage("--interval needs --follow.".to_owned()));
+    }
+    let interval = length_of_time(arguments, &INTERVAL)?.unwrap_or_default();
+    let mut options = RunOptions {
+        topics: topic_filter(arguments)?,
+        is_full: arguments.has(&FULL),
+        keep: length_of_time(arguments, &KEEP)?,
+    };
+    let settings = store_settings(url, console)?;
+    let (backup, admin) = (open(&settings)?, arguments.admin().await?);
+    if let Some(folder) = settings.folder_path() {
+        // A backup has the passwords of connectors.
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        created.with_context(|| format!("cannot create the folder {}", folder.display()))?;
+    }
+    loop {
+        let began = Instant::now();
+        match make_run(&admin, &backup, &options, console).await? {
+            Ok(manifest) if !arguments.has(&FOLLOW) => {
+                return if manifest.losses.is_empty() { Ok(()) } else { Err(Stop::Status(1)) };
+            }
+            Ok(_) => options.is_full = false,
+            Err(error @ (BackupError::Store(_) | BackupError::Unavailable(_))) if arguments.has(&FOLLOW) => {
+                writeln!(
+                    console.err()?,
+                    "Warning: this run has failed, and the next one tries again: {error}"
+                )?;
+            }
+            Err(error) => return Err(failed(error)),
+        }
+        console.flush()?;
+        tokio::time::sleep(interval.saturating_sub(began.elapsed())).await;
+    }
+}
+
+async fn make_run(
+    admin: &Admin,
+    backup: &Backup,
+    options: &RunOptions,
+    console: &mut Console<'_>,
+) -> Result<Result<Manifest, BackupError>, Stop> {
+    let began = Instant::now();
+    let made = Box::pin(back_up(admin, backup, options, &mut progress(console))).await;
+    let Ok(manifest) = &made else { return Ok(made) };
+    let partitions: usize = manifest.user_topics().map(|topic| topic.partitions.len()).sum();
+    writeln!(
+        console.out(),
+        "Run {}{} of {backup} has added {} in {:.1} s. It has {} with {} and {}, as of {}.",
+        manifest.run,
+        if manifest.is_full() { " (full)" } else { "" },
+        size(manifest.bytes()),
+        began.elapsed().as_secs_f64(),
+        count(manifest.user_topics().count(), "topic"),
+        count(partitions, "partition"),
+        count(manifest.groups.len(), "group"),
+        shown_time(manifest.time_ms)
+    )?;
+    if partitions == 0 {
+        writeln!(console.err()?, "Warning: no topic is selected, or this user may describe none.")?;
+    }
+    manifest.notes.iter().try_for_each(|note| writeln!(console.out(), "Note: {note}"))?;
+    manifest.losses.iter().try_for_each(|loss| writeln!(console.err()?, "Warning: {loss}"))?;
+    Ok(made)
+}
+
+async fn list(backup: &Backup, console: &mut Console<'_>) -> Result<(), Stop> {
+    let (mut rows, mut remarks, mut is_damaged) = (Vec::new(), Vec::new(), false);
+    let mut manifests = pin!(backup.manifests(backup.runs().await.map_err(failed)?));
+    while let Some(manifest) = manifests.next().await {
+        match manifest {
+            Ok(manifest) => {
+                rows.push([
+                    manifest.run.to_string(),
+                    shown_time(manifest.time_ms),
+                    if manifest.is_full() { "full" } else { "incremental" }.to_owned(),
+                    manifest.user_topics().count().to_string(),
+                    manifest.groups.len().to_string(),
+                    size(manifest.bytes()),
+                ]);
+                remarks.extend(
+                    manifest
+                        .losses
+                        .iter()
+                        .map(|loss| format!("Warning: before run {}, {loss}", manifest.run)),
+                );
+            }
+            Err(BackupError::Damaged(cause)) => {
+                remarks.push(format!("Damaged: {cause}"));
+                is_damaged = true;
+            }
+            Err(error) => return Err(failed(error)),
+        }
+    }
+    let columns = [
+        Column::Right("RUN"),
+        Column::Left("TIME"),
+        Column::Left("KIND"),
+        Column::Right("TOPICS"),
+        Column::Right("GROUPS"),
+        Column::Right("ADDED"),
+    ];
+    write_columns(console.out(), columns, &rows)?;
+    remarks.iter().try_for_each(|remark| writeln!(console.err()?, "{remark}"))?;
+    if is_damaged { Err(Stop::Status(1)) } else { Ok(()) }
+}
+
+async fn check(backup: &Backup, console: &mut Console<'_>) -> Result<(), Stop> {
+    let out = console.out();
+    // The exit status tells of the damage in any case.
+    let verified =
+        verify(backup, &mut |damage| drop(writeln!(out, "Damaged: {damage}"))).await.map_err(failed)?;
+    verified.losses.iter().try_for_each(|loss| writeln!(console.err()?, "Warning: {loss}"))?;
+    if verified.damages == 0 {
+        let (runs, records) = (count(verified.runs, "run"), count(verified.records, "record"));
+        return Ok(writeln!(
+            console.out(),
+            "{backup} is whole: {runs}, {records}, {}.",
+            size(verified.bytes)
+        )?);
+    }
+    let usable = match verified.last_whole_run {
+        Some(run) => format!("The newest run that can be restored whole is {run}"),
+        None => "No run can be restored whole".to_owned(),
+    };
+    let places = count(verified.damages, "place");
+    Err(anyhow!("{backup} is damaged in {places}. {usable}. ottla backup --full makes a run that needs no earlier one.").into())
+}

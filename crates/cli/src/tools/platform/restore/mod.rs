@@ -1,0 +1,275 @@
+//! `restore`: brings the topics and groups of a backup into a cluster, with the same offsets.
+//!
+//! The topics are created as those of a mirror without a source, so they take no writes until all are whole. A restore that has
+//! ended early leaves such topics, and the next one replaces them.
+
+mod access;
+mod target;
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use anyhow::anyhow;
+use jiff::{Timestamp, Zoned};
+use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender};
+use ottla_mirror::{count, listed};
+
+use super::backup::{EXCLUDE, TOPICS, open, shown_time, store_settings, topic_filter};
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
+    Tool, YES, confirm,
+};
+use crate::times::{EXAMPLES, parse_time};
+use crate::tools::node::disk::size;
+use target::Target;
+
+const UNTIL: OptionSpec = OptionSpec::value(
+    "until",
+    "TIME",
+    "The cluster as it was then, such as 2h or \"2026-11-21 10:00\". Without Z or an offset, the time is local.",
+);
+const RUN: OptionSpec =
+    OptionSpec::value("run", "NUMBER", "The cluster as it was at this run; see ottla backup list.").long();
+const RENAME: OptionSpec = OptionSpec::value(
+    "rename",
+    "OLD=NEW",
+    "Give a topic another name. Groups get no offsets for it. May be repeated.",
+)
+.repeated();
+const WITHOUT: OptionSpec =
+    OptionSpec::value("without", "PARTS", "Leave out offsets, acls or quotas, separated by commas.");
+const NO_RETENTION: OptionSpec = OptionSpec::flag(
+    "no-retention",
+    "Set retention.ms to -1 on the topics, so that old records are not deleted at once.",
+);
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "restore",
+    script: None,
+    summary: "Restore topics and groups from a backup, with the same offsets.",
+    description: "Restores the last run of the backup at URL, or the moment of --until or --run. Records keep their offsets and timestamps, and each transaction counts in all of its partitions or in none. Groups, schemas, SQL queries and connectors go on from that moment. Without --topics, ACLs and quotas are restored, too. It says what it will do, and asks. It never overwrites a topic that has records, and the topics take no writes until all of them are whole. All nodes of the cluster must run Ottla.",
+    syntax: Syntax::Operands {
+        operands: &[Operand::required("URL")],
+        options: &[
+            TOPICS,
+            EXCLUDE,
+            UNTIL,
+            RUN,
+            RENAME,
+            WITHOUT,
+            NO_RETENTION,
+            YES,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
+        examples: &[
+            ("ottla restore /mnt/backups/kafka", "Everything, as of the last run."),
+            ("ottla restore /mnt/backups/kafka --until \"2026-11-21 10:00\"", "Everything, as it was then."),
+            (
+                "ottla restore /mnt/backups/kafka --topics orders --until 2h --rename orders=orders-before",
+                "One topic as it was two hours ago, beside today's.",
+            ),
+        ],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+/// What is restored beside the topics.
+struct Parts {
+    offsets: bool,
+    acls: bool,
+    quotas: bool,
+}
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let url = arguments.words().first().map_or("", String::as_str);
+    let (moment, filter, parts) = (moment(arguments)?, topic_filter(arguments)?, parts(arguments)?);
+    let backup = open(&store_settings(url, console)?)?;
+    let mut plan = Box::pin(Plan::new(&backup, moment, &filter))
+        .await
+        .map_err(|error| anyhow!("nothing is restored: {error}{}", target::remedy(&error)))?;
+    if plan.topics.is_empty() {
+        let known = listed(plan.base.user_topics().map(|topic| &topic.name));
+        return Err(anyhow!(
+            "nothing is restored: no topic is selected. Run {} has these: {known}",
+            plan.base.run
+        )
+        .into());
+    }
+    rename(&mut plan, &arguments.values(&RENAME))?;
+    if !parts.offsets {
+        plan.groups.clear();
+    }
+    let name = format!("restore-{:08x}", u128::from_be_bytes(crate::random::random_bytes()) as u32);
+    let mut target = Target::survey(arguments, &name, &plan).await?;
+    target.keeps_all_records = arguments.has(&NO_RETENTION);
+    describe(&backup.to_string(), &plan, &parts, &target, console)?;
+    confirm(arguments, console, "Restore?")?;
+
+    let began = Instant::now();
+    let mut sender = Sender::new(&backup, &plan, target.taken_producer_ids(&plan).await?);
+    target.start(&backup).await?;
+    let notes = match Box::pin(restore(&mut target, &plan, &parts, &mut sender, console)).await {
+        Err(Stop::Failed(error)) => {
+            target.end_if_empty().await;
+            let state = "The restore has not ended. The topics that it has created take no writes, and the next restore replaces them.";
+            return Err(anyhow!("{error:#}\n{state}").into());
+        }
+        other => other?,
+    };
+    notes.iter().try_for_each(|note| writeln!(console.out(), "Note: {note}"))?;
+    let (topics, bytes, seconds) =
+        (count(plan.topics.len(), "topic"), size(sender.bytes), began.elapsed().as_secs_f64());
+    Ok(writeln!(
+        console.out(),
+        "Restored {topics} with {bytes} in {seconds:.1} s, as of {}.",
+        shown_time(plan.time_ms)
+    )?)
+}
+
+/// Returns what the user should know.
+async fn restore(
+    target: &mut Target<'_>,
+    plan: &Plan,
+    parts: &Parts,
+    sender: &mut Sender<'_>,
+    console: &mut Console<'_>,
+) -> Result<Vec<String>, Stop> {
+    // Services that run here start a query or a connector as soon as they read it. Its state and its offsets must be there by then.
+    let (definitions, others): (Vec<&PlannedTopic>, Vec<_>) =
+        plan.topics.iter().partition(|topic| has_definitions(&topic.new_name));
+    let mut ends: Ends = target.fill(&others, sender, console).await?;
+    let mut notes = access::restore_groups(&target.mirror.admin, &plan.groups, &ends).await?;
+    if parts.acls {
+        notes.extend(access::restore_acls(&target.mirror.admin, &plan.base).await?);
+    }
+    if parts.quotas {
+        access::restore_quotas(&target.mirror.admin, &plan.base).await?;
+    }
+    ends.extend(target.fill(&definitions, sender, console).await?);
+    target.open(&ends, console).await?;
+    notes.append(&mut target.notes);
+    if !sender.moved_ids.is_empty() {
+        let producers = count(sender.moved_ids.len(), "producer");
+        notes.push(format!(
+            "the batches of {producers} have another producer id now, since this cluster uses theirs itself"
+        ));
+    }
+    Ok(notes)
+}
+
+/// Whether a topic has the statements of SQL or the configurations of connectors.
+fn has_definitions(topic: &str) -> bool {
+    topic.contains("connect-configs")
+        || (topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic"))
+}
+
+fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
+    match (arguments.value(&UNTIL)?, arguments.long(&RUN)?) {
+        (None, None) => Ok(Moment::Latest),
+        (None, Some(run)) => Ok(Moment::Run(run)),
+        (Some(text), None) => match parse_time(text, &Zoned::now()) {
+            Some(time) => Ok(Moment::Until(time.as_millisecond())),
+            None => Err(Stop::Usage(format!("--until {text}: a time such as {EXAMPLES} would be right."))),
+        },
+        (Some(_), Some(_)) => Err(Stop::Usage("Give either --until or --run.".to_owned())),
+    }
+}
+
+fn parts(arguments: &Arguments) -> Result<Parts, Stop> {
+    let is_whole = !arguments.has(&TOPICS);
+    let mut parts = Parts { offsets: true, acls: is_whole, quotas: is_whole };
+    for name in arguments.value(&WITHOUT)?.unwrap_or_default().split(',').map(str::trim) {
+        match name {
+            "offsets" => parts.offsets = false,
+            "acls" => parts.acls = false,
+            "quotas" => parts.quotas = false,
+            "" => {}
+            _ => {
+                return Err(Stop::Usage(format!("--without {name}: offsets, acls or quotas would be right.")));
+            }
+        }
+    }
+    Ok(parts)
+}
+
+fn rename(plan: &mut Plan, pairs: &[&str]) -> Result<(), Stop> {
+    for pair in pairs {
+        let names = pair.split_once('=').filter(|(_, new)| !new.is_empty());
+        let (old, new) =
+            names.ok_or_else(|| Stop::Usage(format!("--rename {pair}: OLD=NEW would be right.")))?;
+        let topic = plan.topics.iter_mut().find(|topic| topic.name == old);
+        topic.ok_or_else(|| anyhow!("--rename {pair}: {old} is not among the topics to restore"))?.new_name =
+            new.into();
+        if old != new {
+            plan.groups.iter_mut().for_each(|group| group.offsets.retain(|committed| committed.topic != old));
+        }
+    }
+    plan.groups.retain(|group| !group.offsets.is_empty());
+    let mut names = BTreeSet::new();
+    match plan.topics.iter().find(|topic| !names.insert(&topic.new_name)) {
+        Some(topic) => Err(anyhow!("--rename gives two topics the name {}", topic.new_name).into()),
+        None => Ok(()),
+    }
+}
+
+fn describe(
+    url: &str,
+    plan: &Plan,
+    parts: &Parts,
+    target: &Target<'_>,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let out = console.out();
+    writeln!(out, "From {url}, as of {} (up to run {}):", shown_time(plan.time_ms), plan.run)?;
+    let named = |topic: &PlannedTopic| match topic.name == topic.new_name {
+        true => topic.name.to_string(),
+        false => format!("{} as {}", topic.name, topic.new_name),
+    };
+    let partitions =
+        count(plan.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>(), "partition");
+    writeln!(
+        out,
+        "  {} with {partitions}: {}",
+        count(plan.topics.len(), "topic"),
+        listed(plan.topics.iter().map(named))
+    )?;
+    if !plan.groups.is_empty() {
+        writeln!(
+            out,
+            "  the offsets of {}: {}",
+            count(plan.groups.len(), "group"),
+            listed(plan.groups.iter().map(|group| &group.name))
+        )?;
+    }
+    for (is_restored, number, noun) in
+        [(parts.acls, plan.base.acls.len(), "ACL"), (parts.quotas, plan.base.quotas.len(), "quota")]
+    {
+        if is_restored && number > 0 {
+            writeln!(out, "  {}", count(number, noun))?;
+        }
+    }
+    if !target.replaced.is_empty() {
+        writeln!(
+            out,
+            "It replaces these topics, which are empty or from a restore that has not ended: {}",
+            listed(target.replaced.keys())
+        )?;
+    }
+    let age_ms = Timestamp::now().as_millisecond() - plan.time_ms;
+    let expiring = plan
+        .topics
+        .iter()
+        .filter(|topic| topic.retention_ms.is_some_and(|retention_ms| age_ms > retention_ms / 10));
+    let expiring: Vec<_> = expiring.map(|topic| &topic.new_name).collect();
+    if !expiring.is_empty() && !target.keeps_all_records {
+        let remedy = "--no-retention keeps them";
+        writeln!(
+            console.err()?,
+            "Warning: records that are older than retention.ms by now are deleted within minutes; {remedy}: {}",
+            listed(expiring)
+        )?;
+    }
+    Ok(plan.warnings.iter().try_for_each(|warning| writeln!(console.err()?, "Warning: {warning}"))?)
+}

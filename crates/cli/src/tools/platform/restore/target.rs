@@ -1,0 +1,340 @@
+//! The cluster that gets a restore: what is in the way there, and the steps of the mirror that holds the topics.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, bail};
+use ottla_backup::restore::{Ends, Leaders, Plan, PlannedTopic, Sender};
+use ottla_backup::{Backup, BackupError};
+use ottla_client::TopicPartition;
+use ottla_client::admin::{
+    CreateTopicsOptions, DescribeClusterOptions, IsolationLevel, NewTopic, OffsetSpec, TopicDescription,
+    TopicSelector,
+};
+use ottla_mirror::messages::{Action, MirrorRequest, Pair, SourceTopic};
+use ottla_mirror::topics::{SourceValue, configuration};
+use ottla_mirror::{Filter, Overview, Part, Phase, Settings, listed};
+use ottla_wire::{ErrorCode, KafkaString, Uuid};
+use tokio::time::Instant;
+
+use crate::frame::{Arguments, Console, Stop};
+use crate::membership::describe_all_topics;
+use crate::tools::platform::backup::progress;
+use crate::tools::platform::mirror::cluster::Mirror;
+use crate::tools::platform::mirror::records::has_no_schemas;
+
+/// How long the brokers may take for a step, with thousands of partitions.
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
+const TOPICS_PER_REQUEST: usize = 500;
+
+pub(super) struct Target<'a> {
+    pub(super) mirror: Mirror<'a>,
+    /// The topics that it had before the restore.
+    topics: Vec<TopicDescription>,
+    /// Those of them that the restore deletes, with their ids.
+    pub(super) replaced: BTreeMap<KafkaString, Uuid>,
+    /// The mirrors of restores that have not ended, and the topics that they hold.
+    unfinished: BTreeMap<KafkaString, Vec<KafkaString>>,
+    /// The values that topics inherit there.
+    defaults: BTreeMap<String, String>,
+    /// Whether the topics get no limit for the age of their records.
+    pub(super) keeps_all_records: bool,
+    /// What could not be restored as it was.
+    pub(super) notes: Vec<String>,
+}
+
+/// What to add to the text of an error.
+pub(super) fn remedy(error: &BackupError) -> &'static str {
+    match error {
+        BackupError::Damaged(_) => {
+            "\nottla backup verify names all damage and the newest run that is whole, for --run. --exclude leaves out a damaged topic."
+        }
+        _ => "",
+    }
+}
+
+impl<'a> Target<'a> {
+    /// Changes nothing. Fails if the plan would overwrite records.
+    pub(super) async fn survey(arguments: &Arguments, name: &'a str, plan: &Plan) -> Result<Self, Stop> {
+        let filter = Filter::new(None, None).map_err(Stop::Usage)?;
+        let mirror = Mirror { admin: arguments.admin().await?, name, filter };
+        let overviews = mirror
+            .overviews()
+            .await
+            .context("nothing is restored: a restore needs a cluster whose nodes all run Ottla")?;
+        let (restores, mirrors): (Vec<_>, Vec<_>) =
+            overviews.into_iter().partition(|overview| is_restore(&overview.name));
+        let held = |overview: Overview| {
+            (overview.name, overview.topics.into_iter().map(|topic| topic.name).collect::<Vec<_>>())
+        };
+        let mirrored: BTreeSet<KafkaString> =
+            mirrors.into_iter().flat_map(|overview| held(overview).1).collect();
+        let mut target = Self {
+            topics: describe_all_topics(&mirror.admin).await?,
+            mirror,
+            replaced: BTreeMap::new(),
+            unfinished: restores.into_iter().map(held).collect(),
+            defaults: BTreeMap::new(),
+            keeps_all_records: false,
+            notes: Vec::new(),
+        };
+        let names: BTreeSet<&KafkaString> = plan.topics.iter().map(|topic| &topic.new_name).collect();
+        let existing: Vec<&TopicDescription> =
+            target.topics.iter().filter(|topic| names.contains(&topic.name)).collect();
+        let mut used = target.used(&existing).await?;
+        used.extend(mirrored.into_iter().filter(|name| names.contains(name)));
+        if !used.is_empty() {
+            let remedy =
+                "delete them, restore them under other names with --rename, or leave them out with --exclude";
+            return Err(anyhow!(
+                "nothing is restored, since these topics have records here: {}; {remedy}",
+                listed(used)
+            )
+            .into());
+        }
+        target.replaced = existing.iter().map(|topic| (topic.name.clone(), topic.id)).collect();
+        target.try_names(names.into_iter()).await?;
+        Ok(target)
+    }
+
+    /// The topics among these that a restore must not replace.
+    async fn used(&self, topics: &[&TopicDescription]) -> anyhow::Result<BTreeSet<KafkaString>> {
+        let (admin, held) = (&self.mirror.admin, self.unfinished.values().flatten().collect::<BTreeSet<_>>());
+        let partitions = partitions_of(topics.iter().copied().filter(|topic| !held.contains(&topic.name)));
+        let wanted = partitions.into_iter().map(|partition| (partition, OffsetSpec::Latest)).collect();
+        let mut used = BTreeSet::new();
+        for (partition, end) in admin.list_offsets(wanted, IsolationLevel::ReadUncommitted).await {
+            let topic = partition.topic;
+            let end = end.with_context(|| format!("cannot tell whether {topic} has records"))?;
+            // A registry writes a record without content when it starts.
+            if end.offset.0 != 0 && !(topic == "_schemas" && has_no_schemas(admin, &topic).await?) {
+                used.insert(topic);
+            }
+        }
+        Ok(used)
+    }
+
+    /// Lets the cluster check the new names, and tell its defaults.
+    async fn try_names(&mut self, names: impl Iterator<Item = &KafkaString>) -> anyhow::Result<()> {
+        let names =
+            names.filter(|name| !self.replaced.contains_key(*name)).cloned().chain([self.mirror.name.into()]);
+        let topics: Vec<NewTopic> = names.map(|name| NewTopic::new(name, Some(1), Some(1))).collect();
+        for topics in topics.chunks(TOPICS_PER_REQUEST) {
+            for (name, tried) in
+                self.mirror.admin.create_topics(topics, CreateTopicsOptions { validate_only: true }).await?
+            {
+                let tried =
+                    tried.with_context(|| format!("nothing is restored: cannot create the topic {name}"))?;
+                let configs = tried.configs.into_iter().flatten();
+                self.defaults.extend(
+                    configs
+                        .map(|entry| (entry.name.to_string(), entry.value.unwrap_or_default().to_string())),
+                );
+            }
+        }
+        if self.defaults.is_empty() {
+            bail!("nothing is restored: the user needs DESCRIBE_CONFIGS on all topics");
+        }
+        Ok(())
+    }
+
+    /// The ids of the producers that have written here, unless this is the cluster of the backup.
+    pub(super) async fn taken_producer_ids(&self, plan: &Plan) -> anyhow::Result<BTreeSet<i64>> {
+        let admin = &self.mirror.admin;
+        if admin.describe_cluster(DescribeClusterOptions::default()).await?.cluster_id.as_deref()
+            == Some(&plan.base.cluster_id)
+        {
+            return Ok(BTreeSet::new());
+        }
+        let held: BTreeSet<_> = self.unfinished.values().flatten().collect();
+        let partitions = partitions_of(
+            self.topics.iter().filter(|topic| !topic.is_internal && !held.contains(&topic.name)),
+        );
+        let mut ids = BTreeSet::new();
+        for (partition, producers) in admin.describe_producers(&partitions).await {
+            match producers {
+                Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {}
+                producers => {
+                    let producers = producers
+                        .with_context(|| format!("cannot list the producers of {}", partition.topic))?;
+                    ids.extend(producers.iter().map(|producer| producer.producer_id.0));
+                }
+            }
+        }
+        Ok(ids)
+    }
+
+    pub(super) async fn start(&self, backup: &Backup) -> anyhow::Result<()> {
+        let without = [Part::Acls, Part::Offsets].into();
+        let settings = Settings { backup: Some(backup.to_string()), without, ..Settings::default() };
+        let started =
+            self.mirror.send(&MirrorRequest::with_settings(Action::Start, self.mirror.name, &settings)).await;
+        started.context("nothing is restored").map(drop)
+    }
+
+    /// Creates topics, sends their batches, and ends their open transactions. They stay read-only.
+    pub(super) async fn fill(
+        &mut self,
+        topics: &[&PlannedTopic],
+        sender: &mut Sender<'_>,
+        console: &mut Console<'_>,
+    ) -> Result<Ends, Stop> {
+        if topics.is_empty() {
+            return Ok(Ends::new());
+        }
+        self.delete_replaced(topics).await?;
+        let generation = self.create(topics).await?;
+        let created = self.settled(generation, console).await?;
+        let partitions: BTreeMap<_, _> =
+            created.topics.iter().map(|topic| (&topic.name, topic.partitions.len())).collect();
+        if let Some(topic) =
+            topics.iter().find(|topic| partitions.get(&topic.new_name) != Some(&topic.partitions.len()))
+        {
+            return Err(anyhow!(
+                "cannot create {}; stop the clients that create it meanwhile. {}",
+                topic.new_name,
+                listed(&self.notes)
+            )
+            .into());
+        }
+        let mut leaders = Leaders { admin: &self.mirror.admin, mirror: self.mirror.name };
+        let sent = Box::pin(sender.send(topics, &mut leaders, &mut progress(console))).await;
+        let ends = sent.map_err(|error| anyhow!("{error}{}", remedy(&error)))?;
+
+        let generation = self.mirror.command(Action::Stop, created.topics_in(Phase::Following)).await?;
+        let mut stopped = self.settled(generation, console).await?;
+        stopped.topics.retain(|topic| topic.phase == Phase::Stopped);
+        check_ends(&stopped, &ends, i64::eq)?;
+        let transactions =
+            stopped.open_transactions().into_iter().filter(|open| sender.commits(open)).collect();
+        let request =
+            MirrorRequest { transactions, ..MirrorRequest::new(Action::EndTransactions, self.mirror.name) };
+        let generation = self.mirror.send_for(&request, stopped.topics_in(Phase::Stopped)).await?;
+        self.settled(generation, console).await?;
+        Ok(ends)
+    }
+
+    async fn delete_replaced(&self, topics: &[&PlannedTopic]) -> anyhow::Result<()> {
+        let names: BTreeSet<&KafkaString> = topics
+            .iter()
+            .map(|topic| &topic.new_name)
+            .filter(|name| self.replaced.contains_key(*name))
+            .collect();
+        let replaced: Vec<&TopicDescription> =
+            self.topics.iter().filter(|topic| names.contains(&topic.name)).collect();
+        let used = self.used(&replaced).await?;
+        if !used.is_empty() {
+            bail!(
+                "these topics have got records meanwhile: {}; stop their producers, and delete them",
+                listed(used)
+            );
+        }
+        for replaced in replaced.chunks(TOPICS_PER_REQUEST) {
+            // By id, so that no topic goes that has taken the name meanwhile.
+            let ids: Vec<_> = replaced.iter().map(|topic| TopicSelector::Id(topic.id)).collect();
+            self.mirror
+                .admin
+                .delete_topics(&ids)
+                .await?
+                .into_values()
+                .collect::<Result<(), _>>()
+                .context("cannot delete a topic to replace it")?;
+        }
+        for name in self.unfinished.keys() {
+            // It ends if it has no topics left. If that fails, it only stays in the list of mirrors.
+            let _ = self.mirror.send(&MirrorRequest::new(Action::Open, name)).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the generation of the mirror that has the topics.
+    async fn create(&mut self, topics: &[&PlannedTopic]) -> anyhow::Result<i64> {
+        let mut left_out = Vec::new();
+        let wanted = topics.iter().map(|topic| {
+            let values = topic.configs.iter().map(|config| SourceValue {
+                key: &config.key,
+                value: &config.value,
+                is_own: config.is_own,
+            });
+            let mut configuration = configuration(values, &self.defaults);
+            left_out.extend(configuration.left_out.iter().map(|key| format!("{key} of {}", topic.new_name)));
+            if self.keeps_all_records && topic.retention_ms.is_some() {
+                configuration.values.insert("retention.ms".to_owned(), "-1".to_owned());
+            }
+            let pair = |(key, value): (String, String)| Pair { key: key.into(), value: value.into() };
+            SourceTopic {
+                name: topic.new_name.clone(),
+                // A new one, so that no broker takes what it has left of a deleted topic for this one.
+                id: Uuid::ZERO,
+                partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+                replication_factor: topic.replication_factor,
+                leader_epoch: topic.leader_epoch,
+                configs: Some(configuration.values.into_iter().map(pair).collect()),
+            }
+        });
+        let mut generation = 0;
+        for request in MirrorRequest::new(Action::RestoreTopics, self.mirror.name).for_topics(wanted) {
+            let response = self.mirror.send(&request).await?;
+            self.notes.extend(response.warnings.iter().map(ToString::to_string));
+            generation = response.generation;
+        }
+        if !left_out.is_empty() {
+            self.notes.push(format!(
+                "these settings are unknown here or belong to the old cluster, and are not restored: {}",
+                listed(left_out)
+            ));
+        }
+        Ok(generation)
+    }
+
+    /// Waits until all brokers have come to a generation, and all replicas agree.
+    async fn settled(&self, generation: i64, console: &mut Console<'_>) -> Result<Overview, Stop> {
+        let obstacle = |overview: &Overview| overview.before_settled_in(generation);
+        Ok(self
+            .mirror
+            .wait(Instant::now() + STEP_TIMEOUT, console, obstacle)
+            .await?
+            .map_err(|obstacle| anyhow!(obstacle))?)
+    }
+
+    /// Lets all topics take writes.
+    pub(super) async fn open(&self, ends: &Ends, console: &mut Console<'_>) -> Result<(), Stop> {
+        let ended = self.settled(0, console).await?;
+        check_ends(&ended, ends, i64::ge)?;
+        self.mirror.command(Action::Open, ended.topics_in(Phase::Ending)).await?;
+        Ok(())
+    }
+
+    /// Removes the mirror after a failure, unless it holds topics.
+    pub(super) async fn end_if_empty(&self) {
+        // The failure is what the user must hear of.
+        let _ = self.mirror.send(&MirrorRequest::new(Action::Open, self.mirror.name)).await;
+    }
+}
+
+fn is_restore(mirror: &str) -> bool {
+    mirror
+        .strip_prefix("restore-")
+        .is_some_and(|number| number.len() == 8 && u32::from_str_radix(number, 16).is_ok())
+}
+
+fn partitions_of<'a>(topics: impl Iterator<Item = &'a TopicDescription>) -> Vec<TopicPartition> {
+    let of_topic = |topic: &'a TopicDescription| {
+        (0..).take(topic.partitions.len()).map(|index| TopicPartition::new(topic.name.clone(), index))
+    };
+    topics.flat_map(of_topic).collect()
+}
+
+/// Fails unless each partition is there, and its end offset `fits` what was sent.
+fn check_ends(overview: &Overview, ends: &Ends, fits: fn(&i64, &i64) -> bool) -> anyhow::Result<()> {
+    let found = overview.partitions().map(|(topic, partition)| {
+        (TopicPartition::new(topic.name.clone(), partition.index), partition.end_offset)
+    });
+    let found: Ends = found.collect();
+    match ends.iter().find(|(partition, end)| !found.get(*partition).is_some_and(|found| fits(found, end))) {
+        Some((TopicPartition { topic, partition }, end)) => {
+            bail!("{topic}-{partition} was deleted, or does not end at offset {end} as it must")
+        }
+        None => Ok(()),
+    }
+}
