@@ -270,6 +270,11 @@ impl Manifest {
 }
 
 impl Topic {
+    /// Whether it is one within a query of SQL or Kafka Streams, which deletes its records soon after it has processed them.
+    pub(crate) fn is_repartition(&self) -> bool {
+        self.name.ends_with("-repartition")
+    }
+
     pub(crate) fn config(&self, key: &str) -> Option<&str> {
         self.configs.iter().find(|config| config.key == key).map(|config| config.value.as_str())
     }

@@ -4,11 +4,17 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use ottla_rival::files::renew;
 pub(crate) use ottla_rival::virtual_environment;
 use ottla_rival::{Kafka, TOOLS, run};
+
+use crate::process::{execute, execute_ok};
+
+/// The time limit of a download from conda-forge.
+const CONDA_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The packages for kafka-python and its codecs.
 const REQUIREMENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python/requirements.txt");
@@ -93,6 +99,25 @@ pub(crate) fn go(work: &Path, name: &str) -> anyhow::Result<PathBuf> {
     // Go rebuilds only what has changed.
     run(Command::new("go").args(["build", "-o"]).arg(&program).arg(format!("./{name}")).current_dir(GO))?;
     Ok(program)
+}
+
+/// The machine's own program of this name, or else that of a package from conda-forge. It must have the command `version`.
+pub(crate) fn own_or_from_conda(work: &Path, name: &str, package: &str) -> anyhow::Result<PathBuf> {
+    let environment = work.join(name);
+    let fetched = environment.join("bin").join(name);
+    for program in [PathBuf::from(name), fetched.clone()] {
+        let mut version = Command::new(&program);
+        version.arg("version");
+        if execute_ok(version, "").is_ok() {
+            return Ok(program);
+        }
+    }
+    let mut create = Command::new("micromamba");
+    create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]).arg(environment);
+    create.arg(package);
+    let created = execute(create, "", CONDA_TIMEOUT).and_then(|output| output.ok());
+    created.with_context(|| format!("this scenario needs {name}, or micromamba to fetch it"))?;
+    Ok(fetched)
 }
 
 /// librdkafka's command line tool, unpacked but not installed.

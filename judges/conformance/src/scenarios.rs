@@ -1,5 +1,6 @@
 //! All scenarios.
 
+mod backup;
 mod balancing;
 mod compaction;
 mod connect;
@@ -97,6 +98,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     failover::MIXED,
     replacement::SCENARIO,
     mirroring::SCENARIO,
+    backup::SCENARIO,
     moves::SCENARIO,
     balancing::SCENARIO,
     volumes::SCENARIO,

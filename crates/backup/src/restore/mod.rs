@@ -15,7 +15,7 @@ use ottla_mirror::{Filter, listed};
 use ottla_record::Batches;
 use ottla_wire::KafkaString;
 
-use crate::manifest::{Config, Group, Manifest, Partition, Topic};
+use crate::manifest::{Config, Group, Manifest, Partition, Piece, Topic, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
 use groups::GroupOffsets;
 pub use send::{Ends, Leaders, Receiver, Sender};
@@ -100,8 +100,27 @@ impl Plan {
     ///
     /// The backup has no such run, what is read is damaged, or the store fails.
     pub async fn new(backup: &Backup, moment: Moment, filter: &Filter) -> Result<Self, BackupError> {
+        let (plan, purged) = Box::pin(Self::at(backup, moment, filter)).await?;
+        if purged.is_empty() {
+            return Ok(plan);
+        }
+        let run = plan.base.run;
+        let (mut plan, _) = Box::pin(Self::at(backup, Moment::Run(run), filter)).await?;
+        plan.warnings.push(format!(
+            "this is run {run}, the last one before the time of --until: queries had records under way then, and deleted them before the next run, so their results would be wrong. Without the queries' topics, the time itself is restored: {}",
+            listed(purged)
+        ));
+        Ok(plan)
+    }
+
+    /// Also returns the repartition topics that lack records which their queries need next.
+    async fn at(
+        backup: &Backup,
+        moment: Moment,
+        filter: &Filter,
+    ) -> Result<(Self, BTreeSet<KafkaString>), BackupError> {
         let (before, after, until) = runs_around(backup, moment).await?;
-        let mut reaches = reaches(before.as_ref(), &after, until.is_some());
+        let mut reaches = reaches(before.as_ref(), &after, until.is_some(), filter);
         let earliest = before.as_ref().map_or(-1, |before| before.marker_time_ms);
         let time_ms =
             until.map_or(after.marker_time_ms, |until| until.max(earliest).min(after.marker_time_ms));
@@ -114,7 +133,7 @@ impl Plan {
                 .flat_map(|topic| &topic.partitions)
                 .map(|partition| partition.series)
                 .collect();
-            let wanted = |piece: &&crate::manifest::Piece| {
+            let wanted = |piece: &&Piece| {
                 reaches.contains_key(&piece.series)
                     && !repeated.contains(&piece.series)
                     && transactions.wants(piece)
@@ -146,8 +165,25 @@ impl Plan {
             transactions,
         };
         plan.fit_groups(&reaches, until.is_none() || base.is_some());
-        plan.warn(&after, moment, until.is_some());
-        Ok(plan)
+        plan.warn(&after, moment, until.is_some(), &reaches);
+        let purged = base.map(|base| plan.purged(base, &after, filter)).unwrap_or_default();
+        Ok((plan, purged))
+    }
+
+    fn purged(&self, before: &Manifest, after: &Manifest, filter: &Filter) -> BTreeSet<KafkaString> {
+        let offsets = self.groups.iter().flat_map(|group| &group.offsets);
+        let offsets: BTreeMap<_, _> =
+            offsets.map(|committed| ((&committed.topic, committed.partition), committed.offset)).collect();
+        let lacks_records = |(topic, index, partition): &(&Topic, i32, &Partition)| {
+            let next =
+                offsets.get(&(&topic.name, *index)).copied().or_else(|| before.topic(&topic.name).map(|_| 0));
+            let is_copied_anew = run_of(partition.series) == after.run;
+            topic.is_repartition()
+                && is_copied_anew
+                && filter.selects(&topic.name)
+                && next.is_some_and(|next| next < partition.first_offset)
+        };
+        after.partitions().filter(lacks_records).map(|(topic, ..)| topic.name.clone()).collect()
     }
 
     /// Drops the offsets of other topics. If they are those of the moment, a group proves that the records before them were there.
@@ -171,7 +207,13 @@ impl Plan {
         self.groups.retain(|group| !group.offsets.is_empty());
     }
 
-    fn warn(&mut self, after: &Manifest, moment: Moment, is_before_run: bool) {
+    fn warn(
+        &mut self,
+        after: &Manifest,
+        moment: Moment,
+        is_before_run: bool,
+        reaches: &BTreeMap<i64, Reach>,
+    ) {
         let run = after.run;
         self.warnings.extend(after.losses.iter().map(|loss| format!("before run {run}, {loss}")));
         self.warnings.extend(after.notes.iter().map(ToString::to_string));
@@ -188,22 +230,20 @@ impl Plan {
                 "no run is earlier than the time of --until, so groups and configurations are those of run {run}, and queries do not agree with their offsets"
             ));
         }
-        let mut holes: BTreeMap<i64, i64> = BTreeMap::new();
-        for piece in after.pieces.iter().filter(|piece| piece.has_holes) {
-            holes.entry(piece.series).or_insert(piece.start_offset);
-        }
-        let ends: BTreeMap<i64, i64> =
-            after.partitions().map(|(_, _, partition)| (partition.series, partition.end_offset)).collect();
-        let is_compacted = |span: &Span| {
-            holes.get(&span.series).is_some_and(|hole| *hole < span.cut_offset)
-                && ends.get(&span.series) > Some(&span.cut_offset)
+        let is_cut = |piece: &&Piece| {
+            reaches
+                .get(&piece.series)
+                .is_some_and(|reach| (piece.start_offset + 1..reach.end).contains(&reach.cut))
         };
-        let compacted: Vec<_> = self
-            .topics
+        let holed: BTreeSet<i64> = after
+            .pieces
             .iter()
-            .filter(|topic| topic.partitions.iter().any(is_compacted))
-            .map(|topic| &topic.name)
+            .filter(|piece| piece.has_holes)
+            .filter(is_cut)
+            .map(|piece| piece.series)
             .collect();
+        let compacted = after.partitions().filter(|(_, _, partition)| holed.contains(&partition.series));
+        let compacted: BTreeSet<_> = compacted.map(|(topic, ..)| &topic.name).collect();
         if !compacted.is_empty() {
             self.warnings.push(format!(
                 "compaction had removed records before run {run} copied them, so keys may lack their values of that time; --run restores a run exactly: {}",
@@ -224,7 +264,9 @@ async fn runs_around(
         Moment::Latest => {}
         Moment::Run(wanted) if (first..=last).contains(&wanted) => run = wanted,
         Moment::Run(wanted) => {
-            return Err(BackupError::Refused(format!("{backup} has no run {wanted}, only {first} to {last}")));
+            return Err(BackupError::Refused(format!(
+                "{backup} has no run {wanted}, only {first} to {last}"
+            )));
         }
         Moment::Until(time_ms) => {
             let (mut low, mut high) = (first, last + 1);
@@ -251,19 +293,29 @@ async fn runs_around(
     Ok((Some(before), after, until))
 }
 
-/// The series of both runs, not cut by time yet.
-fn reaches(before: Option<&Manifest>, after: &Manifest, is_between: bool) -> BTreeMap<i64, Reach> {
+/// The series of the selected topics and of the groups' commits in both runs, not cut by time yet.
+fn reaches(
+    before: Option<&Manifest>,
+    after: &Manifest,
+    is_between: bool,
+    filter: &Filter,
+) -> BTreeMap<i64, Reach> {
     let mut reaches = BTreeMap::new();
+    let is_selected =
+        |(topic, ..): &(&Topic, i32, &Partition)| topic.name == OFFSETS_TOPIC || filter.selects(&topic.name);
     let reach = |topic: &Topic, partition: &Partition, floor| {
         let cut = if has_positions(&topic.name) { partition.floor_offset } else { partition.end_offset };
         (partition.series, Reach { floor, cut, end: partition.end_offset })
     };
     if let Some(before) = before.filter(|_| is_between) {
         reaches.extend(
-            before.partitions().map(|(topic, _, partition)| reach(topic, partition, partition.floor_offset)),
+            before
+                .partitions()
+                .filter(is_selected)
+                .map(|(topic, _, partition)| reach(topic, partition, partition.floor_offset)),
         );
     }
-    for (topic, index, partition) in after.partitions() {
+    for (topic, index, partition) in after.partitions().filter(is_selected) {
         let same =
             before.and_then(|before| before.topic(&topic.name)).filter(|earlier| earlier.id == topic.id);
         let earlier = same.and_then(|earlier| earlier.partitions.get(index.unsigned_abs() as usize));

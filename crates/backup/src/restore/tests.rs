@@ -177,3 +177,26 @@ async fn damage_stops_only_the_restores_that_need_the_object() {
     assert!(matches!(restored(&recorder, Moment::Latest).await, Err(BackupError::Damaged(_))));
     check(&recorder, Moment::Run(1), "a: 0").await;
 }
+
+#[tokio::test]
+async fn query_whose_next_records_are_gone_goes_back_to_the_run_before() {
+    let mut recorder = Recorder::new(&["a", "q-repartition"]);
+    ["a", "q-repartition"].into_iter().for_each(|topic| recorder.append(topic, plain(1)));
+    recorder.end_run(10).await;
+    recorder.append("a", plain(12));
+    let purged = Partition {
+        series: first_series(2),
+        first_offset: 5,
+        start_offset: 5,
+        end_offset: 5,
+        ..Partition::default()
+    };
+    *recorder.partition("q-repartition") = purged;
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 q-repartition: 0").await;
+    let plan = async |topics| {
+        Plan::new(&recorder.backup, Moment::Until(15), &Filter::new(topics, None).unwrap()).await.unwrap()
+    };
+    assert!(plan(None).await.warnings[0].starts_with("this is run 1"));
+    assert_eq!(plan(Some("a")).await.time_ms, 15);
+}

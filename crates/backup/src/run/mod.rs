@@ -148,10 +148,10 @@ struct Run<'a> {
 
 /// The offsets of one round, in the order in which they are read.
 struct Bounds {
+    starts: Offsets,
     stable: Offsets,
     floors: Offsets,
     ends: Offsets,
-    starts: Offsets,
 }
 
 impl Run<'_> {
@@ -203,7 +203,10 @@ impl Run<'_> {
         let mut configs = survey::configs(admin, &topics).await?;
         survey::add_access(admin, &mut self.manifest).await?;
 
-        // Groups come before the floors, so that no group has read a record that the run lacks.
+        // Groups come between the starts and the floors, so that the run has the record that each of them needs next.
+        let starts =
+            survey::offsets(admin, &partitions, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)
+                .await?;
         let of_groups = partitions.iter().filter(|partition| partition.topic == OFFSETS_TOPIC);
         let stable =
             survey::offsets(admin, of_groups, OffsetSpec::Latest, IsolationLevel::ReadCommitted).await?;
@@ -212,15 +215,12 @@ impl Run<'_> {
         self.manifest.time_ms =
             now_ms().max(self.previous.as_ref().map_or(0, |previous| previous.time_ms + 1));
         let ends = survey::ends(admin, &partitions).await?;
-        let starts =
-            survey::offsets(admin, &partitions, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)
-                .await?;
         let has_all_partitions = survey::partitions_of(&survey::metadata(admin, filter).await?.1) == all;
 
         // All that earlier rounds have copied is below the new floors.
         let markers = self.chunks.pieces.iter().map(|piece| piece.last_marker_ms);
         self.chunks.marker_time_ms = markers.fold(self.chunks.marker_time_ms, i64::max);
-        let jobs = self.adopt(&topics, &Bounds { stable, floors, ends, starts });
+        let jobs = self.adopt(&topics, &Bounds { starts, stable, floors, ends });
         for topic in &mut self.manifest.topics {
             topic.configs = configs.remove(&topic.name).unwrap_or_default();
         }
@@ -353,8 +353,7 @@ fn note_changes(previous: &Manifest, manifest: &mut Manifest) {
             gone.push(&before.name);
             continue;
         };
-        // Stream processors delete the records of these as soon as they are processed.
-        if topic.name.ends_with("-repartition") {
+        if topic.is_repartition() {
             continue;
         }
         for (index, (before, now)) in before.partitions.iter().zip(&topic.partitions).enumerate() {

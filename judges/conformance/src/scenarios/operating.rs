@@ -3,14 +3,14 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use ottla_rival::Product;
 
 use super::{Scenario, container};
-use crate::process::{execute, execute_ok, follow};
+use crate::clients::own_or_from_conda;
+use crate::process::follow;
 use crate::report::Report;
 use crate::test_bed::TestBed;
 
@@ -30,7 +30,7 @@ pub(super) const KUBERNETES: Scenario = Scenario {
 
 const TIMEOUT: Duration = Duration::from_secs(900);
 
-fn tell(
+pub(super) fn tell(
     bed: &TestBed,
     report: &mut Report,
     story: &str,
@@ -56,21 +56,6 @@ fn tell(
     told.process.finish().with_context(|| fs::read_to_string(errors).unwrap_or_default())
 }
 
-/// The machine's own `helm`, or else one from conda-forge.
 fn helm(bed: &TestBed) -> anyhow::Result<PathBuf> {
-    let environment = bed.work().join("helm");
-    let fetched = environment.join("bin/helm");
-    for program in [PathBuf::from("helm"), fetched.clone()] {
-        let mut version = Command::new(&program);
-        version.arg("version");
-        if execute_ok(version, "").is_ok() {
-            return Ok(program);
-        }
-    }
-    let mut create = Command::new("micromamba");
-    create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]).arg(environment);
-    create.arg("kubernetes-helm=4");
-    let created = execute(create, "", TIMEOUT).and_then(|output| output.ok());
-    created.context("this scenario needs helm, or micromamba to fetch it")?;
-    Ok(fetched)
+    own_or_from_conda(bed.work(), "helm", "kubernetes-helm=4")
 }

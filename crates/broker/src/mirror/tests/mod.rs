@@ -1,6 +1,7 @@
 //! A broker that copies from a source, which is another broker without sockets.
 
 mod random;
+mod restore;
 
 use ottla_controller::image::{MetadataLoader, Provenance};
 use ottla_log::log::{FetchIsolation, TimestampQuery};

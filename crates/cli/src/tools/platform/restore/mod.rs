@@ -187,7 +187,9 @@ fn parts(arguments: &Arguments) -> Result<Parts, Stop> {
             "quotas" => parts.quotas = false,
             "" => {}
             _ => {
-                return Err(Stop::Usage(format!("--without {name}: offsets, acls or quotas would be right.")));
+                return Err(Stop::Usage(format!(
+                    "--without {name}: offsets, acls or quotas would be right."
+                )));
             }
         }
     }
