@@ -202,6 +202,8 @@ class Load:
     def moment(self):
         """A time, with what was done before it, and shortly after it."""
         before = self.makes_progress()
+        # A transaction counts from its first marker on, which comes after the answer to its producer.
+        before["transfers"] -= 1
         time.sleep(0.002)
         now = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
         return now, before, self.makes_progress()
@@ -292,6 +294,7 @@ def disaster(work, name, url):
         time.sleep(pause)
         killed.kill()
         killed.communicate()
+    before_rivals = load.makes_progress()
     before, rivals = newest_run(url), [source.spawn("backup", url) for _ in range(2)]
     said = [rival.communicate()[0] for rival in rivals]
     assert all(rival.returncode == 0 or "another process has made run" in text for rival, text in zip(rivals, said)), said
@@ -307,8 +310,9 @@ def disaster(work, name, url):
 
     yield f"{name}: up to a time, the same records at the same offsets; groups, schemas, the query and the connector go on"
     target = ottla(work, f"{name}-until").connect()
-    target.tool("restore", url, "--until", moment, "--yes")
-    compare(target, original, before_moment, after_moment)
+    said = target.tool("restore", url, "--until", moment, "--yes")
+    # The query deletes its repartition records every 30 s.
+    compare(target, original, before_rivals if "queries had records under way" in said else before_moment, after_moment)
     services_go_on(target, file, ["first"])
     target.destroy()
 

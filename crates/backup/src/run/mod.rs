@@ -203,6 +203,9 @@ impl Run<'_> {
         let mut configs = survey::configs(admin, &topics).await?;
         survey::add_access(admin, &mut self.manifest).await?;
 
+        // A producer hears of its commit before the markers are written. What it has committed before the run must count.
+        survey::wait_for_markers(admin, &partitions).await?;
+
         // Groups come between the starts and the floors, so that the run has the record that each of them needs next.
         let starts =
             survey::offsets(admin, &partitions, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)

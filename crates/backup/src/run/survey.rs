@@ -138,23 +138,30 @@ pub(super) async fn high_watermarks<'a>(
 /// below a floor, all of its records are below the next high watermarks, and its other markers follow soon.
 pub(super) async fn ends(admin: &Admin, partitions: &[TopicPartition]) -> Result<Offsets, BackupError> {
     sleep(CLOCK_DIFFERENCE).await;
-    let (mut ends, deadline) = (high_watermarks(admin, partitions).await?, Instant::now() + MARKER_WAIT);
-    let mut unstable = ends.clone();
-    loop {
-        let stable =
-            offsets(admin, unstable.keys(), OffsetSpec::Latest, IsolationLevel::ReadCommitted).await?;
-        unstable.retain(|partition, end| stable.get(partition) < Some(end));
-        if unstable.is_empty() || Instant::now() >= deadline {
-            break;
-        }
-        sleep(MARKER_POLL).await;
-    }
-    ends = high_watermarks(admin, ends.keys()).await?;
+    wait_for_markers(admin, partitions).await?;
+    let mut ends = high_watermarks(admin, partitions).await?;
     // A schema is registered before its first record is written.
     ends.extend(
         high_watermarks(admin, partitions.iter().filter(|partition| partition.topic == "_schemas")).await?,
     );
     Ok(ends)
+}
+
+/// Waits until the transactions that are open now have their markers, but not for long.
+pub(super) async fn wait_for_markers(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> Result<(), BackupError> {
+    let (mut unstable, deadline) = (high_watermarks(admin, partitions).await?, Instant::now() + MARKER_WAIT);
+    loop {
+        let stable =
+            offsets(admin, unstable.keys(), OffsetSpec::Latest, IsolationLevel::ReadCommitted).await?;
+        unstable.retain(|partition, end| stable.get(partition) < Some(end));
+        if unstable.is_empty() || Instant::now() >= deadline {
+            return Ok(());
+        }
+        sleep(MARKER_POLL).await;
+    }
 }
 
 /// The groups with their offsets in the selected topics.
