@@ -1,5 +1,7 @@
 // Creates elements of the page. Text from users always stays text: no function takes HTML.
 
+import { clock } from "./format.js";
+
 /** @typedef {Node | string | number | null | undefined | false} Child */
 /** @typedef {Record<string, string | number | boolean | null | undefined | ((event: any) => void)>} Attributes */
 
@@ -202,13 +204,38 @@ export function select(options, chosen, attributes) {
 }
 
 /**
+ * @typedef {object} Concern
+ * @property {boolean} isUrgent
+ * @property {string} text
+ * @property {string} remedy
+ * @property {{ms: number, text: string} | null} [since] a time that the text has in UTC
+ * @property {string | null} [details]
+ */
+
+/**
  * A warning with its remedy.
- * @param {{isUrgent: boolean, text: string, remedy: string}} concern
+ * @param {Concern} concern
  * @param {...Child} more
  */
-export function concern({ isUrgent, text, remedy }, ...more) {
+export function concern({ isUrgent, text, remedy, since, details }, ...more) {
   const kind = isUrgent ? "concern urgent" : "concern";
-  return h("div", { class: kind }, h("strong", null, text), remedy ? h("p", null, remedy) : null, more);
+  return h(
+    "div",
+    { class: kind },
+    h("strong", null, since ? text.replace(since.text, clock(since.ms)) : text),
+    remedy ? h("p", null, remedy) : null,
+    details ? h("details", null, h("summary", null, "The whole message"), h("code", null, details)) : null,
+    more,
+  );
+}
+
+/**
+ * An entry in a list of numbers.
+ * @param {string} name
+ * @param {string} value
+ */
+export function fact(name, value) {
+  return h("div", null, h("dt", null, name), h("dd", null, value));
 }
 
 /**

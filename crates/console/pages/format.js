@@ -59,6 +59,12 @@ export function time(value) {
   return `${day} ${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}.${milliseconds}`;
 }
 
+/** @param {number} value milliseconds since 1970; shown as hour and minute, with the date unless that is today */
+export function clock(value) {
+  const [day, hour] = time(value).split(" ");
+  return `${time(Date.now()).startsWith(day) ? "" : `${day} `}${hour.slice(0, 5)}`;
+}
+
 /**
  * `1 partition`, `2 partitions`.
  * @param {number} count

@@ -2,7 +2,7 @@
 
 import { ApiError, get, session } from "./api.js";
 import { chart } from "./chart.js";
-import { concern, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
+import { concern, fact, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
 import { bytes, duration, number, rate } from "./format.js";
 import { firstSteps } from "./start.js";
 import { Table } from "./table.js";
@@ -124,6 +124,7 @@ export class OverviewPage extends Part {
         fact("Topics", number(seen.topics)),
         fact("Partitions", number(seen.partitions)),
         fact("Data", bytes(seen.bytes)),
+        seen.stores.length ? fact(`In ${seen.stores.join(", ")}`, bytes(seen.remoteBytes ?? 0)) : null,
         fact("Cluster", seen.clusterId ?? "–"),
       );
       busiest.show(seen.busiest);
@@ -172,14 +173,6 @@ function links({ groups, connector }) {
 /** @param {number} value */
 function milliseconds(value) {
   return `${rate(value)} ms`;
-}
-
-/**
- * @param {string} name
- * @param {string} value
- */
-function fact(name, value) {
-  return h("div", null, h("dt", null, name), h("dd", null, value));
 }
 
 function busyTable() {

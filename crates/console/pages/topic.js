@@ -9,6 +9,7 @@ import { bytes, duration, number } from "./format.js";
 import { MessageList, messagePlace } from "./messages.js";
 import { askToMove } from "./moves.js";
 import { askForMessage } from "./produce.js";
+import { TopicStorage } from "./storage.js";
 import { Table } from "./table.js";
 import { TopicUse } from "./topic-use.js";
 
@@ -22,6 +23,7 @@ const TABS = [
   ["messages", "Messages"],
   ["use", "Groups and users"],
   ["partitions", "Partitions"],
+  ["storage", "Storage"],
   ["settings", "Configuration"],
 ];
 
@@ -94,8 +96,8 @@ export class TopicPage extends Part {
       fill(body, this.messages);
       return;
     }
-    if (tab === "use") {
-      fill(body, new TopicUse(name));
+    if (tab === "use" || tab === "storage") {
+      fill(body, tab === "use" ? new TopicUse(name) : new TopicStorage(name));
       return;
     }
     this.attempt(async () => {

@@ -16,6 +16,7 @@ import { Table } from "./table.js";
  * @property {number} leaderless
  * @property {number} underReplicated
  * @property {number | null} bytes
+ * @property {number | null} remoteBytes
  * @property {number | null} messagesPerSecond
  * @property {number | null} bytesPerSecond
  */
@@ -54,7 +55,7 @@ export class TopicsPage extends Part {
           value: (topic) => topic.bytesPerSecond,
           isNumber: true,
         },
-        { title: "Size", cell: (topic) => bytes(topic.bytes), value: (topic) => topic.bytes, isNumber: true },
+        { title: "Size", cell: size, value: (topic) => topic.bytes, isNumber: true },
         { title: "State", cell: state, value: (topic) => -topic.leaderless * 1000 - topic.underReplicated },
       ],
       { find: (topic) => topic.name, label: "topics", empty: "There are no topics yet." },
@@ -84,6 +85,12 @@ export class TopicsPage extends Part {
   }
 }
 customElements.define("topics-page", TopicsPage);
+
+/** @param {Topic} topic */
+function size({ name, bytes: local, remoteBytes }) {
+  if (remoteBytes == null) return bytes(local);
+  return [`${bytes(local)} + `, h("a", { href: place(["topics", name, "storage"]) }, `${bytes(remoteBytes)} remote`)];
+}
 
 /** @param {Topic} topic */
 function state({ leaderless, underReplicated }) {

@@ -9,7 +9,7 @@
 //!   values are kept for graphs, what a tile of a board may run, and what happens in the demo's shop.
 //!
 //! [`ClusterSummary`] is the overview for a terminal, and [`ClusterObserver`] repeats it. [`EmptyTails`] tells a lag from markers of
-//! transactions.
+//! transactions. [`Tiers`] says what lies in tiered storage.
 //!
 //! An engine that the node hands in answers [`Questions`]; the console does not depend on it.
 //!
@@ -21,7 +21,9 @@ mod empty_tails;
 mod questions;
 pub mod server;
 mod summary;
+mod tiers;
 
+pub use crate::core::tiers::{PartitionTiers, StoreFailure, Tiers};
 pub use empty_tails::EmptyTails;
 pub use questions::{QuestionAnswer, Questions};
 pub use summary::{ClusterObserver, ClusterSummary};

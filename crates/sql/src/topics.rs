@@ -7,17 +7,14 @@ use ottla_client::admin::{
     CreateTopicsOptions, DescribeTopicsOptions, IsolationLevel, NewTopic, OffsetSpec, TopicDescription,
     TopicSelector,
 };
-use ottla_client::{Admin, ApiError, CallOptions, ClientError, Target, TopicPartition};
+use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_record::{Batches, Offset, Timestamp};
-use ottla_wire::api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use ottla_wire::{ErrorCode, Versions};
+use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
 /// How long brokers may take to see a new topic.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 const CREATION_POLL: Duration = Duration::from_millis(10);
-
-const FETCH_BYTES: i32 = 4 << 20;
 
 /// Creates a topic unless it exists.
 pub(crate) async fn create_topic(admin: &Admin, topic: NewTopic) -> Result<(), ClientError> {
@@ -83,7 +80,7 @@ pub(crate) async fn has_all_offsets(
 ) -> Result<bool, ClientError> {
     let mut next = Offset(0);
     while next < end {
-        let (bytes, before) = (fetch_batches(admin, partition, next).await?, next);
+        let (bytes, before) = (admin.fetch_batches(partition, next).await?, next);
         for batch in Batches::new(&bytes).flatten() {
             let header = batch.header();
             if header.base_offset != next || i64::from(header.records_count) != header.offset_count() {
@@ -96,34 +93,6 @@ pub(crate) async fn has_all_offsets(
         }
     }
     Ok(true)
-}
-
-/// The batches from an offset on, of which the last may be incomplete.
-async fn fetch_batches(
-    admin: &Admin,
-    partition: &TopicPartition,
-    offset: Offset,
-) -> Result<bytes::Bytes, ClientError> {
-    let (client, TopicPartition { topic, partition }) = (admin.client(), partition);
-    client.metadata().want(topic);
-    let cluster = client.metadata().refresh(client.deadline()).await?;
-    let leader = cluster.leader(topic, *partition).ok_or(ErrorCode::LeaderNotAvailable)?;
-    let asked = FetchPartition {
-        partition: *partition,
-        fetch_offset: offset.0,
-        partition_max_bytes: FETCH_BYTES,
-        ..FetchPartition::default()
-    };
-    let topics = vec![FetchTopic { topic: topic.clone(), partitions: vec![asked], ..FetchTopic::default() }];
-    let request = FetchRequest { topics, max_bytes: FETCH_BYTES, ..FetchRequest::default() };
-    // Later versions name topics by id.
-    let options = CallOptions { versions: Versions::new(4, 12), ..CallOptions::default() };
-    let response: FetchResponse =
-        client.call(&Target::Broker(leader.id), options, |_| request.clone(), |_| ErrorCode::None).await?;
-    let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-    let data = data.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    ApiError::check(data.error_code, None)?;
-    Ok(data.records.unwrap_or_default())
 }
 
 async fn describe(admin: &Admin, topic: &str) -> Result<TopicDescription, ClientError> {

@@ -164,6 +164,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-console",
         &[
+            "ottla-remote",
             "ottla-io",
             "ottla-service",
             "ottla-link",
@@ -270,6 +271,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connectors",
             "ottla-sql",
             "ottla-console",
+            "ottla-remote",
             "ottla-query",
             "ottla-gateway",
             "ottla-link",

@@ -8,6 +8,7 @@ use ottla_wire::KafkaString;
 use ottla_wire::api::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
 };
+use ottla_wire::codec::UnknownTaggedFields;
 
 use super::{Admin, Results, outcome};
 use crate::client::Target;
@@ -40,22 +41,52 @@ pub struct ReplicaSize {
     pub is_future: bool,
 }
 
+/// The log directories of a broker, and what else it reports.
+#[derive(Debug, Clone)]
+pub struct BrokerLogDirs {
+    /// By path.
+    pub directories: BTreeMap<KafkaString, LogDir>,
+    /// The tagged fields of the response that Kafka does not define.
+    pub fields: UnknownTaggedFields,
+}
+
 impl Admin {
     /// The log directories of brokers, by path. Each broker has its own result.
     pub async fn describe_log_dirs(&self, brokers: &[i32]) -> Results<i32, BTreeMap<KafkaString, LogDir>> {
-        let asked = brokers.iter().map(|broker| async move { (*broker, self.log_dirs_of(*broker).await) });
+        let described = self.describe_log_dirs_with(brokers, &UnknownTaggedFields::default()).await;
+        described.into_iter().map(|(broker, found)| (broker, found.map(|found| found.directories))).collect()
+    }
+
+    /// The same with tagged fields in the request, which ask Ottla's brokers for further reports. Other brokers ignore them.
+    pub async fn describe_log_dirs_with(
+        &self,
+        brokers: &[i32],
+        fields: &UnknownTaggedFields,
+    ) -> Results<i32, BrokerLogDirs> {
+        let asked =
+            brokers.iter().map(|broker| async move { (*broker, self.log_dirs_of(*broker, fields).await) });
         join_all(asked).await.into_iter().collect()
     }
 
-    async fn log_dirs_of(&self, broker: i32) -> Result<BTreeMap<KafkaString, LogDir>, ClientError> {
-        let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
-        let response = self.call(&Target::Broker(broker), request, |_| ErrorCode::None).await?;
+    async fn log_dirs_of(
+        &self,
+        broker: i32,
+        fields: &UnknownTaggedFields,
+    ) -> Result<BrokerLogDirs, ClientError> {
+        let request = |version| {
+            // Version 1 has no tagged fields.
+            let unknown_tagged_fields = if version >= 2 { fields.clone() } else { Default::default() };
+            DescribeLogDirsRequest { topics: None, unknown_tagged_fields }
+        };
+        let mut response =
+            self.client.call(&Target::Broker(broker), self.options(), request, |_| ErrorCode::None).await?;
         if response.results.is_empty() {
             // Versions before 3 have no error field for the whole response; an empty list had the same meaning.
             outcome(response.error_code, None)?;
             return Err(ErrorCode::ClusterAuthorizationFailed.into());
         }
-        Ok(log_dirs(response))
+        let fields = std::mem::take(&mut response.unknown_tagged_fields);
+        Ok(BrokerLogDirs { directories: log_dirs(response), fields })
     }
 }
 

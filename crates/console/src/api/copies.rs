@@ -58,10 +58,10 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
             let mut said: Option<Instant> = None;
             while !reader.is_done() {
                 let round = reader.next().await?;
-                if let Some(silent) = round.silent.first() {
+                if let Some((silent, reason)) = round.silent.first() {
                     return Err(ApiError::new(
                         504,
-                        format!("{silent} does not answer; {sent} messages are copied"),
+                        format!("{silent} cannot be read: {reason}; {sent} messages are copied"),
                     )
                     .into());
                 }

@@ -32,6 +32,7 @@ mod schemas;
 mod search;
 mod sql;
 mod sql_keys;
+mod storage;
 mod topic_use;
 mod topics;
 mod webhooks;
@@ -161,6 +162,7 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
         (Get, ["topics", topic, "history"]) => return history::of_traffic(context, Some(topic), request),
         (Get, ["topics", topic, "moves"]) => Box::pin(moves::preview(context, topic, request)),
         (Post, ["topics", topic, "moves"]) => Box::pin(moves::start(context, topic, request)),
+        (Get, ["topics", topic, "storage"]) => Box::pin(storage::show(context, topic)),
         (Get, ["topics", topic, "use"]) => Box::pin(topic_use::show(context, topic)),
         (Post, ["topics", topic, "copies"]) => Box::pin(copies::start(context, topic, request)),
         (Post, ["topics", topic, "empty"]) => Box::pin(topics::empty(context, topic)),

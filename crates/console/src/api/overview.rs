@@ -49,6 +49,8 @@ fn describe(view: &ClusterView, groups: &GroupView, now_ms: i64) -> Value {
         "topics": of_users().count(),
         "partitions": of_users().map(|topic| topic.partitions).sum::<usize>(),
         "bytes": view.disks.iter().map(|disk| disk.bytes).sum::<i64>(),
+        "stores": view.tiers.stores,
+        "remoteBytes": view.topics.iter().filter_map(|topic| topic.remote_bytes).reduce(|sum, bytes| sum + bytes),
     })
 }
 

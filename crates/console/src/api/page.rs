@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::decoder::Decoder;
 use super::messages::Selection;
-use super::reader::{Missing, Ranges, Reader, SILENT};
+use super::reader::{Missing, Ranges, Reader};
 use crate::core::merge::{Dated, Merge, Order, Span};
 use crate::core::range::Start;
 use crate::server::access::ClusterAccess;
@@ -98,9 +98,9 @@ impl<'a> Page<'a> {
                     span.shorten(self.merge.order(), records, most);
                 }
             }
-            for partition in round.silent {
+            for (partition, reason) in round.silent {
                 found.remove(&partition.partition);
-                self.leave_out(partition.partition, SILENT);
+                self.leave_out(partition.partition, &reason);
             }
         }
         for (span, records) in found.into_values() {

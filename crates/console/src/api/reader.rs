@@ -13,9 +13,11 @@ use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
 use crate::core::range::{PagePositions, Start};
+use crate::core::tiers::Tiers;
 use crate::core::units::Unit;
 use crate::server::access::ClusterAccess;
 use crate::server::error::ApiError;
+use crate::server::view;
 
 /// How long one poll waits for records.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -85,8 +87,8 @@ pub(super) async fn record_at(
     reader.assign(ranges.units, false).await?;
     while !reader.is_done() {
         let round = reader.next().await?;
-        if !round.silent.is_empty() {
-            return Err(ApiError::new(504, format!("{place} cannot be read: {SILENT}")));
+        if let Some((_, reason)) = round.silent.first() {
+            return Err(ApiError::new(504, format!("{place} cannot be read: {reason}")));
         }
         let first = round.records.iter().next().map(|record| record.offset().0);
         match first {
@@ -135,8 +137,8 @@ pub(super) async fn replay(
     reader.assign(ranges.units, false).await?;
     while !reader.is_done() {
         let round = reader.next().await?;
-        if !round.silent.is_empty() {
-            return Err(ApiError::new(504, format!("{topic} cannot be read: {SILENT}")));
+        if let Some((_, reason)) = round.silent.first() {
+            return Err(ApiError::new(504, format!("{topic} cannot be read: {reason}")));
         }
         for record in round.records.iter() {
             apply(record.key().unwrap_or_default(), record.value());
@@ -152,11 +154,12 @@ pub(super) fn no_record(place: &TopicPartition, offset: i64) -> ApiError {
 }
 
 /// Why a partition with a leader is missing.
-pub(super) const SILENT: &str = "the leader has sent nothing for 10 s";
+const SILENT: &str = "the leader has sent nothing for 10 s";
 
 /// Reads up to fixed end offsets, or follows new records.
 pub(super) struct Reader {
     consumer: Consumer,
+    admin: Admin,
     /// The end offsets of unfinished partitions; `None` to follow new records.
     ends: Option<Offsets>,
     /// The number of unread offsets, and when it last changed.
@@ -169,8 +172,8 @@ pub(super) struct Round {
     pub(super) records: ConsumerRecords,
     /// Finished partitions.
     pub(super) done: Vec<TopicPartition>,
-    /// Partitions that do not answer.
-    pub(super) silent: Vec<TopicPartition>,
+    /// Partitions that send nothing, each with the reason.
+    pub(super) silent: Vec<(TopicPartition, String)>,
 }
 
 /// The partitions of a topic, or only the requested one.
@@ -209,6 +212,11 @@ pub(super) async fn described(
         ))),
         None => Ok(partitions),
     }
+}
+
+/// What the brokers report about tiered storage, to explain a failure; nothing if they do not answer.
+async fn tiers(admin: &Admin) -> Tiers {
+    Box::pin(view::look(admin)).await.map(|view| view.tiers).unwrap_or_default()
 }
 
 fn no_topic(topic: &str) -> ApiError {
@@ -292,6 +300,10 @@ pub(super) async fn ranges(
         };
         let index = partition.partition;
         let known = place.places.0.get(&index).copied();
+        if let Some(reason) = period.unknown_starts.get(&partition).filter(|_| known.is_none()) {
+            ranges.missing.insert(index, reason.clone());
+            continue;
+        }
         let at_time = period.starts.get(&partition).map(|found| found.offset.0);
         let end = period.end(&partition, end);
         let (first, end) = match (place.start, known) {
@@ -319,6 +331,8 @@ pub(super) async fn ranges(
 struct Period {
     /// The first record of the period, or the newest record.
     starts: BTreeMap<TopicPartition, ListedOffset>,
+    /// Partitions in which the start time could not be looked up, with the reason. They must not pass for having no such record.
+    unknown_starts: BTreeMap<TopicPartition, String>,
     /// The first record after the period.
     ends: BTreeMap<TopicPartition, ListedOffset>,
     /// The first record that is too new for late records of the period.
@@ -329,8 +343,10 @@ impl Period {
     async fn ask(admin: &Admin, partitions: &[TopicPartition], place: &Place) -> Self {
         let ask = async |spec: Option<OffsetSpec>| {
             let Some(spec) = spec else { return BTreeMap::new() };
-            let found = listed(admin, partitions, spec).await.into_iter();
-            let found = found.filter_map(|(partition, found)| Some((partition, found.ok()?)));
+            listed(admin, partitions, spec).await
+        };
+        let found = |listed: BTreeMap<TopicPartition, Result<ListedOffset, ClientError>>| {
+            let found = listed.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?)));
             found.filter(|(_, found)| found.offset.0 >= 0).collect()
         };
         let start = match place.start {
@@ -342,7 +358,18 @@ impl Period {
             place.until.map(|until| OffsetSpec::AtTimestamp(Timestamp(until.saturating_add(1 + ms).max(0))))
         };
         let (starts, ends, late) = tokio::join!(ask(start), ask(after(0)), ask(after(LATE_MS)));
-        Self { starts, ends, late }
+        let mut unknown_starts = BTreeMap::new();
+        if matches!(place.start, Start::Time(_)) && starts.values().any(Result::is_err) {
+            let tiers = tiers(admin).await;
+            for (partition, start) in &starts {
+                let Err(error) = start else { continue };
+                let delay =
+                    tiers.partitions.get(partition).and_then(|known| tiers.delay(partition, known.start));
+                let reason = delay.unwrap_or_else(|| format!("the time cannot be looked up: {error}"));
+                unknown_starts.insert(partition.clone(), reason);
+            }
+        }
+        Self { starts: found(starts), unknown_starts, ends: found(ends), late: found(late) }
     }
 
     /// The end offset to read for a partition with this end.
@@ -355,7 +382,12 @@ impl Period {
 
 impl Reader {
     pub(super) fn new(access: &ClusterAccess, isolation: IsolationLevel) -> Result<Self, ApiError> {
-        Ok(Self { consumer: access.consumer(isolation)?, ends: None, left: (0, Instant::now()) })
+        Ok(Self {
+            consumer: access.consumer(isolation)?,
+            admin: access.admin.clone(),
+            ends: None,
+            left: (0, Instant::now()),
+        })
     }
 
     /// Reads these ranges next. With `is_live`, follows new records from the start of each range.
@@ -401,8 +433,14 @@ impl Reader {
         if left != self.left.0 || !round.done.is_empty() {
             self.left = (left, Instant::now());
         } else if self.left.1.elapsed() >= SILENCE_MAX {
-            round.silent = self.ends.iter().flat_map(Offsets::keys).cloned().collect();
-            self.leave(&round.silent)?;
+            let silent: Vec<TopicPartition> = self.ends.iter().flat_map(Offsets::keys).cloned().collect();
+            self.leave(&silent)?;
+            let tiers = tiers(&self.admin).await;
+            for partition in silent {
+                let delay =
+                    self.consumer.known_position(&partition).and_then(|next| tiers.delay(&partition, next.0));
+                round.silent.push((partition, delay.unwrap_or_else(|| SILENT.to_owned())));
+            }
         }
         Ok(round)
     }

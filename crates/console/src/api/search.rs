@@ -14,7 +14,7 @@ use super::Services;
 use super::decoder::Decoder;
 use super::messages::{PROGRESS, Selection};
 use super::page::Page;
-use super::reader::{Reader, SILENT};
+use super::reader::Reader;
 use super::scan::{Done, Scan};
 use crate::core::merge::{Dated, Span};
 use crate::core::units::{Unit, split};
@@ -148,8 +148,8 @@ impl Page<'_> {
             for partition in round.done {
                 self.merge.finish(partition.partition);
             }
-            for partition in round.silent {
-                self.leave_out(partition.partition, SILENT);
+            for (partition, reason) in round.silent {
+                self.leave_out(partition.partition, &reason);
             }
             self.write(lines).await?;
             lines.flush().await?;

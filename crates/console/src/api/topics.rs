@@ -41,6 +41,7 @@ fn summary(topic: &TopicSummary, rate: Option<Amount>) -> Value {
         "leaderless": topic.leaderless.len(),
         "underReplicated": topic.under_replicated.len(),
         "bytes": topic.bytes,
+        "remoteBytes": topic.remote_bytes,
         "messagesPerSecond": rate.map(|rate| rate.messages),
         "bytesPerSecond": rate.map(|rate| rate.bytes),
     })
@@ -77,7 +78,7 @@ pub(super) async fn show(context: &Context, topic: &str) -> Answer {
     };
     Ok(reply(&json!({
         "name": topic,
-        "isInternal": description.is_internal,
+        "isInternal": description.is_internal || topic == ottla_remote::METADATA_TOPIC,
         "isForDeadLetters": is_for_dead_letters(topic),
         "partitions": partitions.collect::<Vec<_>>(),
         "settings": settings,

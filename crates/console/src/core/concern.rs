@@ -17,6 +17,30 @@ pub(crate) struct Concern {
     pub(crate) groups: Vec<String>,
     /// The affected connector, for a link.
     pub(crate) connector: Option<String>,
+    /// When the problem began, if `text` says it.
+    pub(crate) since: Option<Moment>,
+    /// A whole message, of which `text` has the essence.
+    pub(crate) details: Option<String>,
+}
+
+/// A time in a sentence. The page replaces it with the time on the reader's clock.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Moment {
+    ms: i64,
+    /// `12:04 UTC`, or `12:04 UTC, 3 days ago`.
+    pub(crate) text: String,
+}
+
+impl Moment {
+    pub(crate) fn new(ms: i64, now_ms: i64) -> Self {
+        const DAY_MS: i64 = 86_400_000;
+        let minutes = ms.rem_euclid(DAY_MS) / 60_000;
+        let ago = match usize::try_from(now_ms.div_euclid(DAY_MS) - ms.div_euclid(DAY_MS)) {
+            Ok(days @ 1..) => format!(", {} ago", count(days, "day", "days")),
+            _ => String::new(),
+        };
+        Self { ms, text: format!("{:02}:{:02} UTC{ago}", minutes / 60, minutes % 60) }
+    }
 }
 
 impl Concern {
@@ -31,12 +55,23 @@ impl Concern {
             remedy: remedy.into(),
             groups: Vec::new(),
             connector: None,
+            since: None,
+            details: None,
         }
     }
 
     pub(crate) fn to_json(&self) -> Value {
-        let Self { is_urgent, text, remedy, groups, connector } = self;
-        json!({"isUrgent": is_urgent, "text": text, "remedy": remedy, "groups": groups, "connector": connector})
+        let Self { is_urgent, text, remedy, groups, connector, since, details } = self;
+        let since = since.as_ref().map(|since| json!({"ms": since.ms, "text": since.text}));
+        json!({
+            "isUrgent": is_urgent,
+            "text": text,
+            "remedy": remedy,
+            "groups": groups,
+            "connector": connector,
+            "since": since,
+            "details": details,
+        })
     }
 }
 

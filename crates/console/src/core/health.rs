@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_client::admin::{ClusterDescription, QuorumDescription, QuorumReplica};
 
 use super::concern::{Concern, count, names};
+use super::tiers::Tiers;
 
 /// Percent of free disk space below which there is a warning.
 const FREE_PERCENT_MIN: i64 = 10;
@@ -26,6 +27,7 @@ pub(crate) struct ClusterView {
     /// Sorted by name.
     pub(crate) topics: Vec<TopicSummary>,
     pub(crate) disks: Vec<DiskSummary>,
+    pub(crate) tiers: Tiers,
     /// Errors of requests, such as missing rights.
     pub(crate) failures: Vec<String>,
 }
@@ -48,6 +50,8 @@ pub(crate) struct TopicSummary {
     pub(crate) missing_brokers: Vec<i32>,
     /// Bytes of all its replicas, if known.
     pub(crate) bytes: Option<i64>,
+    /// Bytes in tiered storage, if it uses that and the brokers report them.
+    pub(crate) remote_bytes: Option<i64>,
     /// Bytes of the largest replica of each partition.
     pub(crate) sizes: Vec<i64>,
 }
@@ -78,6 +82,7 @@ impl ClusterView {
         found.extend(self.leaderless());
         found.extend(self.under_replicated());
         found.extend(self.disks.iter().filter_map(DiskSummary::concern));
+        found.extend(self.tiers.failures(None).map(|failure| failure.concern(now_ms)));
         found.extend(self.controllers(now_ms, &down));
         found.extend(self.empty_brokers());
         found.extend_from_slice(of_groups);
@@ -285,6 +290,7 @@ mod tests {
                 ..TopicSummary::default()
             }],
             disks: Vec::new(),
+            tiers: Tiers::default(),
             failures: Vec::new(),
         }
     }

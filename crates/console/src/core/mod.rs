@@ -27,6 +27,7 @@ pub(crate) mod script;
 pub(crate) mod secrets;
 pub(crate) mod sql_key;
 pub(crate) mod tail;
+pub(crate) mod tiers;
 pub(crate) mod tile_query;
 pub(crate) mod traffic;
 pub(crate) mod units;

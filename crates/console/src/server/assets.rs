@@ -69,6 +69,7 @@ const FILES: &[File] = files! {
     "/sign-in.js" SCRIPT "sign-in.js",
     "/sql.js" SCRIPT "sql.js",
     "/start.js" SCRIPT "start.js",
+    "/storage.js" SCRIPT "storage.js",
     "/table.js" SCRIPT "table.js",
     "/tile-form.js" SCRIPT "tile-form.js",
     "/topic-use.js" SCRIPT "topic-use.js",

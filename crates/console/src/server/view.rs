@@ -9,6 +9,7 @@ use ottla_wire::api::metadata::{MetadataRequest, MetadataResponseTopic};
 use ottla_wire::{ErrorCode, KafkaString, Versions};
 
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
+use crate::core::tiers::Tiers;
 
 /// The topics that Connect and SQL create for themselves.
 const OF_SERVERS: [&str; 6] = [
@@ -55,7 +56,8 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
         .collect();
     let mut disks = Vec::new();
     let mut sizes: HashMap<KafkaString, TopicSizes> = HashMap::new();
-    for (node, directories) in admin.describe_log_dirs(&brokers).await {
+    let (tiers, log_dirs) = Tiers::with_log_dirs(admin, &brokers).await;
+    for (node, directories) in log_dirs {
         let directories = match directories {
             Ok(directories) => directories,
             Err(error) => {
@@ -76,7 +78,9 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
             });
         }
     }
+    let remote_bytes = tiers.remote_bytes();
     for topic in &mut topics {
+        topic.remote_bytes = remote_bytes.get(topic.name.as_str()).copied();
         if let Some(known) = sizes.remove(topic.name.as_str()) {
             topic.bytes = Some(known.all);
             topic.sizes = known.largest;
@@ -89,7 +93,7 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
         }
         quorum => quorum.map(Some).map_err(|error| error.to_string()),
     };
-    Ok(ClusterView { cluster, silent, quorum, topics, disks, failures })
+    Ok(ClusterView { cluster, silent, quorum, topics, disks, tiers, failures })
 }
 
 /// Bytes of a topic's replicas.

@@ -6,6 +6,7 @@ mod large;
 mod messages;
 mod rights;
 mod screenshots;
+mod storage;
 mod users;
 mod webhooks;
 
@@ -94,6 +95,10 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     report.check("only a running cluster is healthy", || show_health(&browser, &mut setup.node));
     report.check("a dead letter is sent back", || resend_dead_letter(bed, &browser, &setup.node));
     report.check("names, keys and values with HTML are shown as text", || show_html(bed, &setup, &browser));
+    report.check("a cluster without a store says how to get one", || {
+        browser.open(&format!("{page}#/topics/orders/storage"))?;
+        browser.see("This cluster has no store.")
+    });
     report.check("keys go to pages, filters and messages", || use_keys(&browser));
     if let Some(registry) = setup.registry {
         report.check("a value is decoded by a schema that the user chooses", || {
@@ -117,6 +122,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     report.check("the first paint takes less than 200 ms", || first_paint(&browser, page));
     if bed.subject == Product::Ottla {
         demo::check(bed, report, &browser)?;
+        storage::check(bed, report, &browser)?;
     }
     Ok(())
 }

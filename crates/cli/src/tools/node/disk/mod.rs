@@ -1,28 +1,45 @@
-//! `disk`: shows how much disk space topics use.
+//! `disk`: shows how much disk space topics use, and what lies in tiered storage.
+
+mod orphans;
+mod remote;
+mod segments;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_client::TopicPartition;
 use ottla_client::admin::{DescribeClusterOptions, LogDir};
+use ottla_client::{Admin, TopicPartition};
+use ottla_console::Tiers;
 use ottla_wire::{ErrorCode, KafkaString};
 
+use self::remote::RemoteUsage;
 use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, Run, Stop, Syntax, TIMEOUT, Tool,
-    write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
+    TIMEOUT, Tool, write_columns,
 };
 use crate::tools::daily::topic_names::ensure_exists;
+
+const ORPHANS: OptionSpec = OptionSpec::value(
+    "orphans",
+    "URL",
+    "Compare the objects in this store, such as s3://bucket/prefix or a folder, with the cluster's remote segments. Deletes nothing.",
+);
 
 pub(crate) const TOOL: Tool = Tool {
     name: "disk",
     script: None,
     summary: "Show the disk usage of topics.",
-    description: "Shows the disk usage of topics, the largest first, and the free space of all brokers; or the replicas of one topic.",
+    description: "Shows the disk usage of topics, the largest first, and the free space of all brokers; or the replicas of one topic. \
+                  With tiered storage, it also shows what lies in the store, and what fails there.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("TOPIC")],
-        options: &[BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        options: &[ORPHANS, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
             ("ottla disk", "All topics and disks."),
-            ("ottla disk orders", "Each replica of the topic orders."),
+            ("ottla disk orders", "Each replica of the topic orders, and which of its offsets are remote."),
+            (
+                "ottla disk --orphans s3://logs/prod",
+                "Objects without a record, and segments without their objects.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -36,9 +53,15 @@ struct Disk {
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let (topic, url) = (arguments.words().first().map(String::as_str), arguments.value(&ORPHANS)?);
+    if topic.is_some() && url.is_some() {
+        return Err(Stop::Usage("--orphans compares a whole store, and takes no topic.".to_owned()));
+    }
     let (admin, limit) = arguments.reporting_admin().await?;
     let admin = admin.survey(limit).await?;
-    let topic = arguments.words().first();
+    if let Some(url) = url {
+        return Box::pin(orphans::run(&admin, url, console)).await;
+    }
     if let Some(topic) = topic {
         ensure_exists(&admin, topic, arguments).await?;
     }
@@ -52,7 +75,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     };
     let brokers: Vec<i32> = cluster.nodes.iter().filter(|node| !node.is_fenced).map(|node| node.id).collect();
     let (mut disks, mut failures) = (Vec::new(), Vec::new());
-    for (broker, directories) in admin.describe_log_dirs(&brokers).await {
+    let (tiers, log_dirs) = Tiers::with_log_dirs(&admin, &brokers).await;
+    for (broker, directories) in log_dirs {
         match directories {
             Ok(found) => {
                 disks.extend(found.into_iter().map(|(path, content)| Disk { broker, path, content }))
@@ -64,12 +88,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         return Err(failures.swap_remove(0).1.into());
     }
     match topic {
-        Some(topic) => write_replicas(console, topic, &disks)?,
-        None => {
-            write_topics(console, &disks)?;
-            writeln!(console.out())?;
-            write_disks(console, &disks)?;
-        }
+        Some(topic) => Box::pin(show_topic(&admin, topic, &disks, &tiers, console)).await?,
+        None => Box::pin(show_all(&admin, &disks, &tiers, console)).await?,
     }
     for disk in disks.iter().filter(|disk| disk.content.error != ErrorCode::None) {
         console.note_failure();
@@ -86,15 +106,72 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     Ok(())
 }
 
+async fn show_all(
+    admin: &Admin,
+    disks: &[Disk],
+    tiers: &Tiers,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let read =
+        if remote::has_metadata_topic(disks) { Some(RemoteUsage::read(admin, disks).await) } else { None };
+    let reported = RemoteUsage::reported(tiers);
+    let usage = read.as_ref().and_then(|read| read.as_ref().ok()).unwrap_or(&reported);
+    write_topics(console, disks, &usage.partitions)?;
+    writeln!(console.out())?;
+    write_disks(console, disks)?;
+    usage.write_deleted(console)?;
+    if let Some(Err(error)) = read {
+        console.note_failure();
+        writeln!(console.err()?, "Remote segments may be missing here: {error:#}")?;
+    }
+    Ok(remote::write_failures(console, tiers, None)?)
+}
+
+async fn show_topic(
+    admin: &Admin,
+    topic: &str,
+    disks: &[Disk],
+    tiers: &Tiers,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    write_replicas(console, topic, disks)?;
+    let is_reported = tiers.partitions.keys().any(|partition| partition.topic.as_str() == topic);
+    let is_tiered =
+        is_reported || remote::has_metadata_topic(disks) && remote::may_be_tiered(admin, topic).await;
+    if !is_tiered {
+        return Ok(());
+    }
+    let replicas = disks.iter().flat_map(|disk| disk.content.replicas.keys());
+    let partitions: BTreeSet<_> =
+        replicas.filter(|partition| partition.topic.as_str() == topic).cloned().collect();
+    let partitions = Vec::from_iter(partitions);
+    // Only the metadata topic has the sizes of partitions whose leader gives no report.
+    let is_complete = partitions.iter().all(|partition| tiers.partitions.contains_key(partition));
+    let read = if is_complete { None } else { Some(RemoteUsage::read(admin, disks).await) };
+    let partitions = tiers.of_partitions(admin, &partitions).await;
+    writeln!(console.out())?;
+    remote::write_partitions(console, &partitions, read.as_ref().and_then(|read| read.as_ref().ok()))?;
+    if let Some(Err(error)) = read {
+        console.note_failure();
+        writeln!(console.err()?, "Remote sizes are missing here: {error:#}")?;
+    }
+    Ok(remote::write_failures(console, tiers, Some(topic))?)
+}
+
 /// What a topic uses on all disks together.
 #[derive(Default)]
 struct Usage {
     partitions: BTreeSet<i32>,
     replicas: usize,
     bytes: i64,
+    remote_bytes: Option<i64>,
 }
 
-fn write_topics(console: &mut Console<'_>, disks: &[Disk]) -> std::io::Result<()> {
+fn write_topics(
+    console: &mut Console<'_>,
+    disks: &[Disk],
+    remote: &BTreeMap<TopicPartition, i64>,
+) -> std::io::Result<()> {
     let mut topics: BTreeMap<&KafkaString, Usage> = BTreeMap::new();
     for (TopicPartition { topic, partition }, replica) in disks.iter().flat_map(|disk| &disk.content.replicas)
     {
@@ -103,22 +180,35 @@ fn write_topics(console: &mut Console<'_>, disks: &[Disk]) -> std::io::Result<()
         usage.replicas += 1;
         usage.bytes += replica.size;
     }
+    for (partition, bytes) in remote {
+        *topics.entry(&partition.topic).or_default().remote_bytes.get_or_insert(0) += bytes;
+    }
     let mut topics: Vec<_> = topics.into_iter().collect();
     topics.sort_by_key(|(topic, usage)| (std::cmp::Reverse(usage.bytes), *topic));
-    let rows: Vec<_> = topics
-        .iter()
-        .map(|(topic, usage)| {
-            let partitions = usage.partitions.len().to_string();
-            [topic.as_str().to_owned(), size(usage.bytes), partitions, usage.replicas.to_string()]
-        })
-        .collect();
+    let rows = topics.iter().map(|(topic, usage)| {
+        let remote = usage.remote_bytes.map_or_else(|| "-".to_owned(), size);
+        let partitions = usage.partitions.len().to_string();
+        [topic.as_str().to_owned(), size(usage.bytes), remote, partitions, usage.replicas.to_string()]
+    });
     let columns = [
         Column::Left("TOPIC"),
         Column::Right("SIZE"),
+        Column::Right("REMOTE"),
         Column::Right("PARTITIONS"),
         Column::Right("REPLICAS"),
     ];
-    write_columns(console.out(), columns, &rows)
+    if remote.is_empty() {
+        return write_columns(
+            console.out(),
+            without_remote(columns),
+            &rows.map(without_remote).collect::<Vec<_>>(),
+        );
+    }
+    write_columns(console.out(), columns, &rows.collect::<Vec<_>>())
+}
+
+fn without_remote<T>([topic, size, _, partitions, replicas]: [T; 5]) -> [T; 4] {
+    [topic, size, partitions, replicas]
 }
 
 fn write_disks(console: &mut Console<'_>, disks: &[Disk]) -> std::io::Result<()> {
@@ -228,7 +318,18 @@ mod tests {
             orders  6.5 MiB           2         3
             a          70 B           1         1
         "#]]
-        .assert_eq(&written(|console| write_topics(console, &disks())));
+        .assert_eq(&written(|console| write_topics(console, &disks(), &BTreeMap::new())));
+    }
+
+    #[test]
+    fn remote_segments_add_a_column() {
+        let remote = [0, 1].map(|partition| (TopicPartition::new("orders", partition), 1 << 30)).into();
+        expect![[r#"
+            TOPIC      SIZE   REMOTE  PARTITIONS  REPLICAS
+            orders  6.5 MiB  2.0 GiB           2         3
+            a          70 B        -           1         1
+        "#]]
+        .assert_eq(&written(|console| write_topics(console, &disks(), &remote)));
     }
 
     #[test]
