@@ -102,8 +102,8 @@ export class TopicStorage extends Part {
     const remote = sum((each) => each.remoteBytes);
     const isStopped = isTrue(settings["remote.log.copy.disable"]);
     const state = isStopped
-      ? `Copying is stopped; what is in ${named(stores)} stays readable. Messages are kept ${retention(settings, "")}.`
-      : `Full segments are copied to ${named(stores)}. Messages are kept ${retention(settings, "")}; on disk ${retention(settings, "local.")}.`;
+      ? `Copying is stopped; what is in ${named(stores)} stays readable. Retention: ${retention(settings, "")}.`
+      : `Full segments are copied to ${named(stores)}. Retention: ${retention(settings, "")} in all; ${retention(settings, "local.")} on disk.`;
     const action = isStopped ? "Resume copying" : "Change retention";
     return [
       h(
@@ -183,7 +183,7 @@ export class TopicStorage extends Part {
           `This deletes the topic's segments in ${named(stores)} for good (remote.log.delete.on.disable). `,
           h("b", null, `All messages that are only there are lost: ${atLeast}${number(lost)} at the moment.`),
         ),
-        canStop ? h("p", null, "To keep them readable, ", button("Only stop copying", stop)) : null,
+        canStop ? h("p", null, "To keep them readable: ", button("Only stop copying", stop)) : null,
         field("Type the topic's name to confirm", typed),
       ],
       isReady: () => typed.value === this.topic,
@@ -200,7 +200,7 @@ export class TopicStorage extends Part {
       title: `Stop copying ${this.topic}`,
       body: [
         h("p", null, `What is in ${named(stores)} stays readable until retention deletes it.`),
-        h("p", null, `New messages stay on the disks ${retention(settings, "")}, so see that these have room.`),
+        h("p", null, `New messages stay on the disks for the whole retention (${retention(settings, "")}), so see that these have room.`),
       ],
       action: "Stop copying",
     });
@@ -276,7 +276,7 @@ function limit(settings, key, name, unit, placeholder) {
 }
 
 /**
- * `for 7 days, at most 1 GiB in each partition`.
+ * `7 days or 1 GiB a partition`.
  * @param {Storage["settings"]} settings
  * @param {"" | "local."} prefix
  */
@@ -285,8 +285,8 @@ function retention(settings, prefix) {
     const own = settings[prefix + key];
     return Number((own === SAME ? settings[key] : own) ?? -1);
   });
-  const period = ms < 0 ? "for ever" : `for ${duration(ms)}`;
-  return size < 0 ? period : `${period}, at most ${bytes(size)} in each partition`;
+  const limits = [ms >= 0 && duration(ms), size >= 0 && `${bytes(size)} a partition`];
+  return limits.filter(Boolean).join(" or ") || "no limit";
 }
 
 /** @param {string[]} stores Apache Kafka does not name them */

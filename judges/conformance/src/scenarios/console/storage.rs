@@ -42,7 +42,7 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, browser: &Browser) -> an
     let disk = |arguments: &[&str]| {
         let mut ottla = Command::new(&bed.pair.ottla);
         ottla.args(["disk", "-b", &node.bootstrap()]).args(arguments);
-        execute_ok(ottla, "")
+        execute_ok(ottla, "").map(|output| output.stdout)
     };
 
     report.check("tiered storage is turned on, and the page and ottla disk show what lies where", || {

@@ -82,7 +82,9 @@ impl Comparison {
         let Self { objects, orphans, finished, incomplete } = self;
         let out = console.out();
         writeln!(out, "Objects in {store}: {objects}. Finished segments of the cluster: {finished}.\n")?;
-        if orphans.is_empty() {
+        if *objects == 0 {
+            writeln!(out, "There are no objects.")?;
+        } else if orphans.is_empty() {
             writeln!(out, "Each object belongs to a segment of this cluster.")?;
         } else {
             let rows: Vec<_> =
