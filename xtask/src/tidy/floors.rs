@@ -272,6 +272,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-sql",
             "ottla-console",
             "ottla-remote",
+            "ottla-objects",
             "ottla-query",
             "ottla-gateway",
             "ottla-link",
