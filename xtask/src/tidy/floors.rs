@@ -168,6 +168,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-console",
         &[
+            "ottla-remote",
             "ottla-io",
             "ottla-service",
             "ottla-link",
@@ -274,6 +275,8 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connectors",
             "ottla-sql",
             "ottla-console",
+            "ottla-remote",
+            "ottla-objects",
             "ottla-query",
             "ottla-gateway",
             "ottla-link",
