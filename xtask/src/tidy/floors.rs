@@ -17,6 +17,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-java", &[]),
     ("ottla-sasl", &[]),
     ("ottla-tls", &[]),
+    ("ottla-objects", &["ottla-java"]),
     ("ottla-config", &["ottla-java", "ottla-sasl"]),
     ("ottla-log", &["ottla-wire", "ottla-record", "ottla-io", "ottla-java"]),
     ("ottla-raft", &["ottla-wire", "ottla-record"]),
@@ -25,6 +26,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-connect-core", &["ottla-connect-data", "ottla-java"]),
     ("ottla-coordinator", &["ottla-wire", "ottla-record"]),
     ("ottla-security", &["ottla-java", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-coordinator"]),
+    ("ottla-remote", &["ottla-wire", "ottla-record", "ottla-io", "ottla-log"]),
     ("ottla-balance", &["ottla-wire"]),
     ("ottla-mirror", &["ottla-wire", "ottla-record", "ottla-java"]),
     (
@@ -65,6 +67,10 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-http",
             "ottla-io",
         ],
+    ),
+    (
+        "ottla-backup",
+        &["ottla-wire", "ottla-record", "ottla-objects", "ottla-mirror", "ottla-security", "ottla-client"],
     ),
     (
         "ottla-registry",
@@ -116,6 +122,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-connectors",
         &[
+            "ottla-objects",
             "ottla-io",
             "ottla-link",
             "ottla-wire",
@@ -161,6 +168,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-console",
         &[
+            "ottla-remote",
             "ottla-io",
             "ottla-service",
             "ottla-link",
@@ -180,6 +188,8 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-broker",
         &[
+            "ottla-remote",
+            "ottla-objects",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",
@@ -265,6 +275,8 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connectors",
             "ottla-sql",
             "ottla-console",
+            "ottla-remote",
+            "ottla-objects",
             "ottla-query",
             "ottla-gateway",
             "ottla-link",
@@ -277,6 +289,8 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-service",
             "ottla-share",
             "ottla-table-files",
+            "ottla-backup",
+            "ottla-objects",
         ],
     ),
     (

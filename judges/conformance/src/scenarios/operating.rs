@@ -30,7 +30,7 @@ pub(super) const KUBERNETES: Scenario = Scenario {
 
 const TIMEOUT: Duration = Duration::from_secs(900);
 
-fn tell(
+pub(super) fn tell(
     bed: &TestBed,
     report: &mut Report,
     story: &str,

@@ -16,7 +16,7 @@ use crate::error::{IndexError, SegmentError};
 use crate::index::TransactionIndex;
 use crate::leader_epoch::{EpochEntry, LeaderEpochCache};
 use crate::paths::{FileKind, FileName, FileState};
-use crate::producer_state::ProducerStateManager;
+use crate::producer_state::{ProducerStateManager, encode_snapshot, read_snapshot};
 use crate::segment::{Recovered, Segment};
 
 impl Loader<'_> {
@@ -66,6 +66,36 @@ impl Loader<'_> {
             Some(last) => Ok(last.flush()?),
             None => Ok(()),
         }
+    }
+
+    /// Reads the leader epochs that the file lacks at its front from the batches. A crash can take the log start offset back below
+    /// them, and a segment without epochs can be neither copied to the remote store nor found there.
+    pub(super) fn restore_epochs(&mut self, log_start_offset: Offset) -> Result<(), SegmentError> {
+        let known = self.leader_epochs.entries();
+        let end = known.first().map_or(self.log_end_offset, |first| first.start_offset);
+        if end <= log_start_offset {
+            return Ok(());
+        }
+        let mut restored: Vec<EpochEntry> = Vec::new();
+        for segment in self.segments.iter().take_while(|segment| segment.base_offset() < end) {
+            let Some(first) = segment.translate_offset(log_start_offset)? else { continue };
+            let mut scanner = segment.scan(first.position);
+            while let Some(scanned) = scanner.next()?.filter(|scanned| scanned.header.base_offset < end) {
+                let (epoch, start_offset) =
+                    (scanned.header.partition_leader_epoch, scanned.header.base_offset);
+                // Records from before Kafka 0.11 have none.
+                if !epoch.is_some() || known.first().is_some_and(|first| first.epoch < epoch) {
+                    return Ok(());
+                }
+                if restored.last().is_none_or(|last| last.epoch < epoch) {
+                    restored.push(EpochEntry { epoch, start_offset });
+                }
+            }
+        }
+        let last = restored.last().map(|last| last.epoch);
+        restored.extend(known.iter().filter(|entry| Some(entry.epoch) != last));
+        self.leader_epochs.replace(&restored);
+        Ok(())
     }
 
     /// The offset from which on producer snapshots count. Retention may have deleted segments before the log start was
@@ -199,22 +229,39 @@ impl Log {
     /// Rebuilds the indexes of the segment at `index`, which were found corrupt while the log is in use.
     pub(in super::super) fn rebuild_indexes(&mut self, index: usize) -> Result<(), StorageError> {
         self.touched = true;
-        let base_offset = self.segments.as_slice()[index].base_offset();
-        let replay = Replay {
-            first_offset: self.first_segment_base_offset(),
-            end_offset: base_offset,
-            takes_snapshots: false,
-            now: self.last_flush,
-        };
-        let listing: Vec<_> =
-            self.producers.snapshots().filter(|offset| *offset <= base_offset).map(listed).collect();
-        let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
-        let mut producers = ProducerStateManager::new(disk, dir, self.config.producer_state(), &listing);
+        let (replay, mut producers) = self.replay_up_to(self.segments.as_slice()[index].base_offset());
         let segments = self.segments.as_mut_slice();
         let known_epochs = self.leader_epochs.entries().to_vec();
         rebuild(segments, index, &replay, &mut producers, &mut self.leader_epochs)?;
         self.leader_epochs.replace(&known_epochs);
         Ok(())
+    }
+
+    /// The snapshot of the producers at the base offset of a segment. If its file is missing or damaged, the records are replayed on
+    /// the snapshot before.
+    pub(crate) fn producer_snapshot_at(&self, offset: Offset) -> Result<Vec<u8>, StorageError> {
+        let path = FileName::live(offset, FileKind::ProducerSnapshot).in_dir(&self.dir);
+        if let Ok(entries) = read_snapshot(&*self.disk, &path) {
+            return Ok(encode_snapshot(entries.iter()));
+        }
+        let (replay, mut producers) = self.replay_up_to(offset);
+        replay.run(&mut producers, self.segments.as_slice())?;
+        Ok(encode_snapshot(producers.active_producers()))
+    }
+
+    /// The producers' state counts records and snapshots above this offset.
+    pub(super) fn first_known_offset(&self) -> Offset {
+        self.first_segment_base_offset().min(self.log_start_offset)
+    }
+
+    /// A separate state of the producers, and the replay that brings it to `end_offset`.
+    fn replay_up_to(&self, end_offset: Offset) -> (Replay, ProducerStateManager) {
+        let first_offset = self.first_known_offset();
+        let replay = Replay { first_offset, end_offset, takes_snapshots: false, now: self.last_flush };
+        let listing: Vec<_> =
+            self.producers.snapshots().filter(|offset| *offset <= end_offset).map(listed).collect();
+        let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
+        (replay, ProducerStateManager::new(disk, dir, self.config.producer_state(), &listing))
     }
 }
 
