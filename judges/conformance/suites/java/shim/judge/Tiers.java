@@ -153,6 +153,10 @@ public final class Tiers {
         context.getMethod("remoteStorageManagers", "(Ljava/util/Collection;)Ljava/util/List;").setBody("return judge.Tiers.storages($1);");
         context.getDeclaredMethod("takeTieredStorageSnapshot").setBody("return judge.Tiers.snapshot();");
         define(context, TESTS + "TieredStorageTestAction");
+        CtClass hooks = pool.get(TESTS + "integration.TransactionsWithTieredStoreTest$1");
+        hooks.getDeclaredMethod("verifyLogStartOffsets").setBody("judge.Tiers.expectStarts($1, false);");
+        hooks.getDeclaredMethod("maybeVerifyLocalLogStartOffsets").setBody("judge.Tiers.expectStarts($1, true);");
+        define(hooks, TESTS + "integration.ListOffsetsTest");
         change("ExpectLeaderEpochCheckpointAction",
             action -> action.setBody("judge.Tiers.expectFirstEpoch(brokerId, partition, beginEpoch, startOffset);"));
         // Ottla creates the metadata topic only after the first tiered topic.
@@ -220,6 +224,16 @@ public final class Tiers {
                 }
                 return start == offset && epoch.equals(first);
             });
+        }
+    }
+
+    /** Asks the leaders, where the original looks into all replicas. */
+    public static void expectStarts(Map<TopicPartition, Long> wanted, boolean isLocal) throws InterruptedException {
+        OffsetSpec spec = isLocal ? OffsetSpec.earliestLocal() : OffsetSpec.earliest();
+        try (Admin admin = Hooks.current.admin()) {
+            for (TopicPartition partition : wanted.keySet())
+                ExternalCluster.poll(15, partition + " does not start at " + wanted.get(partition) + (isLocal ? " locally" : ""), () ->
+                    admin.listOffsets(Map.of(partition, spec)).partitionResult(partition).get().offset() == wanted.get(partition));
         }
     }
 
