@@ -32,7 +32,8 @@ final class TieredTopic implements AutoCloseable {
     /** An acknowledged record. Its value follows from the id. */
     record Written(long id, long timestamp, boolean isAborted) { }
 
-    private record Sent(long id, Future<RecordMetadata> answer) { }
+    /** It has its own timestamp, since the answer to a repeated batch has only that of the last record. */
+    private record Sent(long id, long timestamp, Future<RecordMetadata> answer) { }
 
     final String name;
     final List<TopicPartition> partitions = new ArrayList<>();
@@ -124,7 +125,8 @@ final class TieredTopic implements AutoCloseable {
         for (int index = 0; index < count; index++) {
             long id = nextId++;
             if (producer == transactional) doubtful.put(id, true);
-            sent.add(new Sent(id, producer.send(new ProducerRecord<>(name, (int) (id % partitions.size()), null, value(id)))));
+            long now = System.currentTimeMillis();
+            sent.add(new Sent(id, now, producer.send(new ProducerRecord<>(name, (int) (id % partitions.size()), now, null, value(id)))));
         }
         return sent;
     }
@@ -134,7 +136,7 @@ final class TieredTopic implements AutoCloseable {
             try {
                 RecordMetadata answer = sent.answer().get();
                 TopicPartition partition = partitions.get(answer.partition());
-                Written before = written.get(partition).put(answer.offset(), new Written(sent.id(), answer.timestamp(), isAborted));
+                Written before = written.get(partition).put(answer.offset(), new Written(sent.id(), sent.timestamp(), isAborted));
                 Tiered.check(before == null, "%s has acknowledged offset %d twice", partition, answer.offset());
                 doubtful.remove(sent.id());
             } catch (ExecutionException failure) {
@@ -265,7 +267,7 @@ final class TieredTopic implements AutoCloseable {
             Written wanted = written.get(partition).getOrDefault(offset, doubtful.containsKey(id) ? new Written(id, record.timestamp(), true) : null);
             Tiered.check(wanted != null, "%s has record %d at %d, where none was acknowledged", partition, id, offset);
             Tiered.check(Arrays.equals(record.value(), value(wanted.id())) && record.timestamp() == wanted.timestamp(),
-                "%s has other bytes at %d than those of %s; they begin with id %d", partition, offset, wanted, id);
+                "%s has other bytes at %d than those of %s; they have id %d and time %d", partition, offset, wanted, id, record.timestamp());
             Tiered.check(!(isCommitted && wanted.isAborted()), "%s: read_committed got the aborted record at %d", partition, offset);
             count++;
         }
