@@ -34,7 +34,7 @@ use anyhow::ensure;
 use clap::Parser;
 use ottla_rival::{Product, Release, process};
 use report::Report;
-use scenarios::SCENARIOS;
+use scenarios::{SCENARIOS, SLOW};
 use test_bed::TestBed;
 
 /// Runs real clients against a real node.
@@ -61,6 +61,9 @@ struct Options {
     /// How many seeds the scenarios `copy` and `platform` run
     #[arg(long, value_name = "COUNT")]
     seeds: Option<u64>,
+    /// How many rounds of kills the scenario `tiered-faults` has
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
+    rounds: Option<u64>,
     /// Run the tests of suites as well that are listed as failing, to find those that pass
     #[arg(long)]
     absent: bool,
@@ -104,7 +107,9 @@ fn main() -> anyhow::Result<ExitCode> {
     let bed = TestBed::prepare(&options)?;
     let mut report = Report::default();
     for scenario in SCENARIOS {
-        if options.scenarios.is_empty() || options.scenarios.iter().any(|name| name == scenario.name) {
+        let is_default = !(options.quick && SLOW.contains(&scenario.name));
+        let is_wanted_unnamed = options.scenarios.is_empty() && is_default;
+        if is_wanted_unnamed || options.scenarios.iter().any(|name| name == scenario.name) {
             report.scenario(scenario, &bed);
         }
     }

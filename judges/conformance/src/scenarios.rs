@@ -54,6 +54,9 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[copy::SCENARIO.name, questions::SC
 pub(crate) const WITH_PYTHON_ALONE: &[&str] =
     &[platform::SCENARIO.name, operating::JOINING.name, operating::KUBERNETES.name];
 
+/// The scenarios whose quick form is still too slow for CI. With `--quick` they run only if they are named.
+pub(crate) const SLOW: &[&str] = &[tiered::FAULTS.name];
+
 /// A scenario.
 pub(crate) struct Scenario {
     /// The name on the command line.

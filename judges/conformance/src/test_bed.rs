@@ -45,6 +45,8 @@ pub(crate) struct TestBed {
     pub(crate) seed: Option<u64>,
     /// How many seeds they run.
     pub(crate) seeds: Option<u64>,
+    /// How many rounds of kills `tiered-faults` has.
+    pub(crate) rounds: Option<u64>,
     python: PathBuf,
 }
 
@@ -76,10 +78,10 @@ impl TestBed {
                 .canonicalize()
                 .with_context(|| format!("there is no binary {}", options.ottla.display()))?,
         };
-        let Options { quick, record, absent, seed, seeds, against: subject, .. } = *options;
+        let Options { quick, record, absent, seed, seeds, rounds, against: subject, .. } = *options;
         let (only, karapace) = (options.test.clone(), options.karapace.clone());
         let pair = Pair { kafka, ottla, machine: Machine::Quick };
-        Ok(Self { pair, subject, record, kcat, quick, absent, only, karapace, seed, seeds, python })
+        Ok(Self { pair, subject, record, kcat, quick, absent, only, karapace, seed, seeds, rounds, python })
     }
 
     /// `full`, or `quick` with `--quick`.

@@ -155,7 +155,7 @@ impl Trial<'_> {
     }
 
     fn kills(&mut self, report: &mut Report) {
-        let rounds = self.bed.pick(50, 3);
+        let rounds = self.bed.rounds.unwrap_or_else(|| self.bed.pick(50, 3));
         let loads = self.bed.pick(&LOADS[..], &LOADS[..2]);
         let leaders = self.bed.pick(&["1,2,3", "2,3,1", "3,1,2"][..], &["3,1,2"]);
         let _ = report.check(&format!("clients write and read through {rounds} rounds of kills"), || {
