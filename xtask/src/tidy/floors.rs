@@ -276,7 +276,6 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-sql",
             "ottla-console",
             "ottla-remote",
-            "ottla-objects",
             "ottla-query",
             "ottla-gateway",
             "ottla-link",
