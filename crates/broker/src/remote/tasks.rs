@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_config::RemoteLogConfig;
+use ottla_record::Offset;
 use ottla_remote::{
     Copier, Download, LogView, Objects as _, PartitionId, RemoteSegment, Tier as _, TierError, expire,
     note_copies, sweep_deleted_topic,
@@ -56,7 +57,7 @@ pub(super) struct Worker {
     /// The partitions that this broker has led last, as far as it knows. It deletes their segments when their topic is deleted,
     /// since a broker of Apache Kafka that leads the metadata would not.
     led: RefCell<BTreeSet<PartitionId>>,
-    /// The brokers whose copies this one has found in its store.
+    /// The brokers whose copies this one has found in its store since it started, its own included.
     seen: RefCell<BTreeSet<i32>>,
 }
 
@@ -99,7 +100,7 @@ impl<K: Ord> Running<K> {
 impl Worker {
     pub(super) fn new(broker: Arc<Broker>, remote: Arc<RemoteTier>, peers: Arc<dyn Peers>) -> Rc<Self> {
         Rc::new(Self {
-            seen: RefCell::new([broker.config.node_id].into()),
+            seen: RefCell::default(),
             broker,
             remote,
             peers,
@@ -174,14 +175,14 @@ fn survey(remote: &RemoteTier, partitions: &Partitions, seen: &BTreeSet<i32>) ->
         let mut need = Need { topic, id, is_led, has_copy_due: false, starts_too_low: false, unseen: None };
         partition.with_log(|log| {
             note_copies(log, &segments);
-            need.unseen = segments
-                .finished_from(log.local_start_offset())
-                .find(|segment| !seen.contains(&segment.broker))
-                .cloned();
+            let mut relied_on =
+                segments.finished_from(Offset(log.local_start_offset().0 - 1).max(log.log_start_offset()));
+            need.unseen =
+                relied_on.find(|segment| segment.size > 0 && !seen.contains(&segment.broker)).cloned();
             log.keep_copied_segments(need.unseen.is_some());
             if is_led {
                 // The copy reports an error.
-                need.has_copy_due = log.is_copy_due(remote.now()).unwrap_or(true);
+                need.has_copy_due = need.unseen.is_none() && log.is_copy_due(remote.now()).unwrap_or(true);
                 let has_first = |log: LogView| log.lineage(&segments).at(log.log_start).is_some();
                 need.starts_too_low = log.has_remote_part() && !has_first(LogView::of(log));
             }
@@ -191,14 +192,14 @@ fn survey(remote: &RemoteTier, partitions: &Partitions, seen: &BTreeSet<i32>) ->
     partitions.tiered().into_iter().filter_map(need).collect()
 }
 
-/// Looks for a segment that another broker has copied. If each machine has a folder of its own, or a bucket is misspelt, a replica
-/// must keep its records.
+/// Looks for a copy in this broker's store. If each machine has a folder of its own, or the URL is misspelt or was changed, a replica
+/// must keep its records, and a leader must not continue the log in a second store.
 async fn look_for(tier: PartitionTier, segment: Arc<RemoteSegment>) {
     const PAUSE: Duration = Duration::from_secs(5);
     let Requests { worker, subject } = &tier.requests;
     let (remote, key) = (&worker.remote, tier.settings().layout.key(&segment, "log"));
     let found = worker.looks.run(async {
-        let is_seen = worker.seen.borrow().contains(&segment.broker) || segment.size == 0;
+        let is_seen = worker.seen.borrow().contains(&segment.broker);
         if is_seen { Ok(Vec::new()) } else { tier.get_range(&key, 0..1).await }
     });
     let Err(error) = Box::pin(found).await else {
@@ -206,10 +207,16 @@ async fn look_for(tier: PartitionTier, segment: Arc<RemoteSegment>) {
         return remote.problems.clear(subject);
     };
     if tier.segments().get(segment.id).is_some_and(|known| known.state == segment.state) {
-        let hint =
-            if matches!(error, TierError::Missing(_)) { "; all brokers need the same store" } else { "" };
-        let broker = segment.broker;
-        remote.problems.note(subject, format!("this broker keeps its segments, since it cannot read the copies of broker {broker}: {error}{hint}"));
+        let (broker, store) = (segment.broker, &remote.settings.store);
+        let message = match error {
+            TierError::Missing(_) => format!(
+                "{store} lacks {key}, which broker {broker} has copied, so this broker copies and removes nothing. All brokers need the same \
+                 store as before. If only that object is lost, give up the records below offset {} with ottla delete-records",
+                segment.next_offset()
+            ),
+            error => error.to_string(),
+        };
+        remote.problems.note(subject, message);
         sleep(PAUSE).await;
     }
 }
@@ -232,7 +239,7 @@ async fn lead(worker: &Rc<Worker>) {
             if let Some(segment) = unseen {
                 looking.start(
                     id,
-                    look_for(PartitionTier::new(worker, Action::Read, topic.clone(), id), segment),
+                    look_for(PartitionTier::new(worker, Action::Copy, topic.clone(), id), segment),
                 );
             }
             if is_led {

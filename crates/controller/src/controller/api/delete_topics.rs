@@ -9,6 +9,7 @@ use ottla_wire::{ErrorCode, KafkaString, Uuid};
 
 use crate::controller::Controller;
 use crate::controller::error::{ApiError, check_size};
+use crate::image::ConfigResource;
 use crate::outcome::{Outcome, VersionedRecord};
 
 /// First version with an error code for clusters in which topics cannot be deleted.
@@ -60,7 +61,8 @@ impl Controller {
         let mut records = Vec::new();
         for (id, name) in named {
             let partitions = self.image.topics().topic(id).map_or(0, |topic| topic.partitions.len());
-            if let Err(error) = self.charge_mutations(partitions) {
+            if let Err(error) = self.check_not_needed(&name).and_then(|()| self.charge_mutations(partitions))
+            {
                 wanted.results.push(result(Some(name), id, Some(&error)));
                 continue;
             }
@@ -69,6 +71,24 @@ impl Controller {
             wanted.results.push(result(Some(name), id, None));
         }
         Ok((records, wanted.results))
+    }
+
+    /// Kafka deletes the list of remote segments like any topic, and with it the way to all remote records.
+    fn check_not_needed(&self, name: &str) -> Result<(), ApiError> {
+        if name != "__remote_log_metadata" {
+            return Ok(());
+        }
+        let is_tiered = |topic: &KafkaString| {
+            let value =
+                self.image.configs().value(&ConfigResource::topic(topic.clone()), "remote.storage.enable");
+            value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        };
+        let Some(tiered) = self.image.topics().iter().find(|topic| is_tiered(&topic.name)) else {
+            return Ok(());
+        };
+        let message =
+            format!("{name} lists the remote segments of {}. Delete all tiered topics first.", tiered.name);
+        Err(ApiError::new(ErrorCode::PolicyViolation, message))
     }
 
     /// The topics to delete, by id. Adds errors for missing and repeated ones.

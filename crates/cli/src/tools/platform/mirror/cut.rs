@@ -14,7 +14,6 @@ use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
 use super::cluster::Mirror;
-use super::records::fetch;
 use super::{confirm, offsets};
 use crate::frame::{Arguments, Column, Console, OptionSpec, Stop, write_columns};
 
@@ -146,7 +145,8 @@ async fn save(
     let mut next = Offset(partition.diverging_offset.max(partition.start_offset));
     let mut current: Option<(File, usize)> = None;
     while next.0 < partition.end_offset {
-        let (records, before) = (fetch(admin, topic, partition.index, next).await?, next);
+        let (records, before) =
+            (admin.fetch_batches(&TopicPartition::new(topic.clone(), partition.index), next).await?, next);
         for batch in Batches::new(&records).flatten() {
             if let Some((full, _)) = current.take_if(|(_, len)| *len >= FILE_BYTES_MAX) {
                 full.sync_all()?;
