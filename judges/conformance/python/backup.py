@@ -49,7 +49,7 @@ class Cluster:
 
     def start(self):
         log = open(self.home / "node.log", "a")
-        self.process = subprocess.Popen(self.command, cwd=self.home, stdout=log, stderr=log, start_new_session=True)
+        self.process = subprocess.Popen(self.command, cwd=self.home, stdout=log, stderr=log)
 
     def connect(self):
         self.admin = AdminClient(self.settings)
@@ -57,8 +57,14 @@ class Cluster:
         return self
 
     def kill(self):
-        os.killpg(self.process.pid, signal.SIGKILL)
+        with open(f"/proc/{self.process.pid}/task/{self.process.pid}/children") as children:
+            nodes = [int(pid) for pid in children.read().split()]
+        for pid in [self.process.pid, *nodes]:
+            os.kill(pid, signal.SIGKILL)
         self.process.wait()
+        # The story is the first process of its namespace, and so inherits them.
+        for pid in nodes:
+            os.waitpid(pid, 0)
 
     def destroy(self):
         self.admin = None

@@ -16,7 +16,7 @@ use ottla_objects::StoreSettings;
 
 use crate::frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
-    TIMEOUT, Tool, write_columns,
+    TIMEOUT, Tool, admin_client_with, write_columns,
 };
 use crate::times::parse_age;
 use crate::tools::node::disk::size;
@@ -92,6 +92,17 @@ fn failed(error: BackupError) -> Stop {
     anyhow!(error).into()
 }
 
+/// A client for many batches. The system chooses buffers that suit a distant cluster better than Kafka's defaults do.
+pub(super) async fn admin(arguments: &Arguments) -> Result<Admin, Stop> {
+    let mut properties = arguments.client_properties()?;
+    for key in ["receive.buffer.bytes", "send.buffer.bytes"] {
+        properties.entry(key.to_owned()).or_insert_with(|| "-1".to_owned());
+    }
+    let admin = admin_client_with(properties, None)?;
+    arguments.find_node(admin.client().config()).await?;
+    Ok(admin)
+}
+
 /// The selected topics, without those of the brokers themselves.
 pub(super) fn topic_filter(arguments: &Arguments) -> Result<Filter, Stop> {
     let pattern = |option| Ok::<_, Stop>(arguments.value(option)?.map(str::to_owned));
@@ -142,7 +153,7 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
         keep: length_of_time(arguments, &KEEP)?,
     };
     let settings = store_settings(url, console)?;
-    let (backup, admin) = (open(&settings)?, arguments.admin().await?);
+    let (backup, admin) = (open(&settings)?, admin(arguments).await?);
     if let Some(folder) = settings.folder_path() {
         // A backup has the passwords of connectors.
         let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);

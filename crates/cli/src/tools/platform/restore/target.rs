@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::frame::{Arguments, Console, Stop};
 use crate::membership::describe_all_topics;
-use crate::tools::platform::backup::progress;
+use crate::tools::platform::backup::{admin, progress};
 use crate::tools::platform::mirror::cluster::Mirror;
 use crate::tools::platform::mirror::records::has_no_schemas;
 
@@ -57,7 +57,7 @@ impl<'a> Target<'a> {
     /// Changes nothing. Fails if the plan would overwrite records.
     pub(super) async fn survey(arguments: &Arguments, name: &'a str, plan: &Plan) -> Result<Self, Stop> {
         let filter = Filter::new(None, None).map_err(Stop::Usage)?;
-        let mirror = Mirror { admin: arguments.admin().await?, name, filter };
+        let mirror = Mirror { admin: admin(arguments).await?, name, filter };
         let overviews = mirror
             .overviews()
             .await
