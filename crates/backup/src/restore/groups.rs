@@ -70,7 +70,11 @@ impl GroupOffsets {
                 commits.extend(commit_in(&record.map_err(|error| error.to_string())?)?);
             }
             if batch.attributes.is_transactional() {
-                self.pending.entry(producer).or_insert((batch.producer_epoch, Vec::new())).1.extend(commits);
+                self.pending
+                    .entry(producer)
+                    .or_insert_with(|| (batch.producer_epoch, Vec::new()))
+                    .1
+                    .extend(commits);
             } else if batch.base_offset.0 < cut {
                 self.apply(commits);
             }
