@@ -88,8 +88,20 @@ impl Log {
 
     /// Notes that the store has all records of this disk below `end`, so that local retention may remove them.
     pub fn set_copied_end_offset(&mut self, end: Option<Offset>) {
+        // ListOffsets goes on naming the last copy after retention has deleted it.
+        let end = end.or_else(|| self.copied_end_offset.filter(|known| *known <= self.log_start_offset));
         let end = end.filter(|_| self.config.tiering.may_be_remote());
         self.copied_end_offset = end.map(|end| end.min(self.log_end_offset));
+    }
+
+    /// Suspends local retention, as long as the broker doubts that it can read the copies back.
+    pub fn keep_copied_segments(&mut self, keeps: bool) {
+        self.keeps_copied = keeps;
+    }
+
+    /// Whether a rolled segment waits for a flush before it can be copied. After a crash no roll asks for that.
+    pub(super) fn copy_waits_for_flush(&self) -> bool {
+        self.config.tiering.copying().is_some() && self.recovery_point < self.active_segment_base_offset()
     }
 
     /// `None` if records are remote, but it is unknown which.
