@@ -10,6 +10,7 @@ use ottla_io::Disk as _;
 use ottla_log::config::{LogConfig, TierConfig, Tiering};
 use ottla_log::leader_epoch::EpochEntry;
 use ottla_log::log::{FetchIsolation, Log, OpenOptions, ReadError, RemoteStart, TimestampQuery};
+use ottla_log::manager::{LogManager, ManagerOptions};
 use ottla_log::producer_state::decode_snapshot;
 use ottla_record::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
@@ -171,6 +172,31 @@ fn crash_at_any_step_of_a_remote_start_leaves_no_half_state() {
             return assert!(changes > 10);
         }
     }
+}
+
+#[test]
+fn log_that_is_not_tiered_does_not_start_behind_a_remote_segment() {
+    for (tiering, starts) in [(OFF, false), (Tiering::On(TIER), true)] {
+        let rig = Rig::new(config(tiering));
+        let options = ManagerOptions {
+            default_config: Arc::new(config(tiering)),
+            topic_configs: Default::default(),
+            threads: 1,
+            now: NOW,
+            progress: &|_| (),
+        };
+        let (mut manager, _) =
+            LogManager::open(Arc::new(rig.sim.kill()), Path::new("/data"), &options).unwrap();
+        assert_eq!(manager.start_behind_remote(rig.log.partition(), &remote_start(), NOW).unwrap(), starts);
+    }
+}
+
+#[test]
+fn moved_log_keeps_its_high_watermark_above_its_start() {
+    let (mut former, mut copy) = (four_segments(), half_remote());
+    former.crash_process();
+    copy.log.take_over_from(&mut former.log, NOW).unwrap();
+    assert_eq!((former.log.high_watermark(), copy.log.high_watermark()), (Offset(0), Offset(10)));
 }
 
 #[test]

@@ -27,7 +27,9 @@ impl Log {
         if let Some(snapshot) = self.poison_on_failure(snapshot)? {
             self.unsynced.note_snapshot(snapshot);
         }
-        self.set_high_watermark(LogOffsetMetadata::offset_only(former.high_watermark.offset));
+        // A crash may have taken the former log's offsets back below the start of its copy.
+        let high_watermark = former.high_watermark.offset.max(self.local_start_offset());
+        self.set_high_watermark(LogOffsetMetadata::offset_only(high_watermark));
         self.raise_log_start_offset(former.log_start_offset);
         Ok(())
     }

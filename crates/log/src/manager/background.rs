@@ -150,7 +150,8 @@ impl LogManager {
         Ok(changed)
     }
 
-    /// Removes all records of a log, which continues behind a remote segment.
+    /// Removes all records of a log, which continues behind a remote segment. Returns false, and does nothing, while the node's metadata
+    /// do not have the topic tiered: such a log would drop its remote part, and as a leader delete it.
     ///
     /// # Errors
     ///
@@ -164,6 +165,9 @@ impl LogManager {
         let mut is_lower = false;
         let changed = self.change(LogKind::Current, partition, start.next_offset, |handle| {
             let mut log = lock(handle);
+            if !log.config().tiering.may_be_remote() {
+                return Ok(false);
+            }
             is_lower = start.next_offset < log.recovery_point();
             log.start_behind_remote(start, now).map(|()| true)
         })?;
