@@ -178,6 +178,10 @@ impl Begun {
                 return Ok(false);
             }
             if self.state(tier).is_none() {
+                // Another broker may have deleted it as abandoned. Its id must not come back: a slower one may still delete the objects.
+                if tier.now() - self.segment.changed >= tier.settings().abandoned_copy_ms / 2 {
+                    return Ok(false);
+                }
                 tier.write(vec![self.segment.first_record()]).await?;
             }
             if self.state(tier) != Some(SegmentState::CopyStarted) {

@@ -43,7 +43,9 @@ pub enum Unavailable {
     #[error("the records are being fetched from the store")]
     Pending,
     /// The metadata have no finished copy for the offset.
-    #[error("no remote segment has offset {0}")]
+    #[error(
+        "no remote segment has offset {0}; if that lasts, give up the records below the next segment with ottla delete-records"
+    )]
     NoSegment(ottla_record::Offset),
     /// The last download has failed, or an object is damaged.
     #[error("{0}")]

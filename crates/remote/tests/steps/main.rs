@@ -1,0 +1,4 @@
+//! The steps of one leader, on a store in memory. `sim remote` tests several nodes.
+
+mod damage;
+mod rig;
