@@ -11,6 +11,7 @@ const LOG_ROUNDS: &str = "1000";
 const COMPACTION_ROUNDS: &str = "300";
 const QUORUM_ROUNDS: &str = "100";
 const REPLICA_ROUNDS: &str = "1000";
+const REMOTE_ROUNDS: &str = "100";
 const GROUP_OPERATIONS: &str = "50000";
 const TXN_EVENTS: &str = "500000";
 const SHARE_ROUNDS: &str = "1000";
@@ -32,6 +33,7 @@ pub(crate) fn smoke() -> anyhow::Result<()> {
     simulate(For::Ci, ["compaction", "--seed", "1", "--rounds", COMPACTION_ROUNDS])?;
     simulate(For::Ci, ["cluster", "--seed", "1", "--rounds", QUORUM_ROUNDS])?;
     simulate(For::Ci, ["replicas", "--seed", "1", "--rounds", REPLICA_ROUNDS])?;
+    simulate(For::Ci, ["remote", "--seed", "1", "--rounds", REMOTE_ROUNDS])?;
     simulate(For::Ci, ["group", "--seed", "1", "--operations", GROUP_OPERATIONS])?;
     simulate(For::Ci, ["txn", "--seed", "1", "--events", TXN_EVENTS])?;
     simulate(For::Ci, ["share", "--seed", "1", "--rounds", SHARE_ROUNDS])

@@ -8,7 +8,7 @@ use std::time::Instant;
 use clap::{Parser, Subcommand};
 use ottla_sim::group::{self, run_operations};
 use ottla_sim::txn::{self, run_events, trace_world};
-use ottla_sim::{balance, cluster, compaction, log, replicas, share};
+use ottla_sim::{balance, cluster, compaction, log, remote, replicas, share};
 
 /// Runs Ottla's real code in a simulated environment, from one seed
 #[derive(Debug, Parser)]
@@ -34,6 +34,8 @@ enum Simulation {
     Cluster(RoundOptions<cluster::Plant>),
     /// Leaders and followers of a partition, with brokers that crash and a slow controller
     Replicas(RoundOptions<replicas::Plant>),
+    /// Tiered storage, with crashes, stale leaders and a store that fails
+    Remote(RoundOptions<remote::Plant>),
     /// A share group, with slow and crashing members, changing leaders and state that cannot be stored
     Share(RoundOptions<share::Plant>),
 }
@@ -132,6 +134,16 @@ impl Planted for replicas::Plant {
     }
 }
 
+impl Planted for remote::Plant {
+    fn all() -> Vec<Self> {
+        Self::ALL.to_vec()
+    }
+
+    fn name(self) -> &'static str {
+        self.name()
+    }
+}
+
 impl Planted for share::Plant {
     fn all() -> Vec<Self> {
         Self::ALL.to_vec()
@@ -200,6 +212,10 @@ fn main() -> ExitCode {
             trace(options.seed, replicas::trace_round(options.seed, options.plant))
         }
         Simulation::Replicas(options) => run("replicas", &options, replicas::run_rounds),
+        Simulation::Remote(options) if options.trace => {
+            trace(options.seed, remote::trace_round(options.seed, options.plant))
+        }
+        Simulation::Remote(options) => run("remote", &options, remote::run_rounds),
         Simulation::Share(options) if options.trace => {
             trace(options.seed, share::trace_round(options.seed, options.plant))
         }

@@ -292,6 +292,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-record",
             "ottla-io",
             "ottla-log",
+            "ottla-remote",
             "ottla-link",
             "ottla-raft",
             "ottla-config",
