@@ -69,6 +69,10 @@ const FLOORS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "ottla-backup",
+        &["ottla-wire", "ottla-record", "ottla-objects", "ottla-mirror", "ottla-security", "ottla-client"],
+    ),
+    (
         "ottla-registry",
         &[
             "ottla-service",
@@ -164,6 +168,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-console",
         &[
+            "ottla-remote",
             "ottla-io",
             "ottla-service",
             "ottla-link",
@@ -270,6 +275,8 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connectors",
             "ottla-sql",
             "ottla-console",
+            "ottla-remote",
+            "ottla-objects",
             "ottla-query",
             "ottla-gateway",
             "ottla-link",
@@ -282,6 +289,8 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-service",
             "ottla-share",
             "ottla-table-files",
+            "ottla-backup",
+            "ottla-objects",
         ],
     ),
     (

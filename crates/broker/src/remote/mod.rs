@@ -36,12 +36,17 @@ use self::metadata::MetadataState;
 pub(crate) use self::problems::Action;
 use self::problems::Problems;
 pub(crate) use self::read::{Arrival, RemoteFailure};
+pub(crate) use self::report::report;
 pub use self::settings::RemoteError;
 pub(crate) use self::settings::RemoteSettings;
 use crate::broker::Broker;
 use crate::internode::Peers;
 use crate::io_pool::WatchedDisk;
 use crate::partitions::Partitions;
+
+/// What a broker without a store says about a tiered topic.
+pub(crate) const NO_STORE: &str =
+    "the topic is tiered, but this broker has no store; set ottla.remote.storage";
 
 /// Bytes of a segment that are downloaded at once.
 const PIECE_BYTES: u32 = 4 << 20;
@@ -83,13 +88,13 @@ pub(crate) struct RemoteTier {
 }
 
 impl RemoteTier {
-    /// Opens the cache, and lets the partitions read through it. The store is not asked yet.
+    /// Opens the cache. The store is not asked yet.
     pub(crate) fn open(
         settings: RemoteSettings,
         partitions: &Partitions,
         disk: &Arc<dyn Disk>,
         clock: &Arc<dyn Clock>,
-    ) -> Result<(), RemoteError> {
+    ) -> Result<Self, RemoteError> {
         let store = Store::open(&settings.store).map_err(|error| RemoteError(error.to_string()))?;
         let online = partitions.directories().iter().find(|directory| directory.is_online());
         let dir = settings
@@ -108,7 +113,7 @@ impl RemoteTier {
             RemoteError(format!("the cache of remote segments in {} cannot be used: {error}", dir.display()))
         })?;
         tracing::info!(store = %settings.store, cache = %dir.display(), "tiered storage is on");
-        partitions.set_remote(Arc::new(Self {
+        Ok(Self {
             metadata: MetadataState::new(settings.metadata.remote_log_metadata_topic_num_partitions),
             settings,
             store,
@@ -120,8 +125,7 @@ impl RemoteTier {
             problems: Problems::new(Arc::clone(clock)),
             counts: Mutex::default(),
             requests: Mutex::default(),
-        }));
-        Ok(())
+        })
     }
 
     fn count(&self, topic: &KafkaString, change: impl FnOnce(&mut TopicCounts)) {
@@ -137,7 +141,7 @@ impl RemoteTier {
         const FREE_BYTES_MAX: u64 = 1 << 30;
         let (used, configured) = (self.cache.counts().bytes, self.settings.cache_bytes);
         let bytes_max = self.disk.space(self.cache.dir()).map_or_else(
-            |_| configured.unwrap_or(0),
+            |_| configured.unwrap_or(used),
             |space| {
                 let room =
                     used.saturating_add(space.usable).saturating_sub((space.total / 8).min(FREE_BYTES_MAX));
