@@ -36,6 +36,7 @@ mod segments;
 mod sharing;
 mod sql;
 mod streams;
+mod tiered;
 mod tools;
 mod transactions;
 mod verifiable;
@@ -102,6 +103,9 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     moves::SCENARIO,
     balancing::SCENARIO,
     volumes::SCENARIO,
+    tiered::SCENARIO,
+    tiered::FAULTS,
+    tiered::AIVEN,
     transactions::SCENARIO,
     streams::SCENARIO,
     sql::SCENARIO,
