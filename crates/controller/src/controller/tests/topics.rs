@@ -248,6 +248,32 @@ fn topic_by_name_and_id_is_a_duplicate() {
 }
 
 #[test]
+fn list_of_remote_segments_stays_while_a_topic_is_tiered() {
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.create_assigned("t", &[&[1]]);
+    cluster.create_assigned("__remote_log_metadata", &[&[1]]);
+    let tiered = ottla_wire::metadata::config::ConfigRecord {
+        resource_type: 2,
+        resource_name: "t".into(),
+        name: "remote.storage.enable".into(),
+        value: Some("true".into()),
+        ..Default::default()
+    };
+    cluster.replay(&tiered.into());
+    let expected = [
+        ("__remote_log_metadata", ErrorCode::PolicyViolation),
+        ("t", ErrorCode::None),
+        ("__remote_log_metadata", ErrorCode::None),
+    ];
+    for (name, code) in expected {
+        let request =
+            DeleteTopicsRequest { topic_names: vec![name.into()], ..DeleteTopicsRequest::default() };
+        let outcome = cluster.controller.handle_delete_topics(cluster.now, &request, 5);
+        assert_code(cluster.apply(outcome).responses[0].error_code, code);
+    }
+}
+
+#[test]
 fn topic_deletion_can_be_disabled() {
     let mut cluster = Cluster::new("delete.topic.enable=false\n", &[(METADATA_VERSION, 30)]);
     cluster.start_brokers(1);
