@@ -23,6 +23,8 @@ pub struct StoreError {
 pub enum StoreErrorKind {
     /// The bucket has no such object. A missing bucket is [`Self::Other`].
     NotFound,
+    /// The object ends before the range that was asked for.
+    TooShort,
     /// The store does not know the credentials, or they lack a right.
     Denied,
     /// The store asks for fewer requests.
@@ -68,6 +70,7 @@ impl From<Error> for StoreError {
             Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => StoreErrorKind::Denied,
             // The library does not sort the errors of lists and of uploads in parts.
             _ if has_status(401) || has_status(403) => StoreErrorKind::Denied,
+            _ if has_status(416) => StoreErrorKind::TooShort,
             _ if has_status(429) || has_status(503) || code == "SlowDown" => StoreErrorKind::SlowDown,
             _ => StoreErrorKind::Other,
         };

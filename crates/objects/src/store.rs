@@ -161,10 +161,8 @@ impl Store {
             if found == wanted {
                 return Ok(pieces);
             }
-            Err(StoreError::other(format!(
-                "it has {found} bytes from position {} on, and not {wanted}",
-                range.start
-            )))
+            let message = format!("it has {found} bytes from position {} on, and not {wanted}", range.start);
+            Err(StoreError { kind: crate::StoreErrorKind::TooShort, message })
         };
         read.await.map_err(|error| error.during("read", &self.address(key)))
     }

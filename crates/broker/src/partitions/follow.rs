@@ -93,7 +93,7 @@ impl Partition {
         match *step {
             Step::Append { epoch_max, high_watermark, log_start } => {
                 let options = FollowerAppendOptions { leader_epoch: epoch_max, now };
-                self.append_as_follower(epoch, records, &options)?;
+                self.append_as_follower(epoch, records, &options, log_start)?;
                 self.apply_leader_offsets(epoch, high_watermark, log_start)
             }
             Step::Truncate(target) => self.truncate(epoch, |name, manager| {
@@ -122,6 +122,7 @@ impl Partition {
         epoch: LeaderEpoch,
         records: &[u8],
         options: &FollowerAppendOptions,
+        leader_start: Offset,
     ) -> Result<(), FollowError> {
         if records.is_empty() {
             return Ok(());
@@ -134,7 +135,7 @@ impl Partition {
             self.watch_append(|| {
                 self.with_log(|log| {
                     self.check_follows(epoch)?;
-                    let starts_here = log.log_start_offset() == log.log_end_offset();
+                    let starts_here = log.log_start_offset().max(leader_start) == log.log_end_offset();
                     Ok::<_, FollowError>((log.append_as_follower(records, options), starts_here))
                 })
             })

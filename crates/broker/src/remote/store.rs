@@ -68,7 +68,7 @@ impl Requests {
         };
         *remote.requests.lock().entry((kind, result.is_ok())).or_default() += 1;
         result.map_err(|error| match error.kind {
-            StoreErrorKind::NotFound => TierError::Missing(error.message),
+            StoreErrorKind::NotFound | StoreErrorKind::TooShort => TierError::Missing(error.message),
             _ => TierError::Failed(error.message),
         })
     }

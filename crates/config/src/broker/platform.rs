@@ -10,7 +10,7 @@ section! {
         /// `remote.log.storage.system.enable` and the keys of a remote storage manager.
         remote_storage: Option<String> = Key::optional(Type::String, "ottla.remote.storage").non_empty().internal(),
         /// Milliseconds after which the objects of an unfinished copy are deleted.
-        remote_abandoned_copy_ms: i64 = Key::long("ottla.remote.abandoned.copy.ms", 3_600_000).at_least(0).internal(),
+        remote_abandoned_copy_ms: i64 = Key::long("ottla.remote.abandoned.copy.ms", 3_600_000).at_least(1000).internal(),
         /// Milliseconds for which the objects of a deleted remote segment stay for running reads.
         remote_delete_delay_ms: i64 = Key::long("ottla.remote.delete.delay.ms", 60_000).at_least(0).internal(),
         /// With `auto`, the cluster moves replicas and leaders in small steps whenever brokers differ in disk, traffic or leaders.

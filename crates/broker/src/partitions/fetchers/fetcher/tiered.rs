@@ -33,7 +33,10 @@ impl Fetcher {
             .remote()
             .inspect_err(|error| tracing::error!(%topic, partition = index, %error, "cannot follow"))
             .ok()?;
-        let segments = remote.segments(&partition)?;
+        // This broker's metadata may not have the topic tiered yet.
+        let segments = remote
+            .segments(&partition)
+            .filter(|_| partition.topic().settings().log.tiering.may_be_remote())?;
         let mut first = None;
         if partitions.config().keys.replication.follower_fetch_last_tiered_offset_enable
             && partition.with_log(|log| log.size() == 0)
