@@ -99,7 +99,15 @@ impl<'a> Target<'a> {
 
     /// The topics among these that a restore must not replace.
     async fn used(&self, topics: &[&TopicDescription]) -> anyhow::Result<BTreeSet<KafkaString>> {
-        let (admin, held) = (&self.mirror.admin, self.unfinished.values().flatten().collect::<BTreeSet<_>>());
+        if topics.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        // Asked each time: a restore may have ended since the survey, and its topics may have got records.
+        let overviews = self.mirror.overviews().await?;
+        let restores = overviews.into_iter().filter(|overview| is_restore(&overview.name));
+        let held: BTreeSet<KafkaString> =
+            restores.flat_map(|overview| overview.topics).map(|topic| topic.name).collect();
+        let admin = &self.mirror.admin;
         let partitions = partitions_of(topics.iter().copied().filter(|topic| !held.contains(&topic.name)));
         let wanted = partitions.into_iter().map(|partition| (partition, OffsetSpec::Latest)).collect();
         let mut used = BTreeSet::new();
