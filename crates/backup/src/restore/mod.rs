@@ -153,15 +153,14 @@ impl Plan {
         for (series, end) in &transactions.ends {
             reaches.entry(*series).and_modify(|reach| reach.cut = reach.cut.max(*end).min(reach.end));
         }
-        let mut topics = topics(base, &after, &reaches);
-        topics.retain(|topic| filter.selects(&topic.name));
+        let (topics, warnings) = topics(base, &after, &reaches, filter);
         let mut plan = Self {
             run: after.run,
             time_ms: until.unwrap_or(after.time_ms),
             base: Manifest { pieces: Vec::new(), ..base.unwrap_or(&after).clone() },
             topics,
             groups,
-            warnings: Vec::new(),
+            warnings,
             transactions,
         };
         plan.fit_groups(&reaches, until.is_none() || base.is_some());
@@ -380,8 +379,14 @@ async fn groups(
     Ok(offsets.finish(transactions))
 }
 
-/// The topics at the moment. Where the runs around it differ, the later one counts if it has a record from before the moment.
-fn topics(before: Option<&Manifest>, after: &Manifest, reaches: &BTreeMap<i64, Reach>) -> Vec<PlannedTopic> {
+/// The selected topics at the moment, and warnings. Where the runs around it differ, the later one counts if it adds a record from before
+/// the moment.
+fn topics(
+    before: Option<&Manifest>,
+    after: &Manifest,
+    reaches: &BTreeMap<i64, Reach>,
+    filter: &Filter,
+) -> (Vec<PlannedTopic>, Vec<String>) {
     let cut = |partition: &Partition| {
         reaches.get(&partition.series).map_or(partition.end_offset, |reach| reach.cut)
     };
@@ -405,31 +410,61 @@ fn topics(before: Option<&Manifest>, after: &Manifest, reaches: &BTreeMap<i64, R
         retention_ms: topic.limit_ms("delete", "retention.ms"),
         partitions: topic.partitions.iter().map(span).collect(),
     };
-    let earlier = before.into_iter().flat_map(Manifest::user_topics);
+    let is_selected = |topic: &&Topic| filter.selects(&topic.name);
+    let earlier = before.into_iter().flat_map(Manifest::user_topics).filter(is_selected);
     let mut topics: BTreeMap<&str, PlannedTopic> =
         earlier.map(|topic| (topic.name.as_str(), planned(topic))).collect();
-    for topic in after.user_topics() {
+    let (run, time_ms) = before.map_or((0, 0), |before| (before.run, before.time_ms));
+    // A topic that is newer than the run before, and has older records, was filled by a replay. Its timestamps do not tell when.
+    let old_pieces = after.pieces.iter().filter(|piece| piece.max_timestamp < time_ms);
+    let with_old_records: BTreeSet<i64> = old_pieces.map(|piece| piece.series).collect();
+    let (mut made_anew, mut shortened) = (Vec::new(), Vec::new());
+    for topic in after.user_topics().filter(is_selected) {
         let mut later = planned(topic);
         match before.and_then(|before| before.topic(&topic.name)) {
             None => {}
-            Some(earlier) if earlier.id != topic.id && !topic.partitions.iter().any(has_records) => continue,
-            Some(earlier) if earlier.id != topic.id => {}
+            Some(earlier) if earlier.id != topic.id => {
+                let is_replay = topic.partitions.iter().any(|now| with_old_records.contains(&now.series));
+                if is_replay || !topic.partitions.iter().any(has_records) {
+                    made_anew.push(format!("the old {}", topic.name));
+                    continue;
+                }
+                made_anew.push(format!("the new {}", topic.name));
+            }
             // A wrong retention, or a deletion of records, may be the very reason for the restore.
             Some(earlier) => {
                 let PlannedTopic { configs, retention_ms, .. } = planned(earlier);
                 (later.configs, later.retention_ms) = (configs, retention_ms);
-                for ((chosen, earlier), now) in
-                    later.partitions.iter_mut().zip(&earlier.partitions).zip(&topic.partitions)
+                for (index, ((chosen, earlier), now)) in
+                    later.partitions.iter_mut().zip(&earlier.partitions).zip(&topic.partitions).enumerate()
                 {
-                    if earlier.series == now.series || !has_records(now) {
+                    let starts_later = now.start_offset > earlier.start_offset;
+                    let adds_nothing = !has_records(now) || (starts_later && cut(now) <= cut(earlier));
+                    if earlier.series == now.series || adds_nothing {
                         *chosen = span(earlier);
+                    } else if starts_later && !topic.is_repartition() {
+                        let (first, last) = (earlier.start_offset, now.start_offset - 1);
+                        shortened.push(format!("offsets {first} to {last} of {}-{index}", topic.name));
                     }
                 }
             }
         }
         topics.insert(&topic.name, later);
     }
-    topics.into_values().collect()
+    let (next, mut warnings) = (after.run, Vec::new());
+    if !made_anew.is_empty() {
+        warnings.push(format!(
+            "topics were made anew between runs {run} and {next}, and only timestamps tell when. --run {run} restores the old ones, and --run {next} the new ones. This restores {}",
+            listed(made_anew)
+        ));
+    }
+    if !shortened.is_empty() {
+        warnings.push(format!(
+            "run {next} has copied partitions anew after their first records were deleted, perhaps later than the time of --until. These are not restored, and --run {run} has them: {}",
+            listed(shortened)
+        ));
+    }
+    (topics.into_values().collect(), warnings)
 }
 
 impl Sender<'_> {

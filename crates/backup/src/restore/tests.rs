@@ -200,3 +200,43 @@ async fn query_whose_next_records_are_gone_goes_back_to_the_run_before() {
     assert!(plan(None).await.warnings[0].starts_with("this is run 1"));
     assert_eq!(plan(Some("a")).await.time_ms, 15);
 }
+
+async fn warnings(recorder: &Recorder, moment: Moment) -> String {
+    let plan = Plan::new(&recorder.backup, moment, &Filter::new(None, None).unwrap()).await.unwrap();
+    plan.warnings.join("\n")
+}
+
+#[tokio::test]
+async fn records_deleted_before_a_full_run_are_restored_or_named() {
+    let mut recorder = Recorder::new(&["a"]);
+    (0..3).for_each(|_| recorder.append("a", plain(1)));
+    recorder.end_run(10).await;
+    *recorder.partition("a") = Partition {
+        series: first_series(2),
+        first_offset: 2,
+        start_offset: 2,
+        end_offset: 2,
+        floor_offset: i64::MAX,
+        ..Partition::default()
+    };
+    [1, 16].into_iter().for_each(|time| recorder.append("a", plain(time)));
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 1 2").await;
+    assert_eq!(warnings(&recorder, Moment::Until(15)).await, "");
+    check(&recorder, Moment::Until(17), "a: 2 3").await;
+    assert!(warnings(&recorder, Moment::Until(17)).await.ends_with("--run 1 has them: offsets 0 to 1 of a-0"));
+}
+
+#[tokio::test]
+async fn replay_into_a_new_topic_does_not_pass_for_the_old_one() {
+    let mut recorder = Recorder::new(&["a"]);
+    (0..2).for_each(|_| recorder.append("a", plain(1)));
+    recorder.end_run(10).await;
+    recorder.manifest.topics[0].id = Uuid::from_halves(1, 1);
+    *recorder.partition("a") =
+        Partition { series: first_series(2), floor_offset: i64::MAX, ..Partition::default() };
+    recorder.append("a", plain(1));
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 1").await;
+    assert!(warnings(&recorder, Moment::Until(15)).await.ends_with("This restores the old a"));
+}
