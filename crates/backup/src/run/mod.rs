@@ -197,6 +197,7 @@ impl Run<'_> {
         let (admin, filter) = (self.admin, &self.options.topics);
         let (cluster_id, mut topics) = survey::metadata(admin, filter).await?;
         self.check_cluster(cluster_id)?;
+        self.check_topics(&topics)?;
         let all = survey::partitions_of(&topics);
         topics.retain(|topic| self.reads_offsets_topic || name_of(topic) != OFFSETS_TOPIC);
         let partitions = survey::partitions_of(&topics);
@@ -247,6 +248,19 @@ impl Run<'_> {
         }
         self.manifest.cluster_id = found;
         Ok(())
+    }
+
+    /// A cluster that is built anew often gets the id of the lost one. Its empty topics must not become the last run.
+    fn check_topics(&self, topics: &[MetadataResponseTopic]) -> Result<(), BackupError> {
+        match &self.previous {
+            Some(previous) if !self.options.is_full && has_lost_all_topics(previous, topics) => {
+                Err(BackupError::Refused(format!(
+                    "this cluster has none of the topics of run {} of {}, so it may be a new one with the old id; restore it first, or add --full once if it is as it should be",
+                    previous.run, self.backup
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Makes the manifest's topics those of the cluster.
@@ -348,6 +362,13 @@ impl Run<'_> {
     }
 }
 
+fn has_lost_all_topics(previous: &Manifest, topics: &[MetadataResponseTopic]) -> bool {
+    let is_known = |found: &MetadataResponseTopic| {
+        previous.topic(&name_of(found)).is_some_and(|topic| topic.id == found.topic_id)
+    };
+    !previous.topics.is_empty() && !topics.iter().any(is_known)
+}
+
 /// Says what the backup has missed since the run before, and which topics are gone.
 fn note_changes(previous: &Manifest, manifest: &mut Manifest) {
     let (mut gone, mut missed) = (Vec::new(), Vec::new());
@@ -406,6 +427,17 @@ mod tests {
         }
         forget_old(&mut full_runs, None, 1000);
         assert!(full_runs.len() == 2 && !is_full_run_due(&full_runs, None, 1000));
+    }
+
+    #[test]
+    fn rebuilt_cluster_has_the_names_but_not_the_ids() {
+        let id = |number| ottla_wire::Uuid::from_halves(1, number);
+        let topics = vec![Topic { name: "a".into(), id: id(1), ..Topic::default() }];
+        let previous = Manifest { topics, ..Manifest::default() };
+        let found = |topic_id| [MetadataResponseTopic { name: Some("a".into()), topic_id, ..Default::default() }];
+        assert!(has_lost_all_topics(&previous, &found(id(2))) && has_lost_all_topics(&previous, &[]));
+        assert!(!has_lost_all_topics(&previous, &found(id(1))));
+        assert!(!has_lost_all_topics(&Manifest::default(), &found(id(1))));
     }
 
     #[test]

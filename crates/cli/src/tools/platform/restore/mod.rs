@@ -108,7 +108,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     confirm(arguments, console, "Restore?")?;
 
     let began = Instant::now();
-    let mut sender = Sender::new(&backup, &plan, target.taken_producer_ids(&plan).await?);
+    let mut sender = Sender::new(&backup, &plan, target.taken_producer_ids().await?);
     target.start(&backup).await?;
     let notes = match Box::pin(restore(&mut target, &plan, &parts, &mut sender, console)).await {
         Err(Stop::Failed(error)) => {

@@ -37,6 +37,8 @@ pub(super) struct Target<'a> {
     unfinished: BTreeMap<KafkaString, Vec<KafkaString>>,
     /// The values that topics inherit there.
     defaults: BTreeMap<String, String>,
+    /// Whether it is the cluster of the backup, which has given out the producer ids in it.
+    pub(super) is_origin: bool,
     /// Whether the topics get no limit for the age of their records.
     pub(super) keeps_all_records: bool,
     /// What could not be restored as it was.
@@ -75,9 +77,16 @@ impl<'a> Target<'a> {
             replaced: BTreeMap::new(),
             unfinished: restores.into_iter().map(held).collect(),
             defaults: BTreeMap::new(),
+            is_origin: false,
             keeps_all_records: false,
             notes: Vec::new(),
         };
+        // A cluster that is built anew often gets the id of the lost one, but never those of its topics.
+        let cluster = target.mirror.admin.describe_cluster(DescribeClusterOptions::default()).await;
+        let cluster = cluster.context("nothing is restored: cannot describe the cluster")?;
+        let has_topic = |id: Uuid| target.topics.iter().any(|topic| topic.id == id);
+        let has_common_topic = plan.base.topics.iter().any(|topic| has_topic(topic.id));
+        target.is_origin = has_common_topic && cluster.cluster_id.as_deref() == Some(&plan.base.cluster_id);
         let names: BTreeSet<&KafkaString> = plan.topics.iter().map(|topic| &topic.new_name).collect();
         let existing: Vec<&TopicDescription> =
             target.topics.iter().filter(|topic| names.contains(&topic.name)).collect();
@@ -147,11 +156,9 @@ impl<'a> Target<'a> {
     }
 
     /// The ids of the producers that have written here, unless this is the cluster of the backup.
-    pub(super) async fn taken_producer_ids(&self, plan: &Plan) -> anyhow::Result<BTreeSet<i64>> {
+    pub(super) async fn taken_producer_ids(&self) -> anyhow::Result<BTreeSet<i64>> {
         let admin = &self.mirror.admin;
-        if admin.describe_cluster(DescribeClusterOptions::default()).await?.cluster_id.as_deref()
-            == Some(&plan.base.cluster_id)
-        {
+        if self.is_origin {
             return Ok(BTreeSet::new());
         }
         let held: BTreeSet<_> = self.unfinished.values().flatten().collect();
