@@ -259,6 +259,13 @@ fn describe(
             listed(target.replaced.keys())
         )?;
     }
+    if !target.is_origin {
+        // No request shows a producer that has an id and has not written yet.
+        writeln!(
+            console.err()?,
+            "Warning: if producers run against this cluster already, restart them after the restore and before they write to its topics, with a new transactional.id if they have one. They may have the id of a producer in the backup, and lose their first records."
+        )?;
+    }
     let age_ms = Timestamp::now().as_millisecond() - plan.time_ms;
     let expiring = plan
         .topics
