@@ -90,7 +90,21 @@ struct Reach {
 
 /// Whether a topic says how far a source connector has come. It must not be ahead of the connector's records.
 fn has_positions(topic: &str) -> bool {
-    topic == OFFSETS_TOPIC || topic.contains("connect-offsets")
+    topic == OFFSETS_TOPIC || is_of_connect(topic, "offset")
+}
+
+/// Whether a topic has the statements of SQL or the configurations of connectors.
+pub fn has_definitions(topic: &str) -> bool {
+    is_of_connect(topic, "config")
+        || (topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic"))
+}
+
+/// Workers choose the names: connect-configs, my_connect_configs, connect-cluster-config.
+fn is_of_connect(topic: &str, noun: &str) -> bool {
+    let (topic, plural) = (topic.to_ascii_lowercase(), format!("{noun}s"));
+    let has_word = |wanted: &str| topic.split(['-', '_', '.']).any(|word| word == wanted);
+    topic.contains(&format!("connect-{plural}"))
+        || (has_word("connect") && (has_word(noun) || has_word(&plural)))
 }
 
 impl Plan {

@@ -240,3 +240,10 @@ async fn replay_into_a_new_topic_does_not_pass_for_the_old_one() {
     check(&recorder, Moment::Until(15), "a: 0 1").await;
     assert!(warnings(&recorder, Moment::Until(15)).await.ends_with("This restores the old a"));
 }
+
+#[test]
+fn topics_of_connect_are_known_by_their_words() {
+    assert!(["connect-configs", "my_connect_configs", "connect-eu-config"].into_iter().all(has_definitions));
+    assert!(["connect-offsets", "my_connect_offsets", "Connect.Offset"].into_iter().all(has_positions));
+    assert!(!has_definitions("connection-configs") && !has_positions("offsets"));
+}

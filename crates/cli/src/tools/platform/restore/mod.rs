@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use anyhow::anyhow;
 use jiff::{Timestamp, Zoned};
-use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender};
+use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender, has_definitions};
 use ottla_mirror::{count, listed};
 
 use super::backup::{EXCLUDE, TOPICS, open, shown_time, store_settings, topic_filter};
@@ -147,7 +147,9 @@ async fn restore(
     if parts.quotas {
         access::restore_quotas(&target.mirror.admin, &plan.base).await?;
     }
-    ends.extend(target.fill(&definitions, sender, console).await?);
+    let last_ends = target.fill(&definitions, sender, console).await?;
+    notes.extend(access::restore_groups(&target.mirror.admin, &plan.groups, &last_ends).await?);
+    ends.extend(last_ends);
     target.open(&ends, console).await?;
     notes.append(&mut target.notes);
     if !sender.moved_ids.is_empty() {
@@ -157,12 +159,6 @@ async fn restore(
         ));
     }
     Ok(notes)
-}
-
-/// Whether a topic has the statements of SQL or the configurations of connectors.
-fn has_definitions(topic: &str) -> bool {
-    topic.contains("connect-configs")
-        || (topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic"))
 }
 
 fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
