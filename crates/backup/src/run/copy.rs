@@ -37,6 +37,8 @@ pub(super) struct Job {
     pub(super) leader_epoch: i32,
     /// The offset up to which it is copied.
     pub(super) limit: i64,
+    /// Whether it has got records in this round.
+    pub(super) has_advanced: bool,
 }
 
 /// The jobs of each leader.
@@ -133,25 +135,28 @@ impl Run<'_> {
                 .collect();
             let answers =
                 join_all(turn.iter().zip(&asked).map(|((broker, _), jobs)| self.fetch(*broker, jobs))).await;
-            for ((broker, mut queue), answer) in turn.into_iter().zip(answers) {
+            for (((broker, mut queue), answer), jobs) in turn.into_iter().zip(answers).zip(&asked) {
                 let answer = match answer {
                     Ok(answer) => answer,
                     Err(error) => {
+                        self.has_advanced_before_failure |= jobs.iter().any(|job| job.has_advanced);
                         trouble = Some(error);
                         continue;
                     }
                 };
-                for (job, data) in answer {
+                for (mut job, data) in answer {
                     let before = self.partition(&job).end_offset;
                     match self.take(&job, &data) {
                         Ok(()) => {}
                         Err(error @ BackupError::Unavailable(_)) => {
+                            self.has_advanced_before_failure |= job.has_advanced;
                             trouble = Some(error);
                             continue;
                         }
                         Err(error) => return Err(error),
                     }
                     let end = self.partition(&job).end_offset;
+                    job.has_advanced |= end > before;
                     moved_at = if end == before { moved_at } else { Instant::now() };
                     if moved_at.elapsed() > PATIENCE {
                         let name = &self.manifest.topics[job.topic].name;

@@ -99,6 +99,7 @@ pub async fn back_up(
         chunks,
         next_series: 0,
         reads_offsets_topic: true,
+        has_advanced_before_failure: false,
     };
     run.inherit(is_full);
     if let Err(error) = Box::pin(run.rounds()).await {
@@ -144,6 +145,8 @@ struct Run<'a> {
     next_series: i64,
     /// Until the cluster refuses that.
     reads_offsets_topic: bool,
+    /// Whether a partition that has failed in this round had got records in it. Those of other partitions do not count.
+    has_advanced_before_failure: bool,
 }
 
 /// The offsets of one round, in the order in which they are read.
@@ -172,7 +175,8 @@ impl Run<'_> {
             let bytes = self.chunks.bytes;
             let outcome = self.round().await;
             // Each of several long rounds may meet an election.
-            if self.chunks.bytes > bytes && began.elapsed() > PATIENCE * 2 {
+            let is_long = self.chunks.bytes > bytes && began.elapsed() > PATIENCE * 2;
+            if std::mem::take(&mut self.has_advanced_before_failure) || is_long {
                 failing_since = None;
             }
             match outcome {
@@ -300,6 +304,7 @@ impl Run<'_> {
                     partition: index,
                     leader_epoch: found.leader_epoch,
                     limit: end.max(start),
+                    has_advanced: false,
                 };
                 let partition = self.partition(&job);
                 (partition.start_offset, partition.stable_offset) = (start, stable);
