@@ -35,7 +35,9 @@ impl Backup {
     ///
     /// The store's credentials cannot be read.
     pub fn open(settings: &StoreSettings) -> Result<Self, BackupError> {
-        Ok(Self { store: Store::open(settings)?, prefix: settings.prefix.clone(), url: settings.to_string() })
+        // A backup has the passwords of connectors.
+        let store = Store::open(settings)?.private();
+        Ok(Self { store, prefix: settings.prefix.clone(), url: settings.to_string() })
     }
 
     pub(crate) fn manifest_key(&self, run: i64) -> String {

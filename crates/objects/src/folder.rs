@@ -3,11 +3,11 @@
 //! A file is written under a temporary name and then renamed, so that a crash leaves all of it or nothing. The library's own store for
 //! folders does not sync.
 
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, ErrorKind, Read as _, Seek as _};
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -26,14 +26,16 @@ pub(crate) struct NewFile {
 }
 
 impl NewFile {
-    pub(crate) fn create(root: &Path, key: &str) -> io::Result<Self> {
+    /// `mode` is that of new directories, before the umask. The file gets it without the right to execute.
+    pub(crate) fn create(root: &Path, key: &str, mode: u32) -> io::Result<Self> {
         let path = root.join(key);
         let top = root.ancestors().find(|directory| directory.exists()).unwrap_or(root).to_owned();
         let temporary = root.join(format!("{key}.{:016x}{UNFINISHED}", RandomState::new().hash_one(key)));
         let mut attempts = 0;
         loop {
-            let created =
-                fs::create_dir_all(path.parent().unwrap_or(root)).and_then(|()| File::create_new(&temporary));
+            let directory = DirBuilder::new().recursive(true).mode(mode).create(path.parent().unwrap_or(root));
+            let created = directory
+                .and_then(|()| File::options().write(true).create_new(true).mode(mode & 0o666).open(&temporary));
             match created {
                 Ok(file) => return Ok(Self { file, temporary, path, top }),
                 // A delete has removed the directory while it was still empty.

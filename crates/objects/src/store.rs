@@ -33,6 +33,8 @@ pub struct Store {
     address: Arc<str>,
     /// Of new objects.
     attributes: Attributes,
+    /// Of new directories in a folder.
+    mode: u32,
 }
 
 #[derive(Clone)]
@@ -56,7 +58,13 @@ impl Store {
             Self::backend(settings).map_err(|error| error.without_not_found().during("open", &address))?;
         let attributes =
             settings.storage_class.iter().map(|class| (Attribute::StorageClass, class.clone())).collect();
-        Ok(Self { backend, address: address.into(), attributes })
+        Ok(Self { backend, address: address.into(), attributes, mode: 0o777 })
+    }
+
+    /// In a folder, only their owner may read new files and directories. Without this the umask decides.
+    #[must_use]
+    pub fn private(self) -> Self {
+        Self { mode: 0o700, ..self }
     }
 
     fn backend(settings: &StoreSettings) -> Result<Backend, StoreError> {
@@ -106,9 +114,9 @@ impl Store {
                     }
                 }
                 Backend::Folder(root) => {
-                    let root = Arc::clone(root);
+                    let (root, file_mode) = (Arc::clone(root), self.mode);
                     blocking(move || {
-                        let file = NewFile::create(&root, path.as_ref())?;
+                        let file = NewFile::create(&root, path.as_ref(), file_mode)?;
                         file.write(0, &bytes)?;
                         if mode == PutMode::Create {
                             file.finish_if_absent()
@@ -224,8 +232,8 @@ impl Store {
                     Parts::Library(store.put_multipart_opts(&path, self.attributes.clone().into()).await?)
                 }
                 Backend::Folder(root) => {
-                    let folder = Arc::clone(root);
-                    let file = blocking(move || NewFile::create(&folder, path.as_ref())).await?;
+                    let (folder, mode) = (Arc::clone(root), self.mode);
+                    let file = blocking(move || NewFile::create(&folder, path.as_ref(), mode)).await?;
                     Parts::Folder { file: Arc::new(file), root: Arc::clone(root), size: 0 }
                 }
             })
@@ -373,6 +381,18 @@ mod tests {
     #[tokio::test]
     async fn memory() -> Result<(), StoreError> {
         suite(&Store::open(&StoreSettings::memory())?).await
+    }
+
+    #[tokio::test]
+    async fn private_folder_is_closed_to_others() -> Result<(), StoreError> {
+        use std::os::unix::fs::MetadataExt as _;
+        let directory = tempfile::tempdir()?;
+        let store = Store::open(&StoreSettings::folder(directory.path().to_owned()))?.private();
+        store.put("a/b", "x".into()).await?;
+        for (name, mode) in [("a", 0o700), ("a/b", 0o600)] {
+            assert_eq!(std::fs::metadata(directory.path().join(name))?.mode() & 0o777, mode);
+        }
+        Ok(())
     }
 
     #[tokio::test]
