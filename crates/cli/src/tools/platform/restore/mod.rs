@@ -136,14 +136,16 @@ async fn restore(
     sender: &mut Sender<'_>,
     console: &mut Console<'_>,
 ) -> Result<Vec<String>, Stop> {
+    let mut notes = Vec::new();
+    // Clients can read a topic while it is filled, and after a failure.
+    if parts.acls {
+        notes.extend(access::restore_acls(&target.mirror.admin, &plan.base).await?);
+    }
     // Services that run here start a query or a connector as soon as they read it. Its state and its offsets must be there by then.
     let (definitions, others): (Vec<&PlannedTopic>, Vec<_>) =
         plan.topics.iter().partition(|topic| has_definitions(&topic.new_name));
     let mut ends: Ends = target.fill(&others, sender, console).await?;
-    let mut notes = access::restore_groups(&target.mirror.admin, &plan.groups, &ends).await?;
-    if parts.acls {
-        notes.extend(access::restore_acls(&target.mirror.admin, &plan.base).await?);
-    }
+    notes.extend(access::restore_groups(&target.mirror.admin, &plan.groups, &ends).await?);
     if parts.quotas {
         access::restore_quotas(&target.mirror.admin, &plan.base).await?;
     }
