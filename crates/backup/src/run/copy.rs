@@ -107,6 +107,15 @@ impl Run<'_> {
                     let is_gone = partition.start_offset >= partition.end_offset;
                     if !has_all && !is_gone {
                         let is_shorter = (0..partition.end_offset).contains(&end.end_offset);
+                        // The leader lacks the epoch of the last batch, and does not say where the logs part.
+                        if end.end_offset >= partition.end_offset {
+                            let last = partition.end_offset - 1;
+                            let loss = format!(
+                                "the cluster has replaced the last records up to offset {last} of {}-{}, which only earlier runs have",
+                                topic.topic, job.partition
+                            );
+                            self.manifest.losses.push(loss.into());
+                        }
                         self.begin_anew(job, is_shorter.then_some(end.end_offset));
                     }
                     self.partition(job).leader_epoch = job.leader_epoch;

@@ -18,7 +18,7 @@ use ottla_wire::KafkaString;
 use ottla_wire::api::metadata::MetadataResponseTopic;
 use tokio::time::{Instant, sleep};
 
-use crate::manifest::{FullRun, Manifest, Partition, Topic, first_series};
+use crate::manifest::{FullRun, Manifest, Partition, Topic, first_series, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
 use chunks::Chunks;
 use copy::{Job, Jobs};
@@ -94,6 +94,7 @@ pub async fn back_up(
         backup,
         options,
         progress,
+        is_full,
         previous,
         manifest,
         chunks,
@@ -101,7 +102,7 @@ pub async fn back_up(
         reads_offsets_topic: true,
         has_advanced_before_failure: false,
     };
-    run.inherit(is_full);
+    run.inherit();
     if let Err(error) = Box::pin(run.rounds()).await {
         run.chunks.discard().await;
         return Err(error);
@@ -137,6 +138,7 @@ struct Run<'a> {
     backup: &'a Backup,
     options: &'a RunOptions,
     progress: &'a mut dyn FnMut(i64),
+    is_full: bool,
     previous: Option<Manifest>,
     /// Its topics have the series as far as they are copied.
     manifest: Manifest,
@@ -158,14 +160,12 @@ struct Bounds {
 }
 
 impl Run<'_> {
-    /// Takes over what the run before has reached.
-    fn inherit(&mut self, is_full: bool) {
+    /// Takes over what the run before has reached. A full run needs that only to see what the cluster has lost.
+    fn inherit(&mut self) {
         let Some(previous) = &self.previous else { return };
         let markers = previous.pieces.iter().map(|piece| piece.last_marker_ms);
         self.chunks.marker_time_ms = markers.fold(previous.marker_time_ms, i64::max);
-        if !is_full {
-            self.manifest.topics = previous.user_topics().cloned().collect();
-        }
+        self.manifest.topics = previous.user_topics().cloned().collect();
     }
 
     async fn rounds(&mut self) -> Result<(), BackupError> {
@@ -233,6 +233,12 @@ impl Run<'_> {
             topic.configs = configs.remove(&topic.name).unwrap_or_default();
         }
         self.compare(&jobs).await?;
+        for job in jobs.values().flatten() {
+            let series = self.partition(job).series;
+            if self.is_full && run_of(series) < self.manifest.run {
+                self.begin_anew(job, None);
+            }
+        }
         self.copy(jobs).await?;
         Ok(has_all_partitions)
     }
@@ -242,6 +248,7 @@ impl Run<'_> {
         {
             // Nothing of the other cluster says anything about this one.
             (self.previous, self.chunks.marker_time_ms) = (None, -1);
+            self.manifest.topics.clear();
         }
         let known = self.previous.as_ref().map_or(&self.manifest.cluster_id, |previous| &previous.cluster_id);
         if !known.is_empty() && *known != found {
@@ -385,16 +392,26 @@ fn note_changes(previous: &Manifest, manifest: &mut Manifest) {
         if topic.is_repartition() {
             continue;
         }
-        for (index, (before, now)) in before.partitions.iter().zip(&topic.partitions).enumerate() {
-            if now.first_offset > before.end_offset {
-                missed.push(format!(
-                    "offsets {} to {} of {}-{index}",
-                    before.end_offset,
-                    now.first_offset - 1,
-                    topic.name
-                ));
+        for (index, now) in topic.partitions.iter().enumerate() {
+            let end = before.partitions.get(index).map_or(0, |before| before.end_offset);
+            if now.first_offset > end {
+                missed.push(format!("offsets {end} to {} of {}-{index}", now.first_offset - 1, topic.name));
             }
         }
+    }
+    // No loss is certain: such a topic may be restored, mirrored, or selected for the first time.
+    let is_new = |topic: &&Topic| previous.topic(&topic.name).is_none_or(|before| before.id != topic.id);
+    let begins_late = |topic: &&Topic| {
+        !topic.is_repartition() && topic.partitions.iter().any(|partition| partition.first_offset > 0)
+    };
+    let late: Vec<_> =
+        manifest.user_topics().filter(is_new).filter(begins_late).map(|topic| topic.name.clone()).collect();
+    if !late.is_empty() {
+        let note = format!(
+            "these topics are new in the backup and begin above offset 0, so no run has their first records: {}",
+            listed(late)
+        );
+        manifest.notes.push(note.into());
     }
     if !missed.is_empty() {
         let (partitions, which) = (count(missed.len(), "partition"), listed(missed));
@@ -443,6 +460,21 @@ mod tests {
         assert!(has_lost_all_topics(&previous, &found(id(2))) && has_lost_all_topics(&previous, &[]));
         assert!(!has_lost_all_topics(&previous, &found(id(1))));
         assert!(!has_lost_all_topics(&Manifest::default(), &found(id(1))));
+    }
+
+    #[test]
+    fn new_partitions_and_topics_that_begin_late_are_named() {
+        let topic = |name: &str, firsts: &[i64]| Topic {
+            name: name.into(),
+            partitions: firsts.iter().map(|&first_offset| Partition { first_offset, ..Partition::default() }).collect(),
+            ..Topic::default()
+        };
+        let previous = Manifest { topics: vec![topic("a", &[0])], ..Manifest::default() };
+        let topics = vec![topic("a", &[0, 3]), topic("b", &[2]), topic("c", &[0])];
+        let mut manifest = Manifest { topics, ..Manifest::default() };
+        note_changes(&previous, &mut manifest);
+        assert!(matches!(&manifest.losses[..], [loss] if loss.ends_with(": offsets 0 to 2 of a-1")));
+        assert!(matches!(&manifest.notes[..], [note] if note.ends_with("first records: b")));
     }
 
     #[test]
