@@ -270,6 +270,13 @@ impl Run<'_> {
         let is_old = run_of(partition.series) < self.manifest.run;
         if has_holes && is_old && tombstones_ms.is_some_and(|kept| since_ms > Some(kept)) {
             self.begin_anew(job, None);
+        } else if let Some(kept) = tombstones_ms.filter(|_| !is_old) {
+            // Another copy would take as long as this one.
+            let now_ms = super::now_ms();
+            let first_ms = *self.first_fetches_ms.entry(partition.series).or_insert(now_ms);
+            if has_holes && now_ms - first_ms > kept {
+                self.slow_topics.insert(topic.name.clone());
+            }
         }
         Ok(())
     }

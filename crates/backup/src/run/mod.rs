@@ -8,6 +8,7 @@ pub(crate) mod chunks;
 mod copy;
 mod survey;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, SystemTime};
 
@@ -101,6 +102,8 @@ pub async fn back_up(
         next_series: 0,
         reads_offsets_topic: true,
         has_advanced_before_failure: false,
+        first_fetches_ms: BTreeMap::new(),
+        slow_topics: BTreeSet::new(),
     };
     run.inherit();
     if let Err(error) = Box::pin(run.rounds()).await {
@@ -149,6 +152,10 @@ struct Run<'a> {
     reads_offsets_topic: bool,
     /// Whether a partition that has failed in this round had got records in it. Those of other partitions do not count.
     has_advanced_before_failure: bool,
+    /// When it has first fetched each new series of a compacted topic.
+    first_fetches_ms: BTreeMap<i64, i64>,
+    /// The compacted topics whose copy has taken longer than their tombstones stay.
+    slow_topics: BTreeSet<KafkaString>,
 }
 
 /// The offsets of one round, in the order in which they are read.
@@ -359,11 +366,18 @@ impl Run<'_> {
     }
 
     fn finish(self) -> Manifest {
-        let Self { mut manifest, chunks, previous, .. } = self;
+        let Self { mut manifest, chunks, previous, slow_topics, .. } = self;
         (manifest.pieces, manifest.marker_time_ms) = (chunks.pieces, chunks.marker_time_ms);
         if manifest.topic(OFFSETS_TOPIC).is_none() && !manifest.groups.is_empty() {
             let note = format!(
                 "this user may not read {OFFSETS_TOPIC}, so groups are restored to the start of a run, and exactly-once applications process some records twice"
+            );
+            manifest.notes.push(note.into());
+        }
+        if !slow_topics.is_empty() {
+            let note = format!(
+                "the copy of these topics has taken longer than their delete.retention.ms, so keys that were deleted meanwhile may be back after a restore; raise it, and make a run with --full: {}",
+                listed(slow_topics)
             );
             manifest.notes.push(note.into());
         }
