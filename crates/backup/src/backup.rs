@@ -224,7 +224,11 @@ impl Backup {
     }
 
     /// Deletes the chunks of other attempts at a run that counts, and the runs that it no longer keeps.
-    pub(crate) async fn tidy(&self, manifest: &Manifest) -> Result<(), BackupError> {
+    ///
+    /// # Errors
+    ///
+    /// The store fails or refuses. The run counts all the same.
+    pub async fn tidy(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let own = self.chunk_prefix(manifest.run, manifest.token);
         let attempts = self.store.list(&format!("{}data/{:010}/", self.prefix, manifest.run)).await?;
         self.delete(attempts.into_iter().map(|(key, _)| key).filter(|key| !key.starts_with(&own))).await?;

@@ -46,12 +46,12 @@ pub struct RunOptions {
     pub keep: Option<Duration>,
 }
 
-/// Makes a run, and returns its manifest. `progress` gets the bytes that are copied so far.
+/// Makes a run, and returns its manifest. `progress` gets the bytes that are copied so far. [`Backup::tidy`] should follow.
 ///
 /// # Errors
 ///
-/// The cluster or the store fails for longer than a minute, or refuses. The backup is then as it was, unless only the last steps have
-/// failed, which delete what is no longer needed.
+/// The cluster or the store fails for longer than a minute, or refuses. The backup is then as it was, unless the store has failed
+/// after it took the manifest.
 pub async fn back_up(
     admin: &Admin,
     backup: &Backup,
@@ -117,7 +117,6 @@ pub async fn back_up(
     forget_old(&mut full_runs, keep_ms, manifest.time_ms);
     manifest.full_runs = full_runs;
     backup.commit(&manifest).await?;
-    backup.tidy(&manifest).await?;
     Ok(manifest)
 }
 

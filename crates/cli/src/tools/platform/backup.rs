@@ -162,10 +162,20 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
     loop {
         let began = Instant::now();
         match make_run(&admin, &backup, &options, console).await? {
-            Ok(manifest) if !arguments.has(&FOLLOW) => {
-                return if manifest.losses.is_empty() { Ok(()) } else { Err(Stop::Status(1)) };
+            Ok(manifest) => {
+                let tidied = Box::pin(backup.tidy(&manifest)).await;
+                if let Err(error) = &tidied {
+                    writeln!(
+                        console.err()?,
+                        "Warning: the run counts, but what is no longer needed is not deleted: {error}"
+                    )?;
+                }
+                if !arguments.has(&FOLLOW) {
+                    let is_well = manifest.losses.is_empty() && tidied.is_ok();
+                    return if is_well { Ok(()) } else { Err(Stop::Status(1)) };
+                }
+                options.is_full = false;
             }
-            Ok(_) => options.is_full = false,
             Err(error @ (BackupError::Store(_) | BackupError::Unavailable(_))) if arguments.has(&FOLLOW) => {
                 writeln!(
                     console.err()?,
