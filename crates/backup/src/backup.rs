@@ -210,7 +210,7 @@ impl Backup {
         Ok(self.store.put(&format!("{}latest", self.prefix), format!("{}\n", manifest.run).into()).await?)
     }
 
-    fn overtaken(&self, run: i64) -> BackupError {
+    pub(crate) fn overtaken(&self, run: i64) -> BackupError {
         BackupError::Refused(format!(
             "another process has made run {run} of {self} meanwhile, which counts instead of this one; let only one write there"
         ))
@@ -230,8 +230,10 @@ impl Backup {
     /// The store fails or refuses. The run counts all the same.
     pub async fn tidy(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let own = self.chunk_prefix(manifest.run, manifest.token);
-        let attempts = self.store.list(&format!("{}data/{:010}/", self.prefix, manifest.run)).await?;
-        self.delete(attempts.into_iter().map(|(key, _)| key).filter(|key| !key.starts_with(&own))).await?;
+        let directory = format!("{}data/{:010}/", self.prefix, manifest.run);
+        let mut attempts = self.store.list_unfinished(&directory).await?;
+        attempts.extend(self.store.list(&directory).await?.into_iter().map(|(key, _)| key));
+        self.delete(attempts.into_iter().filter(|key| !key.starts_with(&own))).await?;
         // The newest of the old manifests goes last, so that the next run sees whether this one has come to the end.
         let oldest = manifest.oldest_run();
         let last_old = self.manifest_key(oldest - 1);

@@ -136,12 +136,24 @@ fn remove_empty_directories(root: &Path, file: &Path) -> io::Result<()> {
 }
 
 pub(crate) fn list(root: &Path, prefix: &str) -> io::Result<Vec<(String, u64)>> {
+    let mut found = files(root, prefix)?;
+    found.retain(|(name, _)| !name.ends_with(UNFINISHED));
+    Ok(found)
+}
+
+/// The keys that have files under temporary names.
+pub(crate) fn list_unfinished(root: &Path, prefix: &str) -> io::Result<Vec<String>> {
+    let key = |(name, _): (String, u64)| Some(name.strip_suffix(UNFINISHED)?.rsplit_once('.')?.0.to_owned());
+    Ok(files(root, prefix)?.into_iter().filter_map(key).collect())
+}
+
+fn files(root: &Path, prefix: &str) -> io::Result<Vec<(String, u64)>> {
     let mut found = Vec::new();
     let mut directories = vec![prefix[..prefix.rfind('/').map_or(0, |slash| slash + 1)].to_owned()];
     while let Some(directory) = directories.pop() {
         for entry in entries(&root.join(&directory))? {
             let key = format!("{directory}{}", entry.file_name().to_string_lossy());
-            if !key.starts_with(prefix) || key.ends_with(UNFINISHED) {
+            if !key.starts_with(prefix) {
                 continue;
             }
             match unless_missing(fs::metadata(entry.path()))? {

@@ -223,6 +223,18 @@ impl Store {
             .map_err(|error: StoreError| error.without_not_found().during("list", &self.address(prefix)))
     }
 
+    /// In a folder, the keys that begin with this text and whose writers are at work or have died. [`Self::delete`] removes what they
+    /// have written, if the key has no object.
+    pub async fn list_unfinished(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        let Backend::Folder(root) = &self.backend else { return Ok(Vec::new()) };
+        let listed = async {
+            prefix.rsplit_once('/').map(|(directory, _)| path(directory)).transpose()?;
+            let (root, prefix) = (Arc::clone(root), prefix.to_owned());
+            blocking(move || folder::list_unfinished(&root, &prefix)).await
+        };
+        listed.await.map_err(|error| error.without_not_found().during("list", &self.address(prefix)))
+    }
+
     /// Begins an object that is written in parts.
     pub async fn upload(&self, key: &str) -> Result<Upload, StoreError> {
         let begun = async {
@@ -403,6 +415,7 @@ mod tests {
         suite(&store).await?;
         // As if the writer had been killed.
         std::mem::forget(store.upload("a/b").await?);
+        assert_eq!(store.list_unfinished("a/").await?, ["a/b"]);
         store.delete("a/b").await?;
         assert_eq!(std::fs::read_dir(root)?.count(), 0);
         Ok(())

@@ -108,7 +108,9 @@ pub async fn back_up(
     run.inherit();
     if let Err(error) = Box::pin(run.rounds()).await {
         run.chunks.discard().await;
-        return Err(error);
+        // The process that has made this run first deletes the files that this one is writing.
+        let is_overtaken = matches!(error, BackupError::Store(_)) && backup.manifest(last + 1).await.is_ok();
+        return Err(if is_overtaken { backup.overtaken(last + 1) } else { error });
     }
     let mut manifest = run.finish();
     if is_full {
