@@ -97,17 +97,17 @@ pub(super) async fn restore_acls(admin: &Admin, manifest: &Manifest) -> anyhow::
         let cause = "ACLs on the cluster itself could lock out its brokers and you, so add those that you want with ottla acls";
         notes.push(format!("{cause}: {}", described.collect::<Vec<_>>().join(", ")));
     }
+    Ok(notes)
+}
+
+/// A note that names the users of the backup that have no password here.
+pub(super) async fn missing_users(admin: &Admin, manifest: &Manifest) -> Option<String> {
     let here: BTreeSet<_> =
         admin.describe_user_scram_credentials(&[]).await.unwrap_or_default().into_keys().collect();
     let missing: Vec<&str> =
         manifest.users.iter().filter(|user| !here.contains(*user)).map(|user| user.as_str()).collect();
-    if !missing.is_empty() {
-        notes.push(format!(
-            "no backup has passwords, so give these users theirs with ottla configs: {}",
-            missing.join(", ")
-        ));
-    }
-    Ok(notes)
+    let note = "no backup has passwords, so give these users theirs with ottla configs";
+    (!missing.is_empty()).then(|| format!("{note}: {}", missing.join(", ")))
 }
 
 pub(super) async fn restore_quotas(admin: &Admin, manifest: &Manifest) -> anyhow::Result<()> {

@@ -75,11 +75,15 @@ pub(crate) const TOOL: Tool = Tool {
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
+const EARLIER: &str = "For a topic that was deleted before that run, add --until or --run.";
+
 /// What is restored beside the topics.
 struct Parts {
     offsets: bool,
     acls: bool,
     quotas: bool,
+    /// Their names, in a note.
+    users: bool,
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
@@ -92,10 +96,18 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     if plan.topics.is_empty() {
         let known = listed(plan.base.user_topics().map(|topic| &topic.name));
         return Err(anyhow!(
-            "nothing is restored: no topic is selected. Run {} has these: {known}",
+            "nothing is restored: no topic is selected. Run {} has these: {known}. {EARLIER}",
             plan.base.run
         )
         .into());
+    }
+    // Of a regular expression, only the plain names are known to mean a topic.
+    let is_name = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    let pattern = arguments.value(&TOPICS)?.filter(|pattern| !pattern.contains('(')).unwrap_or_default();
+    for name in pattern.split('|').filter(is_name).filter(|name| !name.is_empty() && filter.selects(name)) {
+        if !plan.topics.iter().any(|topic| topic.name == name) {
+            plan.warnings.push(format!("run {} has no topic {name}. {EARLIER}", plan.base.run));
+        }
     }
     rename(&mut plan, &arguments.values(&RENAME))?;
     if !parts.offsets {
@@ -141,6 +153,9 @@ async fn restore(
     if parts.acls {
         notes.extend(access::restore_acls(&target.mirror.admin, &plan.base).await?);
     }
+    if parts.users {
+        notes.extend(access::missing_users(&target.mirror.admin, &plan.base).await);
+    }
     // Services that run here start a query or a connector as soon as they read it. Its state and its offsets must be there by then.
     let (definitions, others): (Vec<&PlannedTopic>, Vec<_>) =
         plan.topics.iter().partition(|topic| has_definitions(&topic.new_name));
@@ -177,7 +192,7 @@ fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
 
 fn parts(arguments: &Arguments) -> Result<Parts, Stop> {
     let is_whole = !arguments.has(&TOPICS);
-    let mut parts = Parts { offsets: true, acls: is_whole, quotas: is_whole };
+    let mut parts = Parts { offsets: true, acls: is_whole, quotas: is_whole, users: is_whole };
     for name in arguments.value(&WITHOUT)?.unwrap_or_default().split(',').map(str::trim) {
         match name {
             "offsets" => parts.offsets = false,
