@@ -279,5 +279,11 @@ async fn check(backup: &Backup, console: &mut Console<'_>) -> Result<(), Stop> {
         None => "No run can be restored whole".to_owned(),
     };
     let places = count(verified.damages, "place");
-    Err(anyhow!("{backup} is damaged in {places}. {usable}. ottla backup --full makes a run that needs no earlier one.").into())
+    let last = *backup.runs().await.map_err(failed)?.end();
+    let remedy = if verified.last_whole_run == Some(last) {
+        "That is the last one: the damage is before the last full run. ottla backup --keep deletes those runs once that full run is older than its time."
+    } else {
+        "ottla backup --full makes a run that needs no earlier one."
+    };
+    Err(anyhow!("{backup} is damaged in {places}. {usable}. {remedy}").into())
 }
