@@ -33,9 +33,11 @@ impl NewFile {
         let temporary = root.join(format!("{key}.{:016x}{UNFINISHED}", RandomState::new().hash_one(key)));
         let mut attempts = 0;
         loop {
-            let directory = DirBuilder::new().recursive(true).mode(mode).create(path.parent().unwrap_or(root));
-            let created = directory
-                .and_then(|()| File::options().write(true).create_new(true).mode(mode & 0o666).open(&temporary));
+            let directory =
+                DirBuilder::new().recursive(true).mode(mode).create(path.parent().unwrap_or(root));
+            let created = directory.and_then(|()| {
+                File::options().write(true).create_new(true).mode(mode & 0o666).open(&temporary)
+            });
             match created {
                 Ok(file) => return Ok(Self { file, temporary, path, top }),
                 // A delete has removed the directory while it was still empty.

@@ -471,7 +471,8 @@ mod tests {
         let id = |number| ottla_wire::Uuid::from_halves(1, number);
         let topics = vec![Topic { name: "a".into(), id: id(1), ..Topic::default() }];
         let previous = Manifest { topics, ..Manifest::default() };
-        let found = |topic_id| [MetadataResponseTopic { name: Some("a".into()), topic_id, ..Default::default() }];
+        let found =
+            |topic_id| [MetadataResponseTopic { name: Some("a".into()), topic_id, ..Default::default() }];
         assert!(has_lost_all_topics(&previous, &found(id(2))) && has_lost_all_topics(&previous, &[]));
         assert!(!has_lost_all_topics(&previous, &found(id(1))));
         assert!(!has_lost_all_topics(&Manifest::default(), &found(id(1))));
@@ -481,7 +482,10 @@ mod tests {
     fn new_partitions_and_topics_that_begin_late_are_named() {
         let topic = |name: &str, firsts: &[i64]| Topic {
             name: name.into(),
-            partitions: firsts.iter().map(|&first_offset| Partition { first_offset, ..Partition::default() }).collect(),
+            partitions: firsts
+                .iter()
+                .map(|&first_offset| Partition { first_offset, ..Partition::default() })
+                .collect(),
             ..Topic::default()
         };
         let previous = Manifest { topics: vec![topic("a", &[0])], ..Manifest::default() };

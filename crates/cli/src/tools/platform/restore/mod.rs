@@ -102,7 +102,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         .into());
     }
     // Of a regular expression, only the plain names are known to mean a topic.
-    let is_name = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    let is_name =
+        |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     let pattern = arguments.value(&TOPICS)?.filter(|pattern| !pattern.contains('(')).unwrap_or_default();
     for name in pattern.split('|').filter(is_name).filter(|name| !name.is_empty() && filter.selects(name)) {
         if !plan.topics.iter().any(|topic| topic.name == name) {
