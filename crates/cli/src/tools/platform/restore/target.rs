@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail};
 use ottla_backup::restore::{Ends, Leaders, Plan, PlannedTopic, Sender};
 use ottla_backup::{Backup, BackupError};
-use ottla_client::TopicPartition;
 use ottla_client::admin::{
     CreateTopicsOptions, DescribeClusterOptions, IsolationLevel, NewTopic, OffsetSpec, TopicDescription,
     TopicSelector,
 };
+use ottla_client::{ClientError, TopicPartition};
 use ottla_mirror::messages::{Action, MirrorRequest, Pair, SourceTopic};
 use ottla_mirror::topics::{SourceValue, configuration};
 use ottla_mirror::{Filter, Overview, Part, Phase, Settings, listed};
@@ -60,10 +60,14 @@ impl<'a> Target<'a> {
     pub(super) async fn survey(arguments: &Arguments, name: &'a str, plan: &Plan) -> Result<Self, Stop> {
         let filter = Filter::new(None, None).map_err(Stop::Usage)?;
         let mirror = Mirror { admin: admin(arguments).await?, name, filter };
-        let overviews = mirror
-            .overviews()
-            .await
-            .context("nothing is restored: a restore needs a cluster whose nodes all run Ottla")?;
+        let overviews = mirror.overviews().await.map_err(|error| {
+            let cause = if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) {
+                "nothing is restored, since the brokers do not answer; try again"
+            } else {
+                "nothing is restored: a restore needs a cluster whose nodes all run Ottla"
+            };
+            error.context(cause)
+        })?;
         let (restores, mirrors): (Vec<_>, Vec<_>) =
             overviews.into_iter().partition(|overview| is_restore(&overview.name));
         let held = |overview: Overview| {
