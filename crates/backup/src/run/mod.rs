@@ -8,6 +8,7 @@ pub(crate) mod chunks;
 mod copy;
 mod survey;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, SystemTime};
 
@@ -18,7 +19,7 @@ use ottla_wire::KafkaString;
 use ottla_wire::api::metadata::MetadataResponseTopic;
 use tokio::time::{Instant, sleep};
 
-use crate::manifest::{FullRun, Manifest, Partition, Topic, first_series};
+use crate::manifest::{FullRun, Manifest, Partition, Topic, first_series, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
 use chunks::Chunks;
 use copy::{Job, Jobs};
@@ -45,12 +46,12 @@ pub struct RunOptions {
     pub keep: Option<Duration>,
 }
 
-/// Makes a run, and returns its manifest. `progress` gets the bytes that are copied so far.
+/// Makes a run, and returns its manifest. `progress` gets the bytes that are copied so far. [`Backup::tidy`] should follow.
 ///
 /// # Errors
 ///
-/// The cluster or the store fails for longer than a minute, or refuses. The backup is then as it was, unless only the last steps have
-/// failed, which delete what is no longer needed.
+/// The cluster or the store fails for longer than a minute, or refuses. The backup is then as it was, unless the store has failed
+/// after it took the manifest.
 pub async fn back_up(
     admin: &Admin,
     backup: &Backup,
@@ -94,16 +95,22 @@ pub async fn back_up(
         backup,
         options,
         progress,
+        is_full,
         previous,
         manifest,
         chunks,
         next_series: 0,
         reads_offsets_topic: true,
+        has_advanced_before_failure: false,
+        first_fetches_ms: BTreeMap::new(),
+        slow_topics: BTreeSet::new(),
     };
-    run.inherit(is_full);
+    run.inherit();
     if let Err(error) = Box::pin(run.rounds()).await {
         run.chunks.discard().await;
-        return Err(error);
+        // The process that has made this run first deletes the files that this one is writing.
+        let is_overtaken = matches!(error, BackupError::Store(_)) && backup.manifest(last + 1).await.is_ok();
+        return Err(if is_overtaken { backup.overtaken(last + 1) } else { error });
     }
     let mut manifest = run.finish();
     if is_full {
@@ -112,7 +119,6 @@ pub async fn back_up(
     forget_old(&mut full_runs, keep_ms, manifest.time_ms);
     manifest.full_runs = full_runs;
     backup.commit(&manifest).await?;
-    backup.tidy(&manifest).await?;
     Ok(manifest)
 }
 
@@ -136,6 +142,7 @@ struct Run<'a> {
     backup: &'a Backup,
     options: &'a RunOptions,
     progress: &'a mut dyn FnMut(i64),
+    is_full: bool,
     previous: Option<Manifest>,
     /// Its topics have the series as far as they are copied.
     manifest: Manifest,
@@ -144,6 +151,12 @@ struct Run<'a> {
     next_series: i64,
     /// Until the cluster refuses that.
     reads_offsets_topic: bool,
+    /// Whether a partition that has failed in this round had got records in it. Those of other partitions do not count.
+    has_advanced_before_failure: bool,
+    /// When it has first fetched each new series of a compacted topic.
+    first_fetches_ms: BTreeMap<i64, i64>,
+    /// The compacted topics whose copy has taken longer than their tombstones stay.
+    slow_topics: BTreeSet<KafkaString>,
 }
 
 /// The offsets of one round, in the order in which they are read.
@@ -155,14 +168,12 @@ struct Bounds {
 }
 
 impl Run<'_> {
-    /// Takes over what the run before has reached.
-    fn inherit(&mut self, is_full: bool) {
+    /// Takes over what the run before has reached. A full run needs that only to see what the cluster has lost.
+    fn inherit(&mut self) {
         let Some(previous) = &self.previous else { return };
         let markers = previous.pieces.iter().map(|piece| piece.last_marker_ms);
         self.chunks.marker_time_ms = markers.fold(previous.marker_time_ms, i64::max);
-        if !is_full {
-            self.manifest.topics = previous.user_topics().cloned().collect();
-        }
+        self.manifest.topics = previous.user_topics().cloned().collect();
     }
 
     async fn rounds(&mut self) -> Result<(), BackupError> {
@@ -172,7 +183,8 @@ impl Run<'_> {
             let bytes = self.chunks.bytes;
             let outcome = self.round().await;
             // Each of several long rounds may meet an election.
-            if self.chunks.bytes > bytes && began.elapsed() > PATIENCE * 2 {
+            let is_long = self.chunks.bytes > bytes && began.elapsed() > PATIENCE * 2;
+            if std::mem::take(&mut self.has_advanced_before_failure) || is_long {
                 failing_since = None;
             }
             match outcome {
@@ -197,6 +209,7 @@ impl Run<'_> {
         let (admin, filter) = (self.admin, &self.options.topics);
         let (cluster_id, mut topics) = survey::metadata(admin, filter).await?;
         self.check_cluster(cluster_id)?;
+        self.check_topics(&topics)?;
         let all = survey::partitions_of(&topics);
         topics.retain(|topic| self.reads_offsets_topic || name_of(topic) != OFFSETS_TOPIC);
         let partitions = survey::partitions_of(&topics);
@@ -228,6 +241,12 @@ impl Run<'_> {
             topic.configs = configs.remove(&topic.name).unwrap_or_default();
         }
         self.compare(&jobs).await?;
+        for job in jobs.values().flatten() {
+            let series = self.partition(job).series;
+            if self.is_full && run_of(series) < self.manifest.run {
+                self.begin_anew(job, None);
+            }
+        }
         self.copy(jobs).await?;
         Ok(has_all_partitions)
     }
@@ -237,6 +256,7 @@ impl Run<'_> {
         {
             // Nothing of the other cluster says anything about this one.
             (self.previous, self.chunks.marker_time_ms) = (None, -1);
+            self.manifest.topics.clear();
         }
         let known = self.previous.as_ref().map_or(&self.manifest.cluster_id, |previous| &previous.cluster_id);
         if !known.is_empty() && *known != found {
@@ -247,6 +267,19 @@ impl Run<'_> {
         }
         self.manifest.cluster_id = found;
         Ok(())
+    }
+
+    /// A cluster that is built anew often gets the id of the lost one. Its empty topics must not become the last run.
+    fn check_topics(&self, topics: &[MetadataResponseTopic]) -> Result<(), BackupError> {
+        match &self.previous {
+            Some(previous) if !self.options.is_full && has_lost_all_topics(previous, topics) => {
+                Err(BackupError::Refused(format!(
+                    "this cluster has none of the topics of run {} of {}, so it may be a new one with the old id; restore it first, or add --full once if it is as it should be",
+                    previous.run, self.backup
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Makes the manifest's topics those of the cluster.
@@ -286,6 +319,7 @@ impl Run<'_> {
                     partition: index,
                     leader_epoch: found.leader_epoch,
                     limit: end.max(start),
+                    has_advanced: false,
                 };
                 let partition = self.partition(&job);
                 (partition.start_offset, partition.stable_offset) = (start, stable);
@@ -333,11 +367,18 @@ impl Run<'_> {
     }
 
     fn finish(self) -> Manifest {
-        let Self { mut manifest, chunks, previous, .. } = self;
+        let Self { mut manifest, chunks, previous, slow_topics, .. } = self;
         (manifest.pieces, manifest.marker_time_ms) = (chunks.pieces, chunks.marker_time_ms);
         if manifest.topic(OFFSETS_TOPIC).is_none() && !manifest.groups.is_empty() {
             let note = format!(
                 "this user may not read {OFFSETS_TOPIC}, so groups are restored to the start of a run, and exactly-once applications process some records twice"
+            );
+            manifest.notes.push(note.into());
+        }
+        if !slow_topics.is_empty() {
+            let note = format!(
+                "the copy of these topics has taken longer than their delete.retention.ms, so keys that were deleted meanwhile may be back after a restore; raise it, and make a run with --full: {}",
+                listed(slow_topics)
             );
             manifest.notes.push(note.into());
         }
@@ -346,6 +387,13 @@ impl Run<'_> {
         }
         manifest
     }
+}
+
+fn has_lost_all_topics(previous: &Manifest, topics: &[MetadataResponseTopic]) -> bool {
+    let is_known = |found: &MetadataResponseTopic| {
+        previous.topic(&name_of(found)).is_some_and(|topic| topic.id == found.topic_id)
+    };
+    !previous.topics.is_empty() && !topics.iter().any(is_known)
 }
 
 /// Says what the backup has missed since the run before, and which topics are gone.
@@ -359,16 +407,26 @@ fn note_changes(previous: &Manifest, manifest: &mut Manifest) {
         if topic.is_repartition() {
             continue;
         }
-        for (index, (before, now)) in before.partitions.iter().zip(&topic.partitions).enumerate() {
-            if now.first_offset > before.end_offset {
-                missed.push(format!(
-                    "offsets {} to {} of {}-{index}",
-                    before.end_offset,
-                    now.first_offset - 1,
-                    topic.name
-                ));
+        for (index, now) in topic.partitions.iter().enumerate() {
+            let end = before.partitions.get(index).map_or(0, |before| before.end_offset);
+            if now.first_offset > end {
+                missed.push(format!("offsets {end} to {} of {}-{index}", now.first_offset - 1, topic.name));
             }
         }
+    }
+    // No loss is certain: such a topic may be restored, mirrored, or selected for the first time.
+    let is_new = |topic: &&Topic| previous.topic(&topic.name).is_none_or(|before| before.id != topic.id);
+    let begins_late = |topic: &&Topic| {
+        !topic.is_repartition() && topic.partitions.iter().any(|partition| partition.first_offset > 0)
+    };
+    let late: Vec<_> =
+        manifest.user_topics().filter(is_new).filter(begins_late).map(|topic| topic.name.clone()).collect();
+    if !late.is_empty() {
+        let note = format!(
+            "these topics are new in the backup and begin above offset 0, so no run has their first records: {}",
+            listed(late)
+        );
+        manifest.notes.push(note.into());
     }
     if !missed.is_empty() {
         let (partitions, which) = (count(missed.len(), "partition"), listed(missed));
@@ -406,6 +464,36 @@ mod tests {
         }
         forget_old(&mut full_runs, None, 1000);
         assert!(full_runs.len() == 2 && !is_full_run_due(&full_runs, None, 1000));
+    }
+
+    #[test]
+    fn rebuilt_cluster_has_the_names_but_not_the_ids() {
+        let id = |number| ottla_wire::Uuid::from_halves(1, number);
+        let topics = vec![Topic { name: "a".into(), id: id(1), ..Topic::default() }];
+        let previous = Manifest { topics, ..Manifest::default() };
+        let found =
+            |topic_id| [MetadataResponseTopic { name: Some("a".into()), topic_id, ..Default::default() }];
+        assert!(has_lost_all_topics(&previous, &found(id(2))) && has_lost_all_topics(&previous, &[]));
+        assert!(!has_lost_all_topics(&previous, &found(id(1))));
+        assert!(!has_lost_all_topics(&Manifest::default(), &found(id(1))));
+    }
+
+    #[test]
+    fn new_partitions_and_topics_that_begin_late_are_named() {
+        let topic = |name: &str, firsts: &[i64]| Topic {
+            name: name.into(),
+            partitions: firsts
+                .iter()
+                .map(|&first_offset| Partition { first_offset, ..Partition::default() })
+                .collect(),
+            ..Topic::default()
+        };
+        let previous = Manifest { topics: vec![topic("a", &[0])], ..Manifest::default() };
+        let topics = vec![topic("a", &[0, 3]), topic("b", &[2]), topic("c", &[0])];
+        let mut manifest = Manifest { topics, ..Manifest::default() };
+        note_changes(&previous, &mut manifest);
+        assert!(matches!(&manifest.losses[..], [loss] if loss.ends_with(": offsets 0 to 2 of a-1")));
+        assert!(matches!(&manifest.notes[..], [note] if note.ends_with("first records: b")));
     }
 
     #[test]

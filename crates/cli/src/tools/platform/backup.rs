@@ -162,10 +162,20 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
     loop {
         let began = Instant::now();
         match make_run(&admin, &backup, &options, console).await? {
-            Ok(manifest) if !arguments.has(&FOLLOW) => {
-                return if manifest.losses.is_empty() { Ok(()) } else { Err(Stop::Status(1)) };
+            Ok(manifest) => {
+                let tidied = Box::pin(backup.tidy(&manifest)).await;
+                if let Err(error) = &tidied {
+                    writeln!(
+                        console.err()?,
+                        "Warning: the run counts, but what is no longer needed is not deleted: {error}"
+                    )?;
+                }
+                if !arguments.has(&FOLLOW) {
+                    let is_well = manifest.losses.is_empty() && tidied.is_ok();
+                    return if is_well { Ok(()) } else { Err(Stop::Status(1)) };
+                }
+                options.is_full = false;
             }
-            Ok(_) => options.is_full = false,
             Err(error @ (BackupError::Store(_) | BackupError::Unavailable(_))) if arguments.has(&FOLLOW) => {
                 writeln!(
                     console.err()?,
@@ -269,5 +279,11 @@ async fn check(backup: &Backup, console: &mut Console<'_>) -> Result<(), Stop> {
         None => "No run can be restored whole".to_owned(),
     };
     let places = count(verified.damages, "place");
-    Err(anyhow!("{backup} is damaged in {places}. {usable}. ottla backup --full makes a run that needs no earlier one.").into())
+    let last = *backup.runs().await.map_err(failed)?.end();
+    let remedy = if verified.last_whole_run == Some(last) {
+        "That is the last one: the damage is before the last full run. ottla backup --keep deletes those runs once that full run is older than its time."
+    } else {
+        "ottla backup --full makes a run that needs no earlier one."
+    };
+    Err(anyhow!("{backup} is damaged in {places}. {usable}. {remedy}").into())
 }
