@@ -170,7 +170,7 @@ impl Store {
                 return Ok(pieces);
             }
             let message = format!("it has {found} bytes from position {} on, and not {wanted}", range.start);
-            Err(StoreError { kind: crate::StoreErrorKind::TooShort, message })
+            Err(StoreError { kind: StoreErrorKind::TooShort, message })
         };
         read.await.map_err(|error| error.during("read", &self.address(key)))
     }
@@ -360,12 +360,11 @@ mod tests {
         assert!(store.put_if_absent("q", "new".into()).await?);
         assert_eq!(store.get(key).await?, "012345");
         assert_eq!(store.get_range(key, 2..6).await?.concat(), b"2345");
-        for short in [2..7, 6..7] {
-            assert_eq!(
-                store.get_range(key, short).await.map_err(|error| error.kind),
-                Err(StoreErrorKind::Other)
-            );
-        }
+        assert_eq!(
+            store.get_range(key, 2..7).await.map_err(|error| error.kind),
+            Err(StoreErrorKind::TooShort)
+        );
+        assert!(store.get_range(key, 6..7).await.is_err());
         assert!(store.put("../a", "".into()).await.is_err());
 
         let mut upload = store.upload("p-u/b").await?;

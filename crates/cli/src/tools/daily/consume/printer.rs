@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord, ConsumerRecords};
@@ -84,9 +85,20 @@ impl Printer {
         consumer: &mut Consumer,
         console: &mut Console<'_>,
     ) -> Result<(), Stop> {
+        const SILENCE: Duration = Duration::from_secs(10);
         let mut left = partitions.to_vec();
+        let mut remark_at = Some(Instant::now() + SILENCE);
         while !left.is_empty() && !self.is_enough() {
             let records = consumer.poll(POLL_TIMEOUT).await?;
+            if !records.is_empty() {
+                remark_at = remark_at.map(|_| Instant::now() + SILENCE);
+            } else if remark_at.take_if(|due| *due <= Instant::now()).is_some() {
+                writeln!(
+                    console.err()?,
+                    "Still waiting for {}. ottla top shows a missing leader, or a store that fails.",
+                    left[0]
+                )?;
+            }
             self.print(&records, Some(ends), console).await?;
             let mut unread = Vec::new();
             for partition in left {
