@@ -35,7 +35,9 @@ impl Backup {
     ///
     /// The store's credentials cannot be read.
     pub fn open(settings: &StoreSettings) -> Result<Self, BackupError> {
-        Ok(Self { store: Store::open(settings)?, prefix: settings.prefix.clone(), url: settings.to_string() })
+        // A backup has the passwords of connectors.
+        let store = Store::open(settings)?.private();
+        Ok(Self { store, prefix: settings.prefix.clone(), url: settings.to_string() })
     }
 
     pub(crate) fn manifest_key(&self, run: i64) -> String {
@@ -208,7 +210,7 @@ impl Backup {
         Ok(self.store.put(&format!("{}latest", self.prefix), format!("{}\n", manifest.run).into()).await?)
     }
 
-    fn overtaken(&self, run: i64) -> BackupError {
+    pub(crate) fn overtaken(&self, run: i64) -> BackupError {
         BackupError::Refused(format!(
             "another process has made run {run} of {self} meanwhile, which counts instead of this one; let only one write there"
         ))
@@ -222,10 +224,16 @@ impl Backup {
     }
 
     /// Deletes the chunks of other attempts at a run that counts, and the runs that it no longer keeps.
-    pub(crate) async fn tidy(&self, manifest: &Manifest) -> Result<(), BackupError> {
+    ///
+    /// # Errors
+    ///
+    /// The store fails or refuses. The run counts all the same.
+    pub async fn tidy(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let own = self.chunk_prefix(manifest.run, manifest.token);
-        let attempts = self.store.list(&format!("{}data/{:010}/", self.prefix, manifest.run)).await?;
-        self.delete(attempts.into_iter().map(|(key, _)| key).filter(|key| !key.starts_with(&own))).await?;
+        let directory = format!("{}data/{:010}/", self.prefix, manifest.run);
+        let mut attempts = self.store.list_unfinished(&directory).await?;
+        attempts.extend(self.store.list(&directory).await?.into_iter().map(|(key, _)| key));
+        self.delete(attempts.into_iter().filter(|key| !key.starts_with(&own))).await?;
         // The newest of the old manifests goes last, so that the next run sees whether this one has come to the end.
         let oldest = manifest.oldest_run();
         let last_old = self.manifest_key(oldest - 1);

@@ -33,6 +33,8 @@ pub struct Store {
     address: Arc<str>,
     /// Of new objects.
     attributes: Attributes,
+    /// Of new directories in a folder.
+    mode: u32,
 }
 
 #[derive(Clone)]
@@ -56,7 +58,13 @@ impl Store {
             Self::backend(settings).map_err(|error| error.without_not_found().during("open", &address))?;
         let attributes =
             settings.storage_class.iter().map(|class| (Attribute::StorageClass, class.clone())).collect();
-        Ok(Self { backend, address: address.into(), attributes })
+        Ok(Self { backend, address: address.into(), attributes, mode: 0o777 })
+    }
+
+    /// In a folder, only their owner may read new files and directories. Without this the umask decides.
+    #[must_use]
+    pub fn private(self) -> Self {
+        Self { mode: 0o700, ..self }
     }
 
     fn backend(settings: &StoreSettings) -> Result<Backend, StoreError> {
@@ -106,9 +114,9 @@ impl Store {
                     }
                 }
                 Backend::Folder(root) => {
-                    let root = Arc::clone(root);
+                    let (root, file_mode) = (Arc::clone(root), self.mode);
                     blocking(move || {
-                        let file = NewFile::create(&root, path.as_ref())?;
+                        let file = NewFile::create(&root, path.as_ref(), file_mode)?;
                         file.write(0, &bytes)?;
                         if mode == PutMode::Create {
                             file.finish_if_absent()
@@ -161,10 +169,8 @@ impl Store {
             if found == wanted {
                 return Ok(pieces);
             }
-            Err(StoreError::other(format!(
-                "it has {found} bytes from position {} on, and not {wanted}",
-                range.start
-            )))
+            let message = format!("it has {found} bytes from position {} on, and not {wanted}", range.start);
+            Err(StoreError { kind: StoreErrorKind::TooShort, message })
         };
         read.await.map_err(|error| error.during("read", &self.address(key)))
     }
@@ -215,6 +221,18 @@ impl Store {
             .map_err(|error: StoreError| error.without_not_found().during("list", &self.address(prefix)))
     }
 
+    /// In a folder, the keys that begin with this text and whose writers are at work or have died. [`Self::delete`] removes what they
+    /// have written, if the key has no object.
+    pub async fn list_unfinished(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        let Backend::Folder(root) = &self.backend else { return Ok(Vec::new()) };
+        let listed = async {
+            prefix.rsplit_once('/').map(|(directory, _)| path(directory)).transpose()?;
+            let (root, prefix) = (Arc::clone(root), prefix.to_owned());
+            blocking(move || folder::list_unfinished(&root, &prefix)).await
+        };
+        listed.await.map_err(|error| error.without_not_found().during("list", &self.address(prefix)))
+    }
+
     /// Begins an object that is written in parts.
     pub async fn upload(&self, key: &str) -> Result<Upload, StoreError> {
         let begun = async {
@@ -224,8 +242,8 @@ impl Store {
                     Parts::Library(store.put_multipart_opts(&path, self.attributes.clone().into()).await?)
                 }
                 Backend::Folder(root) => {
-                    let folder = Arc::clone(root);
-                    let file = blocking(move || NewFile::create(&folder, path.as_ref())).await?;
+                    let (folder, mode) = (Arc::clone(root), self.mode);
+                    let file = blocking(move || NewFile::create(&folder, path.as_ref(), mode)).await?;
                     Parts::Folder { file: Arc::new(file), root: Arc::clone(root), size: 0 }
                 }
             })
@@ -342,12 +360,11 @@ mod tests {
         assert!(store.put_if_absent("q", "new".into()).await?);
         assert_eq!(store.get(key).await?, "012345");
         assert_eq!(store.get_range(key, 2..6).await?.concat(), b"2345");
-        for short in [2..7, 6..7] {
-            assert_eq!(
-                store.get_range(key, short).await.map_err(|error| error.kind),
-                Err(StoreErrorKind::Other)
-            );
-        }
+        assert_eq!(
+            store.get_range(key, 2..7).await.map_err(|error| error.kind),
+            Err(StoreErrorKind::TooShort)
+        );
+        assert!(store.get_range(key, 6..7).await.is_err());
         assert!(store.put("../a", "".into()).await.is_err());
 
         let mut upload = store.upload("p-u/b").await?;
@@ -376,6 +393,18 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn private_folder_is_closed_to_others() -> Result<(), StoreError> {
+        use std::os::unix::fs::MetadataExt as _;
+        let directory = tempfile::tempdir()?;
+        let store = Store::open(&StoreSettings::folder(directory.path().to_owned()))?.private();
+        store.put("a/b", "x".into()).await?;
+        for (name, mode) in [("a", 0o700), ("a/b", 0o600)] {
+            assert_eq!(std::fs::metadata(directory.path().join(name))?.mode() & 0o777, mode);
+        }
+        Ok(())
+    }
+
+    #[tokio::test]
     async fn folder_is_empty_afterwards() -> Result<(), StoreError> {
         let directory = tempfile::tempdir()?;
         let root = directory.path().join("new/root");
@@ -383,6 +412,7 @@ mod tests {
         suite(&store).await?;
         // As if the writer had been killed.
         std::mem::forget(store.upload("a/b").await?);
+        assert_eq!(store.list_unfinished("a/").await?, ["a/b"]);
         store.delete("a/b").await?;
         assert_eq!(std::fs::read_dir(root)?.count(), 0);
         Ok(())

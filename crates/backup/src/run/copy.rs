@@ -37,6 +37,8 @@ pub(super) struct Job {
     pub(super) leader_epoch: i32,
     /// The offset up to which it is copied.
     pub(super) limit: i64,
+    /// Whether it has got records in this round.
+    pub(super) has_advanced: bool,
 }
 
 /// The jobs of each leader.
@@ -105,6 +107,15 @@ impl Run<'_> {
                     let is_gone = partition.start_offset >= partition.end_offset;
                     if !has_all && !is_gone {
                         let is_shorter = (0..partition.end_offset).contains(&end.end_offset);
+                        // The leader lacks the epoch of the last batch, and does not say where the logs part.
+                        if end.end_offset >= partition.end_offset {
+                            let last = partition.end_offset - 1;
+                            let loss = format!(
+                                "the cluster has replaced the last records up to offset {last} of {}-{}, which only earlier runs have",
+                                topic.topic, job.partition
+                            );
+                            self.manifest.losses.push(loss.into());
+                        }
                         self.begin_anew(job, is_shorter.then_some(end.end_offset));
                     }
                     self.partition(job).leader_epoch = job.leader_epoch;
@@ -133,25 +144,28 @@ impl Run<'_> {
                 .collect();
             let answers =
                 join_all(turn.iter().zip(&asked).map(|((broker, _), jobs)| self.fetch(*broker, jobs))).await;
-            for ((broker, mut queue), answer) in turn.into_iter().zip(answers) {
+            for (((broker, mut queue), answer), jobs) in turn.into_iter().zip(answers).zip(&asked) {
                 let answer = match answer {
                     Ok(answer) => answer,
                     Err(error) => {
+                        self.has_advanced_before_failure |= jobs.iter().any(|job| job.has_advanced);
                         trouble = Some(error);
                         continue;
                     }
                 };
-                for (job, data) in answer {
+                for (mut job, data) in answer {
                     let before = self.partition(&job).end_offset;
                     match self.take(&job, &data) {
                         Ok(()) => {}
                         Err(error @ BackupError::Unavailable(_)) => {
+                            self.has_advanced_before_failure |= job.has_advanced;
                             trouble = Some(error);
                             continue;
                         }
                         Err(error) => return Err(error),
                     }
                     let end = self.partition(&job).end_offset;
+                    job.has_advanced |= end > before;
                     moved_at = if end == before { moved_at } else { Instant::now() };
                     if moved_at.elapsed() > PATIENCE {
                         let name = &self.manifest.topics[job.topic].name;
@@ -256,6 +270,13 @@ impl Run<'_> {
         let is_old = run_of(partition.series) < self.manifest.run;
         if has_holes && is_old && tombstones_ms.is_some_and(|kept| since_ms > Some(kept)) {
             self.begin_anew(job, None);
+        } else if let Some(kept) = tombstones_ms.filter(|_| !is_old) {
+            // Another copy would take as long as this one.
+            let now_ms = super::now_ms();
+            let first_ms = *self.first_fetches_ms.entry(partition.series).or_insert(now_ms);
+            if has_holes && now_ms - first_ms > kept {
+                self.slow_topics.insert(topic.name.clone());
+            }
         }
         Ok(())
     }

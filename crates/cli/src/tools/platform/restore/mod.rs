@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use anyhow::anyhow;
 use jiff::{Timestamp, Zoned};
-use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender};
+use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender, has_definitions};
 use ottla_mirror::{count, listed};
 
 use super::backup::{EXCLUDE, TOPICS, open, shown_time, store_settings, topic_filter};
@@ -75,11 +75,15 @@ pub(crate) const TOOL: Tool = Tool {
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
+const EARLIER: &str = "For a topic that was deleted before that run, add --until or --run.";
+
 /// What is restored beside the topics.
 struct Parts {
     offsets: bool,
     acls: bool,
     quotas: bool,
+    /// Their names, in a note.
+    users: bool,
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
@@ -92,10 +96,19 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     if plan.topics.is_empty() {
         let known = listed(plan.base.user_topics().map(|topic| &topic.name));
         return Err(anyhow!(
-            "nothing is restored: no topic is selected. Run {} has these: {known}",
+            "nothing is restored: no topic is selected. Run {} has these: {known}. {EARLIER}",
             plan.base.run
         )
         .into());
+    }
+    // Of a regular expression, only the plain names are known to mean a topic.
+    let is_name =
+        |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    let pattern = arguments.value(&TOPICS)?.filter(|pattern| !pattern.contains('(')).unwrap_or_default();
+    for name in pattern.split('|').filter(is_name).filter(|name| !name.is_empty() && filter.selects(name)) {
+        if !plan.topics.iter().any(|topic| topic.name == name) {
+            plan.warnings.push(format!("run {} has no topic {name}. {EARLIER}", plan.base.run));
+        }
     }
     rename(&mut plan, &arguments.values(&RENAME))?;
     if !parts.offsets {
@@ -108,7 +121,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     confirm(arguments, console, "Restore?")?;
 
     let began = Instant::now();
-    let mut sender = Sender::new(&backup, &plan, target.taken_producer_ids(&plan).await?);
+    let mut sender = Sender::new(&backup, &plan, target.taken_producer_ids().await?);
     target.start(&backup).await?;
     let notes = match Box::pin(restore(&mut target, &plan, &parts, &mut sender, console)).await {
         Err(Stop::Failed(error)) => {
@@ -136,18 +149,25 @@ async fn restore(
     sender: &mut Sender<'_>,
     console: &mut Console<'_>,
 ) -> Result<Vec<String>, Stop> {
+    let mut notes = Vec::new();
+    // Clients can read a topic while it is filled, and after a failure.
+    if parts.acls {
+        notes.extend(access::restore_acls(&target.mirror.admin, &plan.base).await?);
+    }
+    if parts.users {
+        notes.extend(access::missing_users(&target.mirror.admin, &plan.base).await);
+    }
     // Services that run here start a query or a connector as soon as they read it. Its state and its offsets must be there by then.
     let (definitions, others): (Vec<&PlannedTopic>, Vec<_>) =
         plan.topics.iter().partition(|topic| has_definitions(&topic.new_name));
     let mut ends: Ends = target.fill(&others, sender, console).await?;
-    let mut notes = access::restore_groups(&target.mirror.admin, &plan.groups, &ends).await?;
-    if parts.acls {
-        notes.extend(access::restore_acls(&target.mirror.admin, &plan.base).await?);
-    }
+    notes.extend(access::restore_groups(&target.mirror.admin, &plan.groups, &ends).await?);
     if parts.quotas {
         access::restore_quotas(&target.mirror.admin, &plan.base).await?;
     }
-    ends.extend(target.fill(&definitions, sender, console).await?);
+    let last_ends = target.fill(&definitions, sender, console).await?;
+    notes.extend(access::restore_groups(&target.mirror.admin, &plan.groups, &last_ends).await?);
+    ends.extend(last_ends);
     target.open(&ends, console).await?;
     notes.append(&mut target.notes);
     if !sender.moved_ids.is_empty() {
@@ -157,12 +177,6 @@ async fn restore(
         ));
     }
     Ok(notes)
-}
-
-/// Whether a topic has the statements of SQL or the configurations of connectors.
-fn has_definitions(topic: &str) -> bool {
-    topic.contains("connect-configs")
-        || (topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic"))
 }
 
 fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
@@ -179,7 +193,7 @@ fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
 
 fn parts(arguments: &Arguments) -> Result<Parts, Stop> {
     let is_whole = !arguments.has(&TOPICS);
-    let mut parts = Parts { offsets: true, acls: is_whole, quotas: is_whole };
+    let mut parts = Parts { offsets: true, acls: is_whole, quotas: is_whole, users: is_whole };
     for name in arguments.value(&WITHOUT)?.unwrap_or_default().split(',').map(str::trim) {
         match name {
             "offsets" => parts.offsets = false,
@@ -257,6 +271,13 @@ fn describe(
             out,
             "It replaces these topics, which are empty or from a restore that has not ended: {}",
             listed(target.replaced.keys())
+        )?;
+    }
+    if !target.is_origin {
+        // No request shows a producer that has an id and has not written yet.
+        writeln!(
+            console.err()?,
+            "Warning: if producers run against this cluster already, restart them after the restore and before they write to its topics, with a new transactional.id if they have one. They may have the id of a producer in the backup, and lose their first records."
         )?;
     }
     let age_ms = Timestamp::now().as_millisecond() - plan.time_ms;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail};
 use ottla_backup::restore::{Ends, Leaders, Plan, PlannedTopic, Sender};
 use ottla_backup::{Backup, BackupError};
-use ottla_client::TopicPartition;
 use ottla_client::admin::{
     CreateTopicsOptions, DescribeClusterOptions, IsolationLevel, NewTopic, OffsetSpec, TopicDescription,
     TopicSelector,
 };
+use ottla_client::{ClientError, TopicPartition};
 use ottla_mirror::messages::{Action, MirrorRequest, Pair, SourceTopic};
 use ottla_mirror::topics::{SourceValue, configuration};
 use ottla_mirror::{Filter, Overview, Part, Phase, Settings, listed};
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::frame::{Arguments, Console, Stop};
 use crate::membership::describe_all_topics;
-use crate::tools::platform::backup::progress;
+use crate::tools::platform::backup::{admin, progress};
 use crate::tools::platform::mirror::cluster::Mirror;
 use crate::tools::platform::mirror::records::has_no_schemas;
 
@@ -37,6 +37,8 @@ pub(super) struct Target<'a> {
     unfinished: BTreeMap<KafkaString, Vec<KafkaString>>,
     /// The values that topics inherit there.
     defaults: BTreeMap<String, String>,
+    /// Whether it is the cluster of the backup, which has given out the producer ids in it.
+    pub(super) is_origin: bool,
     /// Whether the topics get no limit for the age of their records.
     pub(super) keeps_all_records: bool,
     /// What could not be restored as it was.
@@ -57,11 +59,15 @@ impl<'a> Target<'a> {
     /// Changes nothing. Fails if the plan would overwrite records.
     pub(super) async fn survey(arguments: &Arguments, name: &'a str, plan: &Plan) -> Result<Self, Stop> {
         let filter = Filter::new(None, None).map_err(Stop::Usage)?;
-        let mirror = Mirror { admin: arguments.admin().await?, name, filter };
-        let overviews = mirror
-            .overviews()
-            .await
-            .context("nothing is restored: a restore needs a cluster whose nodes all run Ottla")?;
+        let mirror = Mirror { admin: admin(arguments).await?, name, filter };
+        let overviews = mirror.overviews().await.map_err(|error| {
+            let cause = if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) {
+                "nothing is restored, since the brokers do not answer; try again"
+            } else {
+                "nothing is restored: a restore needs a cluster whose nodes all run Ottla"
+            };
+            error.context(cause)
+        })?;
         let (restores, mirrors): (Vec<_>, Vec<_>) =
             overviews.into_iter().partition(|overview| is_restore(&overview.name));
         let held = |overview: Overview| {
@@ -75,9 +81,16 @@ impl<'a> Target<'a> {
             replaced: BTreeMap::new(),
             unfinished: restores.into_iter().map(held).collect(),
             defaults: BTreeMap::new(),
+            is_origin: false,
             keeps_all_records: false,
             notes: Vec::new(),
         };
+        // A cluster that is built anew often gets the id of the lost one, but never those of its topics.
+        let cluster = target.mirror.admin.describe_cluster(DescribeClusterOptions::default()).await;
+        let cluster = cluster.context("nothing is restored: cannot describe the cluster")?;
+        let has_topic = |id: Uuid| target.topics.iter().any(|topic| topic.id == id);
+        let has_common_topic = plan.base.topics.iter().any(|topic| has_topic(topic.id));
+        target.is_origin = has_common_topic && cluster.cluster_id.as_deref() == Some(&plan.base.cluster_id);
         let names: BTreeSet<&KafkaString> = plan.topics.iter().map(|topic| &topic.new_name).collect();
         let existing: Vec<&TopicDescription> =
             target.topics.iter().filter(|topic| names.contains(&topic.name)).collect();
@@ -99,7 +112,15 @@ impl<'a> Target<'a> {
 
     /// The topics among these that a restore must not replace.
     async fn used(&self, topics: &[&TopicDescription]) -> anyhow::Result<BTreeSet<KafkaString>> {
-        let (admin, held) = (&self.mirror.admin, self.unfinished.values().flatten().collect::<BTreeSet<_>>());
+        if topics.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        // Asked each time: a restore may have ended since the survey, and its topics may have got records.
+        let overviews = self.mirror.overviews().await?;
+        let restores = overviews.into_iter().filter(|overview| is_restore(&overview.name));
+        let held: BTreeSet<KafkaString> =
+            restores.flat_map(|overview| overview.topics).map(|topic| topic.name).collect();
+        let admin = &self.mirror.admin;
         let partitions = partitions_of(topics.iter().copied().filter(|topic| !held.contains(&topic.name)));
         let wanted = partitions.into_iter().map(|partition| (partition, OffsetSpec::Latest)).collect();
         let mut used = BTreeSet::new();
@@ -139,11 +160,9 @@ impl<'a> Target<'a> {
     }
 
     /// The ids of the producers that have written here, unless this is the cluster of the backup.
-    pub(super) async fn taken_producer_ids(&self, plan: &Plan) -> anyhow::Result<BTreeSet<i64>> {
+    pub(super) async fn taken_producer_ids(&self) -> anyhow::Result<BTreeSet<i64>> {
         let admin = &self.mirror.admin;
-        if admin.describe_cluster(DescribeClusterOptions::default()).await?.cluster_id.as_deref()
-            == Some(&plan.base.cluster_id)
-        {
+        if self.is_origin {
             return Ok(BTreeSet::new());
         }
         let held: BTreeSet<_> = self.unfinished.values().flatten().collect();
