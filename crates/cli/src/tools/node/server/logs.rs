@@ -78,7 +78,12 @@ impl LogOptions {
         let filtered = layer.with_filter(filter);
         tracing_subscriber::registry().with(filtered).try_init().context("cannot start the log")?;
         let apply = move |levels: &LogLevels| {
-            if let Err(error) = changes.reload(targets_of(levels)) {
+            let mut targets = targets_of(levels);
+            // It logs each repetition of a request. The node names a failing store itself, once a minute.
+            if levels.get(ROOT_LOGGER) == Some(&LogLevel::Info) && !levels.contains_key("object_store") {
+                targets = targets.with_target("object_store", LevelFilter::WARN);
+            }
+            if let Err(error) = changes.reload(targets) {
                 tracing::error!(%error, "levels of loggers stay as they were");
             }
         };
