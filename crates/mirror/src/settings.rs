@@ -227,6 +227,7 @@ mod tests {
             topics: Some("orders.*|_.*".to_owned()),
             exclude: Some("orders-test".to_owned()),
             groups: None,
+            backup: None,
             without: [Part::Acls, Part::Configs].into(),
         }
     }
