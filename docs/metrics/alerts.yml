@@ -146,3 +146,19 @@ groups:
         annotations:
           summary: "Partitions of the mirror {{ $labels.mirror }} on {{ $labels.instance }} are {{ $labels.state }} and no longer copied."
           description: "ottla mirror status names them, with the command that continues."
+      - alert: OttlaRemoteCopiesFallBehind
+        expr: "min_over_time(kafka_server_brokertopicmetrics_remotecopylagsegments[15m]) - max_over_time(kafka_server_brokertopicmetrics_remotecopylagsegments[15m] offset 15m) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.topic }} grows on {{ $labels.instance }} faster than it is copied to the store."
+          description: "Raise remote.log.manager.copy.max.bytes.per.second, or end an open transaction. The disk fills meanwhile."
+      - alert: OttlaRemoteStorageFails
+        expr: "ottla_remote_problems > 0"
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Tiered storage on {{ $labels.instance }} fails: {{ $labels.action }}."
+          description: "ottla disk shows the store's own words, or the object that is missing. While copies fail, the disk fills."

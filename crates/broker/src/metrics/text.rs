@@ -82,7 +82,8 @@ mod tests {
         rig.broker.services.read_from(Box::new(samples));
         rig.broker.shares.dead_letters.count(&"g".into(), Some(1));
         mirror::tests::follow(&rig);
-        let text = text(&rig.broker, Format::Text);
+        let tiered = crate::remote::tests::after_a_remote_read();
+        let text = text(&rig.broker, Format::Text) + &text(&tiered.broker, Format::Text);
         let metrics: Vec<&Metric> =
             FAMILIES.iter().flat_map(|family| family.metrics.iter().copied()).collect();
         let mut missing: BTreeSet<&str> = metrics.iter().map(|metric| metric.name).collect();

@@ -12,7 +12,7 @@ mod settings;
 mod store;
 mod tasks;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod tier;
 
 use std::collections::BTreeMap;

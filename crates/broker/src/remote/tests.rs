@@ -128,6 +128,18 @@ async fn fetched_base_offsets(rig: &Rig, offset: i64) -> Vec<i64> {
     Batches::new(&records).map(|batch| batch.unwrap().base_offset.0).collect()
 }
 
+/// A node that has a value for each metric of tiered storage.
+pub(crate) fn after_a_remote_read() -> Rig {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+    let read = async {
+        let (rig, _worker) = tiered().await;
+        fetch(&rig, 0).await;
+        rig
+    };
+    LocalSet::new().block_on(&runtime, Box::pin(read))
+}
+
 async fn offset_at(rig: &Rig, timestamp: i64) -> i64 {
     let partitions = vec![ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() }];
     let topics = vec![ListOffsetsTopic { name: TOPIC.into(), partitions, ..ListOffsetsTopic::default() }];

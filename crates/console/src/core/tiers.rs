@@ -245,7 +245,6 @@ mod tests {
             partition,
             since_ms,
             message: message.into(),
-            ..Problem::default()
         }
     }
 

@@ -257,7 +257,7 @@ impl Fetch {
                     tokio::task::yield_now().await;
                 }
                 match arrival {
-                    Some(arrival) => drop(select(pin!(awaited.done()), pin!(arrival.done())).await),
+                    Some(arrival) => _ = select(pin!(awaited.done()), pin!(arrival.done())).await,
                     None => awaited.done().await,
                 }
             };
