@@ -17,6 +17,9 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-java", &[]),
     ("ottla-sasl", &[]),
     ("ottla-tls", &[]),
+    ("ottla-embedding", &[]),
+    ("ottla-onnx", &[]),
+    ("ottla-vectors", &[]),
     ("ottla-objects", &["ottla-java"]),
     ("ottla-config", &["ottla-java", "ottla-sasl"]),
     ("ottla-log", &["ottla-wire", "ottla-record", "ottla-io", "ottla-java"]),
@@ -139,6 +142,9 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sql",
         &[
+            "ottla-embedding",
+            "ottla-onnx",
+            "ottla-vectors",
             "ottla-tls",
             "ottla-io",
             "ottla-link",

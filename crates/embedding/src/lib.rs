@@ -1,0 +1,1 @@
+//! Text embeddings by models of the BERT family, computed in the process.

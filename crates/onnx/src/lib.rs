@@ -1,0 +1,1 @@
+//! Predictions of small ONNX models, computed in the process.
