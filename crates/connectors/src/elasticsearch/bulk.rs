@@ -6,6 +6,7 @@ use std::ops::Range;
 use serde_json::Value as Json;
 
 use super::operation::{Guard, Operation};
+use crate::http::parts::cut;
 
 /// Path of bulk requests. The answer has only what is needed.
 pub(super) const BULK: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason,items.*.error.caused_by.reason";
@@ -48,19 +49,7 @@ pub(super) enum Outcome {
 
 /// Cuts operations into requests with limited numbers of operations and bytes. A larger operation has its own request.
 pub(super) fn requests(operations: &[Operation], count_max: usize, bytes_max: usize) -> Vec<Range<usize>> {
-    let mut requests: Vec<Range<usize>> = Vec::new();
-    let mut bytes = 0;
-    for (place, operation) in operations.iter().enumerate() {
-        bytes += operation.lines.len();
-        match requests.last_mut() {
-            Some(request) if request.len() < count_max && bytes <= bytes_max => request.end += 1,
-            _ => {
-                bytes = operation.lines.len();
-                requests.push(place..place + 1);
-            }
-        }
-    }
-    requests
+    cut(operations.iter().map(|operation| operation.lines.len()), count_max, bytes_max)
 }
 
 /// The outcomes of operations in their order; an error if the answer is not that of a bulk request.

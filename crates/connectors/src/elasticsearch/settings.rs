@@ -1,14 +1,11 @@
 //! The settings of tasks that write to Elasticsearch or OpenSearch.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_core::{KeyValues, TaskError};
 use ottla_connect_data::topics::Settings;
 use ottla_http::{Authorization, HttpClient, HttpOptions, Proxy};
-use ottla_tls::rustls::ClientConfig;
-use ottla_tls::{TlsError, TlsSettings};
 
 use super::document::{Documents, TimestampRule};
 use super::index::{Resource, Template};
@@ -16,7 +13,7 @@ use super::keys::{ELASTICSEARCH_KEYS, OPENSEARCH_KEYS};
 use super::names::Naming;
 use super::operation::{Identity, Method, OnNull, Routing, Rules, Topics};
 use crate::http::masking::client;
-use crate::http::settings::proxy;
+use crate::http::settings::{prefixed_tls, proxy};
 use crate::http::verdict::Attempts;
 use crate::unavailable::Placeholder;
 
@@ -67,7 +64,7 @@ impl SearchSettings {
         let values = KeyValues::new(ELASTICSEARCH_KEYS, settings)?;
         let word = |key: &str| values.text(key).to_ascii_lowercase();
         let has_tls = word("elastic.security.protocol") == "ssl";
-        let tls = if has_tls { tls(settings, "elastic.https.", false)? } else { None };
+        let tls = if has_tls { prefixed_tls(settings, "elastic.https.", false)? } else { None };
         let idle_limit = match values.number("max.connection.idle.time.ms") {
             time @ 0_i64.. => Duration::from_millis(time.unsigned_abs()),
             _ => Duration::MAX,
@@ -122,7 +119,7 @@ impl SearchSettings {
     pub(super) fn opensearch(settings: &Settings) -> Result<Self, TaskError> {
         let values = KeyValues::new(OPENSEARCH_KEYS, settings)?;
         let word = |key: &str| values.text(key).to_ascii_lowercase();
-        let tls = tls(settings, "connection.", values.is_true("connection.trust.all.certificates"))?;
+        let tls = prefixed_tls(settings, "connection.", values.is_true("connection.trust.all.certificates"))?;
         let is_stream = values.is_true("data.stream.enabled");
         let method = match (&*word("index.write.method"), is_stream) {
             ("upsert", true) => return Err(stop("data streams do not support index.write.method=upsert")),
@@ -255,24 +252,6 @@ fn target(values: &KeyValues<'_>) -> Result<(Naming, Resource), TaskError> {
         }
         _ => (Naming::Elasticsearch, Resource::Index),
     })
-}
-
-/// TLS as Kafka's keys behind a prefix say it; empty ones count as absent.
-fn tls(settings: &Settings, prefix: &str, trusts_all: bool) -> Result<Option<Arc<ClientConfig>>, TaskError> {
-    let value = |name: &str| {
-        let value = settings.get(&format!("{prefix}{name}")).map(|value| value.trim().to_owned());
-        let may_be_empty = name == "ssl.endpoint.identification.algorithm";
-        Ok::<_, TlsError>(value.filter(|value| may_be_empty || !value.is_empty()))
-    };
-    let has_any =
-        settings.keys().any(|key| key.strip_prefix(prefix).is_some_and(|key| key.starts_with("ssl.")));
-    let keys = TlsSettings::from_keys(value).map_err(stop)?;
-    let config = match (trusts_all, has_any) {
-        (true, _) => keys.unchecked_client().map(Some),
-        (false, true) => keys.client().map(Some),
-        (false, false) => Ok(None),
-    };
-    config.map_err(|error| stop(format!("{prefix}{error}")))
 }
 
 #[cfg(test)]

@@ -45,6 +45,27 @@ impl Parts {
     }
 }
 
+/// Cuts records of these sizes into parts with limited numbers of records and bytes. A larger record has its own part.
+pub(crate) fn cut(
+    sizes: impl Iterator<Item = usize>,
+    count_max: usize,
+    bytes_max: usize,
+) -> Vec<Range<usize>> {
+    let mut parts: Vec<Range<usize>> = Vec::new();
+    let mut bytes = 0;
+    for (place, size) in sizes.enumerate() {
+        bytes += size;
+        match parts.last_mut() {
+            Some(part) if part.len() < count_max && bytes <= bytes_max => part.end += 1,
+            _ => {
+                bytes = size;
+                parts.push(place..place + 1);
+            }
+        }
+    }
+    parts
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

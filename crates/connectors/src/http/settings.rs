@@ -1,12 +1,14 @@
 //! The settings of a task that sends records by HTTP.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_core::{KeyValues, TaskError};
 use ottla_connect_data::json::{DecimalFormat, JsonConverter, JsonOptions};
 use ottla_connect_data::topics::Settings;
 use ottla_http::{HttpClient, HttpOptions, Proxy, ProxyServer};
-use ottla_tls::TlsSettings;
+use ottla_tls::rustls::ClientConfig;
+use ottla_tls::{TlsError, TlsSettings};
 
 use super::keys::KEYS;
 use super::masking::client;
@@ -86,7 +88,29 @@ pub(crate) fn proxy(
     }
 }
 
-fn tls(values: &KeyValues<'_>) -> Result<Option<std::sync::Arc<ottla_tls::rustls::ClientConfig>>, TaskError> {
+/// TLS as Kafka's keys behind a prefix say it; empty ones count as absent.
+pub(crate) fn prefixed_tls(
+    settings: &Settings,
+    prefix: &str,
+    trusts_all: bool,
+) -> Result<Option<Arc<ClientConfig>>, TaskError> {
+    let value = |name: &str| {
+        let value = settings.get(&format!("{prefix}{name}")).map(|value| value.trim().to_owned());
+        let may_be_empty = name == "ssl.endpoint.identification.algorithm";
+        Ok::<_, TlsError>(value.filter(|value| may_be_empty || !value.is_empty()))
+    };
+    let has_any =
+        settings.keys().any(|key| key.strip_prefix(prefix).is_some_and(|key| key.starts_with("ssl.")));
+    let keys = TlsSettings::from_keys(value).map_err(|error| TaskError::Stop(error.to_string()))?;
+    let config = match (trusts_all, has_any) {
+        (true, _) => keys.unchecked_client().map(Some),
+        (false, true) => keys.client().map(Some),
+        (false, false) => Ok(None),
+    };
+    config.map_err(|error| TaskError::Stop(format!("{prefix}{error}")))
+}
+
+fn tls(values: &KeyValues<'_>) -> Result<Option<Arc<ClientConfig>>, TaskError> {
     let settings = TlsSettings {
         truststore_location: values.optional("http.ssl.truststore.location").map(str::to_owned),
         truststore_password: values.optional("http.ssl.truststore.password").map(str::to_owned),
