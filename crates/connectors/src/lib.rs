@@ -35,6 +35,8 @@ pub mod postgres;
 mod progress;
 #[cfg(feature = "cloud")]
 pub mod pubsub;
+#[cfg(all(feature = "http", feature = "postgres"))]
+pub mod qdrant;
 #[cfg(feature = "redis")]
 pub mod redis;
 #[cfg(feature = "warehouses")]
@@ -49,6 +51,8 @@ pub mod snowflake;
 mod tables;
 #[cfg(any(feature = "http", feature = "jdbc", feature = "mongodb", feature = "redis"))]
 mod unavailable;
+#[cfg(any(feature = "jdbc", all(feature = "http", feature = "postgres")))]
+mod vector;
 #[cfg(feature = "http")]
 pub mod webhook;
 
@@ -95,6 +99,8 @@ pub const CONNECTORS: &[BuiltIn] = &[
     webhook::BUILT_IN,
     #[cfg(feature = "redis")]
     redis::BUILT_IN,
+    #[cfg(all(feature = "http", feature = "postgres"))]
+    qdrant::BUILT_IN,
     #[cfg(feature = "warehouses")]
     clickhouse::BUILT_IN,
     #[cfg(feature = "warehouses")]

@@ -4,13 +4,13 @@ use ottla_connect_core::{BuiltIn, COMMON_KEYS, ConfigKey, DefaultValue, SINK_KEY
 
 use crate::{
     CONNECTORS, bigquery, clickhouse, debezium, elasticsearch, file, http, jdbc, mysql, objects, postgres,
-    redis, redshift, snowflake, webhook,
+    qdrant, redis, redshift, snowflake, webhook,
 };
 
 const INTRODUCTION: &str = "# Settings of connectors
 
 The settings of each built-in [connector](connect.md). `ottla connector create` takes them as `KEY=VALUE`, and the REST API as `config`. \
-Types and defaults are those of the class; the short names that begin with `debezium-`, and `jdbc`, change some defaults. Times whose keys \
+Types and defaults are those of the class; the short names that begin with `debezium-`, `jdbc`, `pgvector` and `qdrant` change some defaults. Times whose keys \
 end with `.ms` are in milliseconds. `cargo xtask docs` writes this page from the code.
 
 Keys *without effect* are accepted, so that existing configurations run. A key that *needs Java* makes the connector run in Apache's worker, \
@@ -25,6 +25,7 @@ const SHORT_NAMES: &[(BuiltIn, &str)] = &[
     #[cfg(feature = "mongodb")]
     (crate::mongodb::SOURCE, "debezium-mongodb"),
     (jdbc::DEBEZIUM, "jdbc"),
+    (qdrant::BUILT_IN, "qdrant"),
     (clickhouse::BUILT_IN, "clickhouse"),
     (snowflake::BUILT_IN, "snowflake"),
     (bigquery::BUILT_IN, "bigquery"),
@@ -81,13 +82,14 @@ const CHAPTERS: &[Chapter] = &[
     #[cfg(feature = "mongodb")]
     Chapter { java: crate::mongodb::sink::keys::JAVA, ..chapter("MongoDB sink", "[Topics to collections](connect-mongodb.md#topics-to-collections). `topic.override.TOPIC.KEY` sets a key other than `connection.uri` for one topic. Other classes than those listed need Java.", &[crate::mongodb::SINK]) },
     Chapter { java: jdbc::source::keys::JAVA, ..chapter("JDBC source", "[Tables to topics by queries](connect-queries.md).", &[jdbc::SOURCE]) },
-    Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "[Topics to tables](connect-sinks.md#topics-to-postgresql-mysql-and-mariadb), with Debezium's keys.", &[jdbc::DEBEZIUM]) },
+    Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "[Topics to tables](connect-sinks.md#topics-to-postgresql-mysql-and-mariadb), with Debezium's keys. [`pgvector`](connect-vectors.md#pgvector) is this class, too.", &[jdbc::DEBEZIUM]) },
     Chapter { java: jdbc::keys::CONFLUENT_JAVA, ..chapter("JDBC sink of Confluent", "The same sink with Confluent's keys.", &[jdbc::CONFLUENT]) },
     chapter("Elasticsearch", "[Topics to documents](connect-sinks.md#elasticsearch-and-opensearch).", &[elasticsearch::ELASTICSEARCH]),
     chapter("OpenSearch", "The same sink with Aiven's keys. Its class has two spellings.", &[elasticsearch::OPENSEARCH, elasticsearch::OPENSEARCH_4]),
     chapter("HTTP", "[Topics to a URL](connect-sinks.md#http), one request after another.", &[http::BUILT_IN]),
     chapter("Webhooks", "[Signed requests](webhooks-out.md) to the servers of others.", &[webhook::BUILT_IN]),
     chapter("Redis", "[Topics to Redis](connect-sinks.md#redis).", &[redis::BUILT_IN]),
+    chapter("Qdrant", "[Topics to points](connect-vectors.md#qdrant).", &[qdrant::BUILT_IN]),
     #[cfg(feature = "cloud")]
     chapter("PubSub source", "[A subscription of Google Pub/Sub to a topic](connect-cloud.md#pubsub-to-a-topic).", &[crate::pubsub::SOURCE]),
     #[cfg(feature = "cloud")]

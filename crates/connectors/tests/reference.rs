@@ -10,7 +10,8 @@ use expect_test::expect_file;
 use fancy_regex::Regex;
 use ottla_connect_core::{BuiltIn, COMMON_KEYS, ConfigKey, SINK_KEYS, SOURCE_KEYS};
 use ottla_connectors::{
-    CONNECTORS, elasticsearch, file, http, jdbc, mysql, objects, postgres, redis, reference_page, webhook,
+    CONNECTORS, elasticsearch, file, http, jdbc, mysql, objects, postgres, qdrant, redis, reference_page,
+    webhook,
 };
 
 #[test]
@@ -65,6 +66,7 @@ fn code_reads_only_declared_keys() {
         ("elasticsearch", &[elasticsearch::ELASTICSEARCH, elasticsearch::OPENSEARCH]),
         ("http", &[http::BUILT_IN]),
         ("webhook", &[webhook::BUILT_IN]),
+        ("qdrant", &[qdrant::BUILT_IN]),
         ("redis", &[redis::BUILT_IN]),
         ("objects", &[objects::S3, objects::GCS, objects::AZURE]),
         ("file", &[file::SOURCE, file::SINK]),

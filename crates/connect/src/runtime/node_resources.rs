@@ -161,6 +161,7 @@ mod tests {
             ("database.password", "${env:${env:OTTLA_DECIMAL_FORMAT}}"),
             ("database.sslrootcert", "/a"),
             ("database.ssl.keystore", "/a"),
+            ("qdrant.ssl.truststore.location", "/a"),
             ("redis.cacert", "/a"),
             ("redis.key.cert", "/a"),
             ("redis.key.file", "/a"),

@@ -1,4 +1,4 @@
-//! The short names for warehouses, lakes and Salesforce. Their classes are built in, and the catalogue need not have them.
+//! The short names for warehouses, lakes, stores of vectors and Salesforce. Their classes are built in, and the catalogue need not have them.
 
 use serde_json::{Map, Value};
 
@@ -20,6 +20,13 @@ const COPIES: &[(&str, &str)] =
     &[("ottla.table.mode", "auto"), ("ottla.table.types", "exact"), ("ottla.table.evolve", "true")];
 
 const PLAIN_NAMES: (&str, &str) = ("ottla.table.names", "plain");
+
+/// Records as SQL writes them by default: text as the key, and JSON without a schema.
+const SQL_RECORDS: &[(&str, &str)] = &[
+    ("key.converter", "org.apache.kafka.connect.storage.StringConverter"),
+    ("value.converter", "org.apache.kafka.connect.json.JsonConverter"),
+    ("value.converter.schemas.enable", "false"),
+];
 
 /// The class that `snowflake` stood for in earlier releases.
 const OLD_SNOWFLAKE: &str = "com.snowflake.kafka.connector.SnowflakeSinkConnector";
@@ -62,6 +69,29 @@ pub const SHORT_NAMES: &[ShortName] = &[
         about: "topics to tables of Apache Iceberg",
         class: "org.apache.iceberg.connect.IcebergSinkConnector",
         defaults: &[COPIES, &[("ottla.table.interval.ms", "60000")]],
+    },
+    ShortName {
+        name: "pgvector",
+        about: "topics to tables of PostgreSQL with vectors",
+        class: "io.debezium.connector.jdbc.JdbcSinkConnector",
+        defaults: &[
+            SQL_RECORDS,
+            &[
+                ("insert.mode", "upsert"),
+                ("primary.key.mode", "record_key"),
+                ("primary.key.fields", "id"),
+                ("delete.enabled", "true"),
+                ("truncate.enabled", "true"),
+                ("schema.evolution", "basic"),
+                ("ottla.vector.fields", "*"),
+            ],
+        ],
+    },
+    ShortName {
+        name: "qdrant",
+        about: "topics to collections of Qdrant; has not met the real server",
+        class: "io.qdrant.kafka.QdrantSinkConnector",
+        defaults: &[SQL_RECORDS, &[("qdrant.record.format", "row"), ("qdrant.auto.create", "true")]],
     },
     ShortName {
         name: "salesforce",

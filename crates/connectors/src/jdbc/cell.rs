@@ -8,6 +8,7 @@ use super::capacity::{Capacity, Digits, Misfit};
 use super::change::{Change, Field};
 use super::dialect::Dialect;
 use super::fault::{Fault, Note};
+use super::pgvector;
 use super::settings::{Settings, TIME_UNITS};
 use super::table::{Column, Table};
 use super::text::{Form, Origin, element_schema, guessed_unit, text};
@@ -50,6 +51,9 @@ impl Filling<'_> {
         match self.misfit(field.schema, &field.value, &text, origin) {
             None => {}
             Some(Misfit::TooFine) => notes.push(self.rounding()),
+            // The type came from an earlier value, and one odd record must not stop all others.
+            Some(Misfit::Foreign)
+                if field.schema.is_none() && pgvector::infers_types(settings, self.change) => {}
             Some(_) if follows => return Ok(Cell::NeedsWidth(text.chars().count())),
             Some(Misfit::Rounded) if self.is_measure() => notes.push(self.rounding()),
             // The server reads more forms of a value than the sink, and refuses the others.
@@ -93,6 +97,13 @@ impl Filling<'_> {
 
     fn text(&self, origin: Origin) -> Result<Option<ByteString>, Fault> {
         let Self { table, column, field, .. } = self;
+        if let (Dialect::Postgres, Form::Vector, Value::Array(values)) =
+            (self.settings.dialect, &column.form, &*field.value)
+        {
+            // No other type of the column would help.
+            let text = (!values.is_empty()).then(|| pgvector::text(column, values)).transpose();
+            return Ok(text.map_err(|problem| self.refused(&problem))?.map(Into::into));
+        }
         // The column may have had bytes before it became one for all values.
         let is_bytes = matches!((&*field.value, &column.capacity), (Value::Bytes(_), Capacity::Text(_)));
         let form = if is_bytes && table.is_own() { &Form::Bytes } else { &column.form };

@@ -6,11 +6,13 @@ use std::sync::{Arc, LazyLock};
 use bytestring::ByteString;
 use ottla_connect_data::{Kind, Record, Schema, SchemaAndValue, SinkRecord, Struct, Value};
 
+use super::pgvector::check_field;
 use super::settings::{KeyMode, Product, Settings};
 use super::table::TableName;
 use super::text::Origin;
 use crate::debezium::envelope::{member, operation};
 use crate::unavailable::has_new_key;
+use crate::vector::check_key;
 
 /// A field of a record, for a column.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,10 +123,14 @@ pub(super) fn read<'a>(settings: &Settings, record: &'a SinkRecord) -> Result<Op
     let is_rest = |field: &Field<'_>| {
         !key.iter().any(|key| key.name == field.name) && settings.filter.wants(&record.topic, &field.name)
     };
-    let rest = match action {
+    let rest: Vec<_> = match action {
         Action::Write => row.into_iter().filter(is_rest).collect(),
         _ => Vec::new(),
     };
+    if !settings.vector_fields.is_empty() {
+        key.iter().try_for_each(|field| check_key(&field.value))?;
+        rest.iter().try_for_each(|field| check_field(settings, field))?;
+    }
     Ok(Some(Change { key, rest, ..change }))
 }
 

@@ -6,6 +6,7 @@ use super::change::{Change, Field};
 use super::definition::{NewColumn, add_columns, create_table};
 use super::dialect::{ColumnType, Dialect};
 use super::fault::{NEW_SNAPSHOT, Note};
+use super::pgvector::{self, check_extension, infers_types, waits_for_value};
 use super::settings::{Product, Settings};
 use super::table::{Table, own_comment};
 use super::text::{Form, Origin, shape_type, text};
@@ -26,7 +27,7 @@ pub(super) fn creation(settings: &Settings, change: &Change<'_>) -> Result<Strin
             settings.creating_key()
         ));
     }
-    if change.key.iter().chain(&change.rest).any(|field| field.schema.is_none()) {
+    if !infers_types(settings, change) && change.fields().any(|(field, _)| field.schema.is_none()) {
         return Err(format!(
             "the table {name} does not exist: create it, since records without schemas do not say which types its columns have"
         ));
@@ -34,9 +35,13 @@ pub(super) fn creation(settings: &Settings, change: &Change<'_>) -> Result<Strin
     check_names(settings, change)?;
     let key =
         change.key.iter().map(|field| NewColumn { is_nullable: false, ..column(settings, field, true) });
-    let rest = change.rest.iter().filter(|field| !is_undecided(settings, field));
+    let rest = change
+        .rest
+        .iter()
+        .filter(|field| !is_undecided(settings, field) && !waits_for_value(settings, change, field));
     let rest = rest.map(|field| column(settings, field, false));
     let columns: Vec<_> = key.chain(rest).collect();
+    check_extension(settings, columns.iter().map(|column| &column.kind))?;
     if columns.is_empty() {
         return Err(format!(
             "the table {name} does not exist, and the record has no fields to create it from"
@@ -78,6 +83,7 @@ pub(super) fn addition(
             NewColumn { is_nullable: column.is_nullable || column.default.is_none(), ..column }
         })
         .collect();
+    check_extension(settings, columns.iter().map(|column| &column.kind))?;
     Ok(add_columns(settings.dialect, &change.table, &columns))
 }
 
@@ -154,6 +160,9 @@ fn column_name(settings: &Settings, field: &Field<'_>) -> String {
 }
 
 fn column(settings: &Settings, field: &Field<'_>, is_key: bool) -> NewColumn {
+    if let Some(kind) = pgvector::column_type(settings, field) {
+        return NewColumn { name: column_name(settings, field), kind, default: None, is_nullable: true };
+    }
     let plain = Schema::new(Kind::String);
     let schema = field.schema.unwrap_or(&plain);
     let kind = own_shape(settings, &field.value)

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::batch::Step;
 use super::dialect::Dialect;
+use super::pgvector::Extension;
 use super::table::{Table, TableName};
 
 /// The outcome of a request to a database.
@@ -22,6 +23,11 @@ pub(super) trait Database: Send {
     fn has_geometry<'a>(&'a mut self, schema: &'a str) -> Answer<'a, bool> {
         let _ = schema;
         Box::pin(async { Ok(true) })
+    }
+
+    /// Where PostgreSQL has the types for vectors. Other databases need no extension.
+    fn pgvector(&mut self) -> Answer<'_, Extension> {
+        Box::pin(async { Ok(Extension::Usable(String::new())) })
     }
 
     /// Runs a statement that returns no rows, such as one that creates a table or columns.

@@ -8,12 +8,18 @@ use super::change;
 use super::database::limited;
 use super::fault::Fault;
 use super::feeds::{check_names, check_owner};
+use super::pgvector::Extension;
 use super::settings::{InsertMode, Settings};
-use super::sink::{again, connect};
+use super::sink::{again, connect, pgvector};
 
 /// Logs in, and looks at the tables of the topics that the settings name. Transforms may choose other tables.
 pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Result<(), TaskError> {
     let mut database = connect(&mut settings).await?;
+    if !settings.vector_fields.is_empty()
+        && let Extension::Unusable(remedy) = pgvector(&settings, database.as_mut()).await?
+    {
+        context.warnings.condition("pgvector", remedy);
+    }
     let setting = |key: &str| context.settings.get(key).map_or("", |value| value.trim());
     if !setting("transforms").is_empty() {
         return Ok(());

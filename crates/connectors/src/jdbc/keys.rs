@@ -6,6 +6,7 @@ use ottla_connect_core::{
 };
 use ottla_connect_data::topics::Settings;
 
+use super::pgvector::VECTOR_FIELDS;
 use super::settings::{InsertMode, KeyMode, TIME_UNITS};
 use super::url;
 use crate::unavailable::PLACEHOLDER;
@@ -54,6 +55,7 @@ pub(super) const DEBEZIUM_KEYS: &[ConfigKey] = &[
     ConfigKey::new("dialect.postgres.postgis.schema", ConfigType::String, "The schema of PostGIS.").with_default("public").importance(Importance::Low),
     PLACEHOLDER,
     UNITS,
+    VECTORS,
     no_effect("connection.pool.min_size", ConfigType::Int, "5"),
     no_effect("connection.pool.max_size", ConfigType::Int, "32"),
     no_effect("connection.pool.timeout", ConfigType::Long, "1800"),
@@ -84,6 +86,7 @@ pub(super) const CONFLUENT_KEYS: &[ConfigKey] = &[
     ConfigKey::new("batch.size", ConfigType::Int, "How many records one statement writes at most.").with_default("3000").valid_if(Validator::AtLeast(0)),
     PLACEHOLDER,
     UNITS,
+    VECTORS,
     no_effect("connection.attempts", ConfigType::Int, "3"),
     no_effect("connection.backoff.ms", ConfigType::Long, "10000"),
     ignored("date.calendar.system", ConfigType::String, "LEGACY", TIMES),
@@ -96,6 +99,12 @@ pub(super) const CONFLUENT_KEYS: &[ConfigKey] = &[
 ];
 
 const UNITS: ConfigKey = ConfigKey::new(TIME_UNITS, ConfigType::List, "What numbers count in records without schemas, if their columns are for times: seconds, milliseconds, microseconds or nanoseconds, as FIELD:UNIT, or UNIT for all other fields.").importance(Importance::Low);
+
+const VECTORS: ConfigKey = ConfigKey::new(
+    VECTOR_FIELDS,
+    ConfigType::List,
+    "The fields whose new columns are vectors of pgvector, in capitals or not, as FIELD, FIELD:N, FIELD:halfvec or FIELD:halfvec(N). Without N, the first vector gives the dimensions. * stands for all lists of floating-point numbers. With this key, records without schemas create tables and columns, too.",
+);
 
 const CONNECTIONS: &str =
     "No effect here: each task has one connection, and opens it again for as long as it takes.";

@@ -18,6 +18,7 @@
 //! In PostgreSQL:
 //!
 //! - Names are always quoted. With `quote.identifiers=false` they are in small letters, which is what PostgreSQL makes of names without quotes.
+//! - Lists of numbers become vectors of pgvector. With `ottla.vector.fields`, records without schemas create tables and columns, too.
 //! - `numeric` columns are created as `numeric`, where Debezium creates `double precision`, rounds to tens, or stops at 38 digits.
 //!
 //! In MySQL and MariaDB:
@@ -44,6 +45,7 @@ mod feeds;
 mod inspection;
 pub(crate) mod keys;
 mod mysql;
+mod pgvector;
 mod postgres;
 mod row;
 mod settings;

@@ -11,6 +11,7 @@ use super::definition::Alteration;
 use super::dialect::Dialect;
 use super::evolution::Evolution;
 use super::fault::{Fault, NEW_SNAPSHOT, Note};
+use super::pgvector::{self, infers_types, waits_for_value};
 use super::settings::{InsertMode, Settings};
 use super::table::Table;
 use super::text::Origin;
@@ -33,7 +34,7 @@ pub(super) struct Row {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Placed {
     Row(Row),
-    /// These fields have schemas, but no columns.
+    /// These fields tell their types, but have no columns.
     Missing(Vec<String>),
     /// These columns must change first.
     Unfit(Vec<Alteration>),
@@ -60,6 +61,9 @@ pub(super) fn place(
     let key: Vec<_> = matches.iter().filter(|found| found.is_key).map(|found| found.place).collect();
     if change.action == Action::Write && settings.insert_mode == InsertMode::Upsert {
         check_key(table, change, &key, notes)?;
+    }
+    if change.action == Action::Write {
+        notes.extend(pgvector::notes(settings, table, change));
     }
     let evolution = Evolution { settings, table };
     let mut alterations = Vec::new();
@@ -119,6 +123,10 @@ fn matches<'a>(
                     true => Fault::Table(cause + ": add or rename it, and make it part of the table's key"),
                     false => Fault::Record(cause),
                 });
+            }
+            (None, _) if waits_for_value(settings, change, field) => {}
+            (None, None) if settings.adds_columns && infers_types(settings, change) => {
+                missing.push(field.name.to_string())
             }
             (None, Some(_)) if is_undecided(settings, field) => {
                 let text = format!(

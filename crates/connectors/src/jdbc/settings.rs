@@ -5,6 +5,7 @@ use ottla_connect_data::topics::Settings as Configuration;
 
 use super::dialect::Dialect;
 use super::keys::{CONFLUENT_KEYS, DEBEZIUM_KEYS};
+use super::pgvector::{Extension, VECTOR_FIELDS, VectorField};
 use super::time::Unit;
 use super::url::Target;
 use crate::unavailable::Placeholder;
@@ -41,6 +42,8 @@ pub(super) struct Settings {
     pub(super) postgis_schema: String,
     /// See [`Database::has_geometry`](super::database::Database::has_geometry).
     pub(super) has_geometry: bool,
+    pub(super) vector_fields: Vec<VectorField>,
+    pub(super) pgvector: Extension,
     pub(super) placeholder: Placeholder,
     /// Each with its field, or for all others.
     pub(super) time_units: Vec<(Option<String>, Unit)>,
@@ -144,6 +147,8 @@ impl Settings {
             batch_size: keys.number::<usize>("batch.size").max(1),
             has_geometry: true,
             postgis_schema: keys.text("dialect.postgres.postgis.schema").to_owned(),
+            vector_fields: vector_fields(&keys)?,
+            pgvector: Extension::Usable(String::new()),
             placeholder: Placeholder::read(&keys),
             time_units: time_units(&keys)?,
         };
@@ -176,6 +181,8 @@ impl Settings {
             batch_size: keys.number::<usize>("batch.size").max(1),
             has_geometry: true,
             postgis_schema: "public".to_owned(),
+            vector_fields: vector_fields(&keys)?,
+            pgvector: Extension::Usable(String::new()),
             placeholder: Placeholder::read(&keys),
             time_units: time_units(&keys)?,
         };
@@ -208,6 +215,8 @@ impl Settings {
                 "{key}=kafka has three columns, for topic, partition and offset, but {} are named",
                 self.key_fields.len()
             )
+        } else if !self.vector_fields.is_empty() && self.dialect != Dialect::Postgres {
+            format!("{VECTOR_FIELDS} needs PostgreSQL: leave it out, or use the connector jdbc")
         } else {
             return Ok(self);
         };
@@ -231,6 +240,10 @@ fn time_units(keys: &KeyValues<'_>) -> Result<Vec<(Option<String>, Unit)>, TaskE
         Ok((field, unit))
     };
     keys.list(TIME_UNITS).map(entry).collect()
+}
+
+fn vector_fields(keys: &KeyValues<'_>) -> Result<Vec<VectorField>, TaskError> {
+    keys.list(VECTOR_FIELDS).map(|entry| VectorField::read(entry).map_err(TaskError::Stop)).collect()
 }
 
 fn target(keys: &KeyValues<'_>, user: &str) -> Result<Target, TaskError> {

@@ -16,6 +16,7 @@ use super::definition::alter_columns;
 use super::evolution::Evolution;
 use super::fault::{Fault, Note};
 use super::feeds::{Feeds, check_owner};
+use super::pgvector::Extension;
 use super::row::{self, Placed, Row};
 use super::settings::{InsertMode, Product, Settings};
 use super::table::{Table, TableName};
@@ -55,6 +56,7 @@ impl JdbcSink {
         let has_geometry =
             limited(settings.target.timeout, connection.has_geometry(&settings.postgis_schema)).await;
         settings.has_geometry = has_geometry.map_err(|failure| again(failure.cause))?;
+        settings.pgvector = pgvector(&settings, connection.as_mut()).await?;
         if let Some(zone) = context.settings.get("use.time.zone").filter(|zone| zone.trim() != "UTC") {
             let text = format!(
                 "use.time.zone={zone} has no effect, and times are written in UTC: ottla.runtime=java follows it"
@@ -107,6 +109,7 @@ impl JdbcSink {
         &mut self,
         records: &[SinkRecord],
     ) -> Result<(Vec<usize>, Vec<Row>, Vec<Refused>), TaskError> {
+        let mut has_old_tables = !self.tables.is_empty();
         loop {
             let (definitions, mut schemas) = (self.definitions, Schemas::new());
             let (mut indices, mut rows, mut refused) =
@@ -129,6 +132,11 @@ impl JdbcSink {
                         return Err(TaskError::Stop(format!("{}: {cause}", source_name(record))));
                     }
                 }
+            }
+            // The user may have changed a column since it was read, as for the vectors of a new model.
+            if !refused.is_empty() && std::mem::take(&mut has_old_tables) {
+                self.tables.clear();
+                continue;
             }
             // Rows before a change of a table have the places and forms of its old columns.
             if definitions == self.definitions {
@@ -326,6 +334,18 @@ pub(super) async fn connect(settings: &mut Settings) -> Result<Box<dyn Database>
     let (dialect, database) = opened.map_err(|failure| again(failure.cause))?;
     settings.dialect = dialect;
     Ok(database)
+}
+
+/// Whether the role can use pgvector, and where.
+pub(super) async fn pgvector(
+    settings: &Settings,
+    database: &mut dyn Database,
+) -> Result<Extension, TaskError> {
+    match limited(settings.target.timeout, database.pgvector()).await {
+        // Databases that only speak PostgreSQL's protocol may lack this part of its catalogue.
+        Err(_) if settings.vector_fields.is_empty() => Ok(settings.pgvector.clone()),
+        found => found.map_err(|failure| again(failure.cause)),
+    }
 }
 
 async fn first<'a, A: Debug, F: Future<Output = Result<Option<Opened>, Failure>>>(

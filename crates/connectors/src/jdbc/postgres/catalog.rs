@@ -4,6 +4,7 @@ use super::literal;
 use crate::databases::postgres::Row;
 use crate::jdbc::capacity::Capacity;
 use crate::jdbc::dialect::Dialect;
+use crate::jdbc::pgvector::Extension;
 use crate::jdbc::table::{Column, Table, TableName};
 use crate::jdbc::text::Form;
 
@@ -42,6 +43,25 @@ pub(super) fn facts_query(name: &TableName) -> String {
          FROM (SELECT pg_catalog.to_regclass({})::pg_catalog.oid AS oid) t",
         literal(&Dialect::Postgres.table(name))
     )
+}
+
+/// The query for the name of pgvector's type, for whether the role may use its schema, and for the names of these two.
+pub(super) const PGVECTOR_QUERY: &str = "SELECT pg_catalog.format_type(t.oid, -1), \
+    pg_catalog.has_schema_privilege(t.typnamespace, 'USAGE'), t.typnamespace::pg_catalog.regnamespace, \
+    pg_catalog.quote_ident(current_user) FROM pg_catalog.pg_type t \
+    JOIN pg_catalog.pg_extension x ON x.extnamespace = t.typnamespace WHERE x.extname = 'vector' AND t.typname = 'vector'";
+
+/// What that query found.
+pub(super) fn pgvector(rows: &[Row]) -> Extension {
+    match rows.first().map(|row| [0, 1, 2, 3].map(|place| text(row, place))) {
+        Some([name, "t", ..]) => Extension::Usable(name.strip_suffix("vector").unwrap_or_default().to_owned()),
+        Some([_, _, schema, role]) => Extension::Unusable(format!(
+            "pgvector is in the schema {schema}, which the role may not use: run GRANT USAGE ON SCHEMA {schema} TO {role}"
+        )),
+        None => Extension::Unusable(
+            "the database lacks pgvector: install it on the server, and run CREATE EXTENSION vector in this database".to_owned(),
+        ),
+    }
 }
 
 /// The table that the queries found; none if there are no columns.
@@ -97,7 +117,7 @@ fn form(name: &str, modifier: i32) -> Form {
         "interval" => Form::Interval,
         "bit" | "varbit" => Form::Bits,
         "json" | "jsonb" => Form::Json,
-        "vector" | "halfvec" => Form::Vector,
+        "vector" | "halfvec" | "sparsevec" => Form::Vector,
         "hstore" => Form::Hstore,
         "box" => Form::Box,
         "lseg" => Form::Segment,

@@ -8,6 +8,7 @@ mod types;
 use super::batch::Step;
 use super::database::{Answer, Database, Failure, FailureKind, Opened};
 use super::dialect::Dialect;
+use super::pgvector::Extension;
 use super::table::{Table, TableName};
 use crate::databases::postgres::{Address, Connection, ConnectionError, Statement};
 use crate::postgres::catalog::is_true;
@@ -63,6 +64,10 @@ impl Database for Connection {
                 rows => Ok(rows?.first().is_some_and(|row| is_true(row, 0))),
             }
         })
+    }
+
+    fn pgvector(&mut self) -> Answer<'_, Extension> {
+        Box::pin(async move { Ok(catalog::pgvector(&self.query(catalog::PGVECTOR_QUERY).await?)) })
     }
 
     fn define<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()> {

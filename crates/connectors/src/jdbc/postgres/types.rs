@@ -68,9 +68,9 @@ fn debezium(schema: &Schema, settings: &Settings) -> Option<ColumnType> {
         let schema = quoted(&settings.postgis_schema);
         ColumnType::new(format!("{schema}.{name}"), Form::Other)
     };
-    let vector = |name: &str| match length(schema) {
-        Some(length) => ColumnType::new(format!("{name}({length})"), Form::Other),
-        None => ColumnType::new(name, Form::Other),
+    let vector = |name: &str| {
+        let length = length(schema).map_or_else(String::new, |length| format!("({length})"));
+        ColumnType::new(settings.pgvector.qualified(name) + &length, Form::Vector)
     };
     let time = |zone: &str| ColumnType::new(with_digits(schema, "time", zone), Form::Time(6));
     let timestamp = |zone: &str| ColumnType::new(with_digits(schema, "timestamp", zone), Form::Timestamp(6));
