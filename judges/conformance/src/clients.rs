@@ -115,12 +115,17 @@ pub(crate) fn own_or_from_conda(work: &Path, name: &str, package: &str) -> anyho
             return Ok(program);
         }
     }
+    from_conda(&environment, &[package])
+        .with_context(|| format!("this scenario needs {name}, or micromamba to fetch it"))?;
+    Ok(fetched)
+}
+
+/// Installs packages from conda-forge in a folder of their own.
+pub(crate) fn from_conda(environment: &Path, packages: &[&str]) -> anyhow::Result<()> {
     let mut create = Command::new("micromamba");
     create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]).arg(environment);
-    create.arg(package);
-    let created = execute(create, "", CONDA_TIMEOUT).and_then(|output| output.ok());
-    created.with_context(|| format!("this scenario needs {name}, or micromamba to fetch it"))?;
-    Ok(fetched)
+    create.args(packages);
+    execute(create, "", CONDA_TIMEOUT)?.ok().map(drop)
 }
 
 /// librdkafka's command line tool, unpacked but not installed.

@@ -42,6 +42,7 @@ mod streams;
 mod tiered;
 mod tools;
 mod transactions;
+mod vector_sinks;
 mod verifiable;
 mod volumes;
 mod webhooks;
@@ -57,6 +58,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     copy::warehouses::SCENARIO.name,
     iceberg::SCENARIO.name,
     questions::SCENARIO.name,
+    vector_sinks::SCENARIO.name,
 ];
 
 /// The scenarios that need Python alone.
@@ -135,6 +137,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     events::SCENARIO,
     mongodb::SCENARIO,
     cloud_sources::SCENARIO,
+    vector_sinks::SCENARIO,
     engines::FLINK,
     engines::SPARK,
     compaction::SCENARIO,

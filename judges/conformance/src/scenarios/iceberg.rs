@@ -61,8 +61,19 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         fetch_jars(&Path::new(CATALOG).join("connector/pom.xml"), &connector)?;
         program.env("BUCKET", words).env("JAVA_CONNECTOR", connector);
     }
-    let log = dir.join("program.log");
-    let followed = follow(&program, bed.pick(PATIENCE, PATIENCE / 6), &log)?;
+    report_checks(report, &program, bed.pick(PATIENCE, PATIENCE / 6), &dir.join("program.log"))?;
+    ensure!(catalog.is_running()?, "the catalog has ended, {}", see(&dir.join("catalog.log")));
+    Ok(())
+}
+
+/// Runs a program that prints a line of JSON for each of its checks.
+pub(super) fn report_checks(
+    report: &mut Report,
+    program: &Command,
+    patience: Duration,
+    log: &Path,
+) -> anyhow::Result<()> {
+    let followed = follow(program, patience, log)?;
     for line in followed.lines {
         let line = line?;
         let result: Value =
@@ -71,9 +82,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         let outcome = result["failure"].as_str().map_or(Ok(()), |failure| Err(anyhow!("{failure}")));
         report.test(result["check"].as_str().unwrap_or_default(), took, None, outcome);
     }
-    followed.process.finish().with_context(|| see(&log))?;
-    ensure!(catalog.is_running()?, "the catalog has ended, {}", see(&dir.join("catalog.log")));
-    Ok(())
+    followed.process.finish().with_context(|| see(log))
 }
 
 /// The directory with the catalog's jars. Two threads must not be the first to call it.
