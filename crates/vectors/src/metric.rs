@@ -1,0 +1,99 @@
+//! Distances of vectors.
+
+use std::fmt;
+
+/// The most numbers in a vector.
+pub const DIMENSIONS_MAX: usize = 65_536;
+
+/// How a distance is measured. The nearest vector has the lowest one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Metric {
+    /// One minus the cosine of the angle, from 0 to 2.
+    #[default]
+    Cosine,
+    /// The length of the difference.
+    L2,
+    /// The negative dot product.
+    Dot,
+}
+
+/// Why vectors have no distance.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Unfit {
+    /// They have these different numbers of dimensions.
+    Dimensions(usize, usize),
+    /// A vector has no numbers, or more than [`DIMENSIONS_MAX`].
+    Size(usize),
+    /// This number is not finite, or too large for a 32-bit float.
+    Number(f64),
+    /// A vector of zeros has no angle.
+    Zero,
+}
+
+impl fmt::Display for Unfit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Dimensions(one, other) => write!(f, "one vector has {one} numbers, and the other {other}"),
+            Self::Size(size) => write!(f, "a vector has {size} numbers, and may have 1 to {DIMENSIONS_MAX}"),
+            Self::Number(number) => write!(f, "a vector has {number:e}, and may have numbers up to ±3.4e38"),
+            Self::Zero => f.write_str("a vector of zeros has no cosine"),
+        }
+    }
+}
+
+impl std::error::Error for Unfit {}
+
+/// Checks that a vector can have a distance.
+pub fn check(vector: &[f64]) -> Result<(), Unfit> {
+    if !(1..=DIMENSIONS_MAX).contains(&vector.len()) {
+        return Err(Unfit::Size(vector.len()));
+    }
+    let unfit = vector.iter().find(|number| number.is_nan() || number.abs() > f64::from(f32::MAX));
+    unfit.map_or(Ok(()), |number| Err(Unfit::Number(*number)))
+}
+
+fn dot(one: &[f64], other: &[f64]) -> f64 {
+    one.iter().zip(other).map(|(one, other)| one * other).sum()
+}
+
+pub(crate) fn length(vector: &[f64]) -> f64 {
+    dot(vector, vector).sqrt()
+}
+
+impl Metric {
+    /// The metric `cosine`, `l2` or `dot`, in any case.
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [("cosine", Self::Cosine), ("l2", Self::L2), ("dot", Self::Dot)];
+        all.into_iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, metric)| metric)
+    }
+
+    /// The distance of two vectors.
+    pub fn distance(self, one: &[f64], other: &[f64]) -> Result<f64, Unfit> {
+        if one.len() != other.len() {
+            return Err(Unfit::Dimensions(one.len(), other.len()));
+        }
+        check(one)?;
+        check(other)?;
+        Ok(match self {
+            Self::Cosine => {
+                let lengths = length(one) * length(other);
+                if lengths == 0.0 {
+                    return Err(Unfit::Zero);
+                }
+                (1.0 - dot(one, other) / lengths).clamp(0.0, 2.0)
+            }
+            Self::L2 => one.iter().zip(other).map(|(one, other)| (one - other).powi(2)).sum::<f64>().sqrt(),
+            Self::Dot => 0.0 - dot(one, other),
+        })
+    }
+
+    /// The distance of vectors with these lengths and this cosine.
+    #[inline]
+    pub(crate) fn of_cosine(self, cosine: f64, one: f64, other: f64) -> f64 {
+        match self {
+            Self::Cosine => 1.0 - cosine,
+            Self::L2 => ((one - other).powi(2) + 2.0 * one * other * (1.0 - cosine)).max(0.0).sqrt(),
+            Self::Dot => -cosine * one * other,
+        }
+    }
+}
