@@ -40,15 +40,17 @@ pub(crate) struct Needs {
 impl Needs {
     /// The needs of a query that writes to no topic.
     pub(crate) fn of(plan: &Plan, catalogue: &Catalogue) -> Self {
-        let model = |name: &str| match catalogue.models.contains_key(name) {
-            true => name.to_owned(),
-            false => name.to_uppercase(),
+        let models = plan.models.iter().map(|call| call.model.as_deref().unwrap_or_default());
+        let reads = plan.inputs.iter().map(|input| input.source.topic.clone()).collect();
+        Self { reads, ..Self::of_models(models, catalogue) }
+    }
+
+    /// The needs of a query that only asks models, by the names that its functions have for them.
+    pub(crate) fn of_models<'a>(names: impl Iterator<Item = &'a str>, catalogue: &Catalogue) -> Self {
+        let model = |name: &str| {
+            catalogue.model(name).map_or_else(|| name.to_uppercase(), |model| model.name.clone())
         };
-        Self {
-            reads: plan.inputs.iter().map(|input| input.source.topic.clone()).collect(),
-            writes: Vec::new(),
-            models: plan.models.iter().map(|call| model(call.model.as_deref().unwrap_or_default())).collect(),
-        }
+        Self { models: names.map(model).collect(), ..Self::default() }
     }
 }
 

@@ -3,6 +3,7 @@
 mod intervals;
 mod members;
 
+use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -188,6 +189,16 @@ pub(crate) fn compile(expression: &Expr, scope: &Scope) -> Result<Compiled> {
     })
 }
 
+/// The value of an expression that is the same for all rows, as a value of this type; `None` if there is none.
+pub(crate) fn constant(expression: &Expr, to: &SqlType) -> Option<Value> {
+    if expression.calls(|name| ["RANDOM", "UUID", "NOW", "UNIX_TIMESTAMP", "UNIX_DATE"].contains(&name)) {
+        return None;
+    }
+    let compiled = compile(expression, &Scope::default()).ok()?;
+    let can_cast = compiled.sql_type.as_ref().is_none_or(|from| is_castable(from, to));
+    can_cast.then(|| compiled.cast_to(to).eval(&Cells::EMPTY).ok())?
+}
+
 fn decimal(text: &str, at: usize) -> Result<Compiled> {
     let Some(value) = Decimal::parse(text) else {
         return Err(StatementError::new(at, format!("{text} has too many digits")));
@@ -205,10 +216,34 @@ fn between(of: &Expr, low: &Expr, high: &Expr, negated: bool, scope: &Scope) -> 
     }))
 }
 
+/// A value that is equal to another of its type only if this is.
+#[derive(PartialEq, Eq, Hash)]
+enum Hashed {
+    Whole(i64),
+    Text(Arc<str>),
+}
+
+fn hashed(value: Value) -> Option<Hashed> {
+    match value {
+        Value::Text(text) => Some(Hashed::Text(text)),
+        other => other.as_whole().map(Hashed::Whole),
+    }
+}
+
+fn hashed_constant(item: &Compiled) -> Option<Hashed> {
+    if let Work::Constant(value) = &item.work { hashed(value.clone()) } else { None }
+}
+
 fn in_list(of: &Expr, list: &[Expr], negated: bool, scope: &Scope, at: usize) -> Result<Compiled> {
     let all: Vec<Expr> = std::iter::once(of).chain(list).cloned().collect();
     let mut items = coercion::unified(&all, scope, at)?;
     let of = items.remove(0);
+    if let Some(listed) = items.iter().map(hashed_constant).collect::<Option<HashSet<Hashed>>>() {
+        // A look-up may list thousands of keys, and has as many rows.
+        return Ok(Compiled::new(SqlType::Boolean, move |cells| {
+            Ok(Value::Boolean(hashed(of.eval(cells)?).is_some_and(|of| listed.contains(&of)) != negated))
+        }));
+    }
     Ok(Compiled::new(SqlType::Boolean, move |cells| {
         let of = of.eval(cells)?;
         let is_equal = |item: &Compiled| !of.is_null() && item.or_null(cells).equals(&of);
@@ -389,6 +424,7 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
             }
             Ok(Compiled::constant(Some(SqlType::Varchar), Value::text(name)))
         }
+        _ if name == functions::DISTANCE => distance_argument(index, argument, scope),
         _ => compile(argument, scope),
     };
     let mut compiled = arguments.iter().enumerate().map(argument).collect::<Result<Vec<_>>>()?;
@@ -411,6 +447,18 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
             Call::Typed(work) => work(&values, &parameters),
         }
     }))
+}
+
+/// Computes a constant vector once and not for each row, and refuses an unknown metric.
+fn distance_argument(index: usize, argument: &Expr, scope: &Scope) -> Result<Compiled> {
+    if index == 2 {
+        let metric = functions::metric_of(constant(argument, &SqlType::Varchar).as_ref());
+        metric.map_err(|fault| StatementError::new(argument.at(), fault.0))?;
+    }
+    match constant(argument, &functions::vector_type()) {
+        Some(vector @ Value::Array(_)) => Ok(Compiled::constant(Some(functions::vector_type()), vector)),
+        _ => compile(argument, scope),
+    }
 }
 
 /// The error if the arguments match no signature of a function.

@@ -11,7 +11,7 @@ mod scope;
 mod tests;
 
 pub(crate) use self::coercion::fitted;
-pub(crate) use self::compile::{Compiled, compile, condition, no_signature, slot_of};
+pub(crate) use self::compile::{Compiled, compile, condition, constant, no_signature, slot_of};
 pub(crate) use self::lambdas::NAMES as LAMBDA_FUNCTIONS;
 pub(crate) use self::models::{ModelCall, ModelTask, model_request};
 pub(crate) use self::scope::{

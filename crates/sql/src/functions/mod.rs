@@ -11,7 +11,9 @@ mod tests;
 use crate::types::{SqlType, Value};
 
 pub(crate) use self::page::page;
-pub(crate) use self::scalar::{TimeField, UNITS, milliseconds_of, system_zone};
+pub(crate) use self::scalar::{
+    DISTANCE, TimeField, UNITS, metric_of, milliseconds_of, numbers_of, system_zone, vector_type,
+};
 pub(crate) use self::signatures::{Match, common_type, find};
 
 /// Why an expression has no value.

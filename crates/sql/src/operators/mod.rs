@@ -1,6 +1,7 @@
 //! The operators of queries, one per file. They turn rows into rows, without clocks, disks or Kafka.
 
 mod aggregate;
+mod as_of_join;
 mod distinct;
 mod filter;
 mod flat_map;
@@ -15,11 +16,13 @@ mod suppress;
 mod table_aggregate;
 mod table_join;
 mod table_source;
+mod versions;
 mod window;
 
 use std::fmt;
 
 pub(crate) use self::aggregate::{Aggregate, Column as AggregateColumn};
+pub(crate) use self::as_of_join::AsOfJoin;
 pub(crate) use self::distinct::identity;
 pub(crate) use self::filter::Filter;
 pub(crate) use self::flat_map::{FlatMap, TableCall};
@@ -34,6 +37,7 @@ pub(crate) use self::suppress::Suppress;
 pub(crate) use self::table_aggregate::TableAggregate;
 pub(crate) use self::table_join::TableJoin;
 pub(crate) use self::table_source::TableSource;
+pub(crate) use self::versions::Versions;
 pub(crate) use self::window::Windows;
 
 use crate::expressions::Cells;
@@ -205,6 +209,28 @@ pub(crate) trait Operator: fmt::Debug + Send + Sync {
     /// Sends the first row that it holds back, if its window is closed at the stream time `until`. Returns whether it has.
     fn send_closed(&self, context: &mut Context<'_>, until: i64, partition: i32) -> bool {
         let _ = (context, until, partition);
+        false
+    }
+
+    /// Whether it keeps each row of its stream until it has all changes of its table that were written before.
+    fn waits_for_tables(&self) -> bool {
+        false
+    }
+
+    /// The number of rows that it has ever got, if some of them wait for a [`release`](Self::release).
+    fn waiting_rows(&self, state: &dyn State) -> Option<i64> {
+        let _ = state;
+        None
+    }
+
+    /// Its table has caught up with the first `rows` rows.
+    fn release(&self, state: &mut dyn State, rows: i64) {
+        let _ = (state, rows);
+    }
+
+    /// Handles the first released row. Returns whether there was one.
+    fn send_released(&self, context: &mut Context<'_>) -> bool {
+        let _ = context;
         false
     }
 

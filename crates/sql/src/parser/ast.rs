@@ -316,7 +316,9 @@ impl Query {
             SelectItem::Fields(expression) | SelectItem::One { expression, .. } => Some(expression),
         });
         selected
-            .chain(self.joins.iter_mut().map(|join| &mut join.on))
+            .chain(
+                self.joins.iter_mut().flat_map(|join| std::iter::once(&mut join.on).chain(&mut join.as_of)),
+            )
             .chain(&mut self.filter)
             .chain(&mut self.group_by)
             .chain(self.partition_by.iter_mut().flatten())
@@ -396,6 +398,8 @@ pub(crate) struct Join {
     pub(crate) at: usize,
     pub(crate) kind: JoinKind,
     pub(crate) right: Relation,
+    /// `FOR SYSTEM_TIME AS OF …`
+    pub(crate) as_of: Option<Expr>,
     pub(crate) within: Option<Within>,
     pub(crate) on: Expr,
 }

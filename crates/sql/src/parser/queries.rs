@@ -16,7 +16,11 @@ impl Cursor<'_> {
         let is_distinct = self.is_distinct() && self.takes(&["DISTINCT"]);
         let select = self.list(Self::select_item)?;
         self.word("FROM")?;
-        let from = self.relation()?;
+        let (from, as_of) = self.relation()?;
+        if let Some(time) = as_of {
+            let message = "FOR SYSTEM_TIME AS OF is for the table of a JOIN; WHERE ROWTIME <= … reads a table as of a time";
+            return Err(StatementError::new(time.at(), message));
+        }
         let mut joins = Vec::new();
         while let Some(join) = self.join()? {
             joins.push(join);
@@ -189,16 +193,27 @@ impl Cursor<'_> {
         Ok(SelectItem::One { expression, alias })
     }
 
-    fn relation(&mut self) -> Result<Relation> {
+    /// A source, with the time as of which it is read. That may come before or after the alias.
+    fn relation(&mut self) -> Result<(Relation, Option<Expr>)> {
         if self.is_symbol("(") && self.is_word_ahead(1, "SELECT") {
             let message =
                 "a query in FROM is not supported: CREATE STREAM name AS SELECT … makes a source of it";
             return Err(StatementError::new(self.at(), message));
         }
         let name = self.name("the name of a stream or table")?;
+        let as_of = self.as_of()?;
         let has_alias = self.takes(&["AS"]) || self.is_name() && self.unsupported_clause().is_none();
         let alias = if has_alias { Some(self.name("an alias")?.text) } else { None };
-        Ok(Relation { name, alias })
+        Ok((Relation { name, alias }, if as_of.is_some() { as_of } else { self.as_of()? }))
+    }
+
+    fn as_of(&mut self) -> Result<Option<Expr>> {
+        if !self.takes(&["FOR", "SYSTEM_TIME"]) {
+            return Ok(None);
+        }
+        self.word("AS")?;
+        self.word("OF")?;
+        self.expression().map(Some)
     }
 
     fn join(&mut self) -> Result<Option<Join>> {
@@ -215,11 +230,11 @@ impl Cursor<'_> {
             (&["OUTER", "JOIN"], JoinKind::Outer),
         ];
         let Some((_, kind)) = kinds.into_iter().find(|(words, _)| self.takes(words)) else { return Ok(None) };
-        let right = self.relation()?;
+        let (right, as_of) = self.relation()?;
         let within = if self.takes(&["WITHIN"]) { Some(self.within()?) } else { None };
         self.word("ON")?;
         let on = self.expression()?;
-        Ok(Some(Join { at, kind, right, within, on }))
+        Ok(Some(Join { at, kind, right, as_of, within, on }))
     }
 
     fn within(&mut self) -> Result<Within> {

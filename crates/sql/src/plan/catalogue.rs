@@ -35,6 +35,8 @@ pub(crate) struct Source {
     pub(crate) window: Option<KeyWindow>,
     /// The column with the time of a row, if it is not that of the record.
     pub(crate) row_time: Option<RowTime>,
+    /// For how long a table keeps the versions of its rows, in milliseconds.
+    pub(crate) history: Option<i64>,
     /// `SOURCE`: read-only.
     pub(crate) is_source: bool,
     /// Whether `CREATE … AS SELECT` has created it.
@@ -91,6 +93,8 @@ pub(crate) struct Catalogue {
     pub(crate) sources: BTreeMap<String, Arc<Source>>,
     /// The origin of each of `sources`.
     pub(crate) origins: BTreeMap<String, Origin>,
+    /// The columns with embeddings, by the name of their source.
+    pub(crate) vector_columns: BTreeMap<String, Vec<super::VectorColumn>>,
     pub(crate) types: BTreeMap<String, SqlType>,
     pub(crate) models: BTreeMap<String, Arc<Definition>>,
     pub(crate) queries: BTreeMap<String, PersistentQuery>,
@@ -104,6 +108,11 @@ impl Catalogue {
             let hint = similar.map_or_else(String::new, |other| format!("; did you mean `{}`?", other.name));
             StatementError::new(name.at, format!("{} does not exist{hint}", name.text))
         })
+    }
+
+    /// The model that a text in a function names. Names in statements are in upper case unless quoted.
+    pub(crate) fn model(&self, name: &str) -> Option<&Arc<Definition>> {
+        self.models.get(name).or_else(|| self.models.get(&name.to_uppercase()))
     }
 
     /// Adds a stream or table, or replaces the one with its name.

@@ -9,8 +9,8 @@ use super::{Catalogue, Plan, Rules, Settings, Source};
 use crate::expressions::{Compiled, Scope, ScopeColumn, Slot, compile, condition};
 use crate::formats::{Column, Format, Layout};
 use crate::operators::{
-    Answers, JoinCondition, Rekey, StreamJoin, StreamTableJoin, Subscribe, Subscriptions, TableJoin,
-    TableSource,
+    Answers, AsOfJoin, JoinCondition, Rekey, StreamJoin, StreamTableJoin, Subscribe, Subscriptions,
+    TableJoin, TableSource, Versions,
 };
 use crate::parser::ast::{Join, JoinKind, SourceKind};
 use crate::parser::expression::{Expr, ExprKind, Operator};
@@ -23,6 +23,9 @@ const GRACE: i64 = 86_400_000;
 
 /// The name of a key that is a column of neither side.
 const ROWKEY: &str = "ROWKEY";
+
+/// The end of the name of the repartition topic for a table that is joined as of a time.
+pub(super) const VERSIONS: &str = "-versions";
 
 /// One side of a join.
 struct Side {
@@ -41,6 +44,42 @@ struct JoinKey {
     sides: [Vec<Expr>; 2],
     /// The layout of a table's key of several columns, if a query has written it. Then the table is not repartitioned.
     written: Option<Layout>,
+    /// If the version of a row is part of the key. Then both sides are repartitioned, since their producers may hash keys differently.
+    as_of: Option<AsOf>,
+}
+
+/// `FOR SYSTEM_TIME AS OF`
+struct AsOf {
+    /// Over the columns of the left [`Side`].
+    time: Compiled,
+    text: String,
+    history: i64,
+}
+
+/// The time as of which a join reads its table, if it has one.
+fn as_of(join: &Join, left: &Rows, table: &Source) -> Result<Option<AsOf>> {
+    let Some(written) = &join.as_of else { return Ok(None) };
+    let error = |message: String| Err(StatementError::new(written.at(), message));
+    if left.kind != SourceKind::Stream || table.kind != SourceKind::Table {
+        return error("FOR SYSTEM_TIME AS OF needs a stream before JOIN, and a table after it".to_owned());
+    }
+    let Some(history) = table.history else {
+        return error(format!(
+            "{} keeps no earlier versions of its rows: create it WITH (HISTORY='30 DAYS')",
+            table.name
+        ));
+    };
+    let time = compile(written, &Scope { columns: side_by_side(left.scope.columns.clone(), Vec::new()) });
+    let time = time.map_err(|error| StatementError {
+        message: format!("AS OF takes a time of the stream: {}", error.message),
+        ..error
+    })?;
+    match time.type_or_text() {
+        SqlType::Bigint | SqlType::Timestamp => Ok(Some(AsOf { time, text: written.to_string(), history })),
+        other => {
+            error(format!("AS OF takes a TIMESTAMP, or milliseconds as a BIGINT, and {written} is a {other}"))
+        }
+    }
 }
 
 /// Joins the rows so far with another source. With `keeps_old`, changes of a table also have the old row.
@@ -61,6 +100,7 @@ pub(super) fn join(
     let mut right = source(std::mem::take(&mut left.plan), &from, alias, false);
     let pairs = key_pairs(&join.on, &left, &right)?;
     let (left_on, right_on) = pairs[0].clone();
+    let as_of = as_of(join, &left, &from)?;
     let is_foreign = check_keys(join, &left, &right, &pairs)?;
     check_windows(join, &left, &right, &left_on, &right_on)?;
     let mut key_type = SqlType::Varchar;
@@ -84,8 +124,8 @@ pub(super) fn join(
     }
     // Other producers may write the same key with other bytes.
     let is_written = catalogue.maker(&from.name).is_some() && from.key.format == from.key.format.internal();
-    let written = (pairs.len() > 1 && is_written).then(|| from.key.clone());
-    let key = JoinKey { sides: pairs.into_iter().unzip::<_, _, Vec<_>, Vec<_>>().into(), written };
+    let written = (pairs.len() > 1 && is_written && as_of.is_none()).then(|| from.key.clone());
+    let key = JoinKey { sides: pairs.into_iter().unzip::<_, _, Vec<_>, Vec<_>>().into(), written, as_of };
     Ok((join_by_key(plan, join, (left, left_tail), (right, right_tail), &key, condition, settings)?, from))
 }
 
@@ -158,7 +198,10 @@ fn join_by_key(
         if is_single { common_format(&left, &right, &left_on[0], &right_on[0]) } else { Format::Json };
     let kinds = (left.kind, right.kind);
     let number = left.inputs;
-    let [left_topic, right_topic] = repartition_names(kinds, number);
+    let [left_topic, mut right_topic] = repartition_names(kinds, number);
+    if key.as_of.is_some() {
+        right_topic.push_str(VERSIONS);
+    }
     let layout = |types: &[SqlType]| {
         let name = |index| if is_single { "KEY".to_owned() } else { format!("KEY_{index}") };
         let columns =
@@ -166,7 +209,10 @@ fn join_by_key(
         key.written.clone().unwrap_or_else(|| Layout::key(format.internal(), columns.collect()))
     };
     let stays = |rows: &Rows, on: &[Expr]| {
-        is_single && rows.is_key(&on[0]) && [rows.key_format, format.internal()] == [format; 2]
+        is_single
+            && key.as_of.is_none()
+            && rows.is_key(&on[0])
+            && [rows.key_format, format.internal()] == [format; 2]
     };
 
     continue_side(&mut plan, left_tail, 0);
@@ -182,7 +228,10 @@ fn join_by_key(
 
     let columns = [left_side.columns.len(), right_side.columns.len()];
     let of_streams = condition.take_if(|_| right.kind == SourceKind::Stream);
-    let node = add_join(&mut plan, join, kinds, number, columns, of_streams)?;
+    let node = match &key.as_of {
+        Some(as_of) => add_join_as_of(&mut plan, join, as_of, number, (left_on.len(), columns[1])),
+        None => add_join(&mut plan, join, kinds, number, columns, of_streams)?,
+    };
     plan.link(left_side.tail, node, 0);
     plan.link(right_side.tail, node, 1);
     if let Some(condition) = condition {
@@ -285,6 +334,30 @@ fn add_join(
                 condition,
             })
         }
+    })
+}
+
+fn add_join_as_of(
+    plan: &mut Plan,
+    join: &Join,
+    as_of: &AsOf,
+    number: usize,
+    (key_length, table_columns): (usize, usize),
+) -> usize {
+    let mut store =
+        |name: &str, retention| plan.store(StoreSpec { name: format!("Join-{number}-{name}"), retention });
+    let versions = Versions { latest: store("latest", None), earlier: store("earlier", Some(as_of.history)) };
+    let waiting = store("waiting", None);
+    plan.then_join(AsOfJoin {
+        versions,
+        waiting,
+        time: as_of.time.clone(),
+        text: as_of.text.clone(),
+        table: join.right.name.text.clone(),
+        history: as_of.history,
+        keeps_unmatched: join.kind == JoinKind::Left,
+        key_length,
+        table_columns,
     })
 }
 

@@ -6,11 +6,13 @@ mod create;
 mod grouping;
 mod insert;
 mod joins;
+mod keys;
 mod names;
 mod projection;
 mod pull;
 mod records;
 mod row_time;
+mod search;
 mod select;
 mod settings;
 #[cfg(test)]
@@ -19,6 +21,7 @@ mod table_functions;
 #[cfg(test)]
 pub(crate) mod tests;
 mod time_range;
+mod vector_columns;
 mod with;
 
 use std::sync::Arc;
@@ -27,13 +30,16 @@ pub(crate) use self::catalogue::{Catalogue, KeyWindow, Origin, PersistentQuery, 
 pub(crate) use self::change::{alter, check_replacement, check_upgrade};
 pub(crate) use self::create::{Sink, create_source, plan_create_as, plan_insert};
 pub(crate) use self::insert::{Inserted, insert_object, insert_values};
+use self::joins::VERSIONS;
 pub(crate) use self::names::QueryNames;
 pub(crate) use self::pull::{Groups, Pull, is_summary, plan_pull};
 pub(crate) use self::records::{Record, decode, encode_key};
 pub(crate) use self::row_time::RowTime;
+pub(crate) use self::search::Search;
 pub(crate) use self::select::{Planned, plan_source_table, plan_transient};
 pub(crate) use self::settings::{Rules, Settings};
 pub(crate) use self::time_range::{TimeRange, at_time};
+pub(crate) use self::vector_columns::{VectorColumn, check_vector_spaces, vector_columns};
 pub(crate) use self::with::With;
 use crate::expressions::ModelCall;
 use crate::formats::Layout;
@@ -188,6 +194,24 @@ impl Plan {
             Step::Repartition(_) => None,
         };
         own.into_iter().chain(node.next.and_then(|next| self.grace_after(next))).min()
+    }
+
+    /// The nodes that keep rows until their tables have caught up.
+    pub(crate) fn waiting_nodes(&self) -> impl Iterator<Item = (usize, &dyn Operator)> {
+        self.nodes.iter().enumerate().filter_map(|(number, node)| match &node.step {
+            Step::Run(operator) if operator.waits_for_tables() => Some((number, &**operator)),
+            _ => None,
+        })
+    }
+
+    /// The tables that are joined as of a time.
+    pub(crate) fn versioned_tables(&self) -> impl Iterator<Item = &Source> {
+        self.inputs.iter().filter(|input| self.is_versioned(input.to)).map(|input| &*input.source)
+    }
+
+    /// Whether the rows of a port are those of a table that is joined as of a time.
+    pub(crate) fn is_versioned(&self, port: Port) -> bool {
+        self.stage_of(port).is_some_and(|cut| self.repartitions[cut].name.ends_with(VERSIONS))
     }
 
     /// Whether an operator after a node uses the old values of rows. The result of a query has only new ones.

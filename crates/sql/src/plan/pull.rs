@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use super::grouping::{Grouped, Grouping, is_grouped};
+use super::keys::keys_of;
 use super::projection::{Item, Projection, item_at, qualified, with_resolved_groups, without_aliases};
+use super::search::Search;
 use super::select::{refuse_without_group, skip_unused_columns, where_condition};
 use super::table_functions::has_table_function;
 use super::{Catalogue, Source, TimeRange};
@@ -11,7 +13,7 @@ use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, slot_
 use crate::formats::Column;
 use crate::operators::{AggregateColumn, Row, Windows};
 use crate::parser::ast::{Direction, Query, SourceKind};
-use crate::parser::expression::{Expr, ExprKind, Operator};
+use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
 use crate::types::{SqlType, Value};
 
@@ -24,8 +26,9 @@ pub(crate) struct Pull {
     pub(crate) source: Arc<Source>,
     /// The source for reading its topic, without the columns that the query does not use.
     pub(crate) scanned: Arc<Source>,
-    /// The key of the rows, if the condition sets it.
-    pub(crate) key: Option<Vec<Value>>,
+    /// The keys that the rows may have, if the condition lists them.
+    pub(crate) keys: Option<Vec<Vec<Value>>>,
+    pub(crate) search: Option<Search>,
     pub(crate) times: TimeRange,
     filter: Option<Compiled>,
     /// What is computed for each row: the keys and arguments of `groups`, or else the same as their [`columns`](Groups::columns).
@@ -66,15 +69,18 @@ fn evaluate(filter: Option<&Compiled>, columns: &[Compiled], cells: &Cells<'_>) 
 impl Pull {
     /// The inputs of a row, if the condition is true.
     pub(crate) fn select(&self, row: &Row) -> Option<Vec<Value>> {
-        evaluate(self.filter.as_ref(), &self.inputs, &row.cells(row.new.as_ref()?))
+        let cells = row.cells(row.new.as_ref()?);
+        let values = evaluate(self.filter.as_ref(), &self.inputs, &cells)?;
+        self.search.as_ref().is_none_or(|search| search.admits(&values, &cells)).then_some(values)
     }
 
     /// The time as of which a table is read, if not now. Its current rows would lack all that have changed since.
     ///
-    /// The result of a query has no such time: a late record changes an aggregate without changing its `ROWTIME`.
+    /// The result of a query has such a time only with a `HISTORY`: a late record changes an aggregate without changing its `ROWTIME`.
     pub(crate) fn as_of(&self) -> Option<i64> {
-        let is_declared_table = self.source.kind == SourceKind::Table && !self.source.is_result;
-        self.times.last.filter(|_| is_declared_table && self.source.window.is_none())
+        let has_versions = self.source.kind == SourceKind::Table
+            && (!self.source.is_result || self.source.history.is_some());
+        self.times.last.filter(|_| has_versions && self.source.window.is_none())
     }
 
     /// Whether the result depends on the order of the rows.
@@ -124,6 +130,7 @@ pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
     let order = add_sort_keys(query, &scope, &mut items)?;
     let mut scanned = Arc::clone(source);
     skip_unused_columns(&mut scanned, query, &items);
+    let search = Search::of(query, &scope, &items, &order)?;
     let (inputs, groups, mut header) = if is_grouped(query) {
         let (inputs, groups, header) = plan_groups(query, source, &scope, items)?;
         (inputs, Some(groups), header)
@@ -142,7 +149,8 @@ pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
         source: Arc::clone(source),
         scanned,
         filter: query.filter.as_ref().map(|filter| where_condition(filter, &scope)).transpose()?,
-        key: query.filter.as_ref().and_then(|filter| key_of(&qualified(filter, &scope), &scope, source)),
+        keys: query.filter.as_ref().and_then(|filter| keys_of(&qualified(filter, &scope), &scope, source)),
+        search,
         times: TimeRange::of(query)?,
         steps: steps(query, groups.as_ref(), &header),
         inputs,
@@ -269,20 +277,4 @@ fn steps(query: &Query, groups: Option<&Groups>, header: &Header) -> Vec<String>
         query.limit.map(|limit| format!("LIMIT {limit}")),
     ];
     steps.into_iter().flatten().collect()
-}
-
-/// The key, if the condition compares each key column with a constant, joined by `AND`.
-fn key_of(filter: &Expr, scope: &Scope, source: &Source) -> Option<Vec<Value>> {
-    let mut key = vec![None; source.key.columns.len()];
-    for part in filter.conjuncts() {
-        if let ExprKind::Binary(Operator::Equal, left, right) = &part.kind {
-            for (column, value) in [(left, right), (right, left)] {
-                let Some(Slot::Key(index)) = slot_of(column, scope) else { continue };
-                let Ok(value) = compile(value, &Scope::default()) else { continue };
-                let value = value.cast_to(&source.key.columns[index].sql_type);
-                key[index] = value.eval(&Cells::EMPTY).ok().filter(|value| !value.is_null());
-            }
-        }
-    }
-    key.into_iter().collect()
 }

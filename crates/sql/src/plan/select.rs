@@ -216,7 +216,7 @@ pub(super) fn skip_unused_columns(source: &mut Arc<Source>, query: &Query, items
     let mut names: BTreeSet<&str> = BTreeSet::new();
     let selected = items.iter().map(|item| &item.expression);
     let clauses = query.filter.iter().chain(&query.group_by).chain(query.partition_by.iter().flatten());
-    let joined = query.joins.iter().map(|join| &join.on);
+    let joined = query.joins.iter().flat_map(|join| std::iter::once(&join.on).chain(&join.as_of));
     let sorted = query.order_by.iter().map(|key| &key.expression);
     for expression in selected.chain(clauses).chain(&query.having).chain(joined).chain(sorted) {
         expression.walk(&mut |part| {

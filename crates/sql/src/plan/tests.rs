@@ -270,3 +270,34 @@ fn refusals_name_what_is_wrong() {
         outcome("SELECT CAST(1 AS VARCHAR(STRING)) FROM page_views EMIT CHANGES;").starts_with("> PROJECT")
     );
 }
+
+#[test]
+fn wrong_histories_and_joins_as_of_a_time() {
+    let catalogue = catalogue(&[
+        PAGE_VIEWS,
+        "CREATE TABLE plain (id VARCHAR PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='a', FORMAT='JSON');",
+        "CREATE TABLE kept (id VARCHAR PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='b', FORMAT='JSON', HISTORY='1 DAY');",
+    ]);
+    let join =
+        |right: &str| format!("STREAM s AS SELECT * FROM page_views v JOIN {right} t ON v.user_id = t.id");
+    for (text, cause) in [
+        (join("plain FOR SYSTEM_TIME AS OF v.ROWTIME"), "create it WITH (HISTORY='30 DAYS')"),
+        (join("kept FOR SYSTEM_TIME AS OF v.page_url"), "V.PAGE_URL is a STRING"),
+        (join("kept FOR SYSTEM_TIME AS OF t.ROWTIME"), "AS OF takes a time of the stream"),
+        (
+            "TABLE s AS SELECT * FROM plain p JOIN kept FOR SYSTEM_TIME AS OF p.ROWTIME k ON p.id = k.id"
+                .to_owned(),
+            "needs a stream",
+        ),
+        ("TABLE s AS SELECT * FROM kept FOR SYSTEM_TIME AS OF 5".to_owned(), "WHERE ROWTIME <="),
+        ("STREAM s WITH (HISTORY='1 DAY') AS SELECT * FROM page_views".to_owned(), "HISTORY is for tables"),
+        ("TABLE s WITH (HISTORY='long') AS SELECT * FROM plain".to_owned(), "such as '30 DAYS'"),
+    ] {
+        let planned = parse(&format!("CREATE {text};")).and_then(|mut statements| {
+            let Some(Statement::CreateAs(create)) = statements.pop() else { panic!("{text}") };
+            plan_create_as(&catalogue, &create, "", Settings::DEFAULT)
+        });
+        let error = planned.unwrap_err().message;
+        assert!(error.contains(cause), "{text}: {error}");
+    }
+}

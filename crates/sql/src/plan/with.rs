@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::formats::{Column, Format, Layout, Nulls, RecordSchema, SchemaOptions};
-use crate::parser::ast::{Name, Properties, PropertyValue};
+use crate::parser::ast::{Name, Properties, PropertyValue, SourceKind};
 use crate::parser::{Result, StatementError, parse_duration};
 use crate::types::SqlType;
 
@@ -21,6 +21,8 @@ pub(crate) struct With {
     pub(crate) replicas: Option<i16>,
     pub(crate) retention_ms: Option<i64>,
     pub(crate) cleanup_policy: Option<String>,
+    /// `HISTORY`, in milliseconds.
+    pub(crate) history: Option<i64>,
     pub(crate) timestamp: Option<String>,
     pub(crate) timestamp_format: Option<String>,
     pub(crate) wrap_single_value: Option<bool>,
@@ -86,6 +88,11 @@ impl With {
                 self.retention_ms = Some(number.ok_or_else(|| must_be("a number of milliseconds"))?)
             }
             "CLEANUP_POLICY" => self.cleanup_policy = Some(text.to_lowercase()),
+            "HISTORY" => {
+                let duration = parse_duration(&text).ok().filter(|duration| !duration.is_zero());
+                let duration = duration.ok_or_else(|| must_be("a duration such as '30 DAYS'"))?;
+                self.history = Some(i64::try_from(duration.as_millis()).unwrap_or(i64::MAX));
+            }
             "TIMESTAMP" => self.timestamp = Some(text),
             "TIMESTAMP_FORMAT" => self.timestamp_format = Some(text),
             "WRAP_SINGLE_VALUE" => {
@@ -146,6 +153,20 @@ impl With {
     /// Refuses a delimiter for values of a format that has none.
     pub(crate) fn check_value_delimiter(&self, format: Format) -> Result<()> {
         self.delimited(format, self.value_delimiter).map(drop)
+    }
+
+    /// The `HISTORY` of a source of this kind, with these windows.
+    pub(crate) fn history_of(&self, kind: SourceKind, window: Option<KeyWindow>) -> Result<Option<i64>> {
+        let message = match (self.history, kind, window) {
+            (Some(_), SourceKind::Stream, _) => {
+                "HISTORY is for tables: a stream keeps its rows for RETENTION_MS"
+            }
+            (Some(_), _, Some(_)) => {
+                "a table with windows cannot have a HISTORY: make a stream of its windows, and group that by its key"
+            }
+            _ => return Ok(self.history),
+        };
+        Err(StatementError::new(self.at, message))
     }
 
     /// The format of the keys of a declared stream or table.

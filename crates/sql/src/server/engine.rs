@@ -13,6 +13,7 @@ use tokio::task::AbortHandle;
 use super::clients::Clients;
 use super::commands::{Command, command_topic};
 use super::config::ServerConfig;
+use super::forward::Peers;
 use super::{inference, start};
 use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
 use crate::parser::ast::{Name, SourceKind, Statement};
@@ -20,7 +21,7 @@ use crate::parser::parse;
 use crate::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, alter, create_source};
 use crate::rights::{Needs, Rights};
 use crate::state::StateDirectory;
-use crate::tasks::{Budget, Runners, Status, Stores, member_name};
+use crate::tasks::{Budget, Runners, Status, Stores, Upstream, member_name};
 
 /// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,6 +79,8 @@ pub(super) struct Engine {
     pub(super) directory: Arc<StateDirectory>,
     pub(super) budget: Arc<Budget>,
     pub(super) models: Arc<Models>,
+    pub(super) upstream: Arc<Upstream>,
+    pub(super) peers: Peers,
     /// Push queries by their ids, with their users and handles to stop them.
     pub(super) pushes: Mutex<BTreeMap<String, (Principal, AbortHandle)>>,
 }
@@ -96,6 +99,8 @@ impl Engine {
             AuditTopic::new(own.clone(), config.service_id.clone(), config.internal_replicas, admin.clone());
         let keys = Keys::new(&config.config_providers, Callers::of(&config.listener))?;
         Ok(Self {
+            upstream: Arc::new(Upstream::new(admin.clone())),
+            peers: Peers::default(),
             admin,
             commands: command_topic(&config, own),
             directory: Arc::new(StateDirectory::new(directory, budget.state_bytes())),
@@ -270,6 +275,7 @@ impl Engine {
             let mut catalogue = self.catalogue.lock();
             catalogue.sources.remove(name);
             catalogue.origins.remove(name);
+            catalogue.vector_columns.remove(name);
             catalogue.users(name).1.iter().map(|query| query.id.clone()).collect()
         };
         for id in writers {
@@ -308,6 +314,7 @@ impl Engine {
     pub(super) async fn reset(&self) {
         let Catalogue { queries, models, .. } = std::mem::take(&mut *self.catalogue.lock());
         for id in queries.keys() {
+            self.upstream.remove(id);
             self.suspend(id).await;
         }
         models.keys().for_each(|name| self.models.remove(name));
@@ -324,10 +331,12 @@ impl Engine {
     /// Ends a query, and deletes its state, group and internal topics.
     async fn terminate(&self, id: &str) {
         self.catalogue.lock().queries.remove(id);
+        self.upstream.remove(id);
         let Some(Running { runners, internal_topics, group, .. }) = self.running.lock().remove(id) else {
             return;
         };
         runners.stop();
+        self.peers.forget(&group);
         let members = self.members();
         let admin = self.admin.clone();
         let directory = Arc::clone(&self.directory);

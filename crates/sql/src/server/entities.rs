@@ -267,6 +267,10 @@ fn source_description(
     let origin = catalogue.origins.get(&source.name);
     let statement =
         if origin.is_some_and(|origin| rights.sees_statement(origin)) { &source.statement } else { "" };
+    let vectors = catalogue.vector_columns.get(&source.name).into_iter().flatten();
+    let vectors = vectors.filter(|column| rights.may_use_model(&column.model));
+    let vectors: Value =
+        vectors.map(|column| json!({ "column": column.name, "model": column.model })).collect();
     // These must be dropped first.
     let dependents: Vec<&str> =
         readers.iter().filter(|query| query.creates_sink).map(|query| query.sink.as_str()).collect();
@@ -282,6 +286,7 @@ fn source_description(
         "queryOffsetSummaries": [], "sourceConstraints": dependents,
         "clusterStatistics": [], "clusterErrorStats": [],
         "owner": origin.map(|origin| origin.owner.principal.as_str()),
+        "historyMs": source.history, "vectors": vectors,
     })
 }
 
@@ -399,7 +404,7 @@ fn explain_statement(
 ) -> Result<Value, StatementError> {
     let (planned, sink) = match statement {
         Statement::Query(query) if query.emit == Emit::Nothing && is_summary(query) => {
-            return Ok(explain_pull(&plan_pull(catalogue, query)?, text));
+            return Ok(explain_pull(&plan_pull(catalogue, &super::embeddings::unresolved(query))?, text));
         }
         Statement::Query(query) => (plan_transient(catalogue, query)?, None),
         Statement::CreateAs(create) => {

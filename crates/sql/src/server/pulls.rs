@@ -7,13 +7,14 @@ use ottla_client::admin::OffsetSpec;
 use ottla_service::{AclOperation, QuotaKind};
 use tokio::time::Instant;
 
+use super::embeddings;
 use super::engine::Engine;
 use super::error::ApiError;
-use super::forward::{self, Forwarded};
+use super::forward::{self, Answered, Forwarded};
 use super::queries::{Answer, Rows, row_text};
 use super::statements::Request;
 use crate::parser::ast::{Query, SourceKind};
-use crate::plan::{Plan, Pull, at_time, plan_pull};
+use crate::plan::{Plan, Pull, Search, at_time, plan_pull};
 use crate::rights::Rights;
 use crate::tasks::{PullError, Pulled, RunError, Stores, Summary, TopicPull, pull};
 use crate::topics::{list_offsets, partitions_of};
@@ -47,7 +48,10 @@ pub(super) async fn run(
         .get(forward::NOW)
         .and_then(|time| time.parse().ok())
         .unwrap_or_else(ottla_io::now_ms);
-    let query = at_time(query, now);
+    let mut query = at_time(query, now);
+    let vectors = embeddings::resolve(engine, rights, &mut query, request)
+        .await
+        .map_err(|error| error.about(&request.text))?;
     let deadline = Instant::now() + PARTITION_TIMEOUT;
     loop {
         let planned = {
@@ -62,7 +66,13 @@ pub(super) async fn run(
             Some(table) if is_forwarded => answer_other_server(engine, planned, table).await,
             None if is_forwarded => Err(PullError::NotMaterialized.into()),
             Some(table) if !is_behind(engine, &planned, &table.group).await? => {
-                read_stores(engine, rights, planned, table, &request.text, now).await
+                let forwarded = Forwarded {
+                    statement: &request.text,
+                    now,
+                    vectors: &vectors,
+                    is_summary: planned.is_summary,
+                };
+                read_stores(engine, rights, planned, table, &forwarded).await
             }
             _ => read_topic(engine, rights, planned).await,
         };
@@ -145,6 +155,9 @@ async fn read_topic(engine: &Engine, rights: &Rights, query: Arc<Pull>) -> Resul
             .push(format!("these are the rows of {table} as of the bound for ROWTIME, not its current rows"));
     }
     let (rows, header) = (in_background(move || summary.finish()).await?, query.header.clone());
+    let mut rows = rows.peekable();
+    warnings.extend(query.search.as_ref().and_then(Search::warning));
+    refuse_other_size(rows.peek().is_none(), &warnings)?;
     Ok(Answer { warnings, ..answer(&query, rows.map(move |values| row_text(&values, &header))) })
 }
 
@@ -168,7 +181,7 @@ async fn answer_other_server(
     query: Arc<Pull>,
     table: Materialized,
 ) -> Result<Answer, ApiError> {
-    let (Pulled { rows, partitions, .. }, summary) = read_own_stores(engine, &query, table).await?;
+    let (Pulled { rows, partitions, warnings, .. }, summary) = read_own_stores(engine, &query, table).await?;
     if partitions.is_empty() {
         let message = "this process has none of the partitions that may have the rows";
         return Err(ApiError::new(forward::MISDIRECTED, message));
@@ -177,7 +190,7 @@ async fn answer_other_server(
     let rows = rows.into_iter().map(move |values| row_text(&values, &header));
     let parts =
         summary.into_iter().flat_map(Summary::into_parts).map(|part| format!("[\"{}\"]", base64(&part)));
-    Ok(Answer { partitions: Some(partitions), ..answer(&query, rows.chain(parts)) })
+    Ok(Answer { partitions: Some(partitions), warnings, ..answer(&query, rows.chain(parts)) })
 }
 
 async fn read_stores(
@@ -185,15 +198,14 @@ async fn read_stores(
     rights: &Rights,
     query: Arc<Pull>,
     table: Materialized,
-    statement: &str,
-    now: i64,
+    forwarded: &Forwarded<'_>,
 ) -> Result<Answer, ApiError> {
     let group = table.group.clone();
-    let (Pulled { rows, missing, .. }, summary) = read_own_stores(engine, &query, table).await?;
-    let forwarded = Forwarded { statement, now, is_summary: query.is_summary };
-    let others = match missing.is_empty() {
-        true => Vec::new(),
-        false => forward::request_rows(engine, rights.caller(), &group, &forwarded, missing).await?,
+    let (Pulled { rows, missing, mut warnings, .. }, summary) =
+        read_own_stores(engine, &query, table).await?;
+    let Answered { rows: others, warnings: other_warnings } = match missing.is_empty() {
+        true => Answered::default(),
+        false => forward::request_rows(engine, rights.caller(), &group, forwarded, missing).await?,
     };
     let mut rows: Vec<String> = match summary {
         Some(summary) => {
@@ -202,13 +214,23 @@ async fn read_stores(
         }
         None => rows.iter().map(|values| row_text(values, &query.header)).chain(others).collect(),
     };
+    warnings.extend(other_warnings);
+    warnings.sort();
+    warnings.dedup();
+    refuse_other_size(rows.is_empty(), &warnings)?;
     rows.truncate(query.limit.map_or(usize::MAX, |limit| limit as usize));
     let throttle =
         engine.cluster().charge(rights.caller(), QuotaKind::Fetch, rows.iter().map(String::len).sum());
     if !throttle.is_zero() {
         tokio::time::sleep(throttle).await;
     }
-    Ok(answer(&query, rows.into_iter()))
+    Ok(Answer { warnings, ..answer(&query, rows.into_iter()) })
+}
+
+/// A search that finds nothing, since the vectors of the rows have another size, is a mistake.
+fn refuse_other_size(is_empty: bool, warnings: &[String]) -> Result<(), ApiError> {
+    let warning = warnings.iter().find(|warning| is_empty && warning.starts_with(Search::OTHER_SIZE));
+    warning.map_or(Ok(()), |warning| Err(ApiError::new(40001, warning.clone())))
 }
 
 /// The rows of the result, with the parts of other servers.

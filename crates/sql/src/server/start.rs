@@ -14,11 +14,12 @@ use super::commands::Command;
 use super::config::ServerConfig;
 use super::engine::{Engine, Running};
 use super::error::ApiError;
+use super::history;
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Result, StatementError};
 use crate::plan::{
     Catalogue, Origin, PersistentQuery, Planned, QueryNames, Sink, Source, With, plan_create_as, plan_insert,
-    plan_source_table,
+    plan_source_table, vector_columns,
 };
 use crate::rights::Needs;
 use crate::tasks::{Job, Pace, Runners, Status, Stores, repartition_sizes};
@@ -155,6 +156,7 @@ impl PlannedQuery {
         if let Some(retention) = with.retention_ms {
             topic.configs.insert("retention.ms".into(), retention.to_string().into());
         }
+        history::configure(&mut topic, source);
         let dead_letters = new_topic(&dead_letter_topic(&source.topic), partitions, Some(replicas), "delete");
         let dead_letters = Some(dead_letters).filter(|_| !self.planned.plan.models.is_empty());
         for topic in [Some(topic), dead_letters].into_iter().flatten() {
@@ -300,7 +302,13 @@ pub(super) async fn start(
 ) -> std::result::Result<String, String> {
     let text = &command.statement;
     let new_query = plan_query(engine.config(), &engine.catalogue.lock(), offset, statement, command);
-    run(engine, command, new_query.map_err(|error| error.with_place(text))?).await
+    let new_query = new_query.map_err(|error| error.with_place(text))?;
+    if let Statement::CreateAs(create) = statement {
+        let mut catalogue = engine.catalogue.lock();
+        let columns = vector_columns(&catalogue, &create.query, &new_query.sink.source);
+        catalogue.vector_columns.insert(create.name.text.clone(), columns);
+    }
+    run(engine, command, new_query).await
 }
 
 /// Starts the query that fills the store of a `SOURCE TABLE`.
@@ -366,6 +374,7 @@ async fn run(
     let (plan, sink) = (Arc::clone(&job.plan), Arc::clone(&job.sink));
     let (owner, needs) = (job.owner.clone(), job.needs.clone());
     let threads = job.pace.runner_count(config.query_threads.min(partitions.max(1)));
+    engine.upstream.add(&job);
     let runners = Runners::start(job, threads, query.is_paused);
     let runners = runners.map_err(|error| format!("cannot start the threads of the query: {error}"))?;
     let running =
@@ -421,6 +430,7 @@ fn job(
         models: Arc::clone(&engine.models),
         recent: Arc::default(),
         pace: Pace::new(&plan),
+        upstream: Arc::clone(&engine.upstream),
         plan,
         sink,
     })

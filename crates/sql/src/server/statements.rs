@@ -17,7 +17,7 @@ use super::error::{ApiError, RequestError};
 use super::inserts::write_row;
 use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
-use super::{connectors, inference, sample};
+use super::{connectors, history, inference, sample};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Parsed, Variables, parse_all};
 use crate::plan::{Rules, Source, With, insert_values};
@@ -198,6 +198,7 @@ async fn change_kafka(
             if !source.is_source && rights.may_write(&source.topic) {
                 schemas.register_missing_schemas(&source).await?;
             }
+            return Ok(history::check_topic(engine.admin(), &source).await.into_iter().collect());
         }
         KafkaChange::PrepareQuery { query, replaces_query } => {
             let needs = query.needs(&engine.catalogue.lock());
@@ -209,9 +210,15 @@ async fn change_kafka(
             }
             schemas.with_registered_schemas(&query.sink.source).await?;
             query.create_topics(engine, caller).await?;
+            let mut warnings = Vec::new();
             if !replaces_query {
-                return query.commit_starts(engine.config(), engine.admin(), properties).await;
+                warnings = query.commit_starts(engine.config(), engine.admin(), properties).await?;
             }
+            warnings.extend(history::check_topic(engine.admin(), &query.sink.source).await);
+            for table in query.planned.plan.versioned_tables() {
+                warnings.extend(history::check_versions(engine.admin(), table).await);
+            }
+            return Ok(warnings);
         }
         KafkaChange::DeleteTopic(topic) => delete_topic(&admin, &topic).await?,
     }
@@ -247,6 +254,7 @@ async fn create_missing_topic(
     if let Some(retention) = with.retention_ms {
         topic.configs.insert("retention.ms".into(), retention.to_string().into());
     }
+    history::configure(&mut topic, source);
     create_topic(&admin, topic).await
 }
 

@@ -15,7 +15,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::Mutex;
+
 use super::codec::time_of;
+use super::vector_index::VectorIndex;
 use super::{Batch, Change, KeyValues, Order, StoreError, StoreId, Stored, key_behind, stored};
 
 /// The specification of a store in a plan.
@@ -85,6 +88,8 @@ type ReadValue<'a> = dyn Fn() -> Result<Stored, StoreError> + 'a;
 #[derive(Debug, Clone)]
 pub(crate) struct Committed {
     entries: Arc<dyn KeyValues>,
+    /// Each was added by the first search in its column.
+    indexes: Arc<Mutex<Vec<Arc<VectorIndex>>>>,
 }
 
 const fn entry_prefix(store: StoreId) -> u8 {
@@ -115,7 +120,7 @@ impl Committed {
     /// If there are too many stores. No statement can cause this.
     pub(crate) fn new(entries: Arc<dyn KeyValues>, stores: usize) -> Self {
         assert!(stores <= STORES_MAX, "a task has {stores} stores");
-        Self { entries }
+        Self { entries, indexes: Arc::default() }
     }
 
     pub(crate) fn get(&self, store: StoreId, key: &[u8]) -> Result<Option<Stored>, StoreError> {
@@ -191,7 +196,29 @@ impl Committed {
             batch.push((key, value));
         }
         batch.extend(checkpoint.map(|checkpoint| (CHECKPOINT.to_vec(), Some(checkpoint.to_bytes()))));
-        if batch.is_empty() { Ok(()) } else { self.entries.write(batch) }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        // The lock is held during the write, so a new index either finds the changes in the store, or learns their keys.
+        let indexes = self.indexes.lock();
+        let keys_of = |index: &Arc<VectorIndex>| -> Vec<Vec<u8>> {
+            let keys = batch.iter().filter_map(|(key, _)| key.strip_prefix(&[entry_prefix(index.store)]));
+            keys.map(<[u8]>::to_vec).collect()
+        };
+        let changed: Vec<_> = indexes.iter().map(|index| (Arc::clone(index), keys_of(index))).collect();
+        self.entries.write(batch)?;
+        drop(indexes);
+        changed.into_iter().try_for_each(|(index, keys)| index.update(self, keys))
+    }
+
+    /// The index of a column. If it has none yet, `new` makes one, which learns all later changes.
+    pub(crate) fn vector_index(&self, column: usize, new: impl FnOnce() -> VectorIndex) -> Arc<VectorIndex> {
+        let mut indexes = self.indexes.lock();
+        let position = indexes.iter().position(|index| index.column == column).unwrap_or_else(|| {
+            indexes.push(Arc::new(new()));
+            indexes.len() - 1
+        });
+        Arc::clone(&indexes[position])
     }
 
     /// The batch that deletes the windows of a store whose latest record is between two times. If there are too many for

@@ -14,6 +14,7 @@ mod recent;
 mod task_state;
 #[cfg(test)]
 pub(crate) mod tests;
+mod vector_index;
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -23,6 +24,7 @@ pub(crate) use self::committed::{Checkpoint, Committed, Position, StoreSpec};
 pub(crate) use self::disk::StateDirectory;
 pub(crate) use self::memory::Memory;
 pub(crate) use self::task_state::{Change, TaskState};
+pub(crate) use self::vector_index::{VectorIndex, VectorMemory};
 use crate::types::Value;
 
 /// The number of a store in its task.

@@ -3,22 +3,31 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::state::VectorMemory;
+
 /// The memory for all queries of a process. A quarter is for queued records, a quarter for uncommitted changes, and
-/// half for the state directory. Pull queries may take another half while they run.
+/// half for the state directory. Pull queries may take another half while they run, and the vectors of tables that are
+/// searched as much again as the whole.
 #[derive(Debug)]
 pub(crate) struct Budget {
     bytes: u64,
     runners: AtomicU64,
     /// What pull queries have reserved.
     pulled: AtomicU64,
+    pub(super) vectors: Arc<VectorMemory>,
 }
 
 /// With less, a runner would spend its time on commits and pauses.
 const SHARE_MIN: u64 = 256 << 10;
 
 impl Budget {
-    pub(crate) const fn new(bytes: u64) -> Self {
-        Self { bytes, runners: AtomicU64::new(0), pulled: AtomicU64::new(0) }
+    pub(crate) fn new(bytes: u64) -> Self {
+        Self {
+            bytes,
+            runners: AtomicU64::new(0),
+            pulled: AtomicU64::new(0),
+            vectors: Arc::new(VectorMemory::new(bytes)),
+        }
     }
 
     /// The memory for caches and write buffers of stores.
@@ -78,6 +87,10 @@ pub(crate) struct Reservation {
 impl Reservation {
     pub(crate) fn new(budget: &Arc<Budget>) -> Self {
         Self { budget: Arc::clone(budget), used: 0, reserved: 0 }
+    }
+
+    pub(super) const fn budget(&self) -> &Arc<Budget> {
+        &self.budget
     }
 
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Exhausted> {

@@ -18,6 +18,9 @@ mod runner;
 mod runner_tasks;
 mod scan;
 mod schemas;
+mod search;
+#[cfg(test)]
+mod search_tests;
 mod sorted_rows;
 #[cfg(test)]
 mod standing_tests;
@@ -29,6 +32,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod topic_pull;
+mod upstream;
 mod watermarks;
 
 pub(crate) use self::budget::Budget;
@@ -42,3 +46,4 @@ pub(crate) use self::schemas::{SchemaError, SchemaStore, is_denial};
 pub(crate) use self::status::{Health, Status, Stores};
 pub(crate) use self::summary::Summary;
 pub(crate) use self::topic_pull::TopicPull;
+pub(crate) use self::upstream::Upstream;

@@ -9,7 +9,8 @@ use crate::plan::{Plan, Port};
 /// The number of partitions of each repartition topic of a plan. `inputs` has those of the plan's inputs.
 ///
 /// Joined sources need the same number as the first one, so that equal keys are in the same partition. A foreign-key
-/// join sends its left rows to the partitions of the right side, which may have any number.
+/// join sends its left rows to the partitions of the right side, which may have any number. So may a table that is
+/// joined as of a time.
 ///
 /// # Errors
 ///
@@ -21,6 +22,9 @@ pub(crate) fn repartition_sizes(plan: &Plan, inputs: &[i32]) -> Result<Vec<i32>,
     let mut right = first;
     for (number, (input, partitions)) in plan.inputs.iter().zip(inputs).enumerate() {
         let moves_to_right = |cut: usize| is_right(plan.repartitions[cut].to);
+        if plan.is_versioned(input.to) {
+            continue;
+        }
         if is_right(input.to) {
             right = *partitions;
         } else if *partitions != first && !(number > 0 && plan.stage_of(input.to).is_some_and(moves_to_right))

@@ -1,17 +1,20 @@
 //! Pull queries that read the rows of a table from the committed store of its query.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use ottla_client::partitioner::partition_of_key;
 
 use super::budget::Exhausted;
+use super::search::search_partition;
 use super::status::Stores;
 use super::summary::Summary;
+use crate::formats::Layout;
 use crate::operators::{Context, Failure, Progress, Row};
-use crate::plan::{Plan, Pull, Step};
+use crate::plan::{Plan, Pull, Search, Step};
 use crate::state::codec::write_values;
-use crate::state::{State, StoreError, StoreId, Stored};
+use crate::state::{Committed, State, StoreError, StoreId, Stored};
 use crate::types::Value;
 
 /// The maximum number of rows in the result of a pull query, since all are in memory.
@@ -59,54 +62,131 @@ pub(crate) struct Pulled {
     pub(crate) partitions: BTreeSet<i32>,
     /// Partitions of other processes that may have more rows.
     pub(crate) missing: BTreeSet<i32>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// The store of a table in the plan of its query.
+#[derive(Clone)]
+pub(super) struct Table {
+    plan: Arc<Plan>,
+    node: usize,
+    pub(super) store: StoreId,
+}
+
+impl Table {
+    fn of(plan: &Arc<Plan>) -> Option<(Self, &Layout)> {
+        let (node, layout) = plan.materialized.as_ref()?;
+        let Step::Run(operator) = &plan.nodes[*node].step else { return None };
+        Some((Self { plan: Arc::clone(plan), node: *node, store: operator.store()? }, layout))
+    }
+
+    /// The row of an entry, unless the query filters it out.
+    pub(super) fn row(&self, key: &[u8], stored: Stored) -> Option<Row> {
+        let Step::Run(operator) = &self.plan.nodes[self.node].step else { return None };
+        apply_later_nodes(&self.plan, self.node, operator.stored_row(key, stored)?)
+    }
+}
+
+/// The encoded keys that a query looks up in a partition; `None` for all rows.
+type Keys = Option<Arc<Vec<Vec<u8>>>>;
+
+/// The partitions that may have rows of a query.
+fn wanted_partitions(plan: &Plan, layout: &Layout, query: &Pull, partitions: usize) -> BTreeMap<i32, Keys> {
+    let encoded = |key: &Vec<Value>| {
+        let mut bytes = Vec::new();
+        write_values(&mut bytes, key);
+        bytes
+    };
+    // Without a repartition, the producers of the source have chosen the partitions, and librdkafka's hash is not ours.
+    let Some(keys) = query.keys.as_ref().filter(|_| !plan.repartitions.is_empty()) else {
+        let keys = query.keys.as_ref().map(|keys| Arc::new(keys.iter().map(encoded).collect()));
+        return (0..partitions as i32).map(|partition| (partition, keys.clone())).collect();
+    };
+    let mut wanted: BTreeMap<i32, Vec<Vec<u8>>> = BTreeMap::new();
+    for key in keys {
+        let bytes = layout.encode(key).ok().flatten().unwrap_or_default();
+        wanted.entry(partition_of_key(&bytes, partitions)).or_default().push(encoded(key));
+    }
+    wanted.into_iter().map(|(partition, keys)| (partition, Some(Arc::new(keys)))).collect()
+}
+
+/// Calls `each` with the entries that have these keys, until it returns `false`.
+fn read_entries(
+    entries: &Committed,
+    store: StoreId,
+    (keys, has_windows): (&Keys, bool),
+    each: &mut dyn FnMut(&[u8], Stored) -> bool,
+) -> Result<(), StoreError> {
+    let Some(keys) = keys else { return entries.with_prefix(store, &[], each) };
+    let mut goes_on = true;
+    for key in keys.iter() {
+        if has_windows {
+            entries.with_prefix(store, key, &mut |key, stored| {
+                goes_on = each(key, stored);
+                goes_on
+            })?;
+        } else if let Some(stored) = entries.get(store, key)? {
+            goes_on = each(key, stored);
+        }
+        if !goes_on {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Runs a pull query on the partitions in this process. With a summary, the rows are added to that.
 pub(crate) fn pull(
-    plan: &Plan,
+    plan: &Arc<Plan>,
     stores: &Stores,
     query: &Pull,
     partitions: usize,
     mut summary: Option<&mut Summary>,
 ) -> Result<Pulled, PullError> {
-    let Some((node, layout)) = &plan.materialized else { return Err(PullError::NotMaterialized) };
-    let Step::Run(operator) = &plan.nodes[*node].step else { return Err(PullError::NotMaterialized) };
-    let store = operator.store().ok_or(PullError::NotMaterialized)?;
-    let mut prefix = Vec::new();
-    write_values(&mut prefix, query.key.as_deref().unwrap_or_default());
-    // Without a repartition, the producers of the source have chosen the partitions, and librdkafka's hash is not ours.
-    let wanted: BTreeSet<i32> = match query.key.as_ref().filter(|_| !plan.repartitions.is_empty()) {
-        Some(key) => {
-            let bytes = layout.encode(key).ok().flatten().unwrap_or_default();
-            [partition_of_key(&bytes, partitions)].into()
-        }
-        None => (0..partitions as i32).collect(),
-    };
+    let (table, layout) = Table::of(plan).ok_or(PullError::NotMaterialized)?;
+    let wanted = wanted_partitions(plan, layout, query, partitions);
     let mut owned = stores.all();
-    owned.retain(|partition, _| wanted.contains(partition));
-    let partitions: BTreeSet<i32> = owned.keys().copied().collect();
-    let missing = &wanted - &partitions;
+    owned.retain(|partition, _| wanted.contains_key(partition));
+    let missing = wanted.keys().filter(|partition| !owned.contains_key(partition)).copied().collect();
+    let mut pulled = Pulled {
+        rows: Vec::new(),
+        partitions: owned.keys().copied().collect(),
+        missing,
+        warnings: Vec::new(),
+    };
     let limit = query.limit.filter(|_| summary.is_none()).map_or(usize::MAX, |limit| limit as usize);
-    let mut rows = Vec::new();
-    for entries in owned.into_values() {
-        let mut added = Ok(());
-        entries.with_prefix(store, &prefix, &mut |key, stored| {
-            let row = operator.stored_row(key, stored).and_then(|row| apply_later_nodes(plan, *node, row));
-            match (row.and_then(|row| Some((query.select(&row)?, row.time))), &mut summary) {
-                (Some((values, time)), Some(summary)) => added = summary.add(values, time),
-                (selected, _) => rows.extend(selected.map(|(values, _)| values)),
-            }
-            added.is_ok() && rows.len() < limit.min(ROWS_MAX + 1)
-        })?;
+    for (partition, entries) in owned {
+        if let (Some(search), Some(summary), None) = (&query.search, &mut summary, &query.keys) {
+            pulled.warnings.extend(search_partition(&table, &entries, query, search, summary)?);
+            continue;
+        }
+        let (rows, mut added) = (&mut pulled.rows, Ok(()));
+        read_entries(
+            &entries,
+            table.store,
+            (&wanted[&partition], query.source.window.is_some()),
+            &mut |key, stored| {
+                match (
+                    table.row(key, stored).and_then(|row| Some((query.select(&row)?, row.time))),
+                    &mut summary,
+                ) {
+                    (Some((values, time)), Some(summary)) => added = summary.add(values, time),
+                    (selected, _) => rows.extend(selected.map(|(values, _)| values)),
+                }
+                added.is_ok() && rows.len() < limit.min(ROWS_MAX + 1)
+            },
+        )?;
         added?;
         if rows.len() >= limit {
-            return Ok(Pulled { rows, partitions, missing: BTreeSet::new() });
+            return Ok(Pulled { missing: BTreeSet::new(), ..pulled });
         }
         if rows.len() > ROWS_MAX {
             return Err(PullError::TooMany);
         }
     }
-    Ok(Pulled { rows, partitions, missing })
+    pulled.warnings.dedup();
+    pulled.warnings.extend(query.search.as_ref().and_then(Search::warning));
+    Ok(pulled)
 }
 
 /// Applies the nodes after `node` to a row. None of them has state.
@@ -155,8 +235,6 @@ impl State for NoState {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
     use crate::parser::ast::Statement;
     use crate::parser::parse;

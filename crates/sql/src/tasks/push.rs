@@ -317,7 +317,7 @@ impl Tasks {
         }
         for (stage, times) in self.quiet_check.take().into_iter().flat_map(|check| check.stages) {
             for (number, time) in times {
-                self.task(number).watermarks.advance(stage, time);
+                self.task(number).advance(stage, time);
             }
             // The rows that this stage has held back must reach the next one before its windows close.
             self.run()?;

@@ -4,6 +4,8 @@
 //! highest time that each task has seen, and waits until the query's group has committed all that its topics hold at that
 //! moment, topic by topic in the order in which rows pass them. Rows that arrive afterwards were written after the noted
 //! ones, so they would be as late in a query that has kept up. The noted times then become the watermarks.
+//!
+//! A join as of a time releases its rows by the same check, which then begins with the queries that fill its sources.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,8 +17,9 @@ use ottla_io::Backoff;
 use tokio::task::JoinSet;
 
 use super::runner::Job;
-use super::task::Task;
+use super::task::{Mark, Task};
 use super::watermarks::{StageTimes, holders};
+use crate::plan::Plan;
 use crate::topics::{list_offsets_with, partitions_of};
 
 /// How long a partition may be silent before it counts as quiet. Producers send each partition's batch at another moment.
@@ -25,8 +28,8 @@ pub(super) const QUIET_AFTER: Duration = Duration::from_secs(1);
 /// The pause between two looks at the committed offsets.
 const PAUSE: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
-/// The highest time of a stage in each task, by partition.
-pub(super) type Times = Vec<(i32, i64)>;
+/// How far a stage had come in each task, by partition.
+pub(super) type Times = Vec<(i32, Mark)>;
 
 /// The checks of a runner. They run beside it, and end with it.
 #[derive(Debug, Default)]
@@ -45,7 +48,7 @@ impl QuietChecks {
             self.stages.remove(&stage);
             for (number, time) in times {
                 if let Some(task) = tasks.get_mut(&number) {
-                    task.watermarks.advance(stage, time);
+                    task.advance(stage, time);
                     has_advanced = true;
                 }
             }
@@ -63,7 +66,7 @@ impl QuietChecks {
 pub(super) fn waiting_stages(tasks: &BTreeMap<i32, Task>) -> BTreeMap<usize, Times> {
     let mut stages: BTreeMap<usize, Times> = BTreeMap::new();
     for (number, task) in tasks {
-        for (stage, time) in task.watermarks.waiting() {
+        for (stage, time) in task.waiting() {
             stages.entry(stage).or_default().push((*number, time));
         }
     }
@@ -77,7 +80,7 @@ async fn check(job: Arc<Job>, admin: Admin, stage: usize, times: Times) -> (usiz
         match until_received(&job, &admin, stage).await {
             Ok(()) => return (stage, times),
             Err(error) => {
-                tracing::warn!(query = job.query_id, %error, "windows stay open: offsets are unknown")
+                tracing::warn!(query = job.query_id, %error, "rows wait: offsets are unknown")
             }
         }
     }
@@ -85,12 +88,30 @@ async fn check(job: Arc<Job>, admin: Admin, stage: usize, times: Times) -> (usiz
 
 /// Waits until a stage has processed the rows of all records that the sources have now.
 async fn until_received(job: &Job, admin: &Admin, stage: usize) -> Result<(), ClientError> {
-    let sources = job.plan.inputs.len();
-    for (input, topic) in job.topics[..sources + stage].iter().enumerate() {
+    if job.plan.waiting_nodes().any(|(node, _)| job.plan.stage_number(node) == stage) {
+        job.upstream.until_caught_up(&job.query_id, &job.plan).await?;
+    }
+    let query = Watched { plan: &job.plan, group: &job.group, topics: &job.topics, has_ended: &|| false };
+    until_processed(&query, admin, stage).await
+}
+
+/// A query whose committed offsets are awaited.
+pub(super) struct Watched<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) group: &'a str,
+    /// The topics of the plan's inputs, then the repartition topics.
+    pub(super) topics: &'a [String],
+    pub(super) has_ended: &'a (dyn Fn() -> bool + Sync),
+}
+
+/// Waits until a query has committed the records that its topics have now, up to those of a stage.
+async fn until_processed(query: &Watched<'_>, admin: &Admin, stage: usize) -> Result<(), ClientError> {
+    let sources = query.plan.inputs.len();
+    for (input, topic) in query.topics[..sources + stage].iter().enumerate() {
         let partitions = partitions_of(admin, topic).await?;
         let writer = input.checked_sub(sources);
-        if let Some(writer) = writer.filter(|writer| !holders(&job.plan, *writer).is_empty()) {
-            until_closed(job, admin, &partitions, writer).await?;
+        if let Some(writer) = writer.filter(|writer| !holders(query.plan, *writer).is_empty()) {
+            until_closed(query, admin, &partitions, writer).await?;
         }
         // The high watermark, since the records of a transaction are not visible in all partitions at once.
         let ends = list_offsets_with(admin, &partitions, OffsetSpec::Latest, IsolationLevel::ReadUncommitted)
@@ -98,14 +119,24 @@ async fn until_received(job: &Job, admin: &Admin, stage: usize) -> Result<(), Cl
         let is_read = |partition: &TopicPartition, committed: &OffsetAndMetadata| {
             ends.get(partition).is_none_or(|end| committed.offset >= *end)
         };
-        until_committed(job, admin, partitions, is_read).await?;
+        until_committed(query, admin, partitions, is_read).await?;
     }
     Ok(())
 }
 
+/// Waits until a query has written the results of all records that its sources have now.
+pub(super) async fn until_written(query: &Watched<'_>, admin: &Admin) -> Result<(), ClientError> {
+    let last = query.plan.repartitions.len();
+    until_processed(query, admin, last).await?;
+    if holders(query.plan, last).is_empty() {
+        return Ok(());
+    }
+    until_closed(query, admin, &partitions_of(admin, &query.topics[0]).await?, last).await
+}
+
 /// Waits until an earlier stage has sent the rows that it holds back for the times that it has seen.
 async fn until_closed(
-    job: &Job,
+    query: &Watched<'_>,
     admin: &Admin,
     partitions: &[TopicPartition],
     stage: usize,
@@ -115,17 +146,17 @@ async fn until_closed(
         let times = StageTimes::read(&committed.metadata, stage);
         times.is_none_or(|times| times.closed >= *seen.entry(partition.partition).or_insert(times.latest))
     };
-    until_committed(job, admin, partitions.to_vec(), is_closed).await
+    until_committed(query, admin, partitions.to_vec(), is_closed).await
 }
 
 /// Waits until each partition has a committed offset that meets a condition.
 async fn until_committed(
-    job: &Job,
+    query: &Watched<'_>,
     admin: &Admin,
     mut partitions: Vec<TopicPartition>,
     mut is_met: impl FnMut(&TopicPartition, &OffsetAndMetadata) -> bool,
 ) -> Result<(), ClientError> {
-    let group = job.group.as_str().into();
+    let group = query.group.into();
     let mut looks = 0;
     loop {
         for (partition, committed) in admin.list_group_offsets(&group, Some(&partitions), false).await? {
@@ -133,7 +164,7 @@ async fn until_committed(
                 partitions.retain(|other| *other != partition);
             }
         }
-        if partitions.is_empty() {
+        if partitions.is_empty() || (query.has_ended)() {
             return Ok(());
         }
         looks += 1;

@@ -17,12 +17,14 @@ const HOUR: i64 = 3_600_000;
 const DAY: i64 = 24 * HOUR;
 const START: i64 = 100 * DAY;
 
-const SOURCES: [&str; 3] = [
+const SOURCES: [&str; 4] = [
     "CREATE STREAM views (who VARCHAR KEY, id INT, page VARCHAR, ts BIGINT) \
      WITH (KAFKA_TOPIC='views', VALUE_FORMAT='JSON', TIMESTAMP='ts');",
     "CREATE STREAM clicks (who VARCHAR KEY, id INT, page VARCHAR, ts BIGINT) \
      WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON', TIMESTAMP='ts');",
     "CREATE TABLE pages (page VARCHAR PRIMARY KEY, owner VARCHAR) WITH (KAFKA_TOPIC='pages', VALUE_FORMAT='JSON');",
+    "CREATE TABLE prices (page VARCHAR PRIMARY KEY, id INT, ts BIGINT) \
+     WITH (KAFKA_TOPIC='prices', VALUE_FORMAT='JSON', TIMESTAMP='ts', HISTORY='40 DAYS');",
 ];
 
 /// A record of a source.
@@ -70,7 +72,7 @@ struct Servers {
 
 impl Servers {
     fn new(query: &str) -> Self {
-        let (plan, sink) = planned(&[SOURCES[0], SOURCES[1], SOURCES[2], query]);
+        let (plan, sink) = planned(&[SOURCES[0], SOURCES[1], SOURCES[2], SOURCES[3], query]);
         let store = |_| Arc::new(Memory::new(usize::MAX)) as Arc<dyn KeyValues>;
         let mut servers = Self {
             plan,
@@ -122,7 +124,8 @@ impl Servers {
 
     fn write(&mut self, Event { topic, partition, id, page, time }: &Event) {
         let value = format!(r#"{{"id":{id},"page":"/{page}","ts":{time}}}"#);
-        self.produce(topic, *partition as i32, format!("u{partition}-{}", id % 50), value);
+        let key = if *topic == "prices" { format!("/{page}") } else { format!("u{partition}-{}", id % 50) };
+        self.produce(topic, *partition as i32, key, value);
     }
 
     /// Lets a task process up to `count` records of a topic, and commit.
@@ -168,7 +171,7 @@ impl Servers {
         self.drain();
         while let Some((stage, times)) = waiting_stages(&self.tasks).pop_first() {
             for (number, time) in times {
-                self.tasks.get_mut(&number).unwrap().watermarks.advance(stage, time);
+                self.tasks.get_mut(&number).unwrap().advance(stage, time);
                 self.run(number);
             }
             self.drain();
@@ -355,4 +358,140 @@ fn closed_windows_stay_closed_after_restart() {
     }
     let servers = servers.live(&[view(2, START)]);
     assert_eq!((servers.written.len(), servers.late), (1, 2));
+}
+
+const PRICED: &str = "CREATE STREAM priced AS SELECT v.page, v.id AS id, p.id AS price \
+                      FROM views v LEFT JOIN prices FOR SYSTEM_TIME AS OF v.ROWTIME p ON v.page = p.page;";
+
+/// Views and prices in no order of time, with many equal times. Keys are not in the partitions of their hashes.
+fn views_and_prices(seed: u64) -> Vec<Event> {
+    let mut random = Random(seed);
+    let event = |id| {
+        let (page, time) = (random.below(8), START + random.below(120) as i64 * 6 * HOUR);
+        match random.below(2) {
+            0 => Event { topic: "prices", partition: page % PARTITIONS, id, page, time },
+            _ => Event { topic: "views", partition: random.below(PARTITIONS), id, page, time },
+        }
+    };
+    (0..600).map(event).collect()
+}
+
+/// The id of the price that a view had.
+fn price_of(view: &Event, events: &[Event]) -> Option<usize> {
+    let prices = events.iter().filter(|price| price.topic == "prices" && price.page == view.page);
+    prices
+        .filter(|price| price.time <= view.time)
+        .max_by_key(|price| (price.time, price.id))
+        .map(|price| price.id)
+}
+
+/// Two whole numbers of each record of the result, sorted.
+fn pairs(servers: &Servers, names: [&str; 2]) -> Vec<[Option<usize>; 2]> {
+    let pair = |(_, value): &(_, Option<Vec<u8>>)| {
+        let row: serde_json::Value = serde_json::from_slice(value.as_ref().unwrap()).unwrap();
+        names.map(|name| row[name].as_u64().map(|number| number as usize))
+    };
+    let mut pairs: Vec<_> = servers.written.iter().map(pair).collect();
+    pairs.sort_unstable();
+    pairs
+}
+
+fn views(events: &[Event]) -> impl Iterator<Item = &Event> {
+    events.iter().filter(|event| event.topic == "views")
+}
+
+#[test]
+fn as_of_join_in_a_replay() {
+    for seed in 0..5 {
+        let (mut servers, events) = (Servers::new(PRICED), views_and_prices(seed));
+        servers.replay(&events, seed);
+        assert!(servers.written.is_empty(), "rows wait for the table");
+        (0..PARTITIONS as i32).for_each(|number| servers.restart(number));
+        servers.come_to_rest();
+        let expected: Vec<_> = views(&events).map(|view| [Some(view.id), price_of(view, &events)]).collect();
+        assert_eq!((pairs(&servers, ["ID", "PRICE"]), servers.late), (expected, 0), "seed {seed}");
+    }
+}
+
+#[test]
+fn as_of_join_sees_what_was_written_before() {
+    let events = views_and_prices(7);
+    let servers = Servers::new(PRICED).live(&events);
+    let expected: Vec<_> =
+        views(&events).map(|view| [Some(view.id), price_of(view, &events[..view.id])]).collect();
+    assert_eq!(pairs(&servers, ["ID", "PRICE"]), expected);
+}
+
+#[test]
+fn two_as_of_joins_with_other_times() {
+    let query = "CREATE STREAM priced AS SELECT v.page, a.id AS now, b.id AS before FROM views v \
+                 JOIN prices a FOR SYSTEM_TIME AS OF FROM_UNIXTIME(v.ts) ON v.page = a.page \
+                 LEFT JOIN prices FOR SYSTEM_TIME AS OF v.ts - 1 AS b ON v.page = b.page;";
+    let (mut servers, events) = (Servers::new(query), views_and_prices(8));
+    servers.replay(&events, 8);
+    servers.come_to_rest();
+    let prices = |view: &Event| {
+        [0, 1].map(|lead| price_of(&Event { time: view.time - lead, ..view.clone() }, &events))
+    };
+    let mut expected: Vec<_> = views(&events).map(prices).filter(|[now, _]| now.is_some()).collect();
+    expected.sort_unstable();
+    assert_eq!(pairs(&servers, ["NOW", "BEFORE"]), expected);
+}
+
+#[test]
+fn windows_after_an_as_of_join_get_all_rows() {
+    for group in ["v.page", "v.who"] {
+        let query = format!(
+            "CREATE TABLE sums AS SELECT {group}, COUNT(*) AS n, SUM(p.id) AS total FROM views v \
+             JOIN prices FOR SYSTEM_TIME AS OF v.ROWTIME p ON v.page = p.page \
+             WINDOW TUMBLING (SIZE 1 DAY, GRACE PERIOD 1 HOUR) GROUP BY {group};"
+        );
+        let (mut servers, events) = (Servers::new(&query), views_and_prices(9));
+        servers.replay(&events, 9);
+        servers.come_to_rest();
+        let total = |value: &&[u8]| {
+            serde_json::from_slice::<serde_json::Value>(value).unwrap()["TOTAL"].as_u64().unwrap()
+        };
+        let expected: usize = views(&events).filter_map(|view| price_of(view, &events)).sum();
+        assert_eq!(
+            (servers.table().values().map(total).sum::<u64>(), servers.late),
+            (expected as u64, 0),
+            "{group}"
+        );
+    }
+}
+
+#[test]
+fn row_older_than_the_history() {
+    let event = |topic, id, day| Event { topic, partition: 0, id, page: 0, time: START + day * DAY };
+    let mut events: Vec<_> = (0..100).map(|day| event("prices", day as usize, day)).collect();
+    // A time far in the future on one side ends no history.
+    events.extend([
+        event("prices", 999, 90_000),
+        event("views", 1, 99),
+        event("views", 2, 59),
+        event("views", 3, 58),
+    ]);
+    let servers = Servers::new(PRICED).live(&events);
+    assert_eq!(pairs(&servers, ["ID", "PRICE"]), [[Some(1), Some(99)], [Some(2), Some(59)], [Some(3), None]]);
+    assert_eq!(servers.late, 1);
+    let mut earlier = 0;
+    for task in servers.tasks.values() {
+        let mut count = |_: &[u8], _| {
+            earlier += 1;
+            true
+        };
+        task.committed().with_prefix(1, &[], &mut count).unwrap();
+    }
+    assert_eq!(earlier, 42, "older versions have expired");
+}
+
+#[test]
+fn deleted_row_has_no_version() {
+    let mut servers = Servers::new(PRICED);
+    let event = |topic, id, day| Event { topic, partition: 0, id, page: 0, time: day * DAY };
+    // The tombstone has the time of its record, day 900.
+    servers.append(1, 0, Some(b"/0".into()), None);
+    let servers = servers.live(&[event("prices", 7, 890), event("views", 1, 899), event("views", 2, 900)]);
+    assert_eq!(pairs(&servers, ["ID", "PRICE"]), [[Some(1), Some(7)], [Some(2), None]]);
 }

@@ -24,6 +24,7 @@ use super::runner_tasks::RunnerTasks;
 use super::schemas::{SchemaError, SchemaStore};
 use super::status::{Status, Stores};
 use super::task::PlanOutput;
+use super::upstream::Upstream;
 use crate::models::{Models, Recent, Unanswered, rows_at_once};
 use crate::plan::{Plan, Source};
 use crate::rights::{Forbidden, Needs, Rights};
@@ -105,6 +106,7 @@ pub(crate) struct Job {
     /// The answers of models for rows that are not committed.
     pub(crate) recent: Arc<Recent>,
     pub(crate) pace: Pace,
+    pub(crate) upstream: Arc<Upstream>,
 }
 
 /// The `group.instance.id` of a runner. It stays the same after a restart.

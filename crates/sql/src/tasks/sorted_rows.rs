@@ -137,6 +137,12 @@ impl SortedRows {
         if self.count > ROWS_MAX { Err(PullError::TooMany) } else { Ok(()) }
     }
 
+    /// The row that the next better one would replace, once there are as many as the `LIMIT`.
+    pub(super) fn worst(&self, query: &Pull) -> Option<&[Value]> {
+        let last = self.rows.last_key_value().map(|(row, _)| &row.values[..]);
+        last.filter(|_| query.limit.is_some_and(|limit| self.count as u64 >= limit))
+    }
+
     pub(super) fn into_rows(self) -> impl Iterator<Item = Vec<Value>> + Send {
         self.rows.into_iter().flat_map(|(row, count)| std::iter::repeat_n(row.values, count))
     }

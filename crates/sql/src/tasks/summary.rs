@@ -113,6 +113,12 @@ impl Summary {
         }
     }
 
+    /// The distance beyond which a row cannot be part of the result of a search.
+    pub(super) fn distance_max(&self) -> f64 {
+        let worst = self.query.search.as_ref().zip(self.rows.worst(&self.query));
+        worst.and_then(|(search, row)| row[search.distance].as_double()).unwrap_or(f64::INFINITY)
+    }
+
     /// Encodes each group or row for [`merge`](Self::merge). A group is its key, then for each function its state, or with
     /// `DISTINCT` the arguments that it has had.
     pub(crate) fn into_parts(self) -> impl Iterator<Item = Vec<u8>> + Send {

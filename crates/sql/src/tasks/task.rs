@@ -10,7 +10,7 @@ use serde_json::json;
 use super::pace::grace_periods;
 use super::watermarks::{Origin, Watermarks};
 use crate::formats::{Format, FormatError, Layout, WriterSchema};
-use crate::operators::{Context, Failure, Key, Problem, Progress, Row};
+use crate::operators::{Context, Failure, Key, Operator, Problem, Progress, Row};
 use crate::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
 use crate::state::codec::{read_record, record};
 use crate::state::{Committed, KeyValues, TaskState};
@@ -137,8 +137,17 @@ impl Partition {
 pub(crate) enum Stepped {
     /// It has processed a record of this input, whose next offset this is.
     Record { input: usize, next_offset: i64 },
-    /// It has sent a row of a closed window, or found that none is left.
+    /// It has sent a row that it has held back, or found that none is left.
     Closing,
+}
+
+/// How far a stage had come at some moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Mark {
+    /// The highest time of its rows.
+    time: i64,
+    /// The number of rows that its join as of a time has got, if some of them wait.
+    rows: Option<i64>,
 }
 
 /// While records are queued, a task looks for closed windows only after this many, since it must scan a store for that.
@@ -153,7 +162,9 @@ pub(crate) struct Task {
     pub(crate) state: TaskState,
     /// The stream time of each node.
     times: Vec<i64>,
-    pub(super) watermarks: Watermarks,
+    watermarks: Watermarks,
+    /// The node of each stage whose rows wait for a table, by the number of the stage.
+    waiting_nodes: Vec<(usize, usize)>,
     /// The progress for the rows of the current step.
     progress: Progress,
     /// The number of records since all closed windows were sent.
@@ -170,6 +181,16 @@ pub(crate) struct Task {
     key: Vec<u8>,
     /// Empty vectors for the rows of operators, which are used again.
     spare_rows: Vec<Vec<Row>>,
+}
+
+/// The join as of a time of a stage. Each such join comes after a repartition, so a stage has at most one.
+fn waiting_join<'a>(
+    plan: &'a Plan,
+    waiting_nodes: &[(usize, usize)],
+    stage: usize,
+) -> Option<&'a dyn Operator> {
+    let (_, node) = waiting_nodes.iter().find(|(other, _)| *other == stage)?;
+    if let Step::Run(join) = &plan.nodes[*node].step { Some(&**join) } else { None }
 }
 
 impl Task {
@@ -200,6 +221,7 @@ impl Task {
             state: TaskState::new(plan.stores.clone(), entries),
             times: vec![i64::MIN; plan.nodes.len()],
             watermarks: Watermarks::new(&plan, partition.count),
+            waiting_nodes: plan.waiting_nodes().map(|(node, _)| (plan.stage_number(node), node)).collect(),
             progress: Progress::IN_ORDER,
             records_since_closing: 0,
             keeps_old: (0..plan.nodes.len()).map(|node| plan.uses_old_after(node)).collect(),
@@ -241,6 +263,23 @@ impl Task {
     /// The time by which windows expire: the latest stream time of all nodes, unless a channel is behind.
     pub(crate) fn stream_time(&self) -> i64 {
         self.times.iter().copied().max().unwrap_or(i64::MIN).min(self.watermarks.expiry_limit())
+    }
+
+    /// The stages that wait to learn that they have received all earlier rows, each with its mark.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = (usize, Mark)> {
+        self.watermarks.latest().filter_map(|(stage, time, is_behind)| {
+            let rows = waiting_join(&self.plan, &self.waiting_nodes, stage)
+                .and_then(|join| join.waiting_rows(&self.state));
+            (is_behind || rows.is_some()).then_some((stage, Mark { time, rows }))
+        })
+    }
+
+    /// The stage has received all rows that were written to the sources before it reached the mark.
+    pub(super) fn advance(&mut self, stage: usize, mark: Mark) {
+        self.watermarks.advance(stage, mark.time);
+        if let Some((join, rows)) = waiting_join(&self.plan, &self.waiting_nodes, stage).zip(mark.rows) {
+            join.release(&mut self.state, rows);
+        }
     }
 
     pub(crate) fn add(&mut self, input: usize, record: QueuedRecord) {
@@ -289,7 +328,7 @@ impl Task {
     pub(crate) fn step(&mut self, until: i64) -> Result<Option<Stepped>, Failure> {
         let input = self.next_input(until);
         if input.is_none() || self.records_since_closing >= RECORDS_PER_CLOSING {
-            if self.close_window()? {
+            if self.send_released()? || self.close_window()? {
                 return Ok(Some(Stepped::Closing));
             }
             self.records_since_closing = 0;
@@ -310,6 +349,21 @@ impl Task {
             }
         }
         Ok(Some(Stepped::Record { input, next_offset }))
+    }
+
+    /// Joins one row whose table has caught up. Returns `false` if there is none.
+    fn send_released(&mut self) -> Result<bool, Failure> {
+        for index in 0..self.waiting_nodes.len() {
+            let (plan, (stage, node)) = (Arc::clone(&self.plan), self.waiting_nodes[index]);
+            let Step::Run(join) = &plan.nodes[node].step else { continue };
+            self.progress = self.watermarks.progress_of_held_rows(stage);
+            let has_sent = self.run_node(&plan, node, |context| Ok(join.send_released(context)))?;
+            self.check_state()?;
+            if has_sent {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Sends one row whose window a watermark has closed. A watermark may close more rows than a transaction can hold.

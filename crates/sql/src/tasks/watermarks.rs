@@ -107,9 +107,11 @@ impl Watermarks {
         };
         let feeds = inputs.map(feed).collect();
         let stage = |(stage, count): (usize, usize)| {
-            needs_watermark(plan, stage).then(|| Stage {
+            // The table of a join as of a time is a channel without rows, so only `advance` moves the watermark.
+            let waits = plan.waiting_nodes().any(|(node, _)| plan.stage_number(node) == stage);
+            (waits || needs_watermark(plan, stage)).then(|| Stage {
                 times: StageTimes::at(i64::MIN),
-                channels: vec![i64::MIN; count],
+                channels: vec![i64::MIN; count + usize::from(waits)],
                 holders: holders(plan, stage),
             })
         };
@@ -155,10 +157,16 @@ impl Watermarks {
         Progress { of_channel, ..progress }
     }
 
-    /// The stages whose watermark waits for a channel, each with the highest time of its rows.
-    pub(super) fn waiting(&self) -> impl Iterator<Item = (usize, i64)> {
-        let waiting = self.tracked().filter(|(_, stage)| stage.times.watermark < stage.times.latest);
-        waiting.map(|(number, stage)| (number, stage.times.latest))
+    /// The stages with a watermark, each with the highest time of its rows, and whether the watermark is behind that.
+    pub(super) fn latest(&self) -> impl Iterator<Item = (usize, i64, bool)> {
+        self.tracked()
+            .map(|(number, Stage { times, .. })| (number, times.latest, times.watermark < times.latest))
+    }
+
+    /// The progress for the rows that a stage has held back. They are late only for windows that have closed.
+    pub(super) fn progress_of_held_rows(&self, stage: usize) -> Progress {
+        let closed = self.stages[stage].as_ref().map_or(i64::MAX, |stage| stage.times.closed);
+        Progress { of_channel: closed, closed }
     }
 
     /// The stage has received all rows that were written to the sources before its row with this time.
@@ -172,7 +180,7 @@ impl Watermarks {
     pub(super) fn next_closing(&self) -> Option<Closing> {
         let (stage, Stage { times, holders, .. }) =
             self.tracked().find(|(_, stage)| stage.times.closed < stage.times.watermark)?;
-        let progress = Progress { of_channel: times.closed, closed: times.closed };
+        let progress = self.progress_of_held_rows(stage);
         Some(Closing { stage, nodes: holders.clone(), until: times.watermark, progress })
     }
 

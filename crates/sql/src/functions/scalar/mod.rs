@@ -14,10 +14,12 @@ mod strings;
 mod time_formats;
 mod times;
 mod urls;
+mod vectors;
 mod volatile;
 
 pub(crate) use self::postgres::TimeField;
 pub(crate) use self::times::{UNITS, milliseconds_of};
+pub(crate) use self::vectors::{DISTANCE, metric_of, numbers_of, vector_type};
 pub(crate) use self::volatile::system_zone;
 use super::Function;
 
@@ -36,5 +38,6 @@ pub(super) const ALL: &[&[Function]] = &[
     strings::ALL,
     times::ALL,
     urls::ALL,
+    vectors::ALL,
     volatile::ALL,
 ];
