@@ -14,6 +14,7 @@ mod directory;
 mod engines;
 mod events;
 mod failover;
+mod features;
 mod flights;
 mod groups;
 mod hostile;
@@ -55,6 +56,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     cloud_sources::SCENARIO.name,
     copy::SCENARIO.name,
     copy::warehouses::SCENARIO.name,
+    features::SCENARIO.name,
     iceberg::SCENARIO.name,
     questions::SCENARIO.name,
 ];
@@ -132,6 +134,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     copy::SCENARIO,
     copy::warehouses::SCENARIO,
     iceberg::SCENARIO,
+    features::SCENARIO,
     events::SCENARIO,
     mongodb::SCENARIO,
     cloud_sources::SCENARIO,

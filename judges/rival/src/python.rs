@@ -25,7 +25,8 @@ pub fn virtual_environment(
     run(Command::new("python3").args(["-m", "venv"]).arg(environment))?;
     let pip = || {
         let mut pip = Command::new(&python);
-        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
+        // Compiling all modules takes most of the time, and few are imported.
+        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
         pip
     };
     run(pip().arg("-r").arg(requirements))?;

@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -40,9 +41,19 @@ pub(super) fn tell(
         // It has none of these commands.
         return Ok(());
     }
-    let mut program = bed.python(story);
+    follow_story(bed, report, story, bed.python(story), further_arguments()?)
+}
+
+/// Runs the program of a story, and reports its steps.
+pub(super) fn follow_story(
+    bed: &TestBed,
+    report: &mut Report,
+    story: &str,
+    mut program: Command,
+    further_arguments: Vec<PathBuf>,
+) -> anyhow::Result<()> {
     program.arg(bed.work().join(story)).arg(&bed.pair.ottla).arg(bed.pick("full", "quick"));
-    program.args(further_arguments()?);
+    program.args(further_arguments);
     let errors = bed.work().join(format!("{story}.log"));
     let mut told = follow(&program, TIMEOUT, &errors)?;
     while let Some(step) = told.lines.next() {
