@@ -16,6 +16,7 @@ mod models;
 mod operators;
 mod parser;
 mod plan;
+mod predictions;
 mod rights;
 pub mod server;
 pub mod shell;

@@ -42,7 +42,9 @@ impl Needs {
     pub(crate) fn of(plan: &Plan, catalogue: &Catalogue) -> Self {
         let models = plan.models.iter().map(|call| call.model.as_deref().unwrap_or_default());
         let reads = plan.inputs.iter().map(|input| input.source.topic.clone()).collect();
-        Self { reads, ..Self::of_models(models, catalogue) }
+        let mut needs = Self { reads, ..Self::of_models(models, catalogue) };
+        needs.models.extend(plan.predictors.iter().map(|predictor| predictor.name.clone()));
+        needs
     }
 
     /// The needs of a query that only asks models, by the names that its functions have for them.

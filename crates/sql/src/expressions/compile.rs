@@ -12,6 +12,7 @@ use super::{arithmetic, coercion, lambdas};
 use crate::functions::{self, Call, Fault};
 use crate::parser::expression::{Expr, ExprKind, Operator};
 use crate::parser::{Result, StatementError};
+use crate::predictions;
 use crate::types::{Decimal, SqlType, Value, cast, is_castable, parse_date, parse_time, parse_timestamp};
 
 /// Computes the value of an expression for a row.
@@ -40,7 +41,7 @@ impl fmt::Debug for Compiled {
 }
 
 impl Compiled {
-    pub(super) fn new(
+    pub(crate) fn new(
         sql_type: SqlType,
         work: impl Fn(&Cells<'_>) -> std::result::Result<Value, Fault> + Send + Sync + 'static,
     ) -> Self {
@@ -185,13 +186,16 @@ pub(crate) fn compile(expression: &Expr, scope: &Scope) -> Result<Compiled> {
         ExprKind::Interval { .. } => {
             return error("an INTERVAL can only be added to a time, or subtracted from one".to_owned());
         }
+        ExprKind::Model(_) => return error("a model can only be an argument of a function".to_owned()),
         ExprKind::Lambda(..) => return error("a lambda can only be an argument of a function".to_owned()),
     })
 }
 
 /// The value of an expression that is the same for all rows, as a value of this type; `None` if there is none.
 pub(crate) fn constant(expression: &Expr, to: &SqlType) -> Option<Value> {
-    if expression.calls(|name| ["RANDOM", "UUID", "NOW", "UNIX_TIMESTAMP", "UNIX_DATE"].contains(&name)) {
+    if expression.calls(|name| {
+        ["RANDOM", "UUID", "NOW", "UNIX_TIMESTAMP", "UNIX_DATE", predictions::PREDICT].contains(&name)
+    }) {
         return None;
     }
     let compiled = compile(expression, &Scope::default()).ok()?;
@@ -403,6 +407,9 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
     if functions::table_function(name).is_some() {
         let message = format!("{name} returns several rows: it can only be used in the SELECT list");
         return Err(StatementError::new(at, message));
+    }
+    if name == predictions::PREDICT {
+        return predictions::compile_call(arguments, scope, at);
     }
     if lambdas::NAMES.contains(&name) {
         return lambdas::call(name, arguments, scope, at);

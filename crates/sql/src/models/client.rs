@@ -87,6 +87,11 @@ impl Models {
         self.resumed.notify_waiters();
     }
 
+    /// Waits for [`open`](Self::open).
+    pub(crate) async fn until_statements_have_run(&self) {
+        let _ = self.is_open.subscribe().wait_for(|is_open| *is_open).await;
+    }
+
     pub(crate) fn remove(&self, name: &str) {
         self.created.lock().remove(name);
     }
@@ -163,7 +168,7 @@ impl Models {
         calls: &[ModelCall],
         mut rows: Vec<Row>,
     ) -> Result<Vec<(Row, Option<String>)>, Unanswered> {
-        let _ = self.is_open.subscribe().wait_for(|is_open| *is_open).await;
+        self.until_statements_have_run().await;
         let questions = Arc::new(take_questions(calls, &mut rows));
         let mut outcomes: Vec<Option<Outcome>> = vec![None; questions.len()];
         let mut groups = Vec::new();

@@ -26,6 +26,8 @@ pub(crate) enum ExprKind {
     /// A number with an exponent.
     Double(f64),
     Text(String),
+    /// The model of `ML_PREDICT`, which the planner puts in the place of its name.
+    Model(std::sync::Arc<crate::predictions::Predictor>),
     Column {
         source: Option<String>,
         name: String,
@@ -204,6 +206,7 @@ macro_rules! for_each_part {
             | ExprKind::Decimal(_)
             | ExprKind::Double(_)
             | ExprKind::Text(_)
+            | ExprKind::Model(_)
             | ExprKind::Interval { .. }
             | ExprKind::Column { .. } => {}
             ExprKind::Field(of, _)
@@ -290,6 +293,7 @@ impl fmt::Display for Expr {
             ExprKind::Integer(value) => write!(f, "{value}"),
             ExprKind::Decimal(value) => write!(f, "{value}"),
             ExprKind::Double(value) => write!(f, "{value:E}"),
+            ExprKind::Model(model) => write!(f, "'{}'", model.name.replace('\'', "''")),
             ExprKind::Text(value) => write!(f, "'{}'", value.replace('\'', "''")),
             ExprKind::Column { source: Some(source), name } => write!(f, "{source}.{name}"),
             ExprKind::Column { source: None, name } => write!(f, "{name}"),

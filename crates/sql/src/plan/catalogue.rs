@@ -10,6 +10,7 @@ use crate::formats::{Column, Columns, Layout};
 use crate::models::Definition;
 use crate::parser::ast::{Name, SourceKind};
 use crate::parser::{Result, StatementError};
+use crate::predictions::Predictor;
 use crate::types::SqlType;
 
 /// How the keys in a source's topic contain a window.
@@ -97,6 +98,8 @@ pub(crate) struct Catalogue {
     pub(crate) vector_columns: BTreeMap<String, Vec<super::VectorColumn>>,
     pub(crate) types: BTreeMap<String, SqlType>,
     pub(crate) models: BTreeMap<String, Arc<Definition>>,
+    /// Models in ONNX files. None has the name of one of `models`.
+    pub(crate) predictors: BTreeMap<String, Arc<Predictor>>,
     pub(crate) queries: BTreeMap<String, PersistentQuery>,
 }
 
@@ -113,6 +116,11 @@ impl Catalogue {
     /// The model that a text in a function names. Names in statements are in upper case unless quoted.
     pub(crate) fn model(&self, name: &str) -> Option<&Arc<Definition>> {
         self.models.get(name).or_else(|| self.models.get(&name.to_uppercase()))
+    }
+
+    /// Whether a model of any kind has this name.
+    pub(crate) fn has_model(&self, name: &str) -> bool {
+        self.models.contains_key(name) || self.predictors.contains_key(name)
     }
 
     /// Adds a stream or table, or replaces the one with its name.

@@ -194,6 +194,7 @@ impl<'a> Grouping<'a> {
 /// Whether there is a scalar, lambda or aggregate function with this name.
 pub(super) fn is_known(name: &str) -> bool {
     LAMBDA_FUNCTIONS.contains(&name)
+        || name == crate::predictions::PREDICT
         || functions::function(name).is_some()
         || functions::aggregate(name).is_some()
 }

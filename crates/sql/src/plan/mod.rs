@@ -44,6 +44,7 @@ pub(crate) use self::with::With;
 use crate::expressions::ModelCall;
 use crate::formats::Layout;
 use crate::operators::Operator;
+use crate::predictions::Predictor;
 use crate::state::StoreSpec;
 
 /// A query as a graph of operators.
@@ -55,6 +56,8 @@ pub(crate) struct Plan {
     pub(crate) repartitions: Vec<Repartition>,
     /// The columns of the result that a model fills.
     pub(crate) models: Vec<ModelCall>,
+    /// The models that `ML_PREDICT` calls.
+    pub(crate) predictors: Vec<Arc<Predictor>>,
     /// The node after which the next one is added.
     tail: Option<usize>,
     /// The node whose store pull queries read, with the layout of the key by which it is partitioned.

@@ -15,6 +15,7 @@ use crate::operators::{AggregateColumn, Row, Windows};
 use crate::parser::ast::{Direction, Query, SourceKind};
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
+use crate::predictions::{Predictor, bind};
 use crate::types::{SqlType, Value};
 
 /// The aggregate functions whose result is the same for all orders of the rows.
@@ -29,6 +30,7 @@ pub(crate) struct Pull {
     /// The keys that the rows may have, if the condition lists them.
     pub(crate) keys: Option<Vec<Vec<Value>>>,
     pub(crate) search: Option<Search>,
+    pub(crate) predictors: Vec<Arc<Predictor>>,
     pub(crate) times: TimeRange,
     filter: Option<Compiled>,
     /// What is computed for each row: the keys and arguments of `groups`, or else the same as their [`columns`](Groups::columns).
@@ -117,6 +119,7 @@ pub(crate) fn is_summary(query: &Query) -> bool {
 pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
     let source = catalogue.source(&query.from.name)?;
     check_clauses(query, source)?;
+    let (query, predictors) = &bind(&catalogue.predictors, query);
     let alias = query.from.alias();
     let scope = Scope::of(alias, &source.key.columns, &source.value_columns(), source.window.is_some());
     let projection = Projection { scope: &scope, is_join: false, with_windows: true, new_keys: None };
@@ -151,6 +154,7 @@ pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
         filter: query.filter.as_ref().map(|filter| where_condition(filter, &scope)).transpose()?,
         keys: query.filter.as_ref().and_then(|filter| keys_of(&qualified(filter, &scope), &scope, source)),
         search,
+        predictors: predictors.clone(),
         times: TimeRange::of(query)?,
         steps: steps(query, groups.as_ref(), &header),
         inputs,

@@ -17,6 +17,7 @@ use crate::operators::{
 use crate::parser::ast::{Emit, Query, SelectItem, SourceKind, Window, WindowKind};
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
+use crate::predictions::bind;
 use crate::state::StoreSpec;
 use crate::types::SqlType;
 
@@ -119,10 +120,13 @@ impl Rows {
 /// Plans a `SELECT`, clause by clause.
 pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -> Result<Planned> {
     check_clauses(query)?;
+    super::check_vector_spaces(catalogue, query)?;
+    let (query, predictors) = &bind(&catalogue.predictors, query);
     let total = (is_grouped(query) && query.group_by.is_empty()).then(|| with_one_group(query, purpose));
     let query = total.as_ref().unwrap_or(query);
     let from = Arc::clone(catalogue.source(&query.from.name)?);
     let (mut rows, reads) = read_sources(catalogue, query, &from, purpose.settings())?;
+    rows.plan.predictors.clone_from(predictors);
     let gets_key =
         !query.group_by.is_empty() || query.partition_by.as_ref().is_some_and(|keys| !keys.is_empty());
     if gets_key && rows.topic_format == Format::None {

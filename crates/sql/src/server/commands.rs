@@ -31,7 +31,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) struct Command {
     pub(super) statement: String,
     pub(super) properties: BTreeMap<String, String>,
-    /// The columns that the statement omits, as SQL. They come from the schema registry, or were guessed from records.
+    /// The columns that the statement omits, as SQL. They come from the schema registry, or were guessed from records. For an
+    /// ONNX model, what was read from its file.
     pub(super) columns: Option<String>,
     /// The user who has sent it. Earlier releases store none, and ignore it.
     pub(super) caller: Option<Caller>,

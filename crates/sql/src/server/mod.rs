@@ -17,6 +17,7 @@ mod http;
 mod inference;
 mod inserts;
 mod metrics;
+mod predictors;
 mod print;
 mod pulls;
 mod queries;

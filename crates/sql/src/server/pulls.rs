@@ -15,7 +15,8 @@ use super::queries::{Answer, Rows, row_text};
 use super::statements::Request;
 use crate::parser::ast::{Query, SourceKind};
 use crate::plan::{Plan, Pull, Search, at_time, plan_pull};
-use crate::rights::Rights;
+use crate::predictions::load_all;
+use crate::rights::{Needs, Rights};
 use crate::tasks::{PullError, Pulled, RunError, Stores, Summary, TopicPull, pull};
 use crate::topics::{list_offsets, partitions_of};
 use crate::types::{base64, from_base64};
@@ -62,7 +63,14 @@ pub(super) async fn run(
                 plan_pull(&catalogue, &query).map_err(|error| ApiError::statement(&error, &request.text))?,
             )
         };
-        let answer = match materialized(engine, &planned)? {
+        let table = materialized(engine, &planned)?;
+        let models = planned.predictors.iter().map(|predictor| predictor.name.clone()).collect();
+        rights.require_needs(&Needs { models, ..Needs::default() })?;
+        // The columns of a table are computed from its store when they are read.
+        for predictors in table.iter().map(|table| &table.plan.predictors).chain([&planned.predictors]) {
+            load_all(predictors).await.map_err(|why| ApiError::new(40001, why).about(&request.text))?;
+        }
+        let answer = match table {
             Some(table) if is_forwarded => answer_other_server(engine, planned, table).await,
             None if is_forwarded => Err(PullError::NotMaterialized.into()),
             Some(table) if !is_behind(engine, &planned, &table.group).await? => {

@@ -91,7 +91,7 @@ impl PlannedQuery {
         if !self.sink.source.is_source {
             needs.writes.push(topic.clone());
         }
-        if !needs.models.is_empty() {
+        if !self.planned.plan.models.is_empty() {
             needs.writes.push(dead_letter_topic(topic));
         }
         needs

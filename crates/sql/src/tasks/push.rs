@@ -22,6 +22,7 @@ use crate::models::{Asker, Models, Recent, rows_at_once};
 use crate::operators::Row;
 use crate::parser::ast::SourceKind;
 use crate::plan::{Plan, Planned};
+use crate::predictions::load_all;
 use crate::rights::{Needs, Rights};
 use crate::state::Memory;
 use crate::topics::{list_offsets, offsets_since, partitions_of};
@@ -111,6 +112,7 @@ impl Push {
                 () = rows.closed() => break,
             };
             self.rights.require_needs(&self.needs)?;
+            load_all(&tasks.plan.predictors).await.map_err(RunError::Query)?;
             tasks.add(&records?, &self.schemas).await?;
             tasks.update_has_more(&consumer);
             tasks.run()?;

@@ -27,6 +27,7 @@ use super::task::PlanOutput;
 use super::upstream::Upstream;
 use crate::models::{Models, Recent, Unanswered, rows_at_once};
 use crate::plan::{Plan, Source};
+use crate::predictions::load_all;
 use crate::rights::{Forbidden, Needs, Rights};
 use crate::state::{StateDirectory, StoreError};
 
@@ -134,6 +135,14 @@ impl Job {
     /// Checks the rights of the owner. That takes no request, but is still too slow for each record.
     pub(super) fn check_rights(&self) -> Result<(), Forbidden> {
         self.owner.require_needs(&self.needs)
+    }
+
+    /// Loads the files of `ML_PREDICT`. After a start, all stored statements must have run, since one may replace a file.
+    async fn load_predictors(&self) -> Result<(), RunError> {
+        if !self.plan.predictors.is_empty() {
+            self.models.until_statements_have_run().await;
+        }
+        load_all(&self.plan.predictors).await.map_err(RunError::Query)
     }
 
     pub(super) fn input_of(&self, topic: &str) -> Option<usize> {
@@ -307,6 +316,7 @@ async fn attempt(
     orders: watch::Receiver<Order>,
 ) -> Result<(), RunError> {
     job.check_rights()?;
+    job.load_predictors().await?;
     let output = match job.sink.is_source {
         true => PlanOutput::Nothing,
         false => PlanOutput::Records(Arc::new(job.schemas.with_registered_schemas(&job.sink).await?)),
@@ -402,6 +412,7 @@ async fn process_until_stopped(
         }
         let polled = polled?;
         job.check_rights()?;
+        job.load_predictors().await?;
         tasks.process(consumer, &polled).await?;
         if !polled.is_empty() && !tasks.is_waiting && tasks.has_read_all(consumer) {
             next_poll += gather;
