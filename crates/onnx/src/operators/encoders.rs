@@ -1,0 +1,109 @@
+//! `LabelEncoder` and `OneHotEncoder`.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use super::{Kernel, elementwise, kernel};
+use crate::Kind;
+use crate::attributes::Attributes;
+use crate::error::{Error, Result, require};
+use crate::tensor::{Data, Dims, Element, Tensor};
+
+#[derive(PartialEq, Eq, Hash)]
+enum Key {
+    /// The bits, with one form of NaN and one of zero.
+    Real(u64),
+    Integer(i64),
+    Text(Arc<str>),
+}
+
+impl Key {
+    fn at(tensor: &Tensor, offset: usize) -> Self {
+        match &tensor.data {
+            Data::Reals(values) if values[offset].is_nan() => Self::Real(f64::NAN.to_bits()),
+            Data::Reals(values) => Self::Real((values[offset] + 0.0).to_bits()),
+            Data::Integers(values) => Self::Integer(values[offset]),
+            Data::Texts(values) => Self::Text(values[offset].clone()),
+        }
+    }
+}
+
+/// The place of each category in its list.
+struct Categories {
+    kind: Kind,
+    places: HashMap<Key, usize>,
+}
+
+impl Categories {
+    fn new(list: &Tensor, node: &mut Attributes) -> Self {
+        node.memory += list.dims.count() * size_of::<(Key, usize)>();
+        // Of two equal keys the first counts.
+        let places = (0..list.dims.count()).rev().map(|place| (Key::at(list, place), place)).collect();
+        Self { kind: list.element.kind(), places }
+    }
+
+    fn find<'a>(&'a self, x: &'a Tensor) -> Result<impl Iterator<Item = Option<usize>> + 'a> {
+        require!(
+            x.element.kind() == self.kind,
+            "a category is {} and the input {}",
+            self.kind,
+            x.element.kind()
+        );
+        Ok((0..x.dims.count()).map(|offset| self.places.get(&Key::at(x, offset)).copied()))
+    }
+}
+
+pub(super) fn label_encoder(node: &mut Attributes) -> Result<Kernel> {
+    if node.opset < 2 {
+        let remedy = "export the model with `target_opset={'': 21, 'ai.onnx.ml': 3}`";
+        return Err(Error::Unsupported { what: "opset 1 of ai.onnx.ml".into(), remedy });
+    }
+    let (keys, values) = (node.list("keys")?, node.list("values")?);
+    let count = keys.dims.count();
+    require!(values.dims.count() == count, "keys and values differ in length");
+    let one = Dims::new([1])?;
+    let real = node.float("default_float", -0.0)?;
+    let integer = node.integer("default_int64")?.unwrap_or(-1);
+    let text = node.text("default_string")?.unwrap_or_else(|| "_Unused".into());
+    let default = match (node.tensor("default_tensor")?, &values.data) {
+        (Some(tensor), _) => tensor.reshaped(one)?,
+        (None, Data::Reals(_)) => Tensor::from_reals(values.element, one, vec![real]),
+        (None, Data::Integers(_)) => Tensor::from_integers(values.element, one, vec![integer]),
+        (None, Data::Texts(_)) => Tensor::from_texts(one, vec![text.into()]),
+    };
+    let (categories, values) = (Categories::new(&keys, node), Tensor::concat(&[&values, &default], 0)?);
+    kernel(move |call| {
+        let x = call.input(0)?;
+        Ok(values.pick(x.dims, categories.find(x)?.map(|place| place.unwrap_or(count))))
+    })
+}
+
+pub(super) fn one_hot_encoder(node: &mut Attributes) -> Result<Kernel> {
+    let (list, lenient) = (node.list("cats")?, node.flag("zeros", true)?);
+    let (categories, count) = (Categories::new(&list, node), list.dims.count());
+    kernel(move |call| {
+        let given = call.input(0)?;
+        let x = if given.element.kind() == Kind::Float {
+            &elementwise::convert(given, Element::Int64)?
+        } else {
+            given
+        };
+        let dims = Dims::new(x.dims.iter().copied().chain([count]))?;
+        let mut values = vec![0.0; dims.count()];
+        for (offset, place) in categories.find(x)?.enumerate() {
+            match place {
+                Some(place) => values[offset * count + place] = 1.0,
+                None if lenient || call.budget.trial => {}
+                None => return Err(unknown(&given.pick(Dims::default(), [offset].into_iter()))),
+            }
+        }
+        Ok(Tensor::from_reals(Element::Float, dims, values))
+    })
+}
+
+fn unknown(category: &Tensor) -> Error {
+    Error::Row(format!(
+        "the model does not know the category '{}'; filter such rows out, or train with `handle_unknown='ignore'`",
+        category.labels().concat()
+    ))
+}
