@@ -1,4 +1,4 @@
-//! Columns that a model fills: `AI_COMPLETE` and `AI_EMBEDDING`.
+//! Columns that a model fills: `AI_COMPLETE`, `AI_CLASSIFY` and `AI_EMBEDDING`.
 
 use super::compile::{Compiled, compile};
 use super::scope::Scope;
@@ -7,12 +7,16 @@ use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError, parse_columns};
 use crate::types::{SqlType, Value};
 
+const LABELS: &str = "ARRAY['refund', 'praise']";
+
 /// What a model does with a text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ModelTask {
     Complete,
     /// An answer of this type, a `STRUCT`.
     Extract(SqlType),
+    /// One of these labels. They differ even without case.
+    Classify(Vec<String>),
     Embed,
 }
 
@@ -29,6 +33,7 @@ pub(crate) struct ModelCall {
 pub(crate) fn model_task(name: &str) -> Option<ModelTask> {
     match name {
         "AI_COMPLETE" => Some(ModelTask::Complete),
+        "AI_CLASSIFY" => Some(ModelTask::Classify(Vec::new())),
         "AI_EMBEDDING" => Some(ModelTask::Embed),
         _ => None,
     }
@@ -43,6 +48,13 @@ pub(crate) fn model_request(
     let ExprKind::Call { name, arguments } = &expression.kind else { return Ok(None) };
     let Some(task) = model_task(name) else { return Ok(None) };
     let (model, text, task) = match (&arguments[..], task) {
+        ([model, text, labels], ModelTask::Classify(_)) => {
+            (model, text, ModelTask::Classify(labels_of(labels)?))
+        }
+        (_, ModelTask::Classify(_)) => {
+            let message = format!("{name} takes the name of a model, a text, and labels such as {LABELS}");
+            return Err(StatementError::new(expression.at(), message));
+        }
         ([model, text], task) => (model, text, task),
         ([model, text, answer], ModelTask::Complete) => {
             (model, text, ModelTask::Extract(answer_type(answer)?))
@@ -56,13 +68,34 @@ pub(crate) fn model_request(
     let (model, text) =
         (compile(model, scope)?.cast_to(&SqlType::Varchar), compile(text, scope)?.cast_to(&SqlType::Varchar));
     let answer = match &task {
-        ModelTask::Complete => SqlType::Varchar,
+        ModelTask::Complete | ModelTask::Classify(_) => SqlType::Varchar,
         ModelTask::Extract(answer) => answer.clone(),
         ModelTask::Embed => SqlType::Array(Box::new(SqlType::Double)),
     };
     let request =
         Compiled::new(answer, move |cells| Ok(Value::Struct(vec![model.eval(cells)?, text.eval(cells)?])));
     Ok(Some((request, ModelCall { column, task, model: name })))
+}
+
+/// The labels of `AI_CLASSIFY`. They become instructions, so records cannot choose them.
+fn labels_of(argument: &Expr) -> Result<Vec<String>> {
+    let wrong = |at: &Expr| {
+        StatementError::new(
+            at.at(),
+            format!("the labels must be two or more texts in quotes, such as {LABELS}"),
+        )
+    };
+    let ExprKind::Array(items) = &argument.kind else { return Err(wrong(argument)) };
+    let (mut labels, mut seen) = (Vec::new(), std::collections::BTreeSet::new());
+    for item in items {
+        let ExprKind::Text(label) = &item.kind else { return Err(wrong(item)) };
+        if label.trim().is_empty() || !seen.insert(label.trim().to_lowercase()) {
+            let message = format!("the label '{label}' is empty or occurs twice; case does not count");
+            return Err(StatementError::new(item.at(), message));
+        }
+        labels.push(label.clone());
+    }
+    if labels.len() < 2 { Err(wrong(argument)) } else { Ok(labels) }
 }
 
 /// The type in `AI_COMPLETE('model', text, 'STRUCT<total DOUBLE, currency VARCHAR>')`.
@@ -108,6 +141,22 @@ fn unfit_type(sql_type: &SqlType) -> Option<&SqlType> {
 mod tests {
     use super::*;
     use crate::parser::parse_expression;
+
+    #[test]
+    fn labels_are_distinct_constants() {
+        let labels = |text: &str| labels_of(&parse_expression(text).unwrap());
+        assert_eq!(labels("ARRAY['a', 'B']"), Ok(vec!["a".to_owned(), "B".to_owned()]));
+        for (wrong, remedy) in [
+            ("tags", "texts in quotes"),
+            ("ARRAY['a']", "two or more"),
+            ("ARRAY['a', tag]", "texts in quotes"),
+            ("ARRAY['a', 'A']", "'A' is empty or occurs twice"),
+            ("ARRAY['a', ' ']", "is empty"),
+        ] {
+            let error = labels(wrong).unwrap_err().message;
+            assert!(error.contains(remedy), "{wrong}: {error}");
+        }
+    }
 
     #[test]
     fn types_of_answers() {

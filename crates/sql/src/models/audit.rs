@@ -75,6 +75,10 @@ impl AuditTopic {
         }
     }
 
+    pub(super) fn service(&self) -> &str {
+        &self.service
+    }
+
     fn followed_from(&self, start: StartAt) -> FollowedTopic {
         let topic = FollowedTopicConfig {
             creates: false,

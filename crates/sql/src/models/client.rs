@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, oneshot, watch};
 
 use super::apis;
 use super::audit::{AuditTopic, Outcomes};
 use super::config::ModelConfig;
-use super::definition::{Definition, Provider};
+use super::definition::{Audit, Definition, Provider};
 use super::key::Keys;
+use super::local::{Loaded, LocalModel, ModelStore, Urgency};
 use super::recent::Recent;
 use super::record::{Asker, Call, Outcome, hash_of, to_json};
 use super::rows::{Question, fill, take_questions};
@@ -21,6 +22,9 @@ use super::server::{Capacity, Limits, ModelServer, Unanswered};
 use super::spending::until_midnight;
 use crate::expressions::{ModelCall, ModelTask};
 use crate::operators::Row;
+use crate::parser::StatementError;
+use crate::parser::ast::{IfTaken, Statement};
+use crate::types::Value;
 
 /// After this time no further questions are asked for the rows that are answered together: the query would lose its partitions. It
 /// restarts, and has the answers that it got.
@@ -29,12 +33,16 @@ const ROWS_LIMIT: Duration = Duration::from_secs(300);
 /// The most names without a statement that are known at once. Records may have any.
 const NAMES_MAX: usize = 1000;
 
+/// The query of the questions of pull queries in the audit topic.
+const PULL_QUERY: &str = "PULL";
+
 /// All models of a process.
 #[derive(Debug)]
 pub(crate) struct Models {
     config: ModelConfig,
     keys: Keys,
     audit: Arc<AuditTopic>,
+    store: Arc<ModelStore>,
     /// Asks models and writes to the audit topic, even if the query that asks ends meanwhile.
     runtime: Handle,
     /// By their names in statements.
@@ -52,17 +60,19 @@ pub(crate) struct Models {
 struct Group {
     server: Arc<ModelServer>,
     task: ModelTask,
+    urgency: Urgency,
     questions: Vec<(usize, String)>,
 }
 
 impl Models {
     /// Must be called within the runtime that is to ask the models.
-    pub(crate) fn new(config: ModelConfig, keys: Keys, audit: AuditTopic) -> Self {
+    pub(crate) fn new(config: ModelConfig, keys: Keys, audit: AuditTopic, store: ModelStore) -> Self {
         Self {
             capacity_of_others: Capacity::new(config.rate, config.concurrency),
             config,
             keys,
             audit: Arc::new(audit),
+            store: Arc::new(store),
             runtime: Handle::current(),
             created: Mutex::default(),
             others: Mutex::default(),
@@ -75,6 +85,61 @@ impl Models {
     /// that a later one has replaced.
     pub(crate) fn open(&self) {
         self.is_open.send_replace(true);
+        self.created.lock().values().filter_map(|server| server.local.as_ref()).for_each(LocalModel::load);
+    }
+
+    /// Loads the local model that a new statement creates, and adds its revision and fingerprint to the statement's text, so that all
+    /// servers use the same files. The caller keeps the result until the statement has run, or else the model is loaded again.
+    pub(crate) async fn pin(
+        &self,
+        statement: &Statement,
+        text: &mut String,
+    ) -> Result<Option<Arc<Loaded>>, StatementError> {
+        let Statement::CreateModel(create) = statement else { return Ok(None) };
+        let definition = Definition::read(&create.name, &create.properties)?;
+        let is_taken =
+            create.if_taken != IfTaken::Replace && self.created.lock().contains_key(&definition.name);
+        if definition.provider != Provider::Local || is_taken {
+            return Ok(None);
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.store.load(definition, |loaded| drop(sender.send(loaded)));
+        let (pinned, loaded) =
+            receiver.await.unwrap_or_else(|error| Err(error.to_string())).map_err(|why| {
+                StatementError::new(
+                    create.name.at,
+                    format!("the model {} cannot be loaded: {why}", create.name.text),
+                )
+            })?;
+        *text = pinned.statement(create.if_taken);
+        Ok(Some(loaded))
+    }
+
+    /// Refuses a new definition of a model that the calls of a query could not use, or that would mix the vectors of a local model with
+    /// others. Vendors' models may be replaced, since their names do not tell whether the weights differ.
+    pub(crate) fn check_replacement(
+        &self,
+        new: &Definition,
+        query: &str,
+        calls: &[ModelCall],
+    ) -> Result<(), String> {
+        let Some(old) = self.created(&new.name).map(|server| Arc::clone(&server.definition)) else {
+            return Ok(());
+        };
+        if old.provider != Provider::Local && new.provider != Provider::Local {
+            return Ok(());
+        }
+        for call in calls.iter().filter(|call| self.uses(call, &new.name)) {
+            apis::check(new, &call.task).map_err(|why| format!("{query} could not go on: {why}"))?;
+            if call.task == ModelTask::Embed && old.vector_space() != new.vector_space() {
+                return Err(format!(
+                    "{query} writes vectors of {}, which cannot be compared with those of other weights: give the new model another name, \
+                     or TERMINATE the query first",
+                    new.name
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Adds a model, or replaces the one with its name.
@@ -82,7 +147,11 @@ impl Models {
         let limits = Limits { usual: self.config.load_timeout, first: self.config.load_timeout };
         let capacity = Capacity::new(self.config.rate, self.config.concurrency);
         let name = definition.name.clone();
-        let server = ModelServer::new(definition, None, limits, capacity);
+        let local = || LocalModel::new(Arc::clone(&definition), Arc::clone(&self.store));
+        let local = (definition.provider == Provider::Local).then(local);
+        // Until all stored statements have run, a later one may drop the model.
+        local.iter().filter(|_| *self.is_open.borrow()).for_each(LocalModel::load);
+        let server = ModelServer::new(definition, None, limits, capacity).with_local(local);
         self.created.lock().insert(name, Arc::new(server));
         self.resumed.notify_waiters();
     }
@@ -197,6 +266,51 @@ impl Models {
         Ok(fill(rows, &questions, outcomes))
     }
 
+    /// The vector of one text, for a pull query. It blocks the thread for up to `limit`, so no task of the models' runtime may call it.
+    /// The caller checks the user's right to the model. A local model answers before the rows of streams.
+    pub(crate) fn vector_of(
+        self: &Arc<Self>,
+        model: &str,
+        text: &str,
+        limit: Duration,
+    ) -> Result<Vec<f64>, String> {
+        let server = self.server(model, true).map_err(|unanswered| unanswered.why)?;
+        apis::check(&server.definition, &ModelTask::Embed)?;
+        let hash = apis::request(&server.definition, &ModelTask::Embed, &[text]).as_ref().map(hash_of);
+        let questions = vec![(0, hash.unwrap_or_default())];
+        let group = Group {
+            server: Arc::clone(&server),
+            task: ModelTask::Embed,
+            urgency: Urgency::Question,
+            questions,
+        };
+        let (models, question) = (Arc::clone(self), Question::of_pull_query(model, text));
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let give_up = Instant::now() + limit;
+        self.runtime.spawn(async move {
+            let asker = Asker {
+                service: models.audit.service().to_owned(),
+                query: PULL_QUERY.to_owned(),
+                topic: None,
+                partition: -1,
+            };
+            let _ = sender.send(models.ask(group, &asker, &Recent::default(), &[question], give_up).await);
+        });
+        let answered = receiver.recv_timeout(limit).map_err(|_| {
+            let why = server.obstacle().or_else(|| self.audit.problem());
+            let why = why.unwrap_or_else(|| "it is busy or slow; try again".to_owned());
+            format!("the model {model} has not answered within {} s: {why}", limit.as_secs_f32())
+        })?;
+        match answered.map_err(|unanswered| unanswered.to_string())?.pop() {
+            Some((_, Outcome::Answer(Value::Array(numbers)))) => Ok(numbers
+                .iter()
+                .filter_map(|number| if let Value::Double(number) = number { Some(*number) } else { None })
+                .collect()),
+            Some((_, Outcome::Fault(why))) => Err(format!("the model {model} gives no answer: {why}")),
+            _ => Err(format!("the model {model} gives no vector")),
+        }
+    }
+
     /// Asks the questions of a group. If one text of several is at fault, it is found by halves.
     async fn ask(
         &self,
@@ -206,15 +320,20 @@ impl Models {
         questions: &[Question],
         give_up: Instant,
     ) -> Result<Vec<(usize, Outcome)>, Unanswered> {
-        let Group { server, task, questions: all } = group;
+        let Group { server, task, urgency, questions: all } = group;
         let mut answered = Vec::new();
         let mut parts = vec![&all[..]];
         while let Some(part) = parts.pop() {
             // Also until the audit topic has the answers, so that few requests exceed the tokens of a day.
-            let _permit = server.permit().await;
+            let skips_queue = server.local.is_some() && urgency == Urgency::Question;
+            let _permit = if skips_queue { None } else { server.permit().await };
             self.check_budget(&server).await?;
             let texts: Vec<&str> = part.iter().map(|(index, _)| questions[*index].text.as_str()).collect();
-            let (response, took) = server.ask(&self.keys, &task, &texts, give_up).await?;
+            let started = Instant::now();
+            let (response, took) = match &server.local {
+                Some(local) => (local.ask(&task, &texts, urgency, give_up).await?, started.elapsed()),
+                None => server.ask(&self.keys, &task, &texts, give_up).await?,
+            };
             let (outcomes, tokens) = match response {
                 Ok(reply) => (reply.answers.into_iter().map(Outcome::Answer).collect(), reply.tokens),
                 Err(_) if part.len() > 1 => {
@@ -227,6 +346,10 @@ impl Models {
             let milliseconds = took.as_millis() as u64;
             let mut records = Vec::new();
             for (number, ((index, hash), outcome)) in part.iter().zip(outcomes).enumerate() {
+                if server.definition.audit == Audit::None {
+                    answered.push((*index, outcome));
+                    continue;
+                }
                 let call = Call {
                     offset: questions[*index].offset,
                     question: questions[*index].text.clone(),
@@ -240,7 +363,9 @@ impl Models {
                 recent.add(asker.partition, call.hash, call.outcome.clone());
                 answered.push((*index, call.outcome));
             }
-            self.audit.write(&asker.query, records).await;
+            if !records.is_empty() {
+                self.audit.write(&asker.query, records).await;
+            }
         }
         Ok(answered)
     }
@@ -290,10 +415,21 @@ impl Models {
 
     /// The state of a created model, and the tokens that it has used today.
     pub(crate) async fn state(self: &Arc<Self>, name: &str) -> (Option<String>, Option<u64>) {
-        let obstacle = self.created(name).and_then(|server| server.obstacle());
+        let server = self.created(name);
+        let obstacle = server.as_ref().and_then(|server| server.obstacle());
+        // If it has failed some time ago, the next look may find it loaded.
+        server.iter().filter_map(|server| server.local.as_ref()).for_each(LocalModel::load);
+        if server.is_some_and(|server| server.definition.audit == Audit::None) {
+            return (obstacle, None);
+        }
         let (models, name) = (Arc::clone(self), name.to_owned());
         let tokens = self.runtime.spawn(async move { models.audit.tokens_today(&name).await });
         (obstacle, tokens.await.ok().and_then(Result::ok))
+    }
+
+    /// What the user of a created model should know, though it answers.
+    pub(crate) fn warning(&self, name: &str) -> Option<String> {
+        self.created(name)?.local.as_ref()?.warning()
     }
 
     /// The answers that a query has in the audit topic, for each partition from a [position](Self::position) on. Later positions are
@@ -326,13 +462,18 @@ fn add_to_group(
     task: &ModelTask,
     question: (usize, String),
 ) {
-    let size = if *task == ModelTask::Embed { apis::TEXTS_MAX } else { 1 };
+    let size = if *task == ModelTask::Embed || server.local.is_some() { apis::TEXTS_MAX } else { 1 };
     let has_room = |group: &&mut Group| {
         group.task == *task && group.questions.len() < size && Arc::ptr_eq(&group.server, &server)
     };
     match groups.iter_mut().find(has_room) {
         Some(group) => group.questions.push(question),
-        None => groups.push(Group { server, task: task.clone(), questions: vec![question] }),
+        None => groups.push(Group {
+            server,
+            task: task.clone(),
+            urgency: Urgency::Backlog,
+            questions: vec![question],
+        }),
     }
 }
 

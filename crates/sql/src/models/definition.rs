@@ -1,7 +1,10 @@
 //! `CREATE MODEL … WITH (…)`: which model answers, how it is asked, and what it may cost.
 
+use ottla_embedding::WORKING_MODELS;
+
 use super::key::KeyReference;
-use crate::parser::ast::{Name, Properties, PropertyValue};
+use super::local;
+use crate::parser::ast::{IfTaken, Name, Properties, PropertyValue};
 use crate::parser::{Result, StatementError};
 
 /// The API of a model's server.
@@ -11,16 +14,19 @@ pub(crate) enum Provider {
     OpenAi,
     Anthropic,
     Google,
+    /// No server: an embedding model in this process.
+    Local,
 }
 
 impl Provider {
-    const ALL: [Self; 3] = [Self::OpenAi, Self::Anthropic, Self::Google];
+    const ALL: [Self; 4] = [Self::OpenAi, Self::Anthropic, Self::Google, Self::Local];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::OpenAi => "openai",
             Self::Anthropic => "anthropic",
             Self::Google => "google",
+            Self::Local => "local",
         }
     }
 
@@ -30,6 +36,7 @@ impl Provider {
             Self::OpenAi => "https://api.openai.com/v1",
             Self::Anthropic => "https://api.anthropic.com",
             Self::Google => "https://generativelanguage.googleapis.com",
+            Self::Local => "",
         }
     }
 }
@@ -42,6 +49,8 @@ pub(crate) enum Audit {
     Full,
     /// Only hashes of the questions. A query that is killed has to ask again.
     Hashes,
+    /// Nothing. Only for local models, whose answers cost nothing and can be computed again.
+    None,
 }
 
 impl Audit {
@@ -49,9 +58,11 @@ impl Audit {
         match self {
             Self::Full => "full",
             Self::Hashes => "hashes",
+            Self::None => "none",
         }
     }
 
+    /// Reads what all models may have.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         [Self::Full, Self::Hashes].into_iter().find(|audit| audit.name().eq_ignore_ascii_case(text))
     }
@@ -63,7 +74,7 @@ pub(crate) struct Definition {
     /// Its name in statements.
     pub(crate) name: String,
     pub(crate) provider: Provider,
-    /// Its name at the provider.
+    /// Its name at the provider, or the folder of a local one.
     pub(crate) model: String,
     /// Without a slash at the end.
     pub(crate) url: String,
@@ -73,6 +84,9 @@ pub(crate) struct Definition {
     pub(crate) max_tokens: Option<u32>,
     pub(crate) tokens_per_day: Option<u64>,
     pub(crate) audit: Audit,
+    /// The revision at the hub, and the fingerprint of the files. Stored statements of local models have them.
+    pub(crate) revision: Option<String>,
+    pub(crate) fingerprint: Option<String>,
 }
 
 impl Definition {
@@ -87,8 +101,23 @@ impl Definition {
             system: None,
             max_tokens: None,
             tokens_per_day: None,
-            audit: Audit::default(),
+            audit: if provider == Provider::Local { Audit::None } else { Audit::default() },
+            revision: None,
+            fingerprint: None,
         }
+    }
+
+    /// Equal for two models exactly if their vectors can be compared. The same files are the same local model, wherever they are.
+    pub(crate) fn vector_space(&self) -> String {
+        let model = self.fingerprint.as_ref().unwrap_or(&self.model);
+        let model =
+            model.strip_prefix("models/").filter(|_| self.provider == Provider::Google).unwrap_or(model);
+        format!("{}:{model}", self.provider.name())
+    }
+
+    /// Whether a local model is a folder of the servers, and not one of the hub.
+    pub(super) fn is_folder(&self) -> bool {
+        self.model.starts_with('/')
     }
 
     /// Reads the properties of a statement.
@@ -99,11 +128,12 @@ impl Definition {
         };
         let missing = |what: &str| StatementError::new(name.at, format!("{} needs {what}", name.text));
         let provider = text("PROVIDER")?;
-        let provider = provider
-            .ok_or_else(|| missing("PROVIDER='openai', 'anthropic' or 'google' in its WITH clause"))?;
+        let provider = provider.ok_or_else(|| {
+            missing("PROVIDER='local', 'openai', 'anthropic' or 'google' in its WITH clause")
+        })?;
         let known = Provider::ALL.into_iter().find(|known| known.name().eq_ignore_ascii_case(&provider));
         let provider = known.ok_or_else(|| {
-            let hint = "openai, anthropic or google would be right; openai also stands for Ollama, vLLM and others with its API";
+            let hint = "local, openai, anthropic or google would be right; openai also stands for Ollama, vLLM and others with its API";
             StatementError::new(at(properties, "PROVIDER"), format!("the provider {provider} is unknown: {hint}"))
         })?;
         let model = text("MODEL")?;
@@ -111,7 +141,13 @@ impl Definition {
             model.ok_or_else(|| missing("MODEL='…' in its WITH clause, the model's name at the provider"))?;
         let mut definition = Self::new(&name.text, provider, &model, provider.url());
         for (name, value) in properties {
-            definition.set(name, value)?;
+            match provider {
+                Provider::Local => definition.set_local(name, value)?,
+                _ => definition.set(name, value)?,
+            }
+        }
+        if provider == Provider::Local {
+            return definition.checked_local(properties);
         }
         if !is_model_name(provider, &definition.model) {
             let message = format!("{} has no model called '{}'", provider.name(), definition.model);
@@ -146,19 +182,81 @@ impl Definition {
         Ok(())
     }
 
+    fn set_local(&mut self, name: &Name, value: &PropertyValue) -> Result<()> {
+        let wrong = |message: &str| StatementError::new(name.at, message);
+        match name.text.as_str() {
+            "PROVIDER" | "MODEL" | "TOKENS_PER_DAY" => self.set(name, value)?,
+            "AUDIT" => {
+                let text = text_of(name, value)?;
+                let audit =
+                    Audit::parse(&text).or_else(|| text.eq_ignore_ascii_case("none").then_some(Audit::None));
+                self.audit = audit.ok_or_else(|| wrong("AUDIT must be 'none', 'hashes' or 'full'"))?;
+            }
+            "REVISION" => {
+                let revision =
+                    Some(text_of(name, value)?).filter(|text| local::is_revision(text) && !self.is_folder());
+                let hint =
+                    "REVISION must be a branch, a tag or a commit at huggingface.co; a folder has none";
+                self.revision = Some(revision.ok_or_else(|| wrong(hint))?);
+            }
+            "FINGERPRINT" => {
+                let is_hex =
+                    |text: &String| text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+                let fingerprint = Some(text_of(name, value)?.to_ascii_lowercase()).filter(is_hex);
+                let hint =
+                    "FINGERPRINT must be the 32 digits that DESCRIBE MODEL and `ottla model fetch` show";
+                self.fingerprint = Some(fingerprint.ok_or_else(|| wrong(hint))?);
+            }
+            other => {
+                return Err(wrong(&format!(
+                    "{other} is not a property of a local model; there are PROVIDER, MODEL, REVISION, FINGERPRINT, TOKENS_PER_DAY and AUDIT, \
+                     and HF_ENDPOINT and HF_TOKEN in the server's environment name a mirror and a token"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn checked_local(self, properties: &Properties) -> Result<Self> {
+        if !self.is_folder() && !local::is_model_name(&self.model) {
+            let message = format!(
+                "MODEL must be OWNER/NAME at huggingface.co, or the absolute path of a folder; {WORKING_MODELS}"
+            );
+            return Err(StatementError::new(at(properties, "MODEL"), message));
+        }
+        if self.tokens_per_day.is_some() && self.audit == Audit::None {
+            let message = "TOKENS_PER_DAY is counted from the audit topic: add AUDIT='hashes'";
+            return Err(StatementError::new(at(properties, "TOKENS_PER_DAY"), message));
+        }
+        Ok(self)
+    }
+
+    /// The statement that creates this model.
+    pub(super) fn statement(&self, if_taken: IfTaken) -> String {
+        let start = match if_taken {
+            IfTaken::Refuse => "CREATE MODEL",
+            IfTaken::Keep => "CREATE MODEL IF NOT EXISTS",
+            IfTaken::Replace => "CREATE OR REPLACE MODEL",
+        };
+        let properties = self.properties().into_iter();
+        let properties: Vec<_> =
+            properties.map(|(name, value)| format!("{name}='{}'", value.replace('\'', "''"))).collect();
+        format!("{start} `{}` WITH ({});", self.name.replace('`', "``"), properties.join(", "))
+    }
+
     /// The properties with their values, as the statement would have them.
     pub(crate) fn properties(&self) -> Vec<(&'static str, String)> {
         let optional = [
+            ("URL", Some(self.url.clone()).filter(|url| !url.is_empty())),
+            ("REVISION", self.revision.clone()),
+            ("FINGERPRINT", self.fingerprint.clone()),
             ("KEY", self.key.as_ref().map(ToString::to_string)),
             ("SYSTEM", self.system.clone()),
             ("MAX_TOKENS", self.max_tokens.map(|number| number.to_string())),
             ("TOKENS_PER_DAY", self.tokens_per_day.map(|number| number.to_string())),
         ];
-        let mut properties = vec![
-            ("PROVIDER", self.provider.name().to_owned()),
-            ("MODEL", self.model.clone()),
-            ("URL", self.url.clone()),
-        ];
+        let mut properties =
+            vec![("PROVIDER", self.provider.name().to_owned()), ("MODEL", self.model.clone())];
         properties.extend(optional.into_iter().filter_map(|(name, value)| Some((name, value?))));
         properties.push(("AUDIT", self.audit.name().to_owned()));
         properties
@@ -238,6 +336,32 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn statement_of_a_local_model_is_read_as_written() {
+        let with = "PROVIDER='local', MODEL='/it''s', FINGERPRINT='00112233445566778899AABBCCDDEEFF'";
+        let definition = read(with).unwrap();
+        let statement = definition.statement(IfTaken::Replace);
+        let with =
+            "PROVIDER='local', MODEL='/it''s', FINGERPRINT='00112233445566778899aabbccddeeff', AUDIT='none'";
+        assert_eq!(statement, format!("CREATE OR REPLACE MODEL `SUMS` WITH ({with});"));
+        assert_eq!(read(with), Ok(definition));
+    }
+
+    #[test]
+    fn vector_space_is_that_of_the_weights() {
+        let space = |with: &str| read(with).unwrap().vector_space();
+        let local = |model, digit: &str| {
+            space(&format!("PROVIDER='local', MODEL='{model}', FINGERPRINT='{}'", digit.repeat(32)))
+        };
+        assert_eq!(local("a/b", "1"), local("/copy", "1"));
+        assert_ne!(local("a/b", "1"), local("a/b", "2"));
+        assert_eq!(
+            space("PROVIDER='google', MODEL='m'"),
+            space("PROVIDER='google', MODEL='models/m', AUDIT='hashes'")
+        );
+        assert_ne!(space("PROVIDER='google', MODEL='m'"), space("PROVIDER='openai', MODEL='m'"));
+    }
+
+    #[test]
     fn providers_have_their_own_urls() {
         for (provider, url) in [
             ("openai", "https://api.openai.com/v1"),
@@ -251,7 +375,7 @@ pub(super) mod tests {
     #[test]
     fn wrong_properties_name_the_remedy() {
         for (with, remedy) in [
-            ("MODEL='m'", "PROVIDER='openai', 'anthropic' or 'google'"),
+            ("MODEL='m'", "PROVIDER='local', 'openai', 'anthropic' or 'google'"),
             ("PROVIDER='openai'", "needs MODEL"),
             ("PROVIDER='ollama', MODEL='m'", "openai also stands for Ollama"),
             ("PROVIDER='google', MODEL='a?b'", "no model called 'a?b'"),
@@ -262,6 +386,14 @@ pub(super) mod tests {
             ("PROVIDER='openai', MODEL='m', MAX_TOKENS=5000000000", "a number of tokens, at least 1"),
             ("PROVIDER='openai', MODEL='m', AUDIT='no'", "'full' or 'hashes'"),
             ("PROVIDER='openai', MODEL='m', TEMPERATURE=1", "TEMPERATURE is not a property of a model"),
+            ("PROVIDER='openai', MODEL='m', AUDIT='none'", "'full' or 'hashes'"),
+            ("PROVIDER='local', MODEL='minilm'", "OWNER/NAME at huggingface.co, or the absolute path"),
+            ("PROVIDER='local', MODEL='../minilm'", "OWNER/NAME"),
+            ("PROVIDER='local', MODEL='a/b', REVISION='../c'", "a branch, a tag or a commit"),
+            ("PROVIDER='local', MODEL='/a', REVISION='main'", "a folder has none"),
+            ("PROVIDER='local', MODEL='a/b', FINGERPRINT='abc'", "32 digits"),
+            ("PROVIDER='local', MODEL='a/b', URL='http://x'", "HF_ENDPOINT"),
+            ("PROVIDER='local', MODEL='a/b', TOKENS_PER_DAY=5", "add AUDIT='hashes'"),
             ("PROVIDER='openai', MODEL=5", "a text in quotes"),
         ] {
             let error = read(with).unwrap_err().message;

@@ -1,7 +1,8 @@
-//! Language models that fill columns: `AI_COMPLETE` and `AI_EMBEDDING`.
+//! Language models that fill columns: `AI_COMPLETE`, `AI_CLASSIFY` and `AI_EMBEDDING`.
 //!
 //! - [`Definition`] is what `CREATE MODEL` says, and `apis` has the requests and answers of the providers.
 //! - `pace` and `pause` decide when a model may be asked, for all queries together. `server` asks it.
+//! - `local` runs embedding models in this process.
 //! - `audit` writes each question with its answer to a topic, from which a killed query takes the answers that were already paid for.
 //! - [`Models`] puts them together.
 
@@ -11,6 +12,7 @@ mod client;
 mod config;
 mod definition;
 mod key;
+mod local;
 mod pace;
 mod pause;
 mod recent;
@@ -24,6 +26,8 @@ pub(crate) use self::client::Models;
 pub use self::config::ModelConfig;
 pub(crate) use self::definition::{Audit, Definition};
 pub(crate) use self::key::{Callers, Keys};
+pub(crate) use self::local::ModelStore;
+pub use self::local::{FetchedModel, fetch_model};
 pub(crate) use self::recent::Recent;
 pub(crate) use self::record::Asker;
 pub(crate) use self::rows::rows_at_once;

@@ -25,6 +25,14 @@ pub(super) struct Question {
     place: (usize, usize),
 }
 
+impl Question {
+    /// A text to embed that belongs to no row.
+    pub(super) fn of_pull_query(model: &str, text: &str) -> Self {
+        let (model, text) = (model.to_owned(), text.to_owned());
+        Self { task: ModelTask::Embed, model, is_named: true, text, offset: -1, place: (0, 0) }
+    }
+}
+
 /// Takes the questions out of rows, and leaves nulls in their place. Like other functions, these return null if an argument is null.
 pub(super) fn take_questions(calls: &[ModelCall], rows: &mut [Row]) -> Vec<Question> {
     let mut questions = Vec::new();
@@ -72,8 +80,14 @@ pub(super) fn fill(
     rows.into_iter().zip(faults).collect()
 }
 
-/// Turns an answer in JSON into a value of the type that was asked for.
+/// Turns an answer in JSON into a value of the type that was asked for, or into a label.
 fn typed(task: &ModelTask, outcome: Outcome) -> Outcome {
+    if let (ModelTask::Classify(labels), Outcome::Answer(Value::Text(text))) = (task, &outcome) {
+        return match super::apis::label_of(text, labels) {
+            Some(label) => Outcome::Answer(Value::text(label)),
+            None => Outcome::Fault("the answer is none of the labels".to_owned()),
+        };
+    }
     let (ModelTask::Extract(answer), Outcome::Answer(Value::Text(text))) = (task, &outcome) else {
         return outcome;
     };

@@ -14,6 +14,7 @@ use tokio::time::sleep_until;
 use super::apis::{self, Refusal, Reply, Request};
 use super::definition::Definition;
 use super::key::Keys;
+use super::local::LocalModel;
 use super::pace::Pace;
 use super::pause::Pauses;
 use super::record::hash_of;
@@ -71,6 +72,8 @@ pub(crate) struct Limits {
 #[derive(Debug)]
 pub(crate) struct ModelServer {
     pub(crate) definition: Arc<Definition>,
+    /// Answers in the place of a server.
+    pub(super) local: Option<Arc<LocalModel>>,
     /// The key itself, for models without a statement.
     key: Option<String>,
     limits: Limits,
@@ -141,6 +144,7 @@ impl ModelServer {
     ) -> Self {
         Self {
             definition,
+            local: None,
             key,
             limits,
             capacity,
@@ -150,6 +154,11 @@ impl ModelServer {
             failing: Mutex::default(),
             client: Mutex::default(),
         }
+    }
+
+    /// The same for a model in this process.
+    pub(super) fn with_local(self, local: Option<Arc<LocalModel>>) -> Self {
+        Self { local, ..self }
     }
 
     /// Waits until another request may be under way. The caller keeps the permit until the response is in the audit topic.
@@ -363,6 +372,7 @@ impl ModelServer {
     /// Ends a pause, since a person says that its cause is gone.
     pub(crate) fn resume(&self) {
         self.pauses.lock().end();
+        self.local.iter().for_each(LocalModel::resume);
     }
 
     fn unanswered(&self, why: &str, until: Instant) -> Unanswered {
@@ -375,6 +385,7 @@ impl ModelServer {
             ModelTask::Extract(_) => {
                 "a typed answer needs a model that takes its JSON Schema: choose another model or a simpler type"
             }
+            ModelTask::Classify(_) => "labels need a chat model that takes a JSON Schema, or a local model",
             _ => "it refuses any text: check the properties of the model",
         };
         let unanswered = self.unanswered(&format!("{why}; {remedy}"), Instant::now() + STATEMENT_PAUSE);
@@ -385,6 +396,7 @@ impl ModelServer {
     pub(crate) fn obstacle(&self) -> Option<String> {
         let now = Instant::now();
         let paused = self.pauses.lock().current(now).map(|(_, why)| why.to_owned());
+        let paused = paused.or_else(|| self.local.as_ref()?.obstacle());
         paused.or_else(|| self.capacity.pace.lock().obstacle(now).map(str::to_owned))
     }
 }

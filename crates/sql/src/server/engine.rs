@@ -14,7 +14,7 @@ use super::clients::Clients;
 use super::commands::{Command, command_topic};
 use super::config::ServerConfig;
 use super::{inference, start};
-use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
+use crate::models::{AuditTopic, Callers, Definition, Keys, ModelStore, Models};
 use crate::parser::ast::{Name, SourceKind, Statement};
 use crate::parser::parse;
 use crate::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, alter, create_source};
@@ -95,12 +95,13 @@ impl Engine {
         let audit =
             AuditTopic::new(own.clone(), config.service_id.clone(), config.internal_replicas, admin.clone());
         let keys = Keys::new(&config.config_providers, Callers::of(&config.listener))?;
+        let store = ModelStore::new(&config.state_dir, config.memory);
         Ok(Self {
             admin,
             commands: command_topic(&config, own),
             directory: Arc::new(StateDirectory::new(directory, budget.state_bytes())),
             budget: Arc::new(budget),
-            models: Arc::new(Models::new(config.models.clone(), keys, audit)),
+            models: Arc::new(Models::new(config.models.clone(), keys, audit, store)),
             pushes: Mutex::default(),
             config,
             process,

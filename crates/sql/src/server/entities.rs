@@ -294,9 +294,10 @@ pub(super) async fn model(engine: &Engine, name: &Name, text: &str) -> Result<Va
     let properties = definition.properties().into_iter();
     let properties = properties.map(|(name, value)| json!({ "name": name, "value": value }));
     let (obstacle, tokens) = engine.models.state(&definition.name).await;
+    let warnings = engine.models.warning(&definition.name).map(|message| json!({ "message": message }));
     Ok(json!({
         "@type": "model", "statementText": text, "name": definition.name, "properties": properties.collect::<Value>(),
-        "tokensToday": tokens, "error": obstacle, "warnings": [],
+        "tokensToday": tokens, "error": obstacle, "warnings": warnings.as_slice(),
     }))
 }
 

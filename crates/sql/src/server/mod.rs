@@ -42,7 +42,7 @@ pub use config::{ServerConfig, ServerConfigError};
 pub use connectors::CompleteConnector;
 pub use ottla_http::server::{Listener, Server, Standby};
 
-pub use crate::models::ModelConfig;
+pub use crate::models::{FetchedModel, ModelConfig, fetch_model};
 
 /// How often the server removes state that it no longer needs.
 const SWEEP: Duration = Duration::from_secs(60);

@@ -131,6 +131,8 @@ async fn run_command(
     statement: &Statement,
     mut command: Command,
 ) -> Result<Value, RequestError> {
+    // A download may take minutes, and must not hold up other statements.
+    let _model = engine.models.pin(statement, &mut command.statement).await?;
     let _turn = engine.turn.lock().await;
     let config = engine.config();
     let writer = Writer::open(engine).await?;

@@ -164,7 +164,13 @@ fn validate_create_model(
                 format!("the model {} already exists; CREATE OR REPLACE MODEL changes it", name.text);
             Err(StatementError::new(name.at, message))
         }
-        _ => Ok(Some(catalogue_command(format!("model/`{}`/create", name.text)))),
+        _ => {
+            for (id, query) in engine.running.lock().iter() {
+                let checked = engine.models.check_replacement(&definition, id, &query.plan.models);
+                checked.map_err(|message| StatementError::new(name.at, message))?;
+            }
+            Ok(Some(catalogue_command(format!("model/`{}`/create", name.text))))
+        }
     }
 }
 

@@ -64,11 +64,12 @@ fn query(description: &Value) -> String {
 }
 
 fn command_status(entity: &Value) -> String {
-    let mut text = format!("{}\n", cell(&entity["commandStatus"]["message"]));
-    for warning in entity["warnings"].as_array().into_iter().flatten() {
-        text.push_str(&format!("Warning: {}\n", cell(&warning["message"])));
-    }
-    text
+    format!("{}\n{}", cell(&entity["commandStatus"]["message"]), warnings(entity))
+}
+
+fn warnings(entity: &Value) -> String {
+    let warnings = entity["warnings"].as_array().into_iter().flatten();
+    warnings.map(|warning| format!("Warning: {}\n", cell(&warning["message"]))).collect()
 }
 
 /// A table of objects. Each column has a title and a field.
@@ -135,7 +136,7 @@ fn model(entity: &Value, width: usize) -> String {
     let tokens = tokens.map_or_else(String::new, |tokens| format!("Tokens today: {tokens}\n"));
     let error = entity["error"].as_str();
     let error = error.map_or_else(String::new, |error| format!("Does not answer: {error}\n"));
-    format!("{}\n{properties}{tokens}{error}", cell(&entity["name"]))
+    format!("{}\n{properties}{tokens}{error}{}", cell(&entity["name"]), warnings(entity))
 }
 
 fn function(entity: &Value, width: usize) -> String {

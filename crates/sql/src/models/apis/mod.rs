@@ -2,6 +2,7 @@
 
 mod anthropic;
 mod google;
+mod labels;
 mod openai;
 mod refusal;
 mod schema;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 
+pub(super) use self::labels::label_of;
 use super::definition::{Definition, Provider};
 use crate::expressions::ModelTask;
 use crate::types::Value;
@@ -53,8 +55,16 @@ pub(crate) enum Refusal {
 
 /// The request for texts: one for a completion, up to [`TEXTS_MAX`] for embeddings. `None` if the provider lacks the task.
 pub(crate) fn request(definition: &Definition, task: &ModelTask, texts: &[&str]) -> Option<Request> {
-    let schema = if let ModelTask::Extract(answer) = task { Some(schema::of(answer)) } else { None };
+    let (definition, schema) = match task {
+        ModelTask::Complete | ModelTask::Embed => (definition, None),
+        ModelTask::Extract(answer) => (definition, Some(schema::of(answer))),
+        ModelTask::Classify(labels) => {
+            (&labels::instructed(definition, labels), Some(labels::schema(labels)))
+        }
+    };
     let (path, body) = match (definition.provider, task) {
+        // It is never sent, but its hash identifies the question.
+        (Provider::Local, _) => (definition.vector_space(), serde_json::json!([schema, texts])),
         (Provider::OpenAi, ModelTask::Embed) => openai::embeddings(definition, texts),
         (Provider::Anthropic, ModelTask::Embed) => return None,
         (Provider::Google, ModelTask::Embed) => google::embeddings(definition, texts),
@@ -72,6 +82,10 @@ pub(crate) fn check(definition: &Definition, task: &ModelTask) -> Result<(), Str
         (Provider::Anthropic, ModelTask::Embed) => {
             Err(format!("{name} has no embeddings, since anthropic has none: use another model"))
         }
+        (Provider::Local, ModelTask::Complete | ModelTask::Extract(_)) => Err(format!(
+            "{name} is a local model, which computes embeddings and writes no text: use AI_EMBEDDING or AI_CLASSIFY, or for AI_COMPLETE a \
+             chat model, such as one of Ollama with PROVIDER='openai' and its URL"
+        )),
         (Provider::Anthropic, ModelTask::Extract(answer))
             if schema::fields(answer) > anthropic::UNIONS_MAX =>
         {
@@ -93,7 +107,7 @@ pub(crate) fn headers(provider: Provider, key: Option<&str>) -> Vec<(String, Str
         headers.push(header("anthropic-version", anthropic::VERSION));
     }
     headers.extend(key.map(|key| match provider {
-        Provider::OpenAi => header("Authorization", &format!("Bearer {key}")),
+        Provider::OpenAi | Provider::Local => header("Authorization", &format!("Bearer {key}")),
         Provider::Anthropic => header("x-api-key", key),
         Provider::Google => header("x-goog-api-key", key),
     }));
@@ -124,6 +138,7 @@ pub(crate) fn read(
     match (provider, task) {
         (Provider::OpenAi, ModelTask::Embed) => openai::read_embeddings(&json, texts),
         (Provider::Google, ModelTask::Embed) => google::read_embeddings(&json, texts),
+        (Provider::Local, _) => Err(unfitting(provider, 0)),
         (Provider::OpenAi, _) => openai::read_completion(&json),
         (Provider::Anthropic, _) => anthropic::read_completion(&json),
         (Provider::Google, _) => google::read_completion(&json),

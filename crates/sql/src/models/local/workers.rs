@@ -1,0 +1,141 @@
+//! The threads on which all local models compute. They have the lowest priority, so that producers and consumers never wait for them.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use parking_lot::{Condvar, Mutex};
+use tokio::sync::oneshot;
+
+const LOWEST_PRIORITY: i32 = 19;
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// Who waits for a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// A person, for a pull query. Such jobs go first.
+    Question,
+    /// The rows of a stream.
+    Backlog,
+}
+
+/// The threads start with the first jobs, and end when this is dropped.
+pub(super) struct Workers {
+    threads_max: usize,
+    shared: Arc<(Mutex<Queue>, Condvar)>,
+}
+
+#[derive(Default)]
+struct Queue {
+    questions: VecDeque<Job>,
+    backlog: VecDeque<Job>,
+    threads: usize,
+    is_closed: bool,
+}
+
+impl Workers {
+    pub(super) fn new(threads_max: usize) -> Self {
+        Self { threads_max, shared: Arc::default() }
+    }
+
+    /// Queues a job. It is skipped if the receiver is dropped before its turn. The receiver fails if the job panics, or has no thread.
+    pub(super) fn run<T: Send + 'static>(
+        &self,
+        urgency: Urgency,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (sender, receiver) = oneshot::channel();
+        let job: Job = Box::new(move || {
+            if !sender.is_closed() {
+                let _ = sender.send(job());
+            }
+        });
+        let (queue, has_job) = &*self.shared;
+        let mut queue = queue.lock();
+        if queue.threads < self.threads_max {
+            let shared = Arc::clone(&self.shared);
+            match std::thread::Builder::new().name("sql-model".to_owned()).spawn(move || work(&shared)) {
+                Ok(_) => queue.threads += 1,
+                Err(error) => tracing::warn!(%error, "cannot start a thread for local models"),
+            }
+        }
+        match urgency {
+            _ if queue.threads == 0 => {}
+            Urgency::Question => queue.questions.push_back(job),
+            Urgency::Backlog => queue.backlog.push_back(job),
+        }
+        has_job.notify_one();
+        receiver
+    }
+}
+
+fn work((queue, has_job): &(Mutex<Queue>, Condvar)) {
+    // Elsewhere, the priority is that of the whole process.
+    if cfg!(target_os = "linux")
+        && let Err(error) = rustix::process::nice(LOWEST_PRIORITY)
+    {
+        tracing::debug!(%error, "local models run with normal priority");
+    }
+    loop {
+        let mut queue = queue.lock();
+        has_job.wait_while(&mut queue, |queue| {
+            queue.questions.is_empty() && queue.backlog.is_empty() && !queue.is_closed
+        });
+        let Some(job) = queue.questions.pop_front().or_else(|| queue.backlog.pop_front()) else { return };
+        drop(queue);
+        let _ = catch_unwind(AssertUnwindSafe(job));
+    }
+}
+
+impl Drop for Workers {
+    fn drop(&mut self) {
+        self.shared.0.lock().is_closed = true;
+        self.shared.1.notify_all();
+    }
+}
+
+impl fmt::Debug for Workers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Workers").field("threads_max", &self.threads_max).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn question_goes_before_the_backlog() {
+        let workers = Workers::new(1);
+        let (open, gate) = mpsc::channel::<()>();
+        let _first = workers.run(Urgency::Question, move || gate.recv());
+        let order = Arc::new(Mutex::new(Vec::new()));
+        let run = |urgency, name| {
+            let order = Arc::clone(&order);
+            workers.run(urgency, move || order.lock().push(name))
+        };
+        drop(run(Urgency::Backlog, "given up"));
+        let (rows, _question) = (run(Urgency::Backlog, "rows"), run(Urgency::Question, "question"));
+        drop(open);
+        rows.blocking_recv().unwrap();
+        assert_eq!(*order.lock(), ["question", "rows"]);
+    }
+
+    #[test]
+    fn thread_survives_a_panic() {
+        let workers = Workers::new(1);
+        assert!(workers.run::<()>(Urgency::Backlog, || panic!("a bug")).blocking_recv().is_err());
+        assert_eq!(workers.run(Urgency::Backlog, || 7).blocking_recv(), Ok(7));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn threads_have_the_lowest_priority() {
+        let priority = Workers::new(1).run(Urgency::Backlog, || rustix::process::getpriority_process(None));
+        assert_eq!(priority.blocking_recv().unwrap(), Ok(LOWEST_PRIORITY));
+    }
+}
