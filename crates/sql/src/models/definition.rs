@@ -129,7 +129,7 @@ impl Definition {
         let missing = |what: &str| StatementError::new(name.at, format!("{} needs {what}", name.text));
         let provider = text("PROVIDER")?;
         let provider = provider.ok_or_else(|| {
-            missing("PROVIDER='local', 'openai', 'anthropic' or 'google' in its WITH clause")
+            missing("PROVIDER='local', 'onnx', 'openai', 'anthropic' or 'google' in its WITH clause")
         })?;
         let known = Provider::ALL.into_iter().find(|known| known.name().eq_ignore_ascii_case(&provider));
         let provider = known.ok_or_else(|| {
@@ -375,7 +375,7 @@ pub(super) mod tests {
     #[test]
     fn wrong_properties_name_the_remedy() {
         for (with, remedy) in [
-            ("MODEL='m'", "PROVIDER='local', 'openai', 'anthropic' or 'google'"),
+            ("MODEL='m'", "PROVIDER='local', 'onnx', 'openai', 'anthropic' or 'google'"),
             ("PROVIDER='openai'", "needs MODEL"),
             ("PROVIDER='ollama', MODEL='m'", "openai also stands for Ollama"),
             ("PROVIDER='google', MODEL='a?b'", "no model called 'a?b'"),

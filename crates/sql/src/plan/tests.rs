@@ -301,3 +301,33 @@ fn wrong_histories_and_joins_as_of_a_time() {
         assert!(error.contains(cause), "{text}: {error}");
     }
 }
+
+#[test]
+fn vectors_of_two_models_are_not_compared() {
+    let mut catalogue = catalogue(&[PAGE_VIEWS]);
+    for (name, model) in [("A", "one"), ("B", "other"), ("C", "one")] {
+        let text = format!("CREATE MODEL {name} WITH (PROVIDER='openai', MODEL='{model}');");
+        let Some(Statement::CreateModel(create)) = parse(&text).unwrap().pop() else { panic!("{text}") };
+        let definition = crate::models::Definition::read(&create.name, &create.properties).unwrap();
+        catalogue.models.insert(name.to_owned(), Arc::new(definition));
+    }
+    for text in [
+        "CREATE STREAM s AS SELECT user_id, AI_EMBEDDING('a', page_url) AS e FROM page_views;",
+        "CREATE STREAM copied AS SELECT * FROM s;",
+        "CREATE TABLE t AS SELECT user_id, LATEST_BY_OFFSET(e) AS v FROM copied GROUP BY user_id;",
+    ] {
+        let Some(Statement::CreateAs(create)) = parse(text).unwrap().pop() else { panic!("{text}") };
+        let result = plan_create_as(&catalogue, &create, text, Settings::DEFAULT).unwrap().1.source;
+        catalogue
+            .vector_columns
+            .insert(result.name.clone(), vector_columns(&catalogue, &create.query, &result));
+        catalogue.sources.insert(result.name.clone(), Arc::new(result));
+    }
+    let is_allowed = ["a", "b", "c"].map(|model| {
+        let text =
+            format!("SELECT * FROM t ORDER BY VECTOR_DISTANCE(v, AI_EMBEDDING('{model}', 'x')) LIMIT 1;");
+        let Some(Statement::Query(query)) = parse(&text).unwrap().pop() else { panic!("{text}") };
+        check_vector_spaces(&catalogue, &query).is_ok()
+    });
+    assert_eq!(is_allowed, [true, false, true]);
+}

@@ -37,7 +37,7 @@ fn origin(catalogue: &Catalogue, query: &Query, expression: &Expr) -> Option<Vec
                 Some(VectorColumn {
                     name: String::new(),
                     model: model.name.clone(),
-                    space: model.model.clone(),
+                    space: model.vector_space(),
                 })
             }
             ("LATEST_BY_OFFSET" | "EARLIEST_BY_OFFSET" | "AS_VALUE", _) => {
@@ -98,8 +98,8 @@ pub(crate) fn check_vector_spaces(catalogue: &Catalogue, query: &Query) -> Resul
                 && first.space != second.space
             {
                 let message = format!(
-                    "vectors of two models cannot be compared: {one} is from {}, and {other} from {}. Use the same model for both",
-                    first.space, second.space
+                    "vectors of two models cannot be compared: {one} is from {} ({}), and {other} from {} ({}). Use the same model for both",
+                    first.model, first.space, second.model, second.space
                 );
                 error.get_or_insert_with(|| StatementError::new(part.at(), message));
             }

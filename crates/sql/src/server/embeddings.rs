@@ -1,10 +1,14 @@
 //! `AI_EMBEDDING` of a constant text in a pull query. The model is asked once, and its vector takes the place of the call.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use super::engine::Engine;
 use super::error::ApiError;
 use super::forward;
 use super::statements::Request;
-use crate::expressions::constant;
+use crate::expressions::{ModelCall, ModelTask, constant};
+use crate::models::Definition;
 use crate::parser::StatementError;
 use crate::parser::ast::Query;
 use crate::parser::expression::{Expr, ExprKind};
@@ -14,6 +18,8 @@ use crate::types::SqlType;
 
 /// The most texts in one query.
 const TEXTS_MAX: usize = 16;
+/// How long a query waits for a vector. The model may have to be loaded first.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The name of the model and the text, if the expression is a call with two constants.
 fn question(expression: &Expr) -> Option<(String, String)> {
@@ -96,6 +102,30 @@ pub(super) async fn resolve(
 }
 
 async fn embed(engine: &Engine, model: &str, text: &str) -> Result<Vec<f64>, ApiError> {
-    let _ = engine;
-    Err(ApiError::new(40001, format!("{model} {text}")))
+    let (models, model, text) = (Arc::clone(&engine.models), model.to_owned(), text.to_owned());
+    let vector = tokio::task::spawn_blocking(move || models.vector_of(&model, &text, ANSWER_TIMEOUT)).await;
+    vector.map_err(|error| ApiError::failed(error.to_string()))?.map_err(|why| ApiError::new(40001, why))
+}
+
+/// A running query that would write vectors of another space if this model replaced the one with its name.
+pub(super) fn query_with_other_vectors(engine: &Engine, new: &Definition) -> Option<String> {
+    let old = engine.catalogue.lock().models.get(&new.name).cloned()?;
+    let embeds = |call: &ModelCall| call.task == ModelTask::Embed && engine.models.uses(call, &new.name);
+    let running = engine.running.lock();
+    let (id, _) = running.iter().find(|(_, query)| query.plan.models.iter().any(embeds))?;
+    (old.vector_space() != new.vector_space()).then(|| id.clone())
+}
+
+/// The columns that running queries fill get the space of their new model. Most often, the old one had a wrong name, and gave no vectors.
+pub(super) fn follow_replacement(engine: &Engine, new: &Definition) {
+    if query_with_other_vectors(engine, new).is_none() {
+        return;
+    }
+    let mut catalogue = engine.catalogue.lock();
+    let old = catalogue.models.get(&new.name).map(|old| old.vector_space());
+    for column in catalogue.vector_columns.values_mut().flatten() {
+        if column.model == new.name && Some(&column.space) == old.as_ref() {
+            column.space = new.vector_space();
+        }
+    }
 }

@@ -14,7 +14,7 @@ use super::clients::Clients;
 use super::commands::{Command, command_topic};
 use super::config::ServerConfig;
 use super::forward::Peers;
-use super::{inference, start};
+use super::{embeddings, inference, predictors, start};
 use crate::models::{AuditTopic, Callers, Definition, Keys, ModelStore, Models};
 use crate::parser::ast::{Name, SourceKind, Statement};
 use crate::parser::parse;
@@ -226,7 +226,12 @@ impl Engine {
                 done(&format!("Dropped type '{name}'"))
             }
             Statement::CreateModel(create) => {
+                if let Some(file) = predictors::file_of(command) {
+                    predictors::create(&mut self.catalogue.lock(), create, file);
+                    return done("Model created");
+                }
                 let definition = Definition::read(&create.name, &create.properties).map_err(located)?;
+                embeddings::follow_replacement(self, &definition);
                 let definition = Arc::new(definition);
                 self.models.create(Arc::clone(&definition));
                 self.catalogue.lock().models.insert(definition.name.clone(), definition);
@@ -234,7 +239,9 @@ impl Engine {
             }
             Statement::DropModel { name, .. } => {
                 self.models.remove(&name.text);
-                self.catalogue.lock().models.remove(&name.text);
+                let mut catalogue = self.catalogue.lock();
+                catalogue.models.remove(&name.text);
+                catalogue.predictors.remove(&name.text);
                 done(&format!("Model `{}` was dropped.", name.text))
             }
             Statement::Drop { name, .. } => {

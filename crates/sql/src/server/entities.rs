@@ -69,7 +69,10 @@ pub(super) async fn listing(
             let mut definitions: Vec<_> = engine.catalogue.lock().models.values().cloned().collect();
             definitions.retain(|model| rights.may_use_model(&model.name));
             let item = |model: Arc<Definition>| json!({ "name": model.name, "provider": model.provider.name(), "model": model.model, "url": model.url });
-            entity("models", "models", definitions.into_iter().map(item).collect())
+            let mut predictors: Vec<_> = engine.catalogue.lock().predictors.values().cloned().collect();
+            predictors.retain(|model| rights.may_use_model(&model.name));
+            let predictors = predictors.iter().map(|predictor| super::predictors::listed(predictor));
+            entity("models", "models", definitions.into_iter().map(item).chain(predictors).collect())
         }
         Listing::Functions => {
             let scalar =
@@ -291,6 +294,10 @@ fn source_description(
 }
 
 pub(super) async fn model(engine: &Engine, name: &Name, text: &str) -> Result<Value, StatementError> {
+    let predictor = engine.catalogue.lock().predictors.get(&name.text).cloned();
+    if let Some(predictor) = predictor {
+        return Ok(super::predictors::describe(predictor, text).await);
+    }
     let definition = engine.catalogue.lock().models.get(&name.text).cloned();
     let definition = definition.ok_or_else(|| {
         let message = format!("the model {} does not exist; SHOW MODELS lists them", name.text);

@@ -6,22 +6,20 @@ use serde_json::{Value, json};
 
 use super::commands::Command;
 use super::engine::Engine;
-use crate::parser::ast::{CreateModel, IfTaken, Name, Statement};
+use crate::parser::ast::{CreateModel, Name, Statement};
 use crate::parser::{Result, StatementError};
 use crate::plan::Catalogue;
 use crate::predictions::{ModelFile, Predictor, load_all};
 
-/// Reads the file that a new statement names, and adds what all servers must know of it to the command.
-pub(super) async fn read_file(engine: &Engine, statement: &Statement, command: &mut Command) -> Result<()> {
-    let Statement::CreateModel(create) = statement else { return Ok(()) };
-    let Some(path) = ModelFile::path_in(create)? else { return Ok(()) };
-    if create.if_taken != IfTaken::Replace && engine.catalogue.lock().has_model(&create.name.text) {
-        return Ok(());
-    }
+/// Reads the file that a new statement names, and adds what all servers must know of it to the command. Returns whether the statement
+/// creates such a model.
+pub(super) async fn read_file(statement: &Statement, command: &mut Command) -> Result<bool> {
+    let Statement::CreateModel(create) = statement else { return Ok(false) };
+    let Some(path) = ModelFile::path_in(create)? else { return Ok(false) };
     let file = tokio::task::spawn_blocking(move || ModelFile::read(path)).await;
     let file = file.unwrap_or_else(|error| Err(error.to_string()));
     command.columns = Some(file.map_err(|why| StatementError::new(create.name.at, why))?.to_text());
-    Ok(())
+    Ok(true)
 }
 
 /// The file of a command that creates such a model.
@@ -30,7 +28,7 @@ pub(super) fn file_of(command: &Command) -> Option<ModelFile> {
 }
 
 /// The ids of the persistent queries that call a model.
-pub(super) fn users(engine: &Engine, name: &str) -> Vec<String> {
+fn users(engine: &Engine, name: &str) -> Vec<String> {
     let running = engine.running.lock();
     let users = running
         .iter()

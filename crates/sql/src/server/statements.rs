@@ -17,7 +17,7 @@ use super::error::{ApiError, RequestError};
 use super::inserts::write_row;
 use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
-use super::{connectors, history, inference, sample};
+use super::{connectors, history, inference, predictors, sample};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Parsed, Variables, parse_all};
 use crate::plan::{Rules, Source, With, insert_values};
@@ -132,7 +132,8 @@ async fn run_command(
     mut command: Command,
 ) -> Result<Value, RequestError> {
     // A download may take minutes, and must not hold up other statements.
-    let _model = engine.models.pin(statement, &mut command.statement).await?;
+    let is_onnx = predictors::read_file(statement, &mut command).await?;
+    let _model = if is_onnx { None } else { engine.models.pin(statement, &mut command.statement).await? };
     let _turn = engine.turn.lock().await;
     let config = engine.config();
     let writer = Writer::open(engine).await?;
@@ -193,6 +194,7 @@ async fn change_kafka(
     let (admin, schemas) = (engine.clients.admin(caller)?, engine.clients.schemas(caller)?);
     match change {
         KafkaChange::Nothing => {}
+        KafkaChange::Warn(warning) => return Ok(vec![warning]),
         KafkaChange::DeclareSource(declared) => {
             let (source, with) = *declared;
             create_missing_topic(engine, rights, &source, &with).await?;

@@ -3,8 +3,9 @@
 use super::checks::{check_properties, check_result, check_source};
 use super::commands::Command;
 use super::engine::{Engine, Running};
-use super::inference;
 use super::start::{PlannedQuery, plan_query};
+use super::{embeddings, inference, predictors};
+use crate::predictions::ModelFile;
 
 use crate::models::Definition;
 use crate::parser::ast::{CreateAs, CreateModel, CreateSource, IfTaken, Name, SourceKind, Statement};
@@ -31,6 +32,8 @@ pub(super) enum KafkaChange {
         replaces_query: bool,
     },
     DeleteTopic(String),
+    /// Nothing, but the response has this warning.
+    Warn(String),
 }
 
 /// Checks a statement that gets this offset in the command topic. Returns `None` if there is nothing to do.
@@ -62,7 +65,7 @@ pub(super) fn validate(
             validate_create_type(&catalogue, name, sql_type, *if_not_exists)
         }
         Statement::DropType { name, if_exists } => validate_drop_type(&catalogue, name, *if_exists),
-        Statement::CreateModel(create) => validate_create_model(engine, &catalogue, create),
+        Statement::CreateModel(create) => validate_create_model(engine, &catalogue, create, command),
         Statement::DropModel { name, if_exists } => validate_drop_model(engine, &catalogue, name, *if_exists),
         Statement::Drop { kind, name, if_exists, delete_topic } => {
             if *if_exists && !catalogue.sources.contains_key(&name.text) {
@@ -153,11 +156,15 @@ fn validate_create_model(
     engine: &Engine,
     catalogue: &Catalogue,
     create: &CreateModel,
+    command: &Command,
 ) -> Result<Option<ValidStatement>> {
     let CreateModel { name, if_taken, properties } = create;
-    let definition = Definition::read(name, properties)?;
-    engine.models.check_key(&definition).map_err(|message| StatementError::new(name.at, message))?;
-    match (catalogue.models.contains_key(&name.text), if_taken) {
+    let definition =
+        ModelFile::path_in(create)?.is_none().then(|| Definition::read(name, properties)).transpose()?;
+    if let Some(definition) = &definition {
+        engine.models.check_key(definition).map_err(|message| StatementError::new(name.at, message))?;
+    }
+    match (catalogue.has_model(&name.text), if_taken) {
         (true, IfTaken::Keep) => Ok(None),
         (true, IfTaken::Refuse) => {
             let message =
@@ -165,11 +172,20 @@ fn validate_create_model(
             Err(StatementError::new(name.at, message))
         }
         _ => {
+            predictors::check_replacement(engine, catalogue, name, predictors::file_of(command).as_ref())?;
+            let mut valid = catalogue_command(format!("model/`{}`/create", name.text));
+            let Some(definition) = definition else { return Ok(Some(valid)) };
             for (id, query) in engine.running.lock().iter() {
                 let checked = engine.models.check_replacement(&definition, id, &query.plan.models);
                 checked.map_err(|message| StatementError::new(name.at, message))?;
             }
-            Ok(Some(catalogue_command(format!("model/`{}`/create", name.text))))
+            if let Some(id) = embeddings::query_with_other_vectors(engine, &definition) {
+                valid.kafka_change = KafkaChange::Warn(format!(
+                    "{id} goes on with the new model, whose vectors cannot be compared with those that it has written: if there are any, \
+                     create it and its tables anew"
+                ));
+            }
+            Ok(Some(valid))
         }
     }
 }
@@ -180,12 +196,15 @@ fn validate_drop_model(
     name: &Name,
     if_exists: bool,
 ) -> Result<Option<ValidStatement>> {
-    if !catalogue.models.contains_key(&name.text) {
+    if !catalogue.has_model(&name.text) {
         let message = format!("the model {} does not exist; SHOW MODELS lists them", name.text);
         return if if_exists { Ok(None) } else { Err(StatementError::new(name.at, message)) };
     }
     let running = engine.running.lock();
-    let uses_it = |query: &Running| query.plan.models.iter().any(|call| engine.models.uses(call, &name.text));
+    let uses_it = |query: &Running| {
+        query.plan.models.iter().any(|call| engine.models.uses(call, &name.text))
+            || query.plan.predictors.iter().any(|predictor| predictor.name == name.text)
+    };
     let users = running.iter().filter(|(_, query)| uses_it(query));
     let users: Vec<&str> = users.map(|(id, _)| id.as_str()).collect();
     if !users.is_empty() {
