@@ -8,6 +8,7 @@ use ottla_service::{AclOperation, Caller, Cluster, Denied, Principal, ResourceTy
 
 use crate::parser::ast::{Asserted, Explained, IfTaken, Name, Query, Statement};
 use crate::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, With};
+use crate::predictions::bind;
 
 /// READ on the group with this prefix and the name of a model is the right to use that model. No client joins such a group. The
 /// brokers reserve the prefix, so an ACL for all groups does not let its user spend money.
@@ -155,7 +156,15 @@ impl Rights {
         query: &Query,
         operation: AclOperation,
     ) -> Result<(), Forbidden> {
-        query.sources().into_iter().try_for_each(|name| self.require_source(catalogue, name, operation))
+        query.sources().into_iter().try_for_each(|name| self.require_source(catalogue, name, operation))?;
+        // The planner's errors would show the features of a model.
+        if catalogue.predictors.is_empty() {
+            return Ok(());
+        }
+        bind(&catalogue.predictors, query)
+            .1
+            .iter()
+            .try_for_each(|predictor| self.require_model(&predictor.name))
     }
 
     fn check_replacement(

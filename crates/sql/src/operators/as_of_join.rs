@@ -4,7 +4,7 @@
 //! another query. So each row waits in a store until the task has learned that the table has caught up with it.
 
 use super::versions::{Expired, Versions};
-use super::{Context, Failure, Key, Operator, Problem, Row};
+use super::{Context, Failure, Key, Operator, Problem, Row, RowCounts};
 use crate::expressions::Compiled;
 use crate::state::{State, StoreId, Stored};
 use crate::types::{Value, timestamp_text};
@@ -29,7 +29,7 @@ pub(crate) struct AsOfJoin {
     pub(crate) table_columns: usize,
 }
 
-/// Numbers of rows of the stream, with `sent <= released <= arrived`.
+/// The [`RowCounts`], and how far the table has come.
 #[derive(Debug, Default)]
 struct Counters {
     arrived: i64,
@@ -62,8 +62,7 @@ impl AsOfJoin {
         };
         // Compaction may have removed what is older. It takes both sides to move this, so one time far in the future does not.
         let start = table_time.min(*context.stream_time).saturating_sub(self.history);
-        let version =
-            if time < start { Err(Expired) } else { self.versions.at(context.state, &row.key, time) };
+        let version = self.versions.at(context.state, &row.key, time, start);
         version.unwrap_or_else(|Expired| {
             let text = timestamp_text(time).unwrap_or_else(|| time.to_string());
             let message = format!(
@@ -117,9 +116,9 @@ impl Operator for AsOfJoin {
         true
     }
 
-    fn waiting_rows(&self, state: &dyn State) -> Option<i64> {
-        let counters = self.counters(state);
-        (counters.released < counters.arrived).then_some(counters.arrived)
+    fn row_counts(&self, state: &dyn State) -> RowCounts {
+        let Counters { arrived, released, sent, .. } = self.counters(state);
+        RowCounts { arrived, released, sent }
     }
 
     fn release(&self, state: &mut dyn State, rows: i64) {

@@ -16,6 +16,7 @@ mod suppress;
 mod table_aggregate;
 mod table_join;
 mod table_source;
+mod time_order;
 mod versions;
 mod window;
 
@@ -37,6 +38,7 @@ pub(crate) use self::suppress::Suppress;
 pub(crate) use self::table_aggregate::TableAggregate;
 pub(crate) use self::table_join::TableJoin;
 pub(crate) use self::table_source::TableSource;
+pub(crate) use self::time_order::TimeOrder;
 pub(crate) use self::versions::Versions;
 pub(crate) use self::window::Windows;
 
@@ -191,6 +193,14 @@ impl Context<'_> {
     }
 }
 
+/// Numbers of rows that have waited for a table, with `sent <= released <= arrived`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RowCounts {
+    pub(crate) arrived: i64,
+    pub(crate) released: i64,
+    pub(crate) sent: i64,
+}
+
 /// An error that stops the query.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -217,10 +227,10 @@ pub(crate) trait Operator: fmt::Debug + Send + Sync {
         false
     }
 
-    /// The number of rows that it has ever got, if some of them wait for a [`release`](Self::release).
-    fn waiting_rows(&self, state: &dyn State) -> Option<i64> {
+    /// How many rows of its stream it has ever got, released and sent.
+    fn row_counts(&self, state: &dyn State) -> RowCounts {
         let _ = state;
-        None
+        RowCounts::default()
     }
 
     /// Its table has caught up with the first `rows` rows.

@@ -13,6 +13,8 @@ pub(crate) struct Versions {
     pub(crate) latest: StoreId,
     /// By key and time. The time of an entry is the end of its version, so it expires only when no recent row can need it.
     pub(crate) earlier: StoreId,
+    /// Whether rows have their time in a column. A deletion has only that of its record, which may be long after that of the next row.
+    pub(crate) has_time_column: bool,
 }
 
 /// The version that a row had has expired.
@@ -59,38 +61,47 @@ impl Versions {
                 put_earlier(state, latest.time, time, latest.row);
                 Latest { time, row, ..latest }
             }
+            Some(latest)
+                if self.has_time_column && latest.row.is_null() && latest.first_time == latest.time =>
+            {
+                Latest { first_time: time, time, row }
+            }
             Some(latest) if time < latest.first_time => {
                 put_earlier(state, time, latest.first_time, row);
                 Latest { first_time: time, ..latest }
             }
-            Some(_) => {
+            Some(latest) => {
                 // Without a version at this time, the new one would end before the history begins.
-                if let Some((before, version)) = self.earlier_at(state, &key, time) {
-                    let end = version.time;
-                    state.put(self.earlier, before, Some(Stored { time, ..version }));
-                    put_earlier(state, time, end, row);
+                let Some((before, version)) = self.earlier_at(state, &key, time) else { return };
+                let end = version.time;
+                state.put(self.earlier, before, Some(Stored { time, ..version }));
+                if !(self.has_time_column && latest.row.is_null() && end == latest.time) {
+                    return put_earlier(state, time, end, row);
                 }
-                return;
+                Latest { time, row, ..latest }
             }
         };
         let values = vec![Value::Bigint(latest.first_time), latest.row];
         state.put(self.latest, key, Some(Stored { time: latest.time, values }));
     }
 
-    /// The columns that the row with this key had at a time, if it existed.
+    /// The columns that the row with this key had at a time, if it existed. Before `start`, only a row that has not changed since is known.
     pub(super) fn at(
         &self,
         state: &mut dyn State,
         key: &Key,
         time: i64,
+        start: i64,
     ) -> Result<Option<Vec<Value>>, Expired> {
         let key = key.bytes();
         match self.latest(state, &key) {
             Some(latest) if time >= latest.time => Ok(columns(latest.row)),
+            Some(_) if time < start => Err(Expired),
             Some(latest) if time >= latest.first_time => {
                 let (_, mut version) = self.earlier_at(state, &key, time).ok_or(Expired)?;
                 Ok(version.values.pop().and_then(columns))
             }
+            None if time < start => Err(Expired),
             _ => Ok(None),
         }
     }

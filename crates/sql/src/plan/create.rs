@@ -125,6 +125,7 @@ pub(crate) fn plan_create_as(
         name: &create.name.text,
         key_format: with.key_format,
         is_view: create.kind.is_none(),
+        has_history: with.history.is_some(),
         settings,
     };
     let planned = persistent(catalogue, &create.query, purpose)?;
@@ -192,8 +193,13 @@ pub(crate) fn plan_insert(
         return error(target.at, format!("{} was declared as SOURCE, which is read-only", target.text));
     }
     refuse_debezium([Some(sink.key.format), Some(sink.value.format)], target.at)?;
-    let purpose =
-        Purpose::Topic { name: &sink.name, key_format: Some(sink.key.format), is_view: false, settings };
+    let purpose = Purpose::Topic {
+        name: &sink.name,
+        key_format: Some(sink.key.format),
+        is_view: false,
+        has_history: false,
+        settings,
+    };
     let planned = persistent(catalogue, &fitted_to(&sink, query), purpose)?;
     let types = |columns: &[Column]| columns.iter().map(|column| column.sql_type.clone()).collect::<Vec<_>>();
     if planned.kind == SourceKind::Table

@@ -54,6 +54,7 @@ struct AsOf {
     time: Compiled,
     text: String,
     history: i64,
+    has_time_column: bool,
 }
 
 /// The time as of which a join reads its table, if it has one.
@@ -75,7 +76,12 @@ fn as_of(join: &Join, left: &Rows, table: &Source) -> Result<Option<AsOf>> {
         ..error
     })?;
     match time.type_or_text() {
-        SqlType::Bigint | SqlType::Timestamp => Ok(Some(AsOf { time, text: written.to_string(), history })),
+        SqlType::Bigint | SqlType::Timestamp => Ok(Some(AsOf {
+            time,
+            text: written.to_string(),
+            history,
+            has_time_column: table.row_time.is_some(),
+        })),
         other => {
             error(format!("AS OF takes a TIMESTAMP, or milliseconds as a BIGINT, and {written} is a {other}"))
         }
@@ -346,7 +352,11 @@ fn add_join_as_of(
 ) -> usize {
     let mut store =
         |name: &str, retention| plan.store(StoreSpec { name: format!("Join-{number}-{name}"), retention });
-    let versions = Versions { latest: store("latest", None), earlier: store("earlier", Some(as_of.history)) };
+    let versions = Versions {
+        latest: store("latest", None),
+        earlier: store("earlier", Some(as_of.history)),
+        has_time_column: as_of.has_time_column,
+    };
     let waiting = store("waiting", None);
     plan.then_join(AsOfJoin {
         versions,

@@ -32,6 +32,16 @@ pub(super) fn keys_of(filter: &Expr, scope: &Scope, source: &Source) -> Option<V
     Some(keys.into_iter().map(with_bytes).collect::<BTreeMap<_, _>>().into_values().collect())
 }
 
+/// Whether conditions with `=`, joined by `AND`, set each key column.
+pub(super) fn has_one_key(filter: &Expr, scope: &Scope, source: &Source) -> bool {
+    let mut comparisons = filter.conjuncts();
+    comparisons.retain(|part| matches!(part.kind, ExprKind::Binary(Operator::Equal, ..)));
+    source.key.columns.iter().enumerate().all(|(index, column)| {
+        let column = KeyColumn { index, sql_type: &column.sql_type, scope };
+        comparisons.iter().any(|part| column.values(part).is_some())
+    })
+}
+
 struct KeyColumn<'a> {
     index: usize,
     sql_type: &'a SqlType,

@@ -39,7 +39,7 @@ pub(crate) use self::search::Search;
 pub(crate) use self::select::{Planned, plan_source_table, plan_transient};
 pub(crate) use self::settings::{Rules, Settings};
 pub(crate) use self::time_range::{TimeRange, at_time};
-pub(crate) use self::vector_columns::{VectorColumn, check_vector_spaces, vector_columns};
+pub(crate) use self::vector_columns::{VectorColumn, check_same_models, check_vector_spaces, vector_columns};
 pub(crate) use self::with::With;
 use crate::expressions::ModelCall;
 use crate::formats::Layout;
@@ -58,6 +58,8 @@ pub(crate) struct Plan {
     pub(crate) models: Vec<ModelCall>,
     /// The models that `ML_PREDICT` calls.
     pub(crate) predictors: Vec<Arc<Predictor>>,
+    /// Whether a prediction decides if, or in which group, the old values of a table's row count. Another model would decide otherwise.
+    pub(crate) repeats_predictions: bool,
     /// The node after which the next one is added.
     tail: Option<usize>,
     /// The node whose store pull queries read, with the layout of the key by which it is partitioned.

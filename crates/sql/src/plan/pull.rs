@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::grouping::{Grouped, Grouping, is_grouped};
-use super::keys::keys_of;
+use super::keys::{has_one_key, keys_of};
 use super::projection::{Item, Projection, item_at, qualified, with_resolved_groups, without_aliases};
 use super::search::Search;
 use super::select::{refuse_without_group, skip_unused_columns, where_condition};
@@ -29,6 +29,8 @@ pub(crate) struct Pull {
     pub(crate) scanned: Arc<Source>,
     /// The keys that the rows may have, if the condition lists them.
     pub(crate) keys: Option<Vec<Vec<Value>>>,
+    /// Whether it has them by `IN` or `OR`. Servers of earlier releases then read, and report, all their partitions.
+    pub(crate) has_key_list: bool,
     pub(crate) search: Option<Search>,
     pub(crate) predictors: Vec<Arc<Predictor>>,
     pub(crate) times: TimeRange,
@@ -153,6 +155,10 @@ pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
         scanned,
         filter: query.filter.as_ref().map(|filter| where_condition(filter, &scope)).transpose()?,
         keys: query.filter.as_ref().and_then(|filter| keys_of(&qualified(filter, &scope), &scope, source)),
+        has_key_list: query
+            .filter
+            .as_ref()
+            .is_some_and(|filter| !has_one_key(&qualified(filter, &scope), &scope, source)),
         search,
         predictors: predictors.clone(),
         times: TimeRange::of(query)?,

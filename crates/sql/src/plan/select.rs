@@ -12,12 +12,12 @@ use super::{Catalogue, Input, KeyWindow, Plan, Port, Rules, Settings, Source};
 use crate::expressions::{Compiled, Scope, Slot, compile, condition, model_request, slot_of};
 use crate::formats::{Column, Format, Layout};
 use crate::operators::{
-    Aggregate, Filter, Once, Project, Rekey, Suppress, TableAggregate, TableSource, Windows,
+    Aggregate, Filter, Once, Project, Rekey, Suppress, TableAggregate, TableSource, TimeOrder, Windows,
 };
 use crate::parser::ast::{Emit, Query, SelectItem, SourceKind, Window, WindowKind};
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
-use crate::predictions::bind;
+use crate::predictions::{PREDICT, bind};
 use crate::state::StoreSpec;
 use crate::types::SqlType;
 
@@ -48,7 +48,13 @@ pub(crate) struct Planned {
 pub(super) enum Purpose<'a> {
     /// To the stream or table `name`. `key_format` is the one in the statement, if any. In a view, `GROUP BY 1` means the first item and not a constant,
     /// and sums are widened.
-    Topic { name: &'a str, key_format: Option<Format>, is_view: bool, settings: &'a Settings },
+    Topic {
+        name: &'a str,
+        key_format: Option<Format>,
+        is_view: bool,
+        has_history: bool,
+        settings: &'a Settings,
+    },
     /// To the client.
     Client,
 }
@@ -127,6 +133,10 @@ pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -
     let from = Arc::clone(catalogue.source(&query.from.name)?);
     let (mut rows, reads) = read_sources(catalogue, query, &from, purpose.settings())?;
     rows.plan.predictors.clone_from(predictors);
+    let predicts = |expression: &Expr| expression.calls(|name| name == PREDICT);
+    let mut conditions = query.filter.iter().chain(query.joins.iter().map(|join| &join.on));
+    rows.plan.repeats_predictions = query.having.iter().any(predicts)
+        || from.kind == SourceKind::Table && (is_grouped(query) || conditions.any(predicts));
     let gets_key =
         !query.group_by.is_empty() || query.partition_by.as_ref().is_some_and(|keys| !keys.is_empty());
     if gets_key && rows.topic_format == Format::None {
@@ -393,6 +403,13 @@ fn group(
         return Err(StatementError::new(at, message));
     }
     let layout = move_to_groups(rows, query, &scope, &mut grouping, key_format)?;
+    if matches!(purpose, Purpose::Topic { has_history: true, .. })
+        && !over_table
+        && !rows.plan.repartitions.is_empty()
+    {
+        let store = rows.plan.store(StoreSpec { name: "Aggregate-Order".to_owned(), retention: None });
+        rows.plan.then(TimeOrder { store });
+    }
     let retention = aggregate(rows, query, grouping, layout);
     let having = having.map(|having| condition(&having, &rows.scope)).transpose()?;
     let text = query.having.as_ref().map(ToString::to_string).unwrap_or_default();

@@ -107,3 +107,23 @@ pub(crate) fn check_vector_spaces(catalogue: &Catalogue, query: &Query) -> Resul
     }
     error.map_or(Ok(()), Err)
 }
+
+/// Refuses a query that would add the vectors of another model to a column.
+pub(crate) fn check_same_models(
+    catalogue: &Catalogue,
+    query: &Query,
+    result: &Source,
+    at: usize,
+) -> Result<()> {
+    let old = catalogue.vector_columns.get(&result.name).map_or(&[][..], Vec::as_slice);
+    for new in vector_columns(catalogue, query, result) {
+        if let Some(old) = old.iter().find(|old| old.name == new.name && old.space != new.space) {
+            let message = format!(
+                "{}.{} has vectors of {} ({}), which cannot be compared with those of {} ({}): write them to a new stream",
+                result.name, old.name, old.model, old.space, new.model, new.space
+            );
+            return Err(StatementError::new(at, message));
+        }
+    }
+    Ok(())
+}

@@ -12,7 +12,7 @@ use crate::models::Definition;
 use crate::parser::StatementError;
 use crate::parser::ast::Query;
 use crate::parser::expression::{Expr, ExprKind};
-use crate::plan::check_vector_spaces;
+use crate::plan::{Catalogue, check_vector_spaces};
 use crate::rights::{Needs, Rights};
 use crate::types::SqlType;
 
@@ -123,7 +123,10 @@ pub(super) fn follow_replacement(engine: &Engine, new: &Definition) {
     }
     let mut catalogue = engine.catalogue.lock();
     let old = catalogue.models.get(&new.name).map(|old| old.vector_space());
-    for column in catalogue.vector_columns.values_mut().flatten() {
+    let Catalogue { vector_columns, queries, .. } = &mut *catalogue;
+    let filled =
+        vector_columns.iter_mut().filter(|(source, _)| queries.values().any(|query| query.sink == **source));
+    for column in filled.flat_map(|(_, columns)| columns) {
         if column.model == new.name && Some(&column.space) == old.as_ref() {
             column.space = new.vector_space();
         }

@@ -303,6 +303,7 @@ impl Engine {
             if let Some(running) = self.running.lock().get(&id) {
                 running.runners.pause(is_paused);
             }
+            self.upstream.pause(&id, is_paused);
             if let Some(query) = self.catalogue.lock().queries.get_mut(&id) {
                 query.is_paused = is_paused;
             }

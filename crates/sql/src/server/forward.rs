@@ -134,13 +134,13 @@ fn with_port(host: &str, port: &str) -> String {
     }
 }
 
-/// Requests the rows of the missing partitions from the other members of the query's group.
+/// Requests the rows of the missing partitions from the other members of the query's group. `read` has those of this server.
 pub(super) async fn request_rows(
     engine: &Engine,
     caller: &Caller,
     group: &str,
     query: &Forwarded<'_>,
-    mut missing: BTreeSet<i32>,
+    (mut read, mut missing): (BTreeSet<i32>, BTreeSet<i32>),
 ) -> Result<Answered, ApiError> {
     let others = members(engine, group).await?;
     let request = |(host, has_logins): (&String, &bool)| {
@@ -152,9 +152,10 @@ pub(super) async fn request_rows(
     while let Some(answer) = answers.next().await {
         match answer {
             // While a partition moves, two servers may have it. Its rows must not be returned twice.
-            Ok((partitions, _)) if !partitions.is_subset(&missing) => break,
+            Ok((partitions, _)) if !partitions.is_disjoint(&read) => break,
             Ok((partitions, found)) => {
                 missing.retain(|partition| !partitions.contains(partition));
+                read.extend(partitions);
                 all.rows.extend(found.rows);
                 all.warnings.extend(found.warnings);
             }

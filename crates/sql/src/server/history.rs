@@ -6,7 +6,8 @@ use ottla_client::admin::{ConfigResource, ConfigResourceType, DescribeConfigsOpt
 use ottla_client::{Admin, ClientError};
 use ottla_wire::ErrorCode;
 
-use crate::plan::Source;
+use crate::parser::ast::SourceKind;
+use crate::plan::{Planned, Source};
 use crate::topics::{list_offsets, offsets_since, partitions_of};
 use crate::types::timestamp_text;
 
@@ -85,4 +86,23 @@ pub(super) async fn check_versions(admin: &Admin, table: &Source) -> Option<Stri
     checked.await.unwrap_or_else(|error| {
         Some(format!("it is not known whether {name} still has all its versions: {error}"))
     })
+}
+
+/// A warning if the versions of a query's result depend on the order in which it reads partitions.
+pub(super) fn check_order(planned: &Planned, result: &Source) -> Option<String> {
+    let has_several = planned.plan.inputs.len() > 1 || !planned.plan.repartitions.is_empty();
+    (result.history.is_some() && planned.from.kind == SourceKind::Table && has_several).then(|| {
+        format!(
+            "while this query reads old records, the versions of {} may lack changes from other partitions. For an exact HISTORY, group a \
+             stream, or join each table as of a time",
+            result.name
+        )
+    })
+}
+
+/// The time before which compaction may have removed versions of a table with a history.
+pub(super) async fn kept_since(admin: &Admin, table: &Source) -> Option<i64> {
+    table.history?;
+    let lag = ages(admin, &table.topic).await.ok()?.remove(LAG);
+    Some(lag.map_or(i64::MIN, |lag| ottla_io::now_ms().saturating_sub(lag)))
 }

@@ -8,7 +8,7 @@ use super::commands::Command;
 use super::engine::Engine;
 use crate::parser::ast::{CreateModel, Name, Statement};
 use crate::parser::{Result, StatementError};
-use crate::plan::Catalogue;
+use crate::plan::{Catalogue, Plan};
 use crate::predictions::{ModelFile, Predictor, load_all};
 
 /// Reads the file that a new statement names, and adds what all servers must know of it to the command. Returns whether the statement
@@ -27,13 +27,11 @@ pub(super) fn file_of(command: &Command) -> Option<ModelFile> {
     ModelFile::from_text(command.columns.as_deref()?)
 }
 
-/// The ids of the persistent queries that call a model.
-fn users(engine: &Engine, name: &str) -> Vec<String> {
-    let running = engine.running.lock();
-    let users = running
-        .iter()
-        .filter(|(_, query)| query.plan.predictors.iter().any(|predictor| predictor.name == name));
-    users.map(|(id, _)| id.clone()).collect()
+/// The ids of the persistent queries that call a model, and whose plans meet a condition.
+fn users(engine: &Engine, name: &str, is_wanted: impl Fn(&Plan) -> bool) -> Vec<String> {
+    let calls =
+        |plan: &Plan| plan.predictors.iter().any(|predictor| predictor.name == name) && is_wanted(plan);
+    engine.running.lock().iter().filter(|(_, query)| calls(&query.plan)).map(|(id, _)| id.clone()).collect()
 }
 
 /// Refuses a replacement that changes the kind of a model, or that its queries could not use.
@@ -44,9 +42,19 @@ pub(super) fn check_replacement(
     new: Option<&ModelFile>,
 ) -> Result<()> {
     let why = match (catalogue.predictors.get(&name.text), new) {
+        (Some(old), Some(new)) if old.fits(new) => {
+            let users = users(engine, &name.text, |plan| plan.repeats_predictions);
+            if users.is_empty() || old.file().sha256 == new.sha256 {
+                return Ok(());
+            }
+            format!(
+                "{} filters or groups a table by it, and would keep rows that the old model has chosen. Give the new model another name",
+                users.join(", ")
+            )
+        }
         (Some(old), Some(new)) => {
-            let users = users(engine, &name.text);
-            if users.is_empty() || old.fits(new) {
+            let users = users(engine, &name.text, |_| true);
+            if users.is_empty() {
                 return Ok(());
             }
             format!(

@@ -7,12 +7,12 @@ use ottla_client::admin::OffsetSpec;
 use ottla_service::{AclOperation, QuotaKind};
 use tokio::time::Instant;
 
-use super::embeddings;
 use super::engine::Engine;
 use super::error::ApiError;
 use super::forward::{self, Answered, Forwarded};
 use super::queries::{Answer, Rows, row_text};
 use super::statements::Request;
+use super::{embeddings, history};
 use crate::parser::ast::{Query, SourceKind};
 use crate::plan::{Plan, Pull, Search, at_time, plan_pull};
 use crate::predictions::load_all;
@@ -148,7 +148,14 @@ async fn in_background<T: Send + 'static>(
 
 async fn read_topic(engine: &Engine, rights: &Rights, query: Arc<Pull>) -> Result<Answer, ApiError> {
     let (clients, caller) = (&engine.clients, rights.caller());
+    let is_within_history = match query.as_of() {
+        Some(time) => {
+            history::kept_since(engine.admin(), &query.source).await.is_some_and(|since| since <= time)
+        }
+        None => false,
+    };
     let pull = TopicPull {
+        is_within_history,
         query: Arc::clone(&query),
         rights: rights.clone(),
         admin: clients.admin(caller)?,
@@ -209,11 +216,13 @@ async fn read_stores(
     forwarded: &Forwarded<'_>,
 ) -> Result<Answer, ApiError> {
     let group = table.group.clone();
-    let (Pulled { rows, missing, mut warnings, .. }, summary) =
+    let (Pulled { rows, partitions, missing, mut warnings }, summary) =
         read_own_stores(engine, &query, table).await?;
     let Answered { rows: others, warnings: other_warnings } = match missing.is_empty() {
         true => Answered::default(),
-        false => forward::request_rows(engine, rights.caller(), &group, forwarded, missing).await?,
+        false => {
+            forward::request_rows(engine, rights.caller(), &group, forwarded, (partitions, missing)).await?
+        }
     };
     let mut rows: Vec<String> = match summary {
         Some(summary) => {

@@ -90,7 +90,7 @@ pub(super) async fn run(
         let catalogue = engine.catalogue.lock();
         catalogue.sources.get(&query.from.name.text).is_some_and(|source| source.kind == SourceKind::Stream)
     };
-    let answer = match query.emit {
+    let mut answer = match query.emit {
         // Ends with the last record that the stream has now.
         Emit::Nothing if reads_stream && query.joins.is_empty() && !is_summary(query) => {
             start_push_query(engine, rights, &at_time(query, ottla_io::now_ms()), request, true)?
@@ -98,6 +98,12 @@ pub(super) async fn run(
         Emit::Nothing => Box::pin(pulls::run(engine, rights, query, request)).await?,
         _ => start_push_query(engine, rights, query, request, false)?,
     };
+    for join in query.joins.iter().filter(|join| join.as_of.is_some()) {
+        let table = engine.catalogue.lock().sources.get(&join.right.name.text).cloned();
+        if let Some(table) = table {
+            answer.warnings.extend(Box::pin(super::history::check_versions(engine.admin(), &table)).await);
+        }
+    }
     Ok(respond(answer, format))
 }
 
@@ -132,6 +138,7 @@ fn start_push_query(
         bytes_max: engine.budget.state_bytes(),
         schemas: engine.clients.schemas(caller)?,
         models: Arc::clone(&engine.models),
+        upstream: Arc::clone(&engine.upstream),
     };
     let (sender, rows) = mpsc::channel(ROWS_MAX);
     let work = tokio::spawn(push.run(sender));

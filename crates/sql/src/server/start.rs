@@ -374,7 +374,7 @@ async fn run(
     let (plan, sink) = (Arc::clone(&job.plan), Arc::clone(&job.sink));
     let (owner, needs) = (job.owner.clone(), job.needs.clone());
     let threads = job.pace.runner_count(config.query_threads.min(partitions.max(1)));
-    engine.upstream.add(&job);
+    engine.upstream.add(&job, query.is_paused);
     let runners = Runners::start(job, threads, query.is_paused);
     let runners = runners.map_err(|error| format!("cannot start the threads of the query: {error}"))?;
     let running =

@@ -219,6 +219,7 @@ async fn change_kafka(
                 warnings = query.commit_starts(engine.config(), engine.admin(), properties).await?;
             }
             warnings.extend(history::check_topic(engine.admin(), &query.sink.source).await);
+            warnings.extend(history::check_order(&query.planned, &query.sink.source));
             for table in query.planned.plan.versioned_tables() {
                 warnings.extend(history::check_versions(engine.admin(), table).await);
             }

@@ -10,7 +10,9 @@ use crate::predictions::ModelFile;
 use crate::models::Definition;
 use crate::parser::ast::{CreateAs, CreateModel, CreateSource, IfTaken, Name, SourceKind, Statement};
 use crate::parser::{Result, StatementError};
-use crate::plan::{Catalogue, Source, With, alter, check_replacement, check_upgrade, create_source};
+use crate::plan::{
+    Catalogue, Source, With, alter, check_replacement, check_same_models, check_upgrade, create_source,
+};
 use crate::rights::Rights;
 use crate::types::SqlType;
 
@@ -55,9 +57,10 @@ pub(super) fn validate(
             let query = plan_query(engine.config(), &catalogue, offset, statement, command)?;
             validate_create_as(engine, &catalogue, create, query).map(Some)
         }
-        Statement::InsertSelect { target, .. } => {
+        Statement::InsertSelect { target, query: select, .. } => {
             let query = Box::new(plan_query(engine.config(), &catalogue, offset, statement, command)?);
             check_models(engine, &query, target)?;
+            check_same_models(&catalogue, select, &query.sink.source, target.at)?;
             let change = KafkaChange::PrepareQuery { query, replaces_query: false };
             Ok(Some(source_command(SourceKind::Stream, target, "create", change)))
         }
@@ -121,6 +124,7 @@ fn validate_create_as(
     check_properties(&create.properties)?;
     check_result(create, &query.sink.source)?;
     check_models(engine, &query, &create.name)?;
+    check_same_models(catalogue, &create.query, &query.sink.source, create.name.at)?;
     let replaced = catalogue.sources.get(&create.name.text);
     if let Some(replaced) = replaced {
         check_new_query(engine, catalogue, replaced, &create.name, &query)?;

@@ -146,14 +146,14 @@ pub(crate) fn pull(
     let (table, layout) = Table::of(plan).ok_or(PullError::NotMaterialized)?;
     let wanted = wanted_partitions(plan, layout, query, partitions);
     let mut owned = stores.all();
+    let reported = owned
+        .keys()
+        .filter(|partition| query.has_key_list || wanted.contains_key(partition))
+        .copied()
+        .collect();
     owned.retain(|partition, _| wanted.contains_key(partition));
     let missing = wanted.keys().filter(|partition| !owned.contains_key(partition)).copied().collect();
-    let mut pulled = Pulled {
-        rows: Vec::new(),
-        partitions: owned.keys().copied().collect(),
-        missing,
-        warnings: Vec::new(),
-    };
+    let mut pulled = Pulled { rows: Vec::new(), partitions: reported, missing, warnings: Vec::new() };
     let limit = query.limit.filter(|_| summary.is_none()).map_or(usize::MAX, |limit| limit as usize);
     for (partition, entries) in owned {
         if let (Some(search), Some(summary), None) = (&query.search, &mut summary, &query.keys) {

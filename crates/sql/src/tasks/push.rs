@@ -18,6 +18,7 @@ use super::quiet::{QUIET_AFTER, Times, waiting_stages};
 use super::runner::RunError;
 use super::schemas::SchemaStore;
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Task};
+use super::upstream::Upstream;
 use crate::models::{Asker, Models, Recent, rows_at_once};
 use crate::operators::Row;
 use crate::parser::ast::SourceKind;
@@ -59,6 +60,7 @@ pub(crate) struct Push {
     pub(crate) seek_time: Option<i64>,
     pub(crate) schemas: SchemaStore,
     pub(crate) models: Arc<Models>,
+    pub(crate) upstream: Arc<Upstream>,
 }
 
 impl Push {
@@ -77,6 +79,14 @@ impl Push {
             ("fetch.max.wait.ms", "100"),
         ])?;
         let sizes = assign(&mut consumer, &self.admin, &plan, self.from_latest).await?;
+        // Queries that were just created have yet to compute the versions. Later on, they are less behind than rows wait.
+        let (obstacles, mut obstacle) = mpsc::unbounded_channel();
+        let report = |found: Option<String>| drop(found.map(|found| obstacles.send(found)));
+        tokio::select! {
+            caught_up = self.upstream.until_caught_up(&self.id, &plan, &report) => caught_up?,
+            Some(obstacle) = obstacle.recv() => return Err(RunError::Query(obstacle)),
+            () = rows.closed() => return Ok(()),
+        }
         let repartitions =
             repartition_sizes(&plan, &sizes).map_err(|error| RunError::Query(error.to_string()))?;
         let inputs = plan.inputs.len();

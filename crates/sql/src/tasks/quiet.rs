@@ -17,13 +17,16 @@ use ottla_io::Backoff;
 use tokio::task::JoinSet;
 
 use super::runner::Job;
-use super::task::{Mark, Task};
+use super::task::{Mark, Task, sent_and_arrived};
 use super::watermarks::{StageTimes, holders};
 use crate::plan::Plan;
 use crate::topics::{list_offsets_with, partitions_of};
 
 /// How long a partition may be silent before it counts as quiet. Producers send each partition's batch at another moment.
 pub(super) const QUIET_AFTER: Duration = Duration::from_secs(1);
+
+/// In place of the number of a runner, for the error that rows wait for a query that does not run.
+const UPSTREAM: usize = usize::MAX;
 
 /// The pause between two looks at the committed offsets.
 const PAUSE: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
@@ -89,7 +92,13 @@ async fn check(job: Arc<Job>, admin: Admin, stage: usize, times: Times) -> (usiz
 /// Waits until a stage has processed the rows of all records that the sources have now.
 async fn until_received(job: &Job, admin: &Admin, stage: usize) -> Result<(), ClientError> {
     if job.plan.waiting_nodes().any(|(node, _)| job.plan.stage_number(node) == stage) {
-        job.upstream.until_caught_up(&job.query_id, &job.plan).await?;
+        let report = |obstacle: Option<String>| match obstacle {
+            Some(obstacle) => job.status.set_error(UPSTREAM, obstacle),
+            None => job.status.clear_error(UPSTREAM),
+        };
+        let caught_up = job.upstream.until_caught_up(&job.query_id, &job.plan, &report).await;
+        report(None);
+        caught_up?;
     }
     let query = Watched { plan: &job.plan, group: &job.group, topics: &job.topics, has_ended: &|| false };
     until_processed(&query, admin, stage).await
@@ -141,10 +150,14 @@ async fn until_closed(
     partitions: &[TopicPartition],
     stage: usize,
 ) -> Result<(), ClientError> {
-    let mut seen = BTreeMap::new();
+    let (mut seen, mut got) = (BTreeMap::new(), BTreeMap::new());
     let is_closed = |partition: &TopicPartition, committed: &OffsetAndMetadata| {
         let times = StageTimes::read(&committed.metadata, stage);
+        let rows = sent_and_arrived(&committed.metadata, stage);
+        let has_sent =
+            rows.is_none_or(|(sent, arrived)| sent >= *got.entry(partition.partition).or_insert(arrived));
         times.is_none_or(|times| times.closed >= *seen.entry(partition.partition).or_insert(times.latest))
+            && has_sent
     };
     until_committed(query, admin, partitions.to_vec(), is_closed).await
 }

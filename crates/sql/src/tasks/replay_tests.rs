@@ -488,10 +488,31 @@ fn row_older_than_the_history() {
 
 #[test]
 fn deleted_row_has_no_version() {
-    let mut servers = Servers::new(PRICED);
     let event = |topic, id, day| Event { topic, partition: 0, id, page: 0, time: day * DAY };
-    // The tombstone has the time of its record, day 900.
+    let mut servers = Servers::new(PRICED).live(&[event("prices", 7, 890)]);
+    // The tombstone has the time of its record, day 900. A row that follows it ends the deletion, whatever its time.
     servers.append(1, 0, Some(b"/0".into()), None);
-    let servers = servers.live(&[event("prices", 7, 890), event("views", 1, 899), event("views", 2, 900)]);
-    assert_eq!(pairs(&servers, ["ID", "PRICE"]), [[Some(1), Some(7)], [Some(2), None]]);
+    let later = [
+        event("views", 1, 899),
+        event("views", 2, 900),
+        event("prices", 8, 895),
+        event("views", 3, 894),
+        event("views", 4, 901),
+    ];
+    let expected = [[Some(1), Some(7)], [Some(2), None], [Some(3), Some(7)], [Some(4), Some(8)]];
+    assert_eq!(pairs(&servers.live(&later), ["ID", "PRICE"]), expected);
+}
+
+#[test]
+fn history_of_groups_is_in_the_order_of_time() {
+    let query = "CREATE TABLE sums WITH (HISTORY='40 DAYS') AS SELECT page, COUNT(*) AS n, MAX(id) AS id FROM views GROUP BY page;";
+    let mut events = events(3, PARTITIONS);
+    events.retain(|event| event.topic == "views");
+    events.iter_mut().for_each(|event| event.time = START + event.id as i64 * HOUR / 2);
+    let mut servers = Servers::new(query);
+    servers.replay(&events, 3);
+    servers.come_to_rest();
+    let count = |last: &Event| events[..=last.id].iter().filter(|event| event.page == last.page).count();
+    let expected: Vec<_> = events.iter().map(|event| [Some(event.id), Some(count(event))]).collect();
+    assert_eq!(pairs(&servers, ["ID", "N"]), expected);
 }

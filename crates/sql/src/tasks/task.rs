@@ -183,6 +183,13 @@ pub(crate) struct Task {
     spare_rows: Vec<Vec<Row>>,
 }
 
+/// How many rows the join as of a time of a stage has sent and got, by the [metadata](Task::times_text) of an offset.
+pub(super) fn sent_and_arrived(metadata: &str, stage: usize) -> Option<(i64, i64)> {
+    let prefix = format!("j{stage}=");
+    let (sent, arrived) = metadata.split(',').find_map(|part| part.strip_prefix(&prefix))?.split_once('/')?;
+    sent.parse().ok().zip(arrived.parse().ok())
+}
+
 /// The join as of a time of a stage. Each such join comes after a repartition, so a stage has at most one.
 fn waiting_join<'a>(
     plan: &'a Plan,
@@ -243,6 +250,10 @@ impl Task {
         let time = |time: &i64| if *time == i64::MIN { String::new() } else { time.to_string() };
         let mut text = format!("1:{}", self.times.iter().map(time).collect::<Vec<_>>().join(","));
         self.watermarks.write(&mut text);
+        for (node, join) in self.plan.waiting_nodes() {
+            let (stage, rows) = (self.plan.stage_number(node), join.row_counts(&self.state));
+            text.push_str(&format!(",j{stage}={}/{}", rows.sent, rows.arrived));
+        }
         text
     }
 
@@ -268,8 +279,9 @@ impl Task {
     /// The stages that wait to learn that they have received all earlier rows, each with its mark.
     pub(super) fn waiting(&self) -> impl Iterator<Item = (usize, Mark)> {
         self.watermarks.latest().filter_map(|(stage, time, is_behind)| {
-            let rows = waiting_join(&self.plan, &self.waiting_nodes, stage)
-                .and_then(|join| join.waiting_rows(&self.state));
+            let rows =
+                waiting_join(&self.plan, &self.waiting_nodes, stage).map(|join| join.row_counts(&self.state));
+            let rows = rows.filter(|rows| rows.released < rows.arrived).map(|rows| rows.arrived);
             (is_behind || rows.is_some()).then_some((stage, Mark { time, rows }))
         })
     }

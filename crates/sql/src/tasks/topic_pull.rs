@@ -41,6 +41,8 @@ pub(crate) struct TopicPull {
     pub(crate) login: KafkaLogin,
     pub(crate) schemas: SchemaStore,
     pub(crate) budget: Arc<Budget>,
+    /// Whether compaction is known to have left the rows as of the time of the query.
+    pub(crate) is_within_history: bool,
 }
 
 impl TopicPull {
@@ -68,7 +70,8 @@ impl TopicPull {
         }
         scan.close().await?;
         for (partition, range) in &ranges {
-            if reader.needs_all_offsets(partition.partition, range.end.0)
+            if !self.is_within_history
+                && reader.needs_all_offsets(partition.partition, range.end.0)
                 && !has_all_offsets(&self.admin, partition, range.end).await?
             {
                 return Err(self.no_history("compaction", partition));
@@ -134,6 +137,8 @@ pub(super) struct TopicReader {
     partitions: BTreeMap<i32, PartitionState>,
     /// The latest row of each key of a table, if it meets the condition.
     table: HashMap<Vec<u8>, Selected>,
+    /// In a table with a history that is read as of a time: the time of the version of each key.
+    version_times: HashMap<Vec<u8>, i64>,
     needs_order: bool,
     /// The partitions that may have more records.
     unfinished: BTreeSet<i32>,
@@ -154,6 +159,7 @@ impl TopicReader {
             query,
             partitions: BTreeMap::new(),
             table: HashMap::new(),
+            version_times: HashMap::new(),
             awaited: unfinished.clone(),
             unfinished,
             fronts: BinaryHeap::new(),
@@ -205,6 +211,14 @@ impl TopicReader {
             return Ok(());
         }
         let (key, memory) = (row.key.bytes(), &mut self.summary.memory);
+        if self.query.source.history.is_some() && self.query.as_of().is_some() {
+            match self.version_times.get(&key) {
+                Some(time) if *time > row.time => return Ok(()),
+                Some(_) => {}
+                None => memory.grow(2 * size_of::<(Vec<u8>, i64)>() + key.len())?,
+            }
+            self.version_times.insert(key.clone(), row.time);
+        }
         let key_bytes = key.capacity();
         let bytes = |values: &[Value]| 2 * size_of::<(Vec<u8>, Selected)>() + key_bytes + bytes_of(values);
         let before = match self.query.select(row) {

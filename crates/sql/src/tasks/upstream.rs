@@ -3,12 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_client::{Admin, ClientError};
 use parking_lot::Mutex;
 
 use super::quiet::{Watched, until_written};
 use super::runner::Job;
+use super::status::Status;
 use crate::plan::Plan;
 
 #[derive(Debug)]
@@ -18,6 +20,8 @@ struct Writer {
     topics: Vec<String>,
     /// The topic of its result.
     result: String,
+    status: Status,
+    is_paused: AtomicBool,
 }
 
 /// All persistent queries that write a topic.
@@ -34,10 +38,17 @@ impl Upstream {
     }
 
     /// Adds a query, or replaces the one with its id.
-    pub(crate) fn add(&self, job: &Job) {
+    pub(crate) fn add(&self, job: &Job, is_paused: bool) {
         if !job.sink.is_source {
             let (plan, group, topics) = (Arc::clone(&job.plan), job.group.clone(), job.topics.clone());
-            let writer = Writer { plan, group, topics, result: job.sink.topic.clone() };
+            let writer = Writer {
+                plan,
+                group,
+                topics,
+                result: job.sink.topic.clone(),
+                status: job.status.clone(),
+                is_paused: is_paused.into(),
+            };
             self.writers.lock().insert(job.query_id.clone(), Arc::new(writer));
         }
     }
@@ -46,18 +57,39 @@ impl Upstream {
         self.writers.lock().remove(query);
     }
 
-    /// Waits until the tables that a query joins as of a time have the results of all records that were written before.
-    pub(super) async fn until_caught_up(&self, query: &str, plan: &Plan) -> Result<(), ClientError> {
+    pub(crate) fn pause(&self, query: &str, is_paused: bool) {
+        if let Some(writer) = self.writers.lock().get(query) {
+            writer.is_paused.store(is_paused, Ordering::Relaxed);
+        }
+    }
+
+    /// Waits until the tables that a query joins as of a time have the results of all records that were written before. Meanwhile,
+    /// `report` learns again and again whether that waits for a query that does not run.
+    pub(super) async fn until_caught_up(
+        &self,
+        query: &str,
+        plan: &Plan,
+        report: &(dyn Fn(Option<String>) + Sync),
+    ) -> Result<(), ClientError> {
         let writers = self.writers.lock().clone();
-        let mut order = Vec::new();
         let mut seen = reached_from(&writers, query);
         for table in plan.versioned_tables() {
+            let mut order = Vec::new();
             add_writers(&writers, &table.topic, &mut seen, &mut order);
-        }
-        for id in order {
-            let Writer { plan, group, topics, .. } = &*writers[id];
-            let has_ended = &|| !self.writers.lock().contains_key(id);
-            until_written(&Watched { plan, group, topics, has_ended }, &self.admin).await?;
+            for id in order {
+                let has_ended = &|| {
+                    let Some(writer) = self.writers.lock().get(id).cloned() else { return true };
+                    let is_stuck =
+                        writer.is_paused.load(Ordering::Relaxed) || writer.status.health().error().is_some();
+                    // Without the id, which the user may not see.
+                    report(is_stuck.then(|| {
+                        format!("rows wait for {}: a query that fills it is paused or has an error, see SHOW QUERIES", table.name)
+                    }));
+                    false
+                };
+                let Writer { plan, group, topics, .. } = &*writers[id];
+                until_written(&Watched { plan, group, topics, has_ended }, &self.admin).await?;
+            }
         }
         Ok(())
     }

@@ -84,21 +84,21 @@ def training_sets(node, second, random):
         cards = [f"c{card}" for card in random.integers(count // 30, size=count)]
         return pd.DataFrame({"card": cards, "ts": start + random.integers(200, size=count) * HOUR, **columns})
 
-    def send(topic, rows):
-        write(topic, ((row.pop("card"), row) for row in rows.to_dict("records")))
+    def send(topic, rows, key="card"):
+        write(topic, ((row.pop(key), row) for row in rows.to_dict("records")))
 
     labels, limits, spent = frame(id=range(count)), frame(credit=range(count)), frame(amount=random.integers(1, 99, size=count))
-    spent = spent.sort_values("ts", kind="stable")
+    spent = spent.assign(till=range(count)).sort_values("ts", kind="stable")
     declare = "WITH (KAFKA_TOPIC='{}', VALUE_FORMAT='JSON', TIMESTAMP='ts', PARTITIONS={}{});".format
     node.run(
         f"CREATE STREAM labels (card VARCHAR KEY, id INT, ts BIGINT) {declare('labels', 3, '')}"
-        f"CREATE STREAM spent (card VARCHAR KEY, amount BIGINT, ts BIGINT) {declare('spent', 2, '')}"
+        f"CREATE STREAM spent (till VARCHAR KEY, card VARCHAR, amount BIGINT, ts BIGINT) {declare('spent', 2, '')}"
         "CREATE TABLE limits (card VARCHAR PRIMARY KEY, credit INT, ts BIGINT) " + declare("limits", 4, ", HISTORY='9000 DAYS'")
     )
     assert not node.warnings, node.warnings
 
     yield "a training set equals merge_asof, with late and equal times, while its features are still computed"
-    send("labels", labels), send("limits", limits), send("spent", spent)
+    send("labels", labels), send("limits", limits), send("spent", spent, "till")
     node.run("CREATE TABLE totals WITH (HISTORY='9000 DAYS') AS SELECT card, SUM(amount) AS total FROM spent GROUP BY card;")
     node.run(
         "CREATE STREAM training AS SELECT l.card, l.id AS id, c.credit AS credit, t.total AS total FROM labels l "
@@ -119,6 +119,14 @@ def training_sets(node, second, random):
 
     yield "look-ups in the same table have the latest of these numbers"
     assert dict(second.rows("SELECT card, total FROM totals;")) == totals.groupby("card")["total"].last().to_dict()
+
+    if not IS_QUICK:
+        yield "rows that wait for a paused query say so"
+        paused = node.query("totals")["id"]
+        node.run(f"PAUSE {paused}; INSERT INTO spent VALUES ('a', 'new', 5, {start + 200 * HOUR}); INSERT INTO labels VALUES ('new', {count}, {start + 200 * HOUR});")
+        until(lambda: "rows wait for TOTALS" in str([server.query("training") for server in (node, second)]), "the cause", 60)
+        node.run(f"RESUME {paused};")
+        assert {"ID": count, "CREDIT": None, "TOTAL": 5} in read("TRAINING", count + 1)
 
     yield "a topic that does not keep the history is named with the remedy"
     node.run("CREATE TABLE short (card VARCHAR PRIMARY KEY, id INT) WITH (KAFKA_TOPIC='labels', VALUE_FORMAT='JSON', HISTORY='30 DAYS');")
