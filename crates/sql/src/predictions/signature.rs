@@ -61,6 +61,15 @@ fn value(prediction: Prediction) -> Value {
     }
 }
 
+fn has_nan(prediction: &Prediction) -> bool {
+    let is_nan = |value: &ottla_onnx::Value| matches!(value, ottla_onnx::Value::Float(number) if number.is_nan());
+    match prediction {
+        Prediction::Scalar(value) => is_nan(value),
+        Prediction::List(values) => values.iter().any(is_nan),
+        Prediction::Map(entries) => entries.iter().any(|(_, number)| number.is_nan()),
+    }
+}
+
 impl Loaded {
     pub(super) fn new(model: Model) -> Self {
         let is_classifier = matches!(
@@ -108,6 +117,10 @@ impl Loaded {
         };
         let row: Vec<_> = row.into_iter().map(feature).collect();
         let predictions = self.model.predict(&row).map_err(|error| error.to_string())?;
+        // A classifier would still name a class, its first.
+        if predictions.iter().any(has_nan) {
+            return Err("the model gives NaN for this row, as for a null feature: use COALESCE, or train it with an imputer".to_owned());
+        }
         let mut values: Vec<Value> = predictions.into_iter().map(value).collect();
         let Some(classes) = &self.classes else {
             return Ok(if values.len() == 1 { values.swap_remove(0) } else { Value::Struct(values) });
