@@ -77,6 +77,11 @@ def classifiers(n):
         "stacking": ensemble.StackingClassifier([("a", linear()), ("b", small_tree)], cv=2),
         "one_vs_rest": multiclass.OneVsRestClassifier(linear()),
         "xgboost": xgboost.XGBClassifier(n_jobs=1, **forest),
+        # With this start every leaf is positive, which must not be taken for probabilities.
+        "xgboost_positive": xgboost.XGBClassifier(n_jobs=1, n_estimators=1, max_depth=1, base_score=0.01, min_child_weight=0.2),
+        "lightgbm_categories": lightgbm.LGBMClassifier(
+            n_jobs=1, verbose=-1, min_child_samples=3, min_data_per_group=2, cat_smooth=1, categorical_column=[1], **forest
+        ),
         "lightgbm": lightgbm.LGBMClassifier(n_jobs=1, verbose=-1, min_child_samples=5, **forest),
     }
 
@@ -152,7 +157,7 @@ def all_cases(n):
         return [form for form in wanted if form == "float" or not name.startswith(("xgboost", "lightgbm"))]
 
     for name, model in classifiers(n).items():
-        for task in ["two", "many"] if name == "xgboost" else LABELS:
+        for task in ["two", "many"] if name.startswith("xgboost") else LABELS:
             for form in forms(name, "zipmap", "float", "double"):
                 yield Case(f"{name}-{task}-{form}", model, task, form, missing(name, form))
     for name, model in regressors(n).items():
@@ -187,7 +192,7 @@ adaboost-number-float mlp-number-float svr-number-float neighbors-number-float x
 min_max_scaler-none-float l2-none-float max-none-float power-none-float imputer-none-float pca-none-double polynomial-none-float
 one_hot_bins-none-float kmeans-none-float mixture-none-float isolation-none-float one_class_svm-none-float
 one_hot-two_texts-columns one_hot_strict-number-columns ordinal-number-columns ordinal_unknown-two_texts-columns
-target-two_texts-columns
+target-two_texts-columns lightgbm_categories-two-float forest-number-double
 """.split()
 
 
@@ -195,6 +200,8 @@ def features(random, count, case):
     # Quarters put the thresholds of trees on eighths, which the rows of `probes` then meet.
     x = np.round(random.normal(size=(count, WIDTH)) * 6) / 4
     signal = x[:, 0] + x[:, 1] * x[:, 2] / 2 + random.normal(size=count) / 2
+    if "categories" in case.name:
+        x[:, 1] = np.abs(np.round(signal))
     if case.missing:
         x[:, :2][random.random((count, 2)) < 0.15] = np.nan
     if case.form != "columns":
@@ -231,6 +238,8 @@ def probes(random, count, case, exported):
         for _ in range(3):
             column, value = splits[random.integers(len(splits))]
             row[column] = np.nextafter(np.float32(value), np.float32(value + random.integers(-1, 2)))
+    # Trees of scikit-learn round their input to floats, and their exports of doubles do not.
+    x = x.astype(np.float32).astype(x.dtype) if splits else x
     return x
 
 
@@ -240,6 +249,7 @@ def export(model, x, case, opset):
     if case.name.startswith("lightgbm"):
         return onnxmltools.convert_lightgbm(model, initial_types=[("X", FloatTensorType([None, WIDTH]))])
     options = {id(model): {"zipmap": False}} if case.task in LABELS and case.form in ("float", "double") else None
+    options = None if isinstance(model, svm.LinearSVC) else options
     return skl2onnx.to_onnx(model, x[:1], options=options, target_opset={"": opset, "ai.onnx.ml": 3})
 
 
@@ -282,8 +292,17 @@ def agree(own, runtime):
 def write(folder, name, exported, x, library=None, own=None):
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = 1
-    session = onnxruntime.InferenceSession(exported.SerializeToString(), options)
     lines, differences = [], 0
+    try:
+        session = onnxruntime.InferenceSession(exported.SerializeToString(), options)
+    except Exception:
+        if not name.endswith("double"):
+            raise
+        # ONNX Runtime refuses many exports of doubles, mostly because they mix in floats. The library judges alone then.
+        for index, row in enumerate(x):
+            answers = [None if output is None else output[index] for output in own]
+            lines.append("\t".join([library, text(row), *map(text, answers)]))
+        x = []
     for index in range(len(x)):
         if isinstance(x, pd.DataFrame):
             feed = {column.name: x[column.name].to_numpy()[index : index + 1, None] for column in session.get_inputs()}
@@ -345,6 +364,55 @@ def network(random, style, opset, width):
     return helper.make_model(graph, opset_imports=[helper.make_opsetid("", opset)], ir_version=8)
 
 
+def operators(opset):
+    """Operators and attributes that none of the exports above happens to use. Each has its own output."""
+    nodes, weights, outputs = [], [], []
+
+    def constant(*values, kind=np.int64):
+        weights.append(numpy_helper.from_array(np.array(values, kind), f"w{len(weights)}"))
+        return weights[-1].name
+
+    def add(operator, *inputs, count=1, domain="", **attributes):
+        names = [f"v{len(outputs) + index}" for index in range(count)]
+        nodes.append(helper.make_node(operator, inputs, names, domain=domain, **attributes))
+        outputs.extend(names)
+        return names[0]
+
+    def since(version, operator, x, **lists):
+        """Lists are attributes in old opsets and inputs in newer ones."""
+        count = len(lists.get("split", [0]))
+        if opset < version:
+            return add(operator, x, count=count, **lists)
+        return add(operator, x, *[constant(*values) for values in lists.values()], count=count)
+
+    for operator in ["Ceil", "Floor", "Round", "Sin", "Cos", "IsNaN"] + ["HardSwish", "Mish"] * (opset >= 18):
+        add(operator, "X")
+    add("IsInf", add("Div", "X", constant(0, kind=np.float32)), detect_negative=0)
+    column = add("Transpose", "X")
+    square = add("Min", "X", column, constant(0.5, kind=np.float32))
+    less, greater = add("Less", "X", column), add("Greater", "X", constant(0, kind=np.float32))
+    for operator in ["And", "Or", "Xor"]:
+        add(operator, less, greater)
+    for operator in ["LessOrEqual", "GreaterOrEqual"] * (opset >= 12):
+        add(operator, "X", column)
+    cube = add("Reshape", add("Sub", square, "X"), constant(2, -1, 2))
+    add("Transpose", cube, perm=[1, 2, 0])
+    add("Softmax", cube, axis=1)
+    add("TopK", cube, constant(2), axis=1, count=2)
+    add("Slice", cube, constant(-1, 1), constant(-100, 100), constant(1, 0), constant(-2, 1))
+    add("Gather", cube, constant([-1, 0], [2, 2]), axis=1)
+    for operator in ["ReduceMin", "ReduceL1", "ReduceL2"]:
+        since(18, operator, cube, axes=[0, -1])
+    since(13, "Split", cube, split=[1, 1])
+    add("Expand", since(13, "Squeeze", since(13, "Unsqueeze", "X", axes=[0, -1]), axes=[1]), constant(2, 1, 1))
+    whole = add("Cast", add("Mul", "X", constant(5, kind=np.float32)), to=TensorProto.INT32)
+    add("Cast", add("Div", whole, constant(2, kind=np.int32)), to=TensorProto.STRING)
+    add("FeatureVectorizer", "X", "X", domain="ai.onnx.ml", inputdimensions=[WIDTH, WIDTH])
+    ends = [helper.make_tensor_value_info("X", TensorProto.FLOAT, [1, WIDTH])], list(map(helper.make_empty_tensor_value_info, outputs))
+    imports = [helper.make_opsetid("", opset), helper.make_opsetid("ai.onnx.ml", 3)]
+    return helper.make_model(helper.make_graph(nodes, "operators", *ends, weights), opset_imports=imports, ir_version=8)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", type=pathlib.Path)
@@ -379,6 +447,8 @@ def main():
     for style in ["torch", "keras"]:
         x = random.normal(size=(arguments.rows, WIDTH)).astype(np.float32)
         write(arguments.folder, f"network-{style}", network(random, style, arguments.opset, 5 * arguments.scale), x)
+    for opset in [11, 21]:
+        write(arguments.folder, f"operators-{opset}", operators(opset), x[:3])
 
 
 if __name__ == "__main__":
