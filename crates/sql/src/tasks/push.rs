@@ -22,6 +22,7 @@ use crate::models::{Asker, Models, Recent, rows_at_once};
 use crate::operators::Row;
 use crate::parser::ast::SourceKind;
 use crate::plan::{Plan, Planned};
+use crate::predictions::load_all;
 use crate::rights::{Needs, Rights};
 use crate::state::Memory;
 use crate::topics::{list_offsets, offsets_since, partitions_of};
@@ -111,6 +112,7 @@ impl Push {
                 () = rows.closed() => break,
             };
             self.rights.require_needs(&self.needs)?;
+            load_all(&tasks.plan.predictors).await.map_err(RunError::Query)?;
             tasks.add(&records?, &self.schemas).await?;
             tasks.update_has_more(&consumer);
             tasks.run()?;
@@ -317,7 +319,7 @@ impl Tasks {
         }
         for (stage, times) in self.quiet_check.take().into_iter().flat_map(|check| check.stages) {
             for (number, time) in times {
-                self.task(number).watermarks.advance(stage, time);
+                self.task(number).advance(stage, time);
             }
             // The rows that this stage has held back must reach the next one before its windows close.
             self.run()?;
