@@ -24,7 +24,7 @@ use crate::error::{Error, Result, damaged};
 use crate::proto;
 use crate::tensor::Tensor;
 
-const NEWEST_STANDARD_OPSET: i64 = 25;
+const NEWEST_STANDARD_OPSET: i64 = 27;
 const NEWEST_ML_OPSET: i64 = 5;
 const ANY: usize = 1 << 16;
 

@@ -53,6 +53,8 @@ impl Categories {
     }
 }
 
+/// A file that states no default refuses an unknown category, as the `OrdinalEncoder` that it was made from does.
+/// ONNX Runtime would go on with -1.
 pub(super) fn label_encoder(node: &mut Attributes) -> Result<Kernel> {
     if node.opset < 2 {
         let remedy = "export the model with `target_opset={'': 21, 'ai.onnx.ml': 3}`";
@@ -62,19 +64,28 @@ pub(super) fn label_encoder(node: &mut Attributes) -> Result<Kernel> {
     let count = keys.dims.count();
     require!(values.dims.count() == count, "keys and values differ in length");
     let one = Dims::new([1])?;
-    let real = node.float("default_float", -0.0)?;
-    let integer = node.integer("default_int64")?.unwrap_or(-1);
-    let text = node.text("default_string")?.unwrap_or_else(|| "_Unused".into());
+    let real = node.optional_float("default_float")?;
+    let (integer, text) = (node.integer("default_int64")?, node.text("default_string")?);
     let default = match (node.tensor("default_tensor")?, &values.data) {
-        (Some(tensor), _) => tensor.reshaped(one)?,
-        (None, Data::Reals(_)) => Tensor::from_reals(values.element, one, vec![real]),
-        (None, Data::Integers(_)) => Tensor::from_integers(values.element, one, vec![integer]),
-        (None, Data::Texts(_)) => Tensor::from_texts(one, vec![text.into()]),
+        (Some(tensor), _) => Some(tensor.reshaped(one)?),
+        (None, Data::Reals(_)) => real.map(|real| Tensor::from_reals(values.element, one, vec![real])),
+        (None, Data::Integers(_)) => {
+            integer.map(|integer| Tensor::from_integers(values.element, one, vec![integer]))
+        }
+        (None, Data::Texts(_)) => text.map(|text| Tensor::from_texts(one, vec![text.into()])),
     };
-    let (categories, values) = (Categories::new(&keys, node), Tensor::concat(&[&values, &default], 0)?);
+    let (categories, lenient) = (Categories::new(&keys, node), default.is_some());
+    let values =
+        Tensor::concat(&[&values, &default.unwrap_or_else(|| values.pick(one, [0].into_iter()))], 0)?;
     kernel(move |call| {
         let x = call.input(0)?;
-        Ok(values.pick(x.dims, categories.find(x)?.map(|place| place.unwrap_or(count))))
+        let places: Vec<_> = categories.find(x)?.map(|place| place.unwrap_or(count)).collect();
+        match places.iter().position(|&place| place == count) {
+            Some(offset) if !lenient && !call.budget.trial => {
+                Err(unknown(x, offset, "handle_unknown='use_encoded_value', unknown_value=-1"))
+            }
+            _ => Ok(values.pick(x.dims, places.into_iter())),
+        }
     })
 }
 
@@ -94,16 +105,16 @@ pub(super) fn one_hot_encoder(node: &mut Attributes) -> Result<Kernel> {
             match place {
                 Some(place) => values[offset * count + place] = 1.0,
                 None if lenient || call.budget.trial => {}
-                None => return Err(unknown(&given.pick(Dims::default(), [offset].into_iter()))),
+                None => return Err(unknown(given, offset, "handle_unknown='ignore'")),
             }
         }
         Ok(Tensor::from_reals(Element::Float, dims, values))
     })
 }
 
-fn unknown(category: &Tensor) -> Error {
+fn unknown(x: &Tensor, offset: usize, option: &str) -> Error {
+    let category = x.pick(Dims::default(), [offset].into_iter()).labels().concat();
     Error::Row(format!(
-        "the model does not know the category '{}'; filter such rows out, or train with `handle_unknown='ignore'`",
-        category.labels().concat()
+        "the model does not know the category '{category}'; filter such rows out, or train with `{option}`"
     ))
 }

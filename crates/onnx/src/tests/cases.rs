@@ -2,22 +2,11 @@
 //!
 //! `judges/conformance/python/onnx_cases.py` makes the cases and describes their format.
 
-use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::fs;
+use std::path::Path;
 
+use super::models;
 use crate::{Model, Prediction, Value};
-
-pub(super) fn fixtures() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
-}
-
-pub(super) fn models(folder: &Path) -> Vec<PathBuf> {
-    let mut paths: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-    paths.retain(|path| path.extension().is_some_and(|extension| extension == "onnx"));
-    paths.sort();
-    assert!(!paths.is_empty(), "no models in {}", folder.display());
-    paths
-}
 
 fn value(word: &str) -> Value {
     match word.split_at(1) {
@@ -79,10 +68,9 @@ fn check(path: &Path) -> Result<usize, String> {
     )
 }
 
-/// `ONNX_CASES` names another folder than the committed one.
 #[test]
 fn folder_of_cases_predicts_as_its_judges() {
-    let paths = models(&env::var_os("ONNX_CASES").map_or_else(fixtures, PathBuf::from));
+    let paths = models();
     let (mut answers, mut failures) = (0, Vec::new());
     for path in &paths {
         match check(path) {
