@@ -3,6 +3,7 @@
 mod intervals;
 mod members;
 
+use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use super::{arithmetic, coercion, lambdas};
 use crate::functions::{self, Call, Fault};
 use crate::parser::expression::{Expr, ExprKind, Operator};
 use crate::parser::{Result, StatementError};
+use crate::predictions;
 use crate::types::{Decimal, SqlType, Value, cast, is_castable, parse_date, parse_time, parse_timestamp};
 
 /// Computes the value of an expression for a row.
@@ -39,7 +41,7 @@ impl fmt::Debug for Compiled {
 }
 
 impl Compiled {
-    pub(super) fn new(
+    pub(crate) fn new(
         sql_type: SqlType,
         work: impl Fn(&Cells<'_>) -> std::result::Result<Value, Fault> + Send + Sync + 'static,
     ) -> Self {
@@ -184,8 +186,21 @@ pub(crate) fn compile(expression: &Expr, scope: &Scope) -> Result<Compiled> {
         ExprKind::Interval { .. } => {
             return error("an INTERVAL can only be added to a time, or subtracted from one".to_owned());
         }
+        ExprKind::Model(_) => return error("a model can only be an argument of a function".to_owned()),
         ExprKind::Lambda(..) => return error("a lambda can only be an argument of a function".to_owned()),
     })
+}
+
+/// The value of an expression that is the same for all rows, as a value of this type; `None` if there is none.
+pub(crate) fn constant(expression: &Expr, to: &SqlType) -> Option<Value> {
+    if expression.calls(|name| {
+        ["RANDOM", "UUID", "NOW", "UNIX_TIMESTAMP", "UNIX_DATE", predictions::PREDICT].contains(&name)
+    }) {
+        return None;
+    }
+    let compiled = compile(expression, &Scope::default()).ok()?;
+    let can_cast = compiled.sql_type.as_ref().is_none_or(|from| is_castable(from, to));
+    can_cast.then(|| compiled.cast_to(to).eval(&Cells::EMPTY).ok())?
 }
 
 fn decimal(text: &str, at: usize) -> Result<Compiled> {
@@ -205,10 +220,34 @@ fn between(of: &Expr, low: &Expr, high: &Expr, negated: bool, scope: &Scope) -> 
     }))
 }
 
+/// A value that is equal to another of its type only if this is.
+#[derive(PartialEq, Eq, Hash)]
+enum Hashed {
+    Whole(i64),
+    Text(Arc<str>),
+}
+
+fn hashed(value: Value) -> Option<Hashed> {
+    match value {
+        Value::Text(text) => Some(Hashed::Text(text)),
+        other => other.as_whole().map(Hashed::Whole),
+    }
+}
+
+fn hashed_constant(item: &Compiled) -> Option<Hashed> {
+    if let Work::Constant(value) = &item.work { hashed(value.clone()) } else { None }
+}
+
 fn in_list(of: &Expr, list: &[Expr], negated: bool, scope: &Scope, at: usize) -> Result<Compiled> {
     let all: Vec<Expr> = std::iter::once(of).chain(list).cloned().collect();
     let mut items = coercion::unified(&all, scope, at)?;
     let of = items.remove(0);
+    if let Some(listed) = items.iter().map(hashed_constant).collect::<Option<HashSet<Hashed>>>() {
+        // A look-up may list thousands of keys, and has as many rows.
+        return Ok(Compiled::new(SqlType::Boolean, move |cells| {
+            Ok(Value::Boolean(hashed(of.eval(cells)?).is_some_and(|of| listed.contains(&of)) != negated))
+        }));
+    }
     Ok(Compiled::new(SqlType::Boolean, move |cells| {
         let of = of.eval(cells)?;
         let is_equal = |item: &Compiled| !of.is_null() && item.or_null(cells).equals(&of);
@@ -369,6 +408,9 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
         let message = format!("{name} returns several rows: it can only be used in the SELECT list");
         return Err(StatementError::new(at, message));
     }
+    if name == predictions::PREDICT {
+        return predictions::compile_call(arguments, scope, at);
+    }
     if lambdas::NAMES.contains(&name) {
         return lambdas::call(name, arguments, scope, at);
     }
@@ -389,6 +431,7 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
             }
             Ok(Compiled::constant(Some(SqlType::Varchar), Value::text(name)))
         }
+        _ if name == functions::DISTANCE => distance_argument(index, argument, scope),
         _ => compile(argument, scope),
     };
     let mut compiled = arguments.iter().enumerate().map(argument).collect::<Result<Vec<_>>>()?;
@@ -411,6 +454,18 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
             Call::Typed(work) => work(&values, &parameters),
         }
     }))
+}
+
+/// Computes a constant vector once and not for each row, and refuses an unknown metric.
+fn distance_argument(index: usize, argument: &Expr, scope: &Scope) -> Result<Compiled> {
+    if index == 2 {
+        let metric = functions::metric_of(constant(argument, &SqlType::Varchar).as_ref());
+        metric.map_err(|fault| StatementError::new(argument.at(), fault.0))?;
+    }
+    match constant(argument, &functions::vector_type()) {
+        Some(vector @ Value::Array(_)) => Ok(Compiled::constant(Some(functions::vector_type()), vector)),
+        _ => compile(argument, scope),
+    }
 }
 
 /// The error if the arguments match no signature of a function.

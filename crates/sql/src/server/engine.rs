@@ -13,14 +13,15 @@ use tokio::task::AbortHandle;
 use super::clients::Clients;
 use super::commands::{Command, command_topic};
 use super::config::ServerConfig;
-use super::{inference, start};
-use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
+use super::forward::Peers;
+use super::{embeddings, inference, predictors, start};
+use crate::models::{AuditTopic, Callers, Definition, Keys, ModelStore, Models};
 use crate::parser::ast::{Name, SourceKind, Statement};
 use crate::parser::parse;
 use crate::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, alter, create_source};
 use crate::rights::{Needs, Rights};
 use crate::state::StateDirectory;
-use crate::tasks::{Budget, Runners, Status, Stores, member_name};
+use crate::tasks::{Budget, Runners, Status, Stores, Upstream, member_name};
 
 /// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,6 +79,8 @@ pub(super) struct Engine {
     pub(super) directory: Arc<StateDirectory>,
     pub(super) budget: Arc<Budget>,
     pub(super) models: Arc<Models>,
+    pub(super) upstream: Arc<Upstream>,
+    pub(super) peers: Peers,
     /// Push queries by their ids, with their users and handles to stop them.
     pub(super) pushes: Mutex<BTreeMap<String, (Principal, AbortHandle)>>,
 }
@@ -95,12 +98,15 @@ impl Engine {
         let audit =
             AuditTopic::new(own.clone(), config.service_id.clone(), config.internal_replicas, admin.clone());
         let keys = Keys::new(&config.config_providers, Callers::of(&config.listener))?;
+        let store = ModelStore::new(&config.state_dir, config.memory);
         Ok(Self {
+            upstream: Arc::new(Upstream::new(admin.clone())),
+            peers: Peers::default(),
             admin,
             commands: command_topic(&config, own),
             directory: Arc::new(StateDirectory::new(directory, budget.state_bytes())),
             budget: Arc::new(budget),
-            models: Arc::new(Models::new(config.models.clone(), keys, audit)),
+            models: Arc::new(Models::new(config.models.clone(), keys, audit, store)),
             pushes: Mutex::default(),
             config,
             process,
@@ -220,7 +226,12 @@ impl Engine {
                 done(&format!("Dropped type '{name}'"))
             }
             Statement::CreateModel(create) => {
+                if let Some(file) = predictors::file_of(command) {
+                    predictors::create(&mut self.catalogue.lock(), create, file);
+                    return done("Model created");
+                }
                 let definition = Definition::read(&create.name, &create.properties).map_err(located)?;
+                embeddings::follow_replacement(self, &definition);
                 let definition = Arc::new(definition);
                 self.models.create(Arc::clone(&definition));
                 self.catalogue.lock().models.insert(definition.name.clone(), definition);
@@ -228,7 +239,9 @@ impl Engine {
             }
             Statement::DropModel { name, .. } => {
                 self.models.remove(&name.text);
-                self.catalogue.lock().models.remove(&name.text);
+                let mut catalogue = self.catalogue.lock();
+                catalogue.models.remove(&name.text);
+                catalogue.predictors.remove(&name.text);
                 done(&format!("Model `{}` was dropped.", name.text))
             }
             Statement::Drop { name, .. } => {
@@ -270,6 +283,7 @@ impl Engine {
             let mut catalogue = self.catalogue.lock();
             catalogue.sources.remove(name);
             catalogue.origins.remove(name);
+            catalogue.vector_columns.remove(name);
             catalogue.users(name).1.iter().map(|query| query.id.clone()).collect()
         };
         for id in writers {
@@ -289,6 +303,7 @@ impl Engine {
             if let Some(running) = self.running.lock().get(&id) {
                 running.runners.pause(is_paused);
             }
+            self.upstream.pause(&id, is_paused);
             if let Some(query) = self.catalogue.lock().queries.get_mut(&id) {
                 query.is_paused = is_paused;
             }
@@ -308,6 +323,7 @@ impl Engine {
     pub(super) async fn reset(&self) {
         let Catalogue { queries, models, .. } = std::mem::take(&mut *self.catalogue.lock());
         for id in queries.keys() {
+            self.upstream.remove(id);
             self.suspend(id).await;
         }
         models.keys().for_each(|name| self.models.remove(name));
@@ -324,10 +340,12 @@ impl Engine {
     /// Ends a query, and deletes its state, group and internal topics.
     async fn terminate(&self, id: &str) {
         self.catalogue.lock().queries.remove(id);
+        self.upstream.remove(id);
         let Some(Running { runners, internal_topics, group, .. }) = self.running.lock().remove(id) else {
             return;
         };
         runners.stop();
+        self.peers.forget(&group);
         let members = self.members();
         let admin = self.admin.clone();
         let directory = Arc::clone(&self.directory);
