@@ -11,7 +11,8 @@ const LAMBDAS: &str = "\
 const MODELS: &str = "\
 `AI_COMPLETE('model', text)` returns a model's answer to a text, `AI_EMBEDDING('model', text)` its embedding, an `ARRAY<DOUBLE>`. They fill a column
 of a stream: `SELECT id, AI_COMPLETE('small', 'Sum up: ' + text) AS summary FROM notes`. With a type such as
-`'STRUCT<total DOUBLE>'` as a third argument, the answer has this type. [docs/sql.md](sql.md#models) explains how to create models.";
+`'STRUCT<total DOUBLE>'` as a third argument, the answer has this type. `AI_CLASSIFY('model', text, ARRAY['refund', 'praise'])` returns the
+label that fits best. [docs/sql.md](sql.md#models) explains how to create models.";
 
 /// The page of the documentation.
 pub(crate) fn page() -> String {

@@ -1,5 +1,6 @@
 //! Scalar functions, one file per subject.
 
+mod chunks;
 mod collections;
 mod encodings;
 mod extremes;
@@ -9,6 +10,7 @@ mod masks;
 mod nulls;
 mod numbers;
 mod postgres;
+mod redact;
 mod regexps;
 mod strings;
 mod time_formats;
@@ -22,6 +24,7 @@ pub(crate) use self::volatile::system_zone;
 use super::Function;
 
 pub(super) const ALL: &[&[Function]] = &[
+    chunks::ALL,
     collections::ALL,
     json::ALL,
     encodings::ALL,
@@ -32,6 +35,7 @@ pub(super) const ALL: &[&[Function]] = &[
     time_formats::ALL,
     geo::ALL,
     postgres::ALL,
+    redact::ALL,
     regexps::ALL,
     strings::ALL,
     times::ALL,
