@@ -35,6 +35,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     platform::schema::TOOL,
     platform::sql::SHELL,
     platform::sql::SERVE,
+    platform::model::TOOL,
     platform::console::TOOL,
     platform::connect::TOOL,
     platform::connector::TOOL,

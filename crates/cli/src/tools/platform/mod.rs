@@ -6,6 +6,7 @@ pub(crate) mod connector;
 pub(crate) mod console;
 pub(crate) mod console_clusters;
 pub(crate) mod mirror;
+pub(crate) mod model;
 pub(crate) mod query;
 pub(crate) mod registry;
 pub(crate) mod restore;

@@ -1,0 +1,48 @@
+//! `model`: fetches an embedding model into a folder, for SQL servers without a network.
+
+use anyhow::Context as _;
+use ottla_sql::server::fetch_model;
+
+use crate::frame::{Arguments, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool};
+
+const REVISION: OptionSpec =
+    OptionSpec::value("revision", "REVISION", "A branch, a tag or a commit; by default main.");
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "model",
+    script: None,
+    summary: "Fetch an embedding model for servers without a network.",
+    description: "Fetches a model of sentence-transformers from huggingface.co into a folder, checks its files, and prints the statement that uses it. A download that has broken off goes on where it ended. The environment variables HF_ENDPOINT, HF_TOKEN and HTTPS_PROXY name a mirror, a token and a proxy.",
+    syntax: Syntax::Operands {
+        operands: &[
+            Operand { choices: &["fetch"], ..Operand::required("COMMAND") },
+            Operand::required("NAME"),
+            Operand::required("DIR"),
+        ],
+        options: &[REVISION],
+        examples: &[(
+            "ottla model fetch sentence-transformers/all-MiniLM-L6-v2 /srv/models/minilm",
+            "Then copy the folder to the same path on each server.",
+        )],
+    },
+    run: Run::Plain(run),
+};
+
+fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let (name, folder) = (&arguments.words()[1], &arguments.words()[2]);
+    let folder = std::path::absolute(folder).with_context(|| format!("'{folder}' is no path of a folder"))?;
+    let mut report = |file: &str, bytes: u64| {
+        // The download is worth more than its report.
+        let _ = writeln!(console.err_alone(), "Fetching {file}, {} KiB", bytes.div_ceil(1024));
+    };
+    let fetched =
+        fetch_model(name, arguments.value(&REVISION)?, &folder, &mut report).map_err(anyhow::Error::msg)?;
+    writeln!(console.err()?, "{} has {name} at the revision {}.", folder.display(), fetched.revision)?;
+    let folder = folder.to_string_lossy().replace('\'', "''");
+    let fingerprint = fetched.fingerprint;
+    writeln!(
+        console.out(),
+        "CREATE MODEL embedder WITH (PROVIDER='local', MODEL='{folder}', FINGERPRINT='{fingerprint}');"
+    )?;
+    Ok(())
+}
