@@ -11,6 +11,7 @@ mod container;
 mod copy;
 mod crash;
 mod directory;
+mod embeddings;
 mod engines;
 mod events;
 mod failover;
@@ -55,6 +56,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     cloud_sources::SCENARIO.name,
     copy::SCENARIO.name,
     copy::warehouses::SCENARIO.name,
+    embeddings::SCENARIO.name,
     iceberg::SCENARIO.name,
     questions::SCENARIO.name,
 ];
@@ -121,6 +123,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     transactions::SCENARIO,
     streams::SCENARIO,
     sql::SCENARIO,
+    embeddings::SCENARIO,
     questions::SCENARIO,
     console::SCENARIO,
     console::LARGE,

@@ -76,6 +76,10 @@ impl SqlServer {
         self.server.take().context("the SQL server does not run")?.kill()
     }
 
+    pub(crate) const fn port(&self) -> u16 {
+        self.port
+    }
+
     pub(crate) fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
