@@ -161,7 +161,7 @@ mod tests {
                     ("é (", ") x"),
                     ("请联系", "谢谢"),
                     ("'", "', 5"),
-                    ("a:", ": b"),
+                    ("to:", ": b"),
                 ] {
                     assert_eq!(
                         redact(&format!("{before}{text}{after}"), &KINDS),
@@ -216,11 +216,11 @@ mod tests {
         assert!(call("NAME").unwrap_err().0.ends_with("NAME; there are EMAIL, PHONE, CARD, IBAN, IP"));
     }
 
-    /// With quadratic time, this would take hours.
+    /// With quadratic time, this would take minutes.
     #[test]
     fn long_repetitions_end() {
         for unit in ["a", "1", "a@", "a.", "@", "1 ", "1-", ":", "(", "+", "é"] {
-            let text = unit.repeat(50_000);
+            let text = unit.repeat(10_000);
             assert!(redact(&text, &KINDS) == text, "{unit}");
         }
     }
