@@ -8,6 +8,7 @@ use ottla_service::{AclOperation, Caller, Cluster, Denied, Principal, ResourceTy
 
 use crate::parser::ast::{Asserted, Explained, IfTaken, Name, Query, Statement};
 use crate::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, With};
+use crate::predictions::bind;
 
 /// READ on the group with this prefix and the name of a model is the right to use that model. No client joins such a group. The
 /// brokers reserve the prefix, so an ACL for all groups does not let its user spend money.
@@ -40,15 +41,19 @@ pub(crate) struct Needs {
 impl Needs {
     /// The needs of a query that writes to no topic.
     pub(crate) fn of(plan: &Plan, catalogue: &Catalogue) -> Self {
-        let model = |name: &str| match catalogue.models.contains_key(name) {
-            true => name.to_owned(),
-            false => name.to_uppercase(),
+        let models = plan.models.iter().map(|call| call.model.as_deref().unwrap_or_default());
+        let reads = plan.inputs.iter().map(|input| input.source.topic.clone()).collect();
+        let mut needs = Self { reads, ..Self::of_models(models, catalogue) };
+        needs.models.extend(plan.predictors.iter().map(|predictor| predictor.name.clone()));
+        needs
+    }
+
+    /// The needs of a query that only asks models, by the names that its functions have for them.
+    pub(crate) fn of_models<'a>(names: impl Iterator<Item = &'a str>, catalogue: &Catalogue) -> Self {
+        let model = |name: &str| {
+            catalogue.model(name).map_or_else(|| name.to_uppercase(), |model| model.name.clone())
         };
-        Self {
-            reads: plan.inputs.iter().map(|input| input.source.topic.clone()).collect(),
-            writes: Vec::new(),
-            models: plan.models.iter().map(|call| model(call.model.as_deref().unwrap_or_default())).collect(),
-        }
+        Self { models: names.map(model).collect(), ..Self::default() }
     }
 }
 
@@ -151,7 +156,15 @@ impl Rights {
         query: &Query,
         operation: AclOperation,
     ) -> Result<(), Forbidden> {
-        query.sources().into_iter().try_for_each(|name| self.require_source(catalogue, name, operation))
+        query.sources().into_iter().try_for_each(|name| self.require_source(catalogue, name, operation))?;
+        // The planner's errors would show the features of a model.
+        if catalogue.predictors.is_empty() {
+            return Ok(());
+        }
+        bind(&catalogue.predictors, query)
+            .1
+            .iter()
+            .try_for_each(|predictor| self.require_model(&predictor.name))
     }
 
     fn check_replacement(

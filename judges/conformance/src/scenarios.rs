@@ -15,6 +15,7 @@ mod embeddings;
 mod engines;
 mod events;
 mod failover;
+mod features;
 mod flights;
 mod groups;
 mod hostile;
@@ -57,6 +58,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     copy::SCENARIO.name,
     copy::warehouses::SCENARIO.name,
     embeddings::SCENARIO.name,
+    features::SCENARIO.name,
     iceberg::SCENARIO.name,
     questions::SCENARIO.name,
 ];
@@ -135,6 +137,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     copy::SCENARIO,
     copy::warehouses::SCENARIO,
     iceberg::SCENARIO,
+    features::SCENARIO,
     events::SCENARIO,
     mongodb::SCENARIO,
     cloud_sources::SCENARIO,

@@ -270,3 +270,64 @@ fn refusals_name_what_is_wrong() {
         outcome("SELECT CAST(1 AS VARCHAR(STRING)) FROM page_views EMIT CHANGES;").starts_with("> PROJECT")
     );
 }
+
+#[test]
+fn wrong_histories_and_joins_as_of_a_time() {
+    let catalogue = catalogue(&[
+        PAGE_VIEWS,
+        "CREATE TABLE plain (id VARCHAR PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='a', FORMAT='JSON');",
+        "CREATE TABLE kept (id VARCHAR PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='b', FORMAT='JSON', HISTORY='1 DAY');",
+    ]);
+    let join =
+        |right: &str| format!("STREAM s AS SELECT * FROM page_views v JOIN {right} t ON v.user_id = t.id");
+    for (text, cause) in [
+        (join("plain FOR SYSTEM_TIME AS OF v.ROWTIME"), "create it WITH (HISTORY='30 DAYS')"),
+        (join("kept FOR SYSTEM_TIME AS OF v.page_url"), "V.PAGE_URL is a STRING"),
+        (join("kept FOR SYSTEM_TIME AS OF t.ROWTIME"), "AS OF takes a time of the stream"),
+        (
+            "TABLE s AS SELECT * FROM plain p JOIN kept FOR SYSTEM_TIME AS OF p.ROWTIME k ON p.id = k.id"
+                .to_owned(),
+            "needs a stream",
+        ),
+        ("TABLE s AS SELECT * FROM kept FOR SYSTEM_TIME AS OF 5".to_owned(), "WHERE ROWTIME <="),
+        ("STREAM s WITH (HISTORY='1 DAY') AS SELECT * FROM page_views".to_owned(), "HISTORY is for tables"),
+        ("TABLE s WITH (HISTORY='long') AS SELECT * FROM plain".to_owned(), "such as '30 DAYS'"),
+    ] {
+        let planned = parse(&format!("CREATE {text};")).and_then(|mut statements| {
+            let Some(Statement::CreateAs(create)) = statements.pop() else { panic!("{text}") };
+            plan_create_as(&catalogue, &create, "", Settings::DEFAULT)
+        });
+        let error = planned.unwrap_err().message;
+        assert!(error.contains(cause), "{text}: {error}");
+    }
+}
+
+#[test]
+fn vectors_of_two_models_are_not_compared() {
+    let mut catalogue = catalogue(&[PAGE_VIEWS]);
+    for (name, model) in [("A", "one"), ("B", "other"), ("C", "one")] {
+        let text = format!("CREATE MODEL {name} WITH (PROVIDER='openai', MODEL='{model}');");
+        let Some(Statement::CreateModel(create)) = parse(&text).unwrap().pop() else { panic!("{text}") };
+        let definition = crate::models::Definition::read(&create.name, &create.properties).unwrap();
+        catalogue.models.insert(name.to_owned(), Arc::new(definition));
+    }
+    for text in [
+        "CREATE STREAM s AS SELECT user_id, AI_EMBEDDING('a', page_url) AS e FROM page_views;",
+        "CREATE STREAM copied AS SELECT * FROM s;",
+        "CREATE TABLE t AS SELECT user_id, LATEST_BY_OFFSET(e) AS v FROM copied GROUP BY user_id;",
+    ] {
+        let Some(Statement::CreateAs(create)) = parse(text).unwrap().pop() else { panic!("{text}") };
+        let result = plan_create_as(&catalogue, &create, text, Settings::DEFAULT).unwrap().1.source;
+        catalogue
+            .vector_columns
+            .insert(result.name.clone(), vector_columns(&catalogue, &create.query, &result));
+        catalogue.sources.insert(result.name.clone(), Arc::new(result));
+    }
+    let is_allowed = ["a", "b", "c"].map(|model| {
+        let text =
+            format!("SELECT * FROM t ORDER BY VECTOR_DISTANCE(v, AI_EMBEDDING('{model}', 'x')) LIMIT 1;");
+        let Some(Statement::Query(query)) = parse(&text).unwrap().pop() else { panic!("{text}") };
+        check_vector_spaces(&catalogue, &query).is_ok()
+    });
+    assert_eq!(is_allowed, [true, false, true]);
+}

@@ -69,7 +69,10 @@ pub(super) async fn listing(
             let mut definitions: Vec<_> = engine.catalogue.lock().models.values().cloned().collect();
             definitions.retain(|model| rights.may_use_model(&model.name));
             let item = |model: Arc<Definition>| json!({ "name": model.name, "provider": model.provider.name(), "model": model.model, "url": model.url });
-            entity("models", "models", definitions.into_iter().map(item).collect())
+            let mut predictors: Vec<_> = engine.catalogue.lock().predictors.values().cloned().collect();
+            predictors.retain(|model| rights.may_use_model(&model.name));
+            let predictors = predictors.iter().map(|predictor| super::predictors::listed(predictor));
+            entity("models", "models", definitions.into_iter().map(item).chain(predictors).collect())
         }
         Listing::Functions => {
             let scalar =
@@ -267,6 +270,10 @@ fn source_description(
     let origin = catalogue.origins.get(&source.name);
     let statement =
         if origin.is_some_and(|origin| rights.sees_statement(origin)) { &source.statement } else { "" };
+    let vectors = catalogue.vector_columns.get(&source.name).into_iter().flatten();
+    let vectors = vectors.filter(|column| rights.may_use_model(&column.model));
+    let vectors: Value =
+        vectors.map(|column| json!({ "column": column.name, "model": column.model })).collect();
     // These must be dropped first.
     let dependents: Vec<&str> =
         readers.iter().filter(|query| query.creates_sink).map(|query| query.sink.as_str()).collect();
@@ -282,10 +289,15 @@ fn source_description(
         "queryOffsetSummaries": [], "sourceConstraints": dependents,
         "clusterStatistics": [], "clusterErrorStats": [],
         "owner": origin.map(|origin| origin.owner.principal.as_str()),
+        "historyMs": source.history, "vectors": vectors,
     })
 }
 
 pub(super) async fn model(engine: &Engine, name: &Name, text: &str) -> Result<Value, StatementError> {
+    let predictor = engine.catalogue.lock().predictors.get(&name.text).cloned();
+    if let Some(predictor) = predictor {
+        return Ok(super::predictors::describe(predictor, text).await);
+    }
     let definition = engine.catalogue.lock().models.get(&name.text).cloned();
     let definition = definition.ok_or_else(|| {
         let message = format!("the model {} does not exist; SHOW MODELS lists them", name.text);
@@ -400,7 +412,7 @@ fn explain_statement(
 ) -> Result<Value, StatementError> {
     let (planned, sink) = match statement {
         Statement::Query(query) if query.emit == Emit::Nothing && is_summary(query) => {
-            return Ok(explain_pull(&plan_pull(catalogue, query)?, text));
+            return Ok(explain_pull(&plan_pull(catalogue, &super::embeddings::unresolved(query))?, text));
         }
         Statement::Query(query) => (plan_transient(catalogue, query)?, None),
         Statement::CreateAs(create) => {

@@ -9,12 +9,14 @@ use tokio::time::Instant;
 
 use super::engine::Engine;
 use super::error::ApiError;
-use super::forward::{self, Forwarded};
+use super::forward::{self, Answered, Forwarded};
 use super::queries::{Answer, Rows, row_text};
 use super::statements::Request;
+use super::{embeddings, history};
 use crate::parser::ast::{Query, SourceKind};
-use crate::plan::{Plan, Pull, at_time, plan_pull};
-use crate::rights::Rights;
+use crate::plan::{Plan, Pull, Search, at_time, plan_pull};
+use crate::predictions::load_all;
+use crate::rights::{Needs, Rights};
 use crate::tasks::{PullError, Pulled, RunError, Stores, Summary, TopicPull, pull};
 use crate::topics::{list_offsets, partitions_of};
 use crate::types::{base64, from_base64};
@@ -47,7 +49,10 @@ pub(super) async fn run(
         .get(forward::NOW)
         .and_then(|time| time.parse().ok())
         .unwrap_or_else(ottla_io::now_ms);
-    let query = at_time(query, now);
+    let mut query = at_time(query, now);
+    let vectors = embeddings::resolve(engine, rights, &mut query, request)
+        .await
+        .map_err(|error| error.about(&request.text))?;
     let deadline = Instant::now() + PARTITION_TIMEOUT;
     loop {
         let planned = {
@@ -58,11 +63,24 @@ pub(super) async fn run(
                 plan_pull(&catalogue, &query).map_err(|error| ApiError::statement(&error, &request.text))?,
             )
         };
-        let answer = match materialized(engine, &planned)? {
+        let table = materialized(engine, &planned)?;
+        let models = planned.predictors.iter().map(|predictor| predictor.name.clone()).collect();
+        rights.require_needs(&Needs { models, ..Needs::default() })?;
+        // The columns of a table are computed from its store when they are read.
+        for predictors in table.iter().map(|table| &table.plan.predictors).chain([&planned.predictors]) {
+            load_all(predictors).await.map_err(|why| ApiError::new(40001, why).about(&request.text))?;
+        }
+        let answer = match table {
             Some(table) if is_forwarded => answer_other_server(engine, planned, table).await,
             None if is_forwarded => Err(PullError::NotMaterialized.into()),
             Some(table) if !is_behind(engine, &planned, &table.group).await? => {
-                read_stores(engine, rights, planned, table, &request.text, now).await
+                let forwarded = Forwarded {
+                    statement: &request.text,
+                    now,
+                    vectors: &vectors,
+                    is_summary: planned.is_summary,
+                };
+                read_stores(engine, rights, planned, table, &forwarded).await
             }
             _ => read_topic(engine, rights, planned).await,
         };
@@ -130,7 +148,14 @@ async fn in_background<T: Send + 'static>(
 
 async fn read_topic(engine: &Engine, rights: &Rights, query: Arc<Pull>) -> Result<Answer, ApiError> {
     let (clients, caller) = (&engine.clients, rights.caller());
+    let is_within_history = match query.as_of() {
+        Some(time) => {
+            history::kept_since(engine.admin(), &query.source).await.is_some_and(|since| since <= time)
+        }
+        None => false,
+    };
     let pull = TopicPull {
+        is_within_history,
         query: Arc::clone(&query),
         rights: rights.clone(),
         admin: clients.admin(caller)?,
@@ -145,6 +170,9 @@ async fn read_topic(engine: &Engine, rights: &Rights, query: Arc<Pull>) -> Resul
             .push(format!("these are the rows of {table} as of the bound for ROWTIME, not its current rows"));
     }
     let (rows, header) = (in_background(move || summary.finish()).await?, query.header.clone());
+    let mut rows = rows.peekable();
+    warnings.extend(query.search.as_ref().and_then(Search::warning));
+    refuse_other_size(rows.peek().is_none(), &warnings)?;
     Ok(Answer { warnings, ..answer(&query, rows.map(move |values| row_text(&values, &header))) })
 }
 
@@ -168,7 +196,7 @@ async fn answer_other_server(
     query: Arc<Pull>,
     table: Materialized,
 ) -> Result<Answer, ApiError> {
-    let (Pulled { rows, partitions, .. }, summary) = read_own_stores(engine, &query, table).await?;
+    let (Pulled { rows, partitions, warnings, .. }, summary) = read_own_stores(engine, &query, table).await?;
     if partitions.is_empty() {
         let message = "this process has none of the partitions that may have the rows";
         return Err(ApiError::new(forward::MISDIRECTED, message));
@@ -177,7 +205,7 @@ async fn answer_other_server(
     let rows = rows.into_iter().map(move |values| row_text(&values, &header));
     let parts =
         summary.into_iter().flat_map(Summary::into_parts).map(|part| format!("[\"{}\"]", base64(&part)));
-    Ok(Answer { partitions: Some(partitions), ..answer(&query, rows.chain(parts)) })
+    Ok(Answer { partitions: Some(partitions), warnings, ..answer(&query, rows.chain(parts)) })
 }
 
 async fn read_stores(
@@ -185,15 +213,16 @@ async fn read_stores(
     rights: &Rights,
     query: Arc<Pull>,
     table: Materialized,
-    statement: &str,
-    now: i64,
+    forwarded: &Forwarded<'_>,
 ) -> Result<Answer, ApiError> {
     let group = table.group.clone();
-    let (Pulled { rows, missing, .. }, summary) = read_own_stores(engine, &query, table).await?;
-    let forwarded = Forwarded { statement, now, is_summary: query.is_summary };
-    let others = match missing.is_empty() {
-        true => Vec::new(),
-        false => forward::request_rows(engine, rights.caller(), &group, &forwarded, missing).await?,
+    let (Pulled { rows, partitions, missing, mut warnings }, summary) =
+        read_own_stores(engine, &query, table).await?;
+    let Answered { rows: others, warnings: other_warnings } = match missing.is_empty() {
+        true => Answered::default(),
+        false => {
+            forward::request_rows(engine, rights.caller(), &group, forwarded, (partitions, missing)).await?
+        }
     };
     let mut rows: Vec<String> = match summary {
         Some(summary) => {
@@ -202,13 +231,23 @@ async fn read_stores(
         }
         None => rows.iter().map(|values| row_text(values, &query.header)).chain(others).collect(),
     };
+    warnings.extend(other_warnings);
+    warnings.sort();
+    warnings.dedup();
+    refuse_other_size(rows.is_empty(), &warnings)?;
     rows.truncate(query.limit.map_or(usize::MAX, |limit| limit as usize));
     let throttle =
         engine.cluster().charge(rights.caller(), QuotaKind::Fetch, rows.iter().map(String::len).sum());
     if !throttle.is_zero() {
         tokio::time::sleep(throttle).await;
     }
-    Ok(answer(&query, rows.into_iter()))
+    Ok(Answer { warnings, ..answer(&query, rows.into_iter()) })
+}
+
+/// A search that finds nothing, since the vectors of the rows have another size, is a mistake.
+fn refuse_other_size(is_empty: bool, warnings: &[String]) -> Result<(), ApiError> {
+    let warning = warnings.iter().find(|warning| is_empty && warning.starts_with(Search::OTHER_SIZE));
+    warning.map_or(Ok(()), |warning| Err(ApiError::new(40001, warning.clone())))
 }
 
 /// The rows of the result, with the parts of other servers.
