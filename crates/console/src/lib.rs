@@ -5,6 +5,7 @@
 //! - `api` answers requests, one file for each part of the page. It asks the cluster with Kafka's clients and the credentials of the
 //!   signed-in user, so that the cluster's ACLs apply. Only searches read the logs of the surrounding node directly, after the cluster
 //!   has confirmed that the user may read the topic.
+//! - `mcp` gives assistants tools over the same API, by the Model Context Protocol.
 //! - `core` decides without IO and clock: how records are shown and found, why a group lags, which warnings the overview shows, which
 //!   values are kept for graphs, what a tile of a board may run, and what happens in the demo's shop.
 //!
@@ -18,6 +19,7 @@
 mod api;
 mod core;
 mod empty_tails;
+mod mcp;
 mod questions;
 pub mod server;
 mod summary;

@@ -20,6 +20,7 @@ mod hostile;
 mod iceberg;
 mod kcat;
 mod limits;
+mod mcp;
 mod mirroring;
 mod mongodb;
 mod moves;
@@ -56,6 +57,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     copy::SCENARIO.name,
     copy::warehouses::SCENARIO.name,
     iceberg::SCENARIO.name,
+    mcp::SCENARIO.name,
     questions::SCENARIO.name,
 ];
 
@@ -125,6 +127,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     console::SCENARIO,
     console::LARGE,
     console::RIGHTS,
+    mcp::SCENARIO,
     connect::FILES,
     connect::CHANGES,
     connect::MIRROR,

@@ -114,6 +114,7 @@ fn service_resources(keys: &PlatformConfig) -> Vec<ServiceResource> {
         (&keys.webhook_listener, "_ottla_webhooks"),
         (&keys.console_listener, "_ottla_console_changes"),
         (&keys.console_listener, "_ottla_console_boards"),
+        (&keys.console_listener, "_ottla_mcp_calls"),
     ];
     resources.extend(
         others

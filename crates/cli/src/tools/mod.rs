@@ -36,6 +36,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     platform::sql::SHELL,
     platform::sql::SERVE,
     platform::console::TOOL,
+    platform::mcp::TOOL,
     platform::connect::TOOL,
     platform::connector::TOOL,
     platform::webhook::TOOL,

@@ -39,6 +39,9 @@ section! {
         /// Further clusters that the console shows, each with a file of client properties, such as
         /// `west:/etc/ottla/west.properties;east:/etc/ottla/east.properties`. Not set: none.
         console_clusters: Option<String> = Key::optional(Type::String, "ottla.console.clusters").internal(),
+        /// Whether assistants may produce messages, reset groups and restart connectors at `/mcp` of the console, as far as
+        /// their user may. Each change takes two calls.
+        mcp_allow_changes: bool = Key::boolean("ottla.mcp.allow.changes", false).internal(),
         /// Address of Kafka Connect's REST API, whose connectors run in the node, as `HOST:PORT`, or with TLS as
         /// `https://HOST:PORT`. Empty or not set: none.
         connect_listener: Option<String> = Key::optional(Type::String, "ottla.connect.listener").internal(),

@@ -101,7 +101,7 @@ impl Run<'_> {
     }
 
     async fn once(&self, query: &TileQuery) -> Result<(), ApiError> {
-        check_hidden(self.context, self.tile.language, query).await?;
+        check_hidden(self.context, self.tile.language, query, "this tile").await?;
         if self.tile.language == Language::Question {
             for line in questions::lines_of(questions::ask(self.context, &query.sql, ROWS_MAX)?.await?) {
                 self.send(line).await;
@@ -133,13 +133,19 @@ impl Run<'_> {
     }
 }
 
-/// Refuses a query that could show the viewer what the console hides from it. Neither engine knows these rules.
-async fn check_hidden(context: &Context, language: Language, query: &TileQuery) -> Result<(), ApiError> {
+/// Refuses a query that could show the viewer what the console hides from it. Neither engine knows these rules. `what` names the query
+/// in the error.
+pub(crate) async fn check_hidden(
+    context: &Context,
+    language: Language,
+    query: &TileQuery,
+    what: &str,
+) -> Result<(), ApiError> {
     if context.sees_all {
         return Ok(());
     }
     let refusal = |cause: &str, key| {
-        Err(ApiError::new(403, format!("{cause}, so this tile needs the role administer: see {key}")))
+        Err(ApiError::new(403, format!("{cause}, so {what} needs the role administer: see {key}")))
     };
     let (mut names, mut has_sources) = (Vec::new(), true);
     if language == Language::Question {

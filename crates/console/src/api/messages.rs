@@ -52,6 +52,8 @@ pub(super) struct Selection {
     pub(super) keys: Option<KeyLayout>,
     /// The schemas that the user may fetch.
     pub(super) schemas: Option<Schemas>,
+    /// Whether a search may read the node's logs directly. `via=consumer` turns that off.
+    pub(super) reads_logs: bool,
 }
 
 impl Selection {
@@ -93,6 +95,7 @@ impl Selection {
             chosen,
             keys: None,
             schemas: None,
+            reads_logs: filled("via") != Some("consumer"),
         })
     }
 

@@ -48,7 +48,10 @@ use serde_json::{Map, Value};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 
+pub(crate) use self::board_rows::check_hidden;
 pub(crate) use self::connector_secrets::PasswordSettings;
+pub(crate) use self::questions::ask as ask_question;
+pub(crate) use self::sql::{Server as SqlServer, next_line, row};
 use crate::Questions;
 use crate::core::masks::{Mask, Masks};
 use crate::server::HostNode;

@@ -32,7 +32,7 @@ pub(super) fn run(context: &Context, request: &Request) -> Answer {
 }
 
 /// Begins a question; dropping the future cancels it.
-pub(super) fn ask(
+pub(crate) fn ask(
     context: &Context,
     sql: &str,
     rows_max: usize,

@@ -38,6 +38,7 @@ impl Page<'_> {
         let total = ranges.iter().map(|range| range.end - range.first).sum();
         let mut unread = ranges;
         if let Some(node) = &services.node
+            && self.selection.reads_logs
             && may_read(access, &self.selection.topic).await
         {
             unread = Box::pin(self.search_logs(services, Arc::clone(node), unread, total, lines)).await?;

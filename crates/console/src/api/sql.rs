@@ -69,7 +69,7 @@ pub(super) async fn run(context: &Context, request: &Request) -> Answer {
 }
 
 /// The SQL server, and the session that is sent with each statement.
-pub(super) struct Server {
+pub(crate) struct Server {
     client: ServiceClient,
     pub(super) session: SqlSession,
     /// Whether the request has a session, as those of the page do.
@@ -77,14 +77,14 @@ pub(super) struct Server {
 }
 
 /// A stream or table.
-pub(super) struct Source {
-    pub(super) name: String,
+pub(crate) struct Source {
+    pub(crate) name: String,
     pub(super) topic: String,
 }
 
 impl Server {
     /// The server as this user may call it.
-    pub(super) async fn of(context: &Context) -> Result<Self, ApiError> {
+    pub(crate) async fn of(context: &Context) -> Result<Self, ApiError> {
         let off = || ApiError::not_found("SQL is off on this node; ottla.sql.listener turns it on");
         let port = context.access.ports.sql.clone().ok_or_else(off)?;
         if !port.checks_rights {
@@ -95,7 +95,7 @@ impl Server {
     }
 
     /// The streams and tables that the user sees.
-    pub(super) async fn sources(&self) -> Result<Vec<Source>, ApiError> {
+    pub(crate) async fn sources(&self) -> Result<Vec<Source>, ApiError> {
         let answers = self.statements("SHOW STREAMS; SHOW TABLES;").await?;
         let lists = answers.iter().flat_map(|answer| [&answer["streams"], &answer["tables"]]);
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -130,7 +130,7 @@ impl Server {
         ApiError::new(503, format!("the SQL server at {} does not answer: {error}", self.client.host()))
     }
 
-    pub(super) async fn statements(&self, sql: &str) -> Result<Vec<Value>, ApiError> {
+    pub(crate) async fn statements(&self, sql: &str) -> Result<Vec<Value>, ApiError> {
         let SqlSession { properties, variables } = &self.session;
         let body = json!({"ksql": sql, "streamsProperties": properties, "sessionVariables": variables});
         let mut answer = self.post("/ksql", &body).await?;
@@ -140,7 +140,7 @@ impl Server {
     }
 
     /// Starts a query. The server refuses all other statements at this path.
-    pub(super) async fn ask(&self, sql: &str) -> Result<HttpStream, ApiError> {
+    pub(crate) async fn ask(&self, sql: &str) -> Result<HttpStream, ApiError> {
         let SqlSession { properties, variables } = &self.session;
         let body = json!({"sql": sql, "properties": properties, "sessionVariables": variables});
         self.post("/query-stream", &body).await
@@ -157,7 +157,7 @@ impl Server {
 }
 
 /// The next line of a query's response that is not empty.
-pub(super) async fn next_line(answer: &mut HttpStream) -> Result<Option<String>, ApiError> {
+pub(crate) async fn next_line(answer: &mut HttpStream) -> Result<Option<String>, ApiError> {
     let broken = |error: io::Error| ApiError::new(503, format!("the query broke off: {error}"));
     while let Some(line) = answer.line().await.map_err(broken)? {
         if !line.trim().is_empty() {
@@ -169,7 +169,7 @@ pub(super) async fn next_line(answer: &mut HttpStream) -> Result<Option<String>,
 
 /// Converts a line of the server's response for the page, without changing the text of values. `shown` is the query if the page
 /// shows its rows, which it may pin.
-pub(super) fn row(line: &str, shown: Option<&str>) -> Result<String, ApiError> {
+pub(crate) fn row(line: &str, shown: Option<&str>) -> Result<String, ApiError> {
     if line.starts_with('[')
         && let Ok(values) = serde_json::from_str::<Vec<&RawValue>>(line)
     {

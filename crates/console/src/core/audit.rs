@@ -72,13 +72,26 @@ fn kept(path: &str, body: Value) -> Value {
     }
 }
 
+/// The arguments of an MCP tool as they are kept: without a produced message, the strings of SQL, and the confirmation.
+pub(crate) fn call_arguments(arguments: &Map<String, Value>) -> Value {
+    let kept = |(name, value): (&String, &Value)| {
+        let kept = match (name.as_str(), value) {
+            ("key" | "value" | "headers" | "confirmation", _) => HIDDEN.into(),
+            ("statement", Value::String(script)) => statements(script, HIDDEN).into(),
+            _ => value.clone(),
+        };
+        (name.clone(), kept)
+    };
+    without_secrets(Value::Object(arguments.iter().map(kept).collect()))
+}
+
 /// Replaces what may be a secret, and shortens long texts.
 fn without_secrets(value: Value) -> Value {
     match value {
         Value::Object(fields) => {
             let field = |(name, value): (String, Value)| {
                 // A script has lost its strings already, and `key=` is common in it.
-                let is_hidden = name != "sql" && is_secret(&name, &value);
+                let is_hidden = name != "sql" && name != "statement" && is_secret(&name, &value);
                 (name, if is_hidden { HIDDEN.into() } else { without_secrets(value) })
             };
             Value::Object(fields.into_iter().map(field).collect::<Map<_, _>>())
@@ -116,6 +129,13 @@ mod tests {
         let seen = change(Method::Post, "/api/topics/orders/messages", r#"{"value": "private"}"#).unwrap();
         assert_eq!((&seen["path"], &seen["body"]), (&json!("topics/orders/messages"), &Value::Null));
         assert_eq!(change(Method::Get, "/api/topics", ""), None);
+    }
+
+    #[test]
+    fn calls_keep_no_messages_and_no_strings_of_statements() {
+        let sent = json!({"topic": "a", "value": "private", "statement": "SELECT * FROM a WHERE key='7'", "password": "x"});
+        let kept = json!({"topic": "a", "value": HIDDEN, "statement": "SELECT * FROM a WHERE key='[hidden]'", "password": HIDDEN});
+        assert_eq!(call_arguments(sent.as_object().unwrap()), kept);
     }
 
     fn body(path: &str, body: &Value) -> Value {

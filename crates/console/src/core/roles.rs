@@ -30,6 +30,15 @@ impl Role {
         NAMES.iter().find(|(_, role)| *role == self).map_or("", |(name, _)| name)
     }
 
+    /// Refuses a user whose role does not include this one.
+    pub(crate) fn check(self, role: Option<Self>) -> Result<(), String> {
+        if role.is_some_and(|role| role >= self) {
+            return Ok(());
+        }
+        let has = role.map_or_else(|| "no role".to_owned(), |role| format!("the role {}", role.name()));
+        Err(format!("this needs the role {}, and you have {has}: see ottla.console.roles", self.name()))
+    }
+
     /// The role that a request of the page needs.
     pub(crate) fn needed(method: Method, path: &[&str]) -> Self {
         use Method::{Get, Post};

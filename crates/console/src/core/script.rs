@@ -174,7 +174,7 @@ fn statements(script: &str) -> Vec<(&str, Vec<&str>)> {
 }
 
 /// The tokens of a script, including white space and comments.
-pub(super) fn tokens(script: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn tokens(script: &str) -> impl Iterator<Item = &str> {
     let mut at = 0;
     std::iter::from_fn(move || {
         let start = at;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::script::{Part, SqlSession, is_push_query, parts, tokens};
 
 /// Functions that send rows to a language model, at the viewer's cost.
-const MODEL_FUNCTIONS: [&str; 2] = ["AI_COMPLETE", "AI_EMBEDDING"];
+const MODEL_FUNCTIONS: [&str; 3] = ["AI_CLASSIFY", "AI_COMPLETE", "AI_EMBEDDING"];
 
 const QUESTION_STARTS: [&str; 4] = ["SELECT", "WITH", "VALUES", "("];
 
@@ -60,6 +60,11 @@ impl TileQuery {
         words(name).is_subset(&words(&self.sql))
     }
 
+    /// A function in it that asks a model.
+    pub(crate) fn model_function(&self) -> Option<&'static str> {
+        MODEL_FUNCTIONS.into_iter().find(|function| self.mentions(function))
+    }
+
     /// Whether it may spell a name so that [`mentions`](Self::mentions) misses it, as `E'\x63'` and `U&'\0063'` do in a question.
     pub(crate) fn has_escapes(&self) -> bool {
         ["\\", "U&", "u&"].into_iter().any(|sign| self.sql.contains(sign))
@@ -83,7 +88,7 @@ fn streaming(text: &str) -> Result<TileQuery, String> {
         return Err(refusal());
     }
     let query = TileQuery { is_live: is_push_query(&sql), sql, session };
-    match MODEL_FUNCTIONS.iter().find(|function| query.mentions(function)) {
+    match query.model_function() {
         Some(function) => Err(format!(
             "a tile only reads, and {function} would ask a model for each viewer: call it in CREATE STREAM … AS SELECT, and pin a query on that stream"
         )),
@@ -92,6 +97,12 @@ fn streaming(text: &str) -> Result<TileQuery, String> {
 }
 
 fn question(text: &str) -> Result<TileQuery, String> {
+    check_question(text, &QUESTION_STARTS, "a tile")?;
+    Ok(TileQuery { sql: text.to_owned(), session: SqlSession::default(), is_live: false })
+}
+
+/// Refuses all but one statement that begins with one of these words and only reads. The error begins with `runner`.
+pub(crate) fn check_question(text: &str, starts: &[&str], runner: &str) -> Result<(), String> {
     // PostgreSQL ends these elsewhere than `tokens` does, so they could hide a second statement.
     let is_unclear = |token: &str| match token.as_bytes() {
         [b'$' | b'`', ..] => true,
@@ -101,20 +112,20 @@ fn question(text: &str) -> Result<TileQuery, String> {
         _ => false,
     };
     if tokens(text).any(is_unclear) {
-        return Err(
-            "a tile takes no $ or ` outside of strings, no \\' in them, and no nested comments".to_owned()
-        );
+        return Err(format!(
+            "{runner} takes no $ or ` outside of strings, no \\' in them, and no nested comments"
+        ));
     }
     let code = code(text);
-    let is_reading = code.first().is_some_and(|word| QUESTION_STARTS.contains(&word.as_str()))
+    let is_reading = code.first().is_some_and(|word| starts.contains(&word.as_str()))
         && !code.iter().any(|word| word == ";" || WRITING_WORDS.contains(&word.as_str()));
     if !is_reading {
         let words = WRITING_WORDS.join(", ");
         return Err(format!(
-            "a tile only reads: it takes one SELECT, in which names such as {words} have double quotes"
+            "{runner} only reads: it takes one SELECT, in which names such as {words} have double quotes"
         ));
     }
-    Ok(TileQuery { sql: text.to_owned(), session: SqlSession::default(), is_live: false })
+    Ok(())
 }
 
 /// The tokens in upper case, without white space, comments and the last semicolon.

@@ -1,57 +1,105 @@
-//! Writes the changes that users make to a topic, as a client of the node.
+//! Writes the changes that users make, and the calls of assistants, to their topics, as a client of the node.
 
+use axum::response::Response;
+use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::producer::ProducerRecord;
+use ottla_gateway::shared::secret_topics::MCP_CALLS;
 use ottla_io::now_ms;
 use ottla_service::KafkaLogin;
+use serde_json::Value;
 use tokio::sync::mpsc;
 
+use super::error::ApiError;
 use crate::core::audit::{Change, TOPIC};
 
-/// Records that wait until the cluster takes them. Further ones are only in the log.
+/// Records of a topic that wait until the cluster takes them. Further ones are only in the log.
 const WAITING_MAX: usize = 1000;
 
+const CLIENT_ID: (&str, &str) = ("client.id", "console-audit");
+
 /// The audit of a console. Without a node it is in the log only.
-pub(super) struct Audit {
+pub(crate) struct Audit {
+    changes: Writer,
+    /// They have a queue of their own, so that a busy assistant pushes out no change.
+    calls: Writer,
+}
+
+struct Writer {
+    topic: &'static str,
     records: Option<mpsc::Sender<String>>,
 }
 
 impl Audit {
     /// Writes with the login of the node. Must be called within a runtime.
     pub(super) fn new(node: Option<&KafkaLogin>) -> Self {
-        let records = node.map(|node| {
-            let (sender, receiver) = mpsc::channel(WAITING_MAX);
-            tokio::spawn(write(node.clone(), receiver));
-            sender
-        });
-        Self { records }
+        Self { changes: Writer::new(node, TOPIC), calls: Writer::new(node, MCP_CALLS) }
     }
 
     /// Notes a change and its outcome.
-    pub(super) fn note(&self, change: &Change, user: Option<&str>, status: u16) {
+    pub(crate) fn note(&self, change: &Change, user: Option<&str>, answered: &Result<Response, ApiError>) {
+        let status = answered.as_ref().map_or_else(|error| error.status, |answer| answer.status().as_u16());
         let record = change.to_json(now_ms(), user, status).to_string();
         tracing::info!(record, "a user has changed something in the console");
+        self.changes.put(record);
+    }
+
+    /// Notes the call of an MCP tool.
+    pub(crate) fn note_call(&self, record: &Value) {
+        let record = record.to_string();
+        tracing::info!(record, "an assistant has called a tool");
+        self.calls.put(record);
+    }
+}
+
+impl Writer {
+    fn new(node: Option<&KafkaLogin>, topic: &'static str) -> Self {
+        let records = node.map(|node| {
+            let (sender, receiver) = mpsc::channel(WAITING_MAX);
+            tokio::spawn(write(node.clone(), topic, receiver));
+            sender
+        });
+        Self { topic, records }
+    }
+
+    fn put(&self, record: String) {
         if let Some(records) = &self.records
-            && records.try_send(record).is_err()
+            && let Err(error) = records.try_send(record)
         {
-            tracing::warn!("{TOPIC} cannot be written; the change above is only in this log");
+            tracing::warn!(
+                record = error.into_inner(),
+                "{} cannot be written; the record is only in this log",
+                self.topic
+            );
         }
     }
 }
 
-async fn write(node: KafkaLogin, mut records: mpsc::Receiver<String>) {
-    let mut producer = None;
+async fn write(node: KafkaLogin, topic: &'static str, mut records: mpsc::Receiver<String>) {
+    let (mut producer, mut is_written) = (None, false);
     while let Some(record) = records.recv().await {
+        if !is_written {
+            Box::pin(create(&node, topic)).await;
+        }
         let written = async {
             if producer.is_none() {
-                let made = node.producer(&[("client.id", "console-audit"), ("linger.ms", "0")]);
+                let made = node.producer(&[CLIENT_ID, ("linger.ms", "0")]);
                 producer = Some(made.map_err(|error| error.to_string())?);
             }
             let Some(producer) = &producer else { return Ok(()) };
-            let sent = producer.send(&ProducerRecord::value(TOPIC, record.as_bytes())).await;
+            let sent = producer.send(&ProducerRecord::value(topic, record.as_bytes())).await;
             sent.map_err(|error| error.to_string())?.done().await.map(drop).map_err(|error| error.to_string())
         };
-        if let Err(problem) = written.await {
-            tracing::warn!(problem, record, "{TOPIC} has no record of this change");
+        let written = written.await;
+        is_written = written.is_ok();
+        if let Err(problem) = written {
+            tracing::warn!(problem, record, "{topic} lacks this record");
         }
     }
+}
+
+/// Creates the topic with the cluster's defaults, since `auto.create.topics.enable` may be off. If it stays missing, the producer says so.
+async fn create(node: &KafkaLogin, topic: &str) {
+    let Ok(admin) = node.admin(&[CLIENT_ID]) else { return };
+    let _ = admin.create_topics(&[NewTopic::new(topic, None, None)], CreateTopicsOptions::default()).await;
+    admin.close();
 }

@@ -67,6 +67,8 @@ pub enum ServicePort {
     Own(Peer),
     /// Elsewhere. Users who sign in to another cluster call it with their password in place of this client's login.
     Other(ServiceClient),
+    /// Elsewhere, with the login of the only user, who could call it without the console. So the console adds no checks of its own.
+    Direct(ServiceClient),
 }
 
 /// A port of the surrounding node, for the first page.
@@ -97,6 +99,8 @@ pub struct ServerConfig {
     pub roles: Roles,
     /// Fields of messages that only administrators see.
     pub masks: Masks,
+    /// Whether the MCP server has the tools that change something.
+    pub allows_mcp_changes: bool,
     /// The surrounding node, unless the console is standalone.
     pub node: Option<Arc<dyn HostNode>>,
     /// The logins of that node, and its clients that act for users. With them, `cluster` only has the address for commands that the
@@ -154,6 +158,7 @@ impl ServerConfig {
             tls: None,
             roles: Roles::default(),
             masks: Masks::default(),
+            allows_mcp_changes: false,
             node: None,
             context: None,
             services: Vec::new(),

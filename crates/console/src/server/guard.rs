@@ -26,12 +26,17 @@ pub(super) fn check(method: &Method, path: &str, headers: &HeaderMap) -> Result<
             format!("changes need the header Origin: http://{host}, as the console's own page sends it");
         return Err(ApiError::new(403, problem));
     }
-    // A browser sends JSON to another origin only after a preflight request.
-    let content_type = text(header::CONTENT_TYPE.as_str()).split(';').next().unwrap_or_default().trim();
-    if !content_type.eq_ignore_ascii_case("application/json") {
+    if !is_json(headers) {
         return Err(ApiError::new(415, "changes need the header Content-Type: application/json"));
     }
     Ok(())
+}
+
+/// Whether the body is declared as JSON. A browser sends that to another origin only after a preflight request.
+pub(super) fn is_json(headers: &HeaderMap) -> bool {
+    let content_type =
+        headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    content_type.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case("application/json")
 }
 
 #[cfg(test)]

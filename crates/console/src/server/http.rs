@@ -23,10 +23,11 @@ use super::clusters::{Clusters, Target, config_of};
 use super::config::{NodeService, ServerConfig};
 use super::error::ApiError;
 use super::sessions::{IDLE_MAX, Sessions, Visitor};
-use super::{assets, guard, metrics, sampler};
+use super::{assets, guard, mcp, metrics, sampler};
 use crate::api::{self, Context, Services};
 use crate::core::audit::Change;
 use crate::core::roles::{Role, Roles};
+use crate::mcp::McpServer;
 
 const BODY_BYTES_MAX: usize = 8 << 20;
 const BODY_LIMITS: BodyLimits = BodyLimits {
@@ -48,9 +49,9 @@ const VIEWERS_MAX: usize = 32;
 const COOKIE: &str = "ottla-console";
 
 /// The state that all requests for a cluster share.
-struct Console {
+pub(super) struct Console {
     /// The cluster's name, unless it is the console's own.
-    cluster: Option<String>,
+    pub(super) cluster: Option<String>,
     /// The names of the other clusters, for the list in the page.
     clusters: Arc<[String]>,
     /// The port of its listener.
@@ -58,22 +59,24 @@ struct Console {
     has_tls: bool,
     /// The other ports of the node.
     node_services: Vec<NodeService>,
-    sessions: Arc<Sessions>,
+    pub(super) sessions: Arc<Sessions>,
     services: Arc<Services>,
-    roles: Roles,
-    audit: Arc<Audit>,
+    pub(super) roles: Roles,
+    pub(super) audit: Arc<Audit>,
+    pub(super) mcp: McpServer,
     turns: Semaphore,
 }
 
 impl Console {
     /// Must be called within a runtime.
-    fn new(config: ServerConfig, address: SocketAddr, audit: Arc<Audit>) -> io::Result<Self> {
+    pub(super) fn new(config: ServerConfig, address: SocketAddr, audit: Arc<Audit>) -> io::Result<Self> {
         let sessions = Arc::new(Sessions::new(&config).map_err(io::Error::other)?);
         let ServerConfig {
             cluster,
             tls,
             roles,
             masks,
+            allows_mcp_changes,
             node,
             context,
             services: node_services,
@@ -108,8 +111,15 @@ impl Console {
             services: Arc::new(services),
             roles,
             audit,
+            mcp: McpServer::new(allows_mcp_changes),
             turns: Semaphore::new(REQUESTS_MAX),
         })
+    }
+
+    /// The context of a visitor's requests.
+    pub(super) fn context(&self, Visitor { user, access }: Visitor) -> Context {
+        let sees_all = self.roles.of(user.as_deref()) == Some(Role::Administer);
+        Context { access, services: Arc::clone(&self.services), user, sees_all }
     }
 
     /// The `Set-Cookie` header for a session's token. The cookie lasts as long as a session may be idle.
@@ -178,6 +188,9 @@ async fn handle(console: &Console, path: &str, request: axum::extract::Request) 
     if let Err(refusal) = guard::check(&head.method, path, &head.headers) {
         return refusal.into_response();
     }
+    if path == "/mcp" {
+        return Box::pin(mcp::serve(console, &head, body)).await;
+    }
     let cookie = cookie_name(&head.headers, console.port, console.cluster.as_deref());
     let token = token(&head.headers, &cookie);
     if path == "/metrics" {
@@ -238,15 +251,12 @@ async fn answer(
     if request.path.get(1).is_some_and(|part| part == "session") {
         return Box::pin(session(console, head, request, cookie, token)).await;
     }
-    let Visitor { user, access } = console.sessions.visitor(head, token).await?;
-    check_role(&console.roles, user.as_deref(), request)?;
-    let sees_all = console.roles.of(user.as_deref()) == Some(Role::Administer);
-    let context = Context { access, services: Arc::clone(&console.services), user: user.clone(), sees_all };
+    let context = console.context(console.sessions.visitor(head, token).await?);
+    check_role(&console.roles, context.user.as_deref(), request)?;
     let change = Change::of(request, console.cluster.as_deref());
     let answered = api::answer(&context, request).await;
     if let Some(change) = change {
-        let status = answered.as_ref().map_or_else(|error| error.status, |answer| answer.status().as_u16());
-        console.audit.note(&change, user.as_deref(), status);
+        console.audit.note(&change, context.user.as_deref(), &answered);
     }
     answered
 }
@@ -254,15 +264,7 @@ async fn answer(
 /// Refuses what the user's role does not include.
 fn check_role(roles: &Roles, user: Option<&str>, request: &Request) -> Result<(), ApiError> {
     let path: Vec<&str> = request.path.iter().skip(1).map(String::as_str).collect();
-    let needed = Role::needed(request.method, &path);
-    let role = roles.of(user);
-    if role.is_some_and(|role| role >= needed) {
-        return Ok(());
-    }
-    let has = role.map_or_else(|| "no role".to_owned(), |role| format!("the role {}", role.name()));
-    let message =
-        format!("this needs the role {}, and you have {has}: see ottla.console.roles", needed.name());
-    Err(ApiError::new(403, message))
+    Role::needed(request.method, &path).check(roles.of(user)).map_err(|problem| ApiError::new(403, problem))
 }
 
 /// Returns the signed-in user, signs in, or signs out.

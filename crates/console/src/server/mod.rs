@@ -2,7 +2,7 @@
 
 pub(crate) mod access;
 mod assets;
-mod audit;
+pub(crate) mod audit;
 mod clusters;
 mod config;
 pub(crate) mod error;
@@ -10,6 +10,7 @@ pub(crate) mod group_view;
 mod guard;
 mod http;
 pub(crate) mod lines;
+mod mcp;
 mod metrics;
 pub(crate) mod ports;
 mod sampler;
@@ -26,6 +27,7 @@ pub use config::{
     AclDefaults, ClusterConfig, HostNode, NodeService, OtherCluster, ServerConfig, ServicePort, ServicePorts,
     SignIn,
 };
+pub use mcp::serve_mcp;
 pub use ottla_http::server::{Listener, Server, Standby};
 
 /// Connections at the same time; a browser opens up to six.

@@ -51,6 +51,7 @@ impl UserPorts {
                     (client.clone().with_login(login), false)
                 }
                 (ServicePort::Other(client), _) => (client.clone(), false),
+                (ServicePort::Direct(client), _) => (client.clone(), true),
             };
             Some(UserPort { client, checks_rights })
         };

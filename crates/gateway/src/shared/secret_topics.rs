@@ -6,15 +6,18 @@ pub const CONSOLE_CHANGES: &str = "_ottla_console_changes";
 /// The topic with the console's boards.
 pub const CONSOLE_BOARDS: &str = "_ottla_console_boards";
 
-/// Whether a topic has secrets: the configurations of Connect, the settings of webhooks, the statements of SQL, or the console's changes.
-/// Its boards count, too: who writes there chooses the queries that tiles run.
+/// The topic with the calls of the console's MCP server.
+pub const MCP_CALLS: &str = "_ottla_mcp_calls";
+
+/// Whether a topic has secrets: the configurations of Connect, the settings of webhooks, the statements of SQL, the console's changes, or
+/// the calls of assistants. Boards count, too: who writes there chooses the queries that tiles run.
 pub fn is_secret_topic(topic: &str) -> bool {
     let has_word = |wanted: &str| topic.split(['-', '_', '.']).any(|word| word.eq_ignore_ascii_case(wanted));
     // Workers choose the name: connect-configs, docker-connect-configs, my_connect_configs.
     let is_of_connect = has_word("connect") && (has_word("configs") || has_word("config"));
     is_of_connect
         || is_command_topic(topic)
-        || [crate::webhook::TOPIC, CONSOLE_CHANGES, CONSOLE_BOARDS].contains(&topic)
+        || [crate::webhook::TOPIC, CONSOLE_CHANGES, CONSOLE_BOARDS, MCP_CALLS].contains(&topic)
 }
 
 /// Whether an SQL server keeps its statements in this topic.
@@ -35,6 +38,7 @@ mod tests {
             "_ottla_webhooks",
             "_ottla_console_changes",
             "_ottla_console_boards",
+            "_ottla_mcp_calls",
             "_confluent-ksql-default__command_topic",
         ] {
             assert!(is_secret_topic(topic), "{topic}");

@@ -77,7 +77,7 @@ mod tests {
         assert_eq!((west.name.as_str(), west.cluster.bootstrap_servers.as_str()), ("west", "west:9092"));
         let url = |port: Option<ServicePort>| match port? {
             ServicePort::Other(client) => Some(client.url().to_owned()),
-            ServicePort::Own(_) => panic!("another cluster must get no ticket"),
+            ServicePort::Own(_) | ServicePort::Direct(_) => panic!("another cluster must get no ticket"),
         };
         let ServicePorts { registry, sql, connect } = west.ports;
         assert_eq!(

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context, anyhow};
 use ottla_broker::{LogLevel, LogLevels, Loggers, ROOT_LOGGER};
 use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
@@ -67,9 +68,18 @@ impl LogOptions {
 
     /// Starts logging with these options. Clients can change the levels later.
     pub(crate) fn install(self, console: &Console<'_>) -> anyhow::Result<Arc<Loggers>> {
-        let layer = fmt::layer::<Registry>().with_writer(io::stdout);
+        self.install_at(BoxMakeWriter::new(io::stdout), console.terminals().out)
+    }
+
+    /// The same on standard error, for a tool whose output a program reads.
+    pub(crate) fn install_on_stderr(self, console: &Console<'_>) -> anyhow::Result<Arc<Loggers>> {
+        self.install_at(BoxMakeWriter::new(io::stderr), console.terminals().err)
+    }
+
+    fn install_at(self, writer: BoxMakeWriter, is_terminal: bool) -> anyhow::Result<Arc<Loggers>> {
+        let layer = fmt::layer::<Registry>().with_writer(writer);
         let layer: Box<dyn Layer<Registry> + Send + Sync> = match self.format {
-            Format::Text => Box::new(layer.with_ansi(console.terminals().out)),
+            Format::Text => Box::new(layer.with_ansi(is_terminal)),
             Format::Json => Box::new(layer.json().flatten_event(true).with_ansi(false)),
         };
         let targets = self.level.unwrap_or_default();

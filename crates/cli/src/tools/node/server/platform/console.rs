@@ -84,6 +84,7 @@ pub(super) fn open(
         tls: context.tls.clone(),
         roles,
         masks,
+        allows_mcp_changes: keys.mcp_allow_changes,
         node: Some(Arc::new(node)),
         context: Some(context),
         services: site

@@ -1,0 +1,37 @@
+//! The overview of the cluster.
+
+use ottla_io::now_ms;
+use serde_json::{Value, json};
+
+use super::{Answer, ApiError, Call, Run, Tool, pick, rows, time_text};
+
+pub(super) const HEALTH: Tool = Tool {
+    name: "cluster_health",
+    about: "What deserves attention in the Kafka cluster, with remedies: nodes that are down, partitions without a leader, full disks, groups \
+            that are stuck, connectors that have failed. Also nodes, disks, the busiest topics and the current time. failures says what the user may not see.",
+    parameters: &[],
+    run: Run::Read(|call| Box::pin(health(call))),
+};
+
+async fn health(Call { visit, .. }: Call<'_>) -> Result<Answer, ApiError> {
+    // A page asks again every few seconds. A model asks once, perhaps just after a change.
+    let access = &visit.context.access;
+    tokio::join!(access.forget_view(), access.look_at_groups());
+    let mut overview = visit.get(&["overview"], &[]).await?;
+    overview["concerns"] = rows(&overview["concerns"]).iter().map(concern).collect();
+    overview["now"] = time_text(now_ms()).into();
+    Ok(Answer::new(overview).with_remedy("list_topics, list_groups and list_connectors show more"))
+}
+
+/// A problem with its remedy.
+pub(super) fn concern(known: &Value) -> Value {
+    let mut shown = pick(known, &["isUrgent", "text", "remedy", "connector"]);
+    // In place of a remedy a connector has the error of another system, which may quote a record.
+    if !known["connector"].is_null() {
+        shown["remedy"] = json!({"value": known["remedy"]});
+    }
+    if !rows(&known["groups"]).is_empty() {
+        shown["groups"] = rows(&known["groups"]).iter().take(10).cloned().collect();
+    }
+    shown
+}
