@@ -129,8 +129,11 @@ fn read_lines(mut input: impl BufRead, lines: &mpsc::Sender<io::Result<Vec<u8>>>
         if line.len() > MESSAGE_BYTES_MAX && !line.ends_with(b"\n") {
             read = input.skip_until(b'\n');
         }
-        let is_last = read.is_err();
-        if line.is_empty() && !is_last || lines.blocking_send(read.map(|_| line)).is_err() || is_last {
+        if read.is_ok() && line.is_empty() {
+            return;
+        }
+        let has_failed = read.is_err();
+        if lines.blocking_send(read.map(|_| line)).is_err() || has_failed {
             return;
         }
     }

@@ -1,0 +1,59 @@
+"""The protocol's own test suite. Most of its scenarios call tools, prompts or resources that only its example server has."""
+
+import asyncio
+import json
+import shutil
+from pathlib import Path
+
+from bed import HANDSHAKE, OPEN, SITE, STATELESS, WORK
+
+FIXTURES = "calls a tool of the suite's example server"
+NOT_OFFERED = "the server has only tools"
+
+# Why a scenario, or one check of it, fails: by the beginning of `SCENARIO` or `SCENARIO/CHECK`.
+EXPECTED = {
+    "completion-": NOT_OFFERED,
+    "logging-": NOT_OFFERED,
+    "prompts-": NOT_OFFERED,
+    "resources-": NOT_OFFERED,
+    "elicitation-": FIXTURES,
+    "input-required-result-": FIXTURES,
+    "json-schema-2020-12": FIXTURES,
+    "tools-call-": FIXTURES,
+}
+
+# The scenarios that must have checks that pass.
+APPLICABLE = {
+    HANDSHAKE: ["server-initialize", "ping", "tools-list", "dns-rebinding-protection"],
+    STATELESS: ["server-stateless", "tools-list", "dns-rebinding-protection", "caching", "http-header-validation"],
+}
+
+PROGRAM = Path(SITE["suite"]) / "dist/any-node.js"
+
+
+def prepare():
+    # Node.js 20 lacks this function, which only another command of the suite calls.
+    PROGRAM.write_text(PROGRAM.with_name("index.js").read_text().replace("globSync as ", "existsSync as ", 1))
+
+
+async def run(revision):
+    results = WORK / f"suite-{revision}"
+    shutil.rmtree(results, ignore_errors=True)
+    options = ["--url", f"http://{OPEN.ports['console']}/mcp", "--suite", "all", "--spec-version", revision, "--output-dir", results]
+    with open(WORK / f"suite-{revision}.log", "w") as log:
+        await (await asyncio.create_subprocess_exec("node", PROGRAM, "server", *options, stdout=log, stderr=log)).wait()
+    passed, failed = set(), []
+    for file in results.glob("*/checks.json"):
+        # server-SCENARIO-TIME
+        scenario = file.parent.name.removeprefix("server-").rsplit("-", 6)[0]
+        for check in json.loads(file.read_text()):
+            name = f"{scenario}/{check['id']}"
+            if check["status"] == "SUCCESS":
+                passed.add(scenario)
+            elif check["status"] in ("FAILURE", "WARNING") and not name.startswith(tuple(EXPECTED)):
+                failed.append(f"{name}: {check.get('errorMessage')}")
+    assert not failed, "\n".join(failed)
+    assert passed >= set(APPLICABLE[revision]), f"only {sorted(passed)} have passed, see {log.name}"
+
+
+CHECKS = [(f"the suite passes in the revision {revision}", lambda revision=revision: run(revision)) for revision in APPLICABLE]
