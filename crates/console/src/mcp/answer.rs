@@ -38,7 +38,7 @@ impl Answer {
         let is_empty = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
         fields.retain(|name, value| match name.as_str() {
             "key" | "value" => true,
-            "failures" | "notes" => !is_empty(value),
+            "failures" | "notes" if is_empty(value) => false,
             _ => !value.is_null(),
         });
         Self { fields, rows_max: usize::MAX, remedy: "the console shows all", has_page: false }

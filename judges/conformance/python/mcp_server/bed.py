@@ -107,6 +107,13 @@ class Node:
     def register(self, subject, schema):
         return self.ask("registry", f"/subjects/{subject}/versions", {"schema": json.dumps(schema)})["id"]
 
+    def start_failing_sink(self, name, topic):
+        """Its converter wants an envelope, which the records lack. It has a secret."""
+        sink = {"connector.class": "FileStreamSink", "topics": topic, "file": str(WORK / f"{name}.txt"), "api.token": "<token>"}
+        converter = {"value.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter.schemas.enable": "true"}
+        self.ask("connect", f"/connectors/{name}/config", {**sink, **converter}, "PUT")
+        until(lambda: self.connector_state(name) == ["FAILED"], "the failure of the connector")
+
     def connector_state(self, name):
         status, text = http(self.ports["connect"], f"/connectors/{name}/status", None, login(self.root))
         return [task["state"] for task in json.loads(text)["tasks"]] if status == 200 else []

@@ -3,8 +3,8 @@
 import json
 import random
 
-from bed import SECURED, SITE, WORK, http, login, until
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException
+from bed import SECURED, SITE, http, login, until
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, TopicPartition
 from confluent_kafka.admin import (
     AclBinding,
     AclBindingFilter,
@@ -41,9 +41,8 @@ def prepare():
     SECURED.fill("inbox", [])
     for group, topic in GROUPS.items():
         SECURED.commit(group, topic, 0)
-    sink = {"connector.class": "FileStreamSink", "topics": "inbox", "file": str(WORK / "later/out.txt"), "api.token": "<token>"}
-    SECURED.ask("connect", "/connectors/archive/config", sink, "PUT")
-    until(lambda: SECURED.connector_state("archive") == ["FAILED"], "the failure of the connector")
+    SECURED.fill("letters", [("k", {"n": 1})])
+    SECURED.start_failing_sink("archive", "letters")
 
 
 def set_acls(user, rules):
@@ -93,7 +92,7 @@ async def compare(assistant, sight, has_masks):
     assert names(await attempt("list_topics", internal=True), "topics", "name") >= sight.topics & set(TOPICS)
     assert names(await attempt("list_groups"), "groups", "id") >= sight.groups & set(GROUPS)
     assert names(await attempt("list_connectors"), "connectors", "name") == sight.connectors
-    assert (await attempt("cluster_health"))["topics"] == len(sight.topics & {*TOPICS, "inbox"})
+    assert (await attempt("cluster_health"))["topics"] == len(sight.topics & {*TOPICS, "inbox", "letters"})
     for statement in ("SHOW STREAMS", "SHOW STREAMS EXTENDED", "SHOW ALL TOPICS", "SHOW QUERIES", "SHOW CONNECTORS"):
         await sql(statement)
     for what in ("traffic", "node"):
@@ -103,6 +102,8 @@ async def compare(assistant, sight, has_masks):
         if group not in sight.described:
             assistant.texts[-1] = assistant.texts[-1].replace(group, "")
     said = "\n".join(assistant.texts).lower()
+    if "connect-archive" in sight.groups:
+        said = said.replace("connect-archive", "")
     unseen = (set(TOPICS) - sight.topics) | (set(GROUPS) - sight.groups) | ({"archive"} - sight.connectors)
     for name in unseen:
         assert name not in said.replace("orders_eu", "" if name == "orders" else "orders_eu"), f"{name} is named in {said}"
@@ -204,7 +205,8 @@ async def changes():
         assert SECURED.committed("mail", "inbox") == plan["partitions"][0]["offset"] == 1
 
         await bob.refused("no connector", "restart_connector", name="archive")
-        (WORK / "later").mkdir()
+        (deleted,) = SECURED.admin.delete_records([TopicPartition("letters", 0, 1)]).values()
+        deleted.result()
         plan = await root.call("restart_connector", name="archive")
         assert SECURED.connector_state("archive") == ["FAILED"]
         await root.call("restart_connector", name="archive", confirmation=plan["next"]["confirmation"])

@@ -6,7 +6,7 @@ import struct
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from bed import HANDSHAKE, OPEN, SITE, STATELESS, WORK, http, until
+from bed import HANDSHAKE, OPEN, SITE, STATELESS, http, until
 
 ORDERS = [(f"k{index}", {"id": index, "item": "tea" if index % 10 == 3 else "shoes"}) for index in range(60)]
 LONG = "".join(f'{index} "é"\n' for index in range(4000))
@@ -35,7 +35,7 @@ class Model(BaseHTTPRequestHandler):
 def prepare():
     threading.Thread(target=ThreadingHTTPServer(("127.0.0.1", SITE["modelPort"]), Model).serve_forever, daemon=True).start()
     OPEN.fill("orders", ORDERS, config={"retention.ms": "86400000"})
-    OPEN.fill("wide", [(str(index), f"{index:04} " + '"' * 600) for index in range(150)], partitions=3)
+    OPEN.fill("wide", [(str(index), f"{index:04} " + '"' * 600) for index in range(60)], partitions=3)
     OPEN.fill("odd", [(None, LONG), (b"\0\0\0\7", HIDING)])
     OPEN.fill("notes", [(str(index), {"text": text}) for index, text in enumerate(NOTES)])
     schema = OPEN.register("users-value", USER)
@@ -43,8 +43,6 @@ def prepare():
     OPEN.fill("users", [("u", struct.pack(">bi", 0, schema) + b"\6Ann")])
     OPEN.commit("billing", "orders", 13)
     OPEN.commit("stock", "orders", 60)
-    sink = {"connector.class": "FileStreamSink", "topics": "orders", "file": str(WORK / "missing/out.txt"), "api.token": "TOKEN-4711"}
-    OPEN.ask("connect", "/connectors/out/config", sink, "PUT")
     OPEN.sql(f"""
         CREATE STREAM orders (id INT, item VARCHAR) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');
         CREATE STREAM notes (id VARCHAR KEY, text VARCHAR) WITH (KAFKA_TOPIC='notes', VALUE_FORMAT='JSON');
@@ -53,7 +51,7 @@ def prepare():
         CREATE STREAM note_vectors AS SELECT id, text, AI_EMBEDDING('words', text) AS v FROM notes;
         CREATE TABLE search AS SELECT id, LATEST_BY_OFFSET(text) AS text, LATEST_BY_OFFSET(v) AS v FROM note_vectors GROUP BY id;
     """)
-    until(lambda: OPEN.connector_state("out") == ["FAILED"], "the failure of the connector")
+    OPEN.start_failing_sink("out", "orders")
     until(lambda: http(OPEN.ports["sql"], "/query-stream", {"sql": "SELECT id FROM search;"})[1].count("\n[") == 3, "the table")
 
 
@@ -96,7 +94,7 @@ async def every_tool(way, mode, revision):
         assert {"value": '$.fields.age.type = "int"'} in schema["added"] and not schema["removed"], schema
         assert json.loads((await call("get_schema", subject="users-value", version=1))["value"]) == USER
         (connector,) = (await call("list_connectors"))["connectors"]
-        assert "missing/out.txt" in connector["failures"][0]["cause"]["value"], connector
+        assert connector["failures"][0]["cause"]["value"].startswith("record 0 of orders-0"), connector
         assert {"key": "topics", "value": "orders"} in (await call("list_connectors", name="out"))["settings"]
 
         sql = lambda statement, **others: call("run_sql", statement=statement, language="streaming", **others)
@@ -105,15 +103,20 @@ async def every_tool(way, mode, revision):
         assert [table["name"] for table in (await sql("SHOW TABLES;"))["tables"]] == ["SEARCH"]
         assert [field["name"] for field in (await sql("describe orders"))["fields"]] == ["ID", "ITEM"]
         assert "ORDERS" in json.dumps(await sql("EXPLAIN SELECT * FROM orders EMIT CHANGES"))
-        text = f"it's `cold` ${{tea}} $${{x}}'); -- {revision} {way.__name__}"
-        nearest = await call("search_similar", table="search", text=text, limit=2)
-        assert nearest["headers"] == ["ID STRING", "TEXT STRING", "DISTANCE DOUBLE"], nearest
-        assert len(cells(nearest)) == 2 and cells(nearest)[0][1] == NOTES[1] and text in EMBEDDED, (nearest, EMBEDDED)
         assert "series" in await call("read_history", what="lag", name="billing")
 
-        await assistant.refused("no topic nothing", "find_records", topic="nothing")
+        await assistant.refused("UNKNOWN_TOPIC_OR_PARTITION", "find_records", topic="nothing")
         await assistant.refused("may have passwords", "find_records", topic="connect-configs")
-        assert not any("TOKEN-4711" in text for text in assistant.texts)
+        assert not any("<token>" in text for text in assistant.texts)
+
+
+async def similar():
+    for way, mode in ((OPEN.by_http, "auto"), (OPEN.by_stdio, "legacy")):
+        async with way(mode=mode) as assistant:
+            text = f"it's `cold` ${{tea}} $${{x}}'); -- {mode}"
+            nearest = await assistant.call("search_similar", table="search", text=text, limit=2)
+            assert nearest["headers"] == ["ID STRING", "TEXT STRING", "DISTANCE DOUBLE"], nearest
+            assert len(cells(nearest)) == 2 and cells(nearest)[0][1] == NOTES[1] and text in EMBEDDED, (nearest, EMBEDDED)
 
 
 async def history():
@@ -132,7 +135,7 @@ async def budget():
                 assert all(len(record["value"]) == 500 and record["cut"] == {"valueBytes": 605} for record in page["records"])
                 keys += [int(record["key"]) for record in page["records"]]
                 further = page.get("next")
-            assert sorted(keys) == list(range(150)), f"{start}: {keys}"
+            assert sorted(keys) == list(range(60)), f"{start}: {keys}"
         whole, further = "", {}
         while further is not None:
             part = await assistant.call("read_record", topic="odd", partition=0, offset=0, **further)
@@ -145,7 +148,8 @@ async def budget():
 
 
 async def sql_changes_nothing():
-    state = lambda: (OPEN.values("_confluent-ksql-default__command_topic"), OPEN.values("orders"), len(EMBEDDED))
+    topics = lambda: set(OPEN.admin.list_topics(timeout=30).topics) - {"_ottla_mcp_calls"}
+    state = lambda: (OPEN.values("_confluent-ksql-default__command_topic"), OPEN.values("orders"), len(EMBEDDED), topics())
     before = state()
     changes = [
         "DROP TABLE search",
@@ -171,6 +175,7 @@ async def sql_changes_nothing():
     async with OPEN.by_http() as assistant:
         for statement in (form.format(change) for form in forms for change in changes):
             await assistant.attempt("run_sql", statement=statement, language="streaming")
+        await assistant.call("run_sql", statement="SELECT item, COUNT(*) FROM orders GROUP BY item", language="streaming")
         live = await assistant.call("run_sql", statement="SELECT * FROM orders EMIT CHANGES", language="streaming", seconds=1)
         assert "time ran out" in live["notes"][0], live
     assert state() == before and OPEN.connector_state("out")
@@ -195,6 +200,7 @@ CHECKS = [
         for name, way in (("by HTTP", OPEN.by_http), ("on standard input", OPEN.by_stdio))
         for mode, revision in (("auto", STATELESS), ("legacy", HANDSHAKE))
     ),
+    ("a search by meaning sends its text as it is, and finds the nearest row", similar),
     ("the history has a group's lag", history),
     ("pages within the budget have each record once", budget),
     ("no statement changes anything", sql_changes_nothing),

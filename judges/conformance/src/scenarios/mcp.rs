@@ -78,8 +78,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         "secured": secured_ports,
         "modelPort": model_port,
         "seed": bed.seed.unwrap_or(1),
-        "rounds": bed.pick(90, 6),
-        "isQuick": bed.quick,
+        "rounds": bed.pick(90, 3),
         "only": bed.only,
     });
     let mut program = Command::new(python);

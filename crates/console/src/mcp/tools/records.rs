@@ -18,7 +18,7 @@ const RECORDS_DEFAULT: usize = 10;
 pub(super) const FIND: Tool = Tool {
     name: "find_records",
     about: "Lists or searches the messages of a topic, decoded by their schemas. Without find and key it lists the newest first. A search goes \
-            forwards for up to 9 s. Keys and values are cut after 500 characters; read_record shows a whole one. It commits no offsets.",
+            forwards for up to 9 s. Keys and values are cut after 500 characters; read_record shows a whole value. It commits no offsets.",
     parameters: &[
         TOPIC,
         Parameter::optional("find", Kind::Text, "What to search for; kind says how it is read."),
@@ -154,7 +154,7 @@ fn listing(Found { records, end, progress }: &Found) -> Answer {
         notes.push(format!("The time ran out{left}, so there may be more. Narrow it by from or partition."));
     }
     if records.iter().any(|record| record.get("cut").is_some()) {
-        notes.push("read_record shows what is cut.".to_owned());
+        notes.push("read_record shows a whole value.".to_owned());
     }
     let next = end["next"].as_str().filter(|page| page.len() <= PAGE_MAX);
     if next.is_none() && end["isAll"] == false && rows(&end["missing"]).is_empty() {
