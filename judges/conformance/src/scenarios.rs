@@ -14,6 +14,7 @@ mod directory;
 mod engines;
 mod events;
 mod failover;
+mod features;
 mod flights;
 mod groups;
 mod hostile;
@@ -56,6 +57,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     cloud_sources::SCENARIO.name,
     copy::SCENARIO.name,
     copy::warehouses::SCENARIO.name,
+    features::SCENARIO.name,
     iceberg::SCENARIO.name,
     mcp::SCENARIO.name,
     questions::SCENARIO.name,
@@ -135,6 +137,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     copy::SCENARIO,
     copy::warehouses::SCENARIO,
     iceberg::SCENARIO,
+    features::SCENARIO,
     events::SCENARIO,
     mongodb::SCENARIO,
     cloud_sources::SCENARIO,

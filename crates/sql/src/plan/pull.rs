@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::grouping::{Grouped, Grouping, is_grouped};
-use super::keys::keys_of;
+use super::keys::{has_one_key, keys_of};
 use super::projection::{Item, Projection, item_at, qualified, with_resolved_groups, without_aliases};
 use super::search::Search;
 use super::select::{refuse_without_group, skip_unused_columns, where_condition};
@@ -15,6 +15,7 @@ use crate::operators::{AggregateColumn, Row, Windows};
 use crate::parser::ast::{Direction, Query, SourceKind};
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
+use crate::predictions::{Predictor, bind};
 use crate::types::{SqlType, Value};
 
 /// The aggregate functions whose result is the same for all orders of the rows.
@@ -28,7 +29,10 @@ pub(crate) struct Pull {
     pub(crate) scanned: Arc<Source>,
     /// The keys that the rows may have, if the condition lists them.
     pub(crate) keys: Option<Vec<Vec<Value>>>,
+    /// Whether it has them by `IN` or `OR`. Servers of earlier releases then read, and report, all their partitions.
+    pub(crate) has_key_list: bool,
     pub(crate) search: Option<Search>,
+    pub(crate) predictors: Vec<Arc<Predictor>>,
     pub(crate) times: TimeRange,
     filter: Option<Compiled>,
     /// What is computed for each row: the keys and arguments of `groups`, or else the same as their [`columns`](Groups::columns).
@@ -117,6 +121,7 @@ pub(crate) fn is_summary(query: &Query) -> bool {
 pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
     let source = catalogue.source(&query.from.name)?;
     check_clauses(query, source)?;
+    let (query, predictors) = &bind(&catalogue.predictors, query);
     let alias = query.from.alias();
     let scope = Scope::of(alias, &source.key.columns, &source.value_columns(), source.window.is_some());
     let projection = Projection { scope: &scope, is_join: false, with_windows: true, new_keys: None };
@@ -150,7 +155,12 @@ pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
         scanned,
         filter: query.filter.as_ref().map(|filter| where_condition(filter, &scope)).transpose()?,
         keys: query.filter.as_ref().and_then(|filter| keys_of(&qualified(filter, &scope), &scope, source)),
+        has_key_list: query
+            .filter
+            .as_ref()
+            .is_some_and(|filter| !has_one_key(&qualified(filter, &scope), &scope, source)),
         search,
+        predictors: predictors.clone(),
         times: TimeRange::of(query)?,
         steps: steps(query, groups.as_ref(), &header),
         inputs,

@@ -37,7 +37,7 @@ fn origin(catalogue: &Catalogue, query: &Query, expression: &Expr) -> Option<Vec
                 Some(VectorColumn {
                     name: String::new(),
                     model: model.name.clone(),
-                    space: model.model.clone(),
+                    space: model.vector_space(),
                 })
             }
             ("LATEST_BY_OFFSET" | "EARLIEST_BY_OFFSET" | "AS_VALUE", _) => {
@@ -98,12 +98,32 @@ pub(crate) fn check_vector_spaces(catalogue: &Catalogue, query: &Query) -> Resul
                 && first.space != second.space
             {
                 let message = format!(
-                    "vectors of two models cannot be compared: {one} is from {}, and {other} from {}. Use the same model for both",
-                    first.space, second.space
+                    "vectors of two models cannot be compared: {one} is from {} ({}), and {other} from {} ({}). Use the same model for both",
+                    first.model, first.space, second.model, second.space
                 );
                 error.get_or_insert_with(|| StatementError::new(part.at(), message));
             }
         });
     }
     error.map_or(Ok(()), Err)
+}
+
+/// Refuses a query that would add the vectors of another model to a column.
+pub(crate) fn check_same_models(
+    catalogue: &Catalogue,
+    query: &Query,
+    result: &Source,
+    at: usize,
+) -> Result<()> {
+    let old = catalogue.vector_columns.get(&result.name).map_or(&[][..], Vec::as_slice);
+    for new in vector_columns(catalogue, query, result) {
+        if let Some(old) = old.iter().find(|old| old.name == new.name && old.space != new.space) {
+            let message = format!(
+                "{}.{} has vectors of {} ({}), which cannot be compared with those of {} ({}): write them to a new stream",
+                result.name, old.name, old.model, old.space, new.model, new.space
+            );
+            return Err(StatementError::new(at, message));
+        }
+    }
+    Ok(())
 }

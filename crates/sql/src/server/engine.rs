@@ -14,8 +14,8 @@ use super::clients::Clients;
 use super::commands::{Command, command_topic};
 use super::config::ServerConfig;
 use super::forward::Peers;
-use super::{inference, start};
-use crate::models::{AuditTopic, Callers, Definition, Keys, Models};
+use super::{embeddings, inference, predictors, start};
+use crate::models::{AuditTopic, Callers, Definition, Keys, ModelStore, Models};
 use crate::parser::ast::{Name, SourceKind, Statement};
 use crate::parser::parse;
 use crate::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, alter, create_source};
@@ -98,6 +98,7 @@ impl Engine {
         let audit =
             AuditTopic::new(own.clone(), config.service_id.clone(), config.internal_replicas, admin.clone());
         let keys = Keys::new(&config.config_providers, Callers::of(&config.listener))?;
+        let store = ModelStore::new(&config.state_dir, config.memory);
         Ok(Self {
             upstream: Arc::new(Upstream::new(admin.clone())),
             peers: Peers::default(),
@@ -105,7 +106,7 @@ impl Engine {
             commands: command_topic(&config, own),
             directory: Arc::new(StateDirectory::new(directory, budget.state_bytes())),
             budget: Arc::new(budget),
-            models: Arc::new(Models::new(config.models.clone(), keys, audit)),
+            models: Arc::new(Models::new(config.models.clone(), keys, audit, store)),
             pushes: Mutex::default(),
             config,
             process,
@@ -225,7 +226,12 @@ impl Engine {
                 done(&format!("Dropped type '{name}'"))
             }
             Statement::CreateModel(create) => {
+                if let Some(file) = predictors::file_of(command) {
+                    predictors::create(&mut self.catalogue.lock(), create, file);
+                    return done("Model created");
+                }
                 let definition = Definition::read(&create.name, &create.properties).map_err(located)?;
+                embeddings::follow_replacement(self, &definition);
                 let definition = Arc::new(definition);
                 self.models.create(Arc::clone(&definition));
                 self.catalogue.lock().models.insert(definition.name.clone(), definition);
@@ -233,7 +239,9 @@ impl Engine {
             }
             Statement::DropModel { name, .. } => {
                 self.models.remove(&name.text);
-                self.catalogue.lock().models.remove(&name.text);
+                let mut catalogue = self.catalogue.lock();
+                catalogue.models.remove(&name.text);
+                catalogue.predictors.remove(&name.text);
                 done(&format!("Model `{}` was dropped.", name.text))
             }
             Statement::Drop { name, .. } => {
@@ -295,6 +303,7 @@ impl Engine {
             if let Some(running) = self.running.lock().get(&id) {
                 running.runners.pause(is_paused);
             }
+            self.upstream.pause(&id, is_paused);
             if let Some(query) = self.catalogue.lock().queries.get_mut(&id) {
                 query.is_paused = is_paused;
             }

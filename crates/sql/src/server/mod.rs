@@ -17,6 +17,7 @@ mod http;
 mod inference;
 mod inserts;
 mod metrics;
+mod predictors;
 mod print;
 mod pulls;
 mod queries;
@@ -44,7 +45,7 @@ pub use config::{ServerConfig, ServerConfigError};
 pub use connectors::CompleteConnector;
 pub use ottla_http::server::{Listener, Server, Standby};
 
-pub use crate::models::ModelConfig;
+pub use crate::models::{FetchedModel, ModelConfig, fetch_model};
 
 /// How often the server removes state that it no longer needs.
 const SWEEP: Duration = Duration::from_secs(60);

@@ -7,15 +7,16 @@ use ottla_client::admin::OffsetSpec;
 use ottla_service::{AclOperation, QuotaKind};
 use tokio::time::Instant;
 
-use super::embeddings;
 use super::engine::Engine;
 use super::error::ApiError;
 use super::forward::{self, Answered, Forwarded};
 use super::queries::{Answer, Rows, row_text};
 use super::statements::Request;
+use super::{embeddings, history};
 use crate::parser::ast::{Query, SourceKind};
 use crate::plan::{Plan, Pull, Search, at_time, plan_pull};
-use crate::rights::Rights;
+use crate::predictions::load_all;
+use crate::rights::{Needs, Rights};
 use crate::tasks::{PullError, Pulled, RunError, Stores, Summary, TopicPull, pull};
 use crate::topics::{list_offsets, partitions_of};
 use crate::types::{base64, from_base64};
@@ -62,7 +63,14 @@ pub(super) async fn run(
                 plan_pull(&catalogue, &query).map_err(|error| ApiError::statement(&error, &request.text))?,
             )
         };
-        let answer = match materialized(engine, &planned)? {
+        let table = materialized(engine, &planned)?;
+        let models = planned.predictors.iter().map(|predictor| predictor.name.clone()).collect();
+        rights.require_needs(&Needs { models, ..Needs::default() })?;
+        // The columns of a table are computed from its store when they are read.
+        for predictors in table.iter().map(|table| &table.plan.predictors).chain([&planned.predictors]) {
+            load_all(predictors).await.map_err(|why| ApiError::new(40001, why).about(&request.text))?;
+        }
+        let answer = match table {
             Some(table) if is_forwarded => answer_other_server(engine, planned, table).await,
             None if is_forwarded => Err(PullError::NotMaterialized.into()),
             Some(table) if !is_behind(engine, &planned, &table.group).await? => {
@@ -140,7 +148,14 @@ async fn in_background<T: Send + 'static>(
 
 async fn read_topic(engine: &Engine, rights: &Rights, query: Arc<Pull>) -> Result<Answer, ApiError> {
     let (clients, caller) = (&engine.clients, rights.caller());
+    let is_within_history = match query.as_of() {
+        Some(time) => {
+            history::kept_since(engine.admin(), &query.source).await.is_some_and(|since| since <= time)
+        }
+        None => false,
+    };
     let pull = TopicPull {
+        is_within_history,
         query: Arc::clone(&query),
         rights: rights.clone(),
         admin: clients.admin(caller)?,
@@ -201,11 +216,13 @@ async fn read_stores(
     forwarded: &Forwarded<'_>,
 ) -> Result<Answer, ApiError> {
     let group = table.group.clone();
-    let (Pulled { rows, missing, mut warnings, .. }, summary) =
+    let (Pulled { rows, partitions, missing, mut warnings }, summary) =
         read_own_stores(engine, &query, table).await?;
     let Answered { rows: others, warnings: other_warnings } = match missing.is_empty() {
         true => Answered::default(),
-        false => forward::request_rows(engine, rights.caller(), &group, forwarded, missing).await?,
+        false => {
+            forward::request_rows(engine, rights.caller(), &group, forwarded, (partitions, missing)).await?
+        }
     };
     let mut rows: Vec<String> = match summary {
         Some(summary) => {
