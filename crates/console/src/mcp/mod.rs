@@ -106,12 +106,14 @@ impl McpServer {
             |_| ApiError::new(503, format!("{CALLS_MAX} other calls are running; try again in a moment"));
         let _turn = timeout(CALL_TIMEOUT, self.turns.acquire()).await.map_err(busy)?;
         let late = |_| {
-            let doubt = arguments
-                .text("confirmation")
-                .map_or("", |_| "; the change may still happen, so look before you repeat it");
+            let remedy = match arguments.text("confirmation") {
+                Some(_) => "the change may still happen, so look before you repeat it",
+                None => "its brokers or services may be down or overloaded",
+            };
+            let (servers, seconds) = (&visit.context.services.bootstrap_servers, CALL_TIMEOUT.as_secs());
             ApiError::new(
                 503,
-                format!("the cluster has not answered within {} s{doubt}", CALL_TIMEOUT.as_secs()),
+                format!("the cluster at {servers} has not answered within {seconds} s; {remedy}"),
             )
         };
         let call = Call { visit, arguments: &arguments, deadline: Instant::now() + WORK_TIMEOUT };
