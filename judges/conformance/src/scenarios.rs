@@ -22,6 +22,7 @@ mod hostile;
 mod iceberg;
 mod kcat;
 mod limits;
+mod mcp;
 mod mirroring;
 mod mongodb;
 mod moves;
@@ -61,6 +62,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     embeddings::SCENARIO.name,
     features::SCENARIO.name,
     iceberg::SCENARIO.name,
+    mcp::SCENARIO.name,
     questions::SCENARIO.name,
     vector_sinks::SCENARIO.name,
 ];
@@ -132,6 +134,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     console::SCENARIO,
     console::LARGE,
     console::RIGHTS,
+    mcp::SCENARIO,
     connect::FILES,
     connect::CHANGES,
     connect::MIRROR,
