@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use bytestring::ByteString;
 use ottla_connect_data::{Kind, Record, Schema, SchemaAndValue, SinkRecord, Struct, Value};
 
-use super::pgvector::check_field;
+use super::pgvector::{check_copy_of_key, check_field};
 use super::settings::{KeyMode, Product, Settings};
 use super::table::TableName;
 use super::text::Origin;
@@ -120,8 +120,14 @@ pub(super) fn read<'a>(settings: &Settings, record: &'a SinkRecord) -> Result<Op
         return Ok(Some(change));
     }
     let key = key(settings, record, *offset, &row)?;
+    let is_for_vectors = !settings.vector_fields.is_empty() && settings.key_mode == KeyMode::RecordKey;
+    // SQL writes its names in upper case.
+    let is_same = |key: &Field<'_>, field: &Field<'_>| key.name == field.name || is_for_vectors && key.name.eq_ignore_ascii_case(&field.name);
+    for field in row.iter().filter(|field| is_for_vectors && action == Action::Write && settings.filter.wants(&record.topic, &field.name)) {
+        key.iter().filter(|key| is_same(key, field)).try_for_each(|key| check_copy_of_key(key, field))?;
+    }
     let is_rest = |field: &Field<'_>| {
-        !key.iter().any(|key| key.name == field.name) && settings.filter.wants(&record.topic, &field.name)
+        !key.iter().any(|key| is_same(key, field)) && settings.filter.wants(&record.topic, &field.name)
     };
     let rest: Vec<_> = match action {
         Action::Write => row.into_iter().filter(is_rest).collect(),

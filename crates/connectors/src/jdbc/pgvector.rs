@@ -166,6 +166,15 @@ pub(super) fn notes(settings: &Settings, table: &Table, change: &Change<'_>) -> 
     settings.vector_fields.iter().filter_map(note).collect()
 }
 
+/// Refuses a field that has the name of the key's column and another value, which would be lost.
+pub(super) fn check_copy_of_key(key: &Field<'_>, field: &Field<'_>) -> Result<(), String> {
+    let text = |value: &Value| value.as_str().map(str::to_owned).or_else(|| Some(value.as_i64()?.to_string()));
+    if field.value.is_null() || key.value == field.value || text(&key.value).is_some_and(|key| Some(key) == text(&field.value)) {
+        return Ok(());
+    }
+    Err(format!("the field '{}' differs from the record's key, which goes into that column: name another one in primary.key.fields", field.name))
+}
+
 /// The text of a list for a column of the type `vector`, `halfvec` or `sparsevec`.
 pub(super) fn text(column: &Column, values: &[Value]) -> Result<String, String> {
     let numbers = numbers(values)?;
@@ -260,6 +269,17 @@ mod tests {
         }
         assert!(created(&settings("v"), r#"{"V":"a"}"#).starts_with("field 'V' is no list of numbers"));
         assert!(created(&settings(""), value).contains("records without schemas"));
+    }
+
+    #[test]
+    fn field_with_the_name_of_the_key() {
+        assert_eq!(created(&settings("*"), r#"{"ID":"a","V":[0.5]}"#), "id text NOT NULL, v vector(1)");
+        assert!(created(&settings("*"), r#"{"id":"b","V":[0.5]}"#).ends_with("primary.key.fields"));
+    }
+
+    #[test]
+    fn record_without_a_vector_removes_the_old_one() {
+        assert_eq!(placed("vector(2)", "*", r#"{"N":1}"#), "null");
     }
 
     #[test]

@@ -87,6 +87,14 @@ pub(super) fn place(
             }
         }
     }
+    if change.action == Action::Write && !change.is_copy && !settings.vector_fields.is_empty() {
+        // Producers leave nulls out, and the old vector would not belong to the new text.
+        let lacking = table.columns.iter().enumerate().filter(|(place, column)| {
+            column.form == Form::Vector && !column.is_required && !column.is_generated && matches.iter().all(|found| found.place != *place)
+        });
+        cells.extend(lacking.map(|(place, _)| (place, None)));
+        cells.sort_by_key(|(place, _)| *place);
+    }
     if needs_all_columns(settings, table, change) {
         let has_field = |place: usize| matches.binary_search_by_key(&place, |found| found.place).is_ok();
         for (place, column) in table.columns.iter().enumerate() {

@@ -186,7 +186,7 @@ impl QdrantSink {
             let (method, action) = if writes[0].point.is_some() { ("PUT", "") } else { ("POST", "/delete") };
             let points: Vec<_> = writes[part.clone()].iter().map(Write::json).collect();
             let body = format!("{{\"points\":[{}]}}", points.join(","));
-            match self.ask(method, &format!("{}/points{action}?wait=true", path(name)), &body).await? {
+            match self.ask(method, &format!("{}/points{action}?wait=true&ordering=medium", path(name)), &body).await? {
                 Answer::Done(_) => parts.handle_sent(),
                 Answer::Refused(cause) => refused.extend(parts.handle_refused().map(|place| (place, cause))),
                 // One record with a wrong name must not stop all others.
@@ -246,6 +246,10 @@ fn answer(
         _ if status == 401 => again(&format!("refuses the login: check qdrant.api.key{}", shown(url, body))),
         (Verdict::Again { .. }, None) if status == 404 => foreign(),
         (Verdict::Again { cause, after }, _) => Err((cause, after)),
+        // Strict mode refuses good points, too, while the collection is full.
+        (Verdict::Refused(_), Some(error)) if error.contains("limit of") && error.contains("reached") => {
+            again(&format!("takes no more points; raise the limit of the collection{error}"))
+        }
         (Verdict::Refused(_), Some(error)) => {
             Ok(Answer::Refused(format!("Qdrant answers with status {status}{error}")))
         }
@@ -295,6 +299,7 @@ mod tests {
             (404, "", "Err((\"http://x does not answer as Qdrant"),
             (404, error, "Ok(NoCollection)"),
             (400, error, "Ok(Refused(\"Qdrant answers with status 400: Wrong input"),
+            (400, r#"{"status":{"error":"Max points count limit of 9 reached!"}}"#, "Err((\"http://x takes no more points"),
             (413, "<html>", "Ok(Refused("),
             (401, "Invalid API key", "Err((\"http://x refuses the login: check qdrant.api.key"),
             (429, error, "Err((\"http://x answers with status 429"),

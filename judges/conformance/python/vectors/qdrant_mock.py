@@ -44,9 +44,9 @@ class Mock:
             raise Refusal(404, f"Not found: Collection `{name}` doesn't exist!")
         if (method, action) == ("GET", ""):
             return self.store.get_collection(name).model_dump(mode="json", exclude_none=True)
-        if (method, action) == ("POST", "points/delete?wait=true"):
+        if (method, action) == ("POST", "points/delete?wait=true&ordering=medium"):
             return self.store.delete(name, models.PointIdsList.model_validate_json(body)).model_dump(mode="json")
-        assert (method, action) == ("PUT", "points?wait=true"), (method, action)
+        assert (method, action) == ("PUT", "points?wait=true&ordering=medium"), (method, action)
         points = models.PointsList.model_validate_json(body).points
         assert len({point.id for point in points}) == len(points), "a request has a point twice"
         self.check(name, points)

@@ -33,6 +33,9 @@ const ATTEMPTS: u32 = 3;
 /// Marks a folder as made by a fetch, and is locked during one.
 const MARKER: &str = ".ottla-fetch";
 
+/// The folder for a model that is to replace another.
+const NEXT: &str = ".next";
+
 const OFFLINE: &str = "without a network, run `ottla model fetch NAME DIR` elsewhere, copy the folder, and write MODEL='/DIR'; \
                        HF_ENDPOINT names a mirror, and HTTPS_PROXY a proxy";
 
@@ -59,7 +62,11 @@ pub fn fetch_model(
 ) -> Result<FetchedModel, String> {
     let hub = Hub::of_environment();
     let listing = hub.list(name, revision)?;
-    hub.fetch(&listing, folder, &|_| Ok(()), report)?;
+    if folder.join(WEIGHTS).exists() && !listing.wrong_files(folder).is_empty() {
+        hub.replace(&listing, folder, report)?;
+    } else {
+        hub.fetch(&listing, folder, &|_| Ok(()), report)?;
+    }
     let fingerprint = fingerprint(folder).map_err(|error| error.to_string())?;
     Ok(FetchedModel { revision: listing.revision, fingerprint })
 }
@@ -123,6 +130,9 @@ impl Hub {
 
     pub(super) fn list(&self, name: &str, revision: Option<&str>) -> Result<Listing, String> {
         let wanted = revision.unwrap_or("main");
+        if self.endpoint.contains('@') {
+            return Err("HF_ENDPOINT must not have a user or a password; HF_TOKEN gives a token".to_owned());
+        }
         if !is_model_name(name) {
             return Err(format!("'{name}' is no name of a model, which is OWNER/NAME; {WORKING_MODELS}"));
         }
@@ -175,11 +185,7 @@ impl Hub {
             return Err(lacks(WEIGHTS));
         }
         let _lock = lock(folder)?;
-        let is_right = |file: &&str| match listing.files.get(file) {
-            Some(listed) => listed.matches(&folder.join(file)),
-            None => !folder.join(file).exists(),
-        };
-        let wrong: Vec<&str> = FILES.into_iter().filter(|file| !is_right(file)).collect();
+        let wrong = listing.wrong_files(folder);
         if wrong.is_empty() {
             return Ok(());
         }
@@ -205,6 +211,26 @@ impl Hub {
         session.download(listing, WEIGHTS, folder, report)
     }
 
+    /// Fetches a model beside the one in a folder, which stays as it is if that fails.
+    fn replace(&self, listing: &Listing, folder: &Path, report: &mut dyn FnMut(&str, u64)) -> Result<(), String> {
+        let (_lock, next) = (lock(folder)?, folder.join(NEXT));
+        self.fetch(listing, &next, &|_| Ok(()), report)?;
+        let moved = || {
+            // Without its weights, the folder is no model while its other files change.
+            remove(&folder.join(WEIGHTS))?;
+            for file in FILES.into_iter().filter(|file| *file != WEIGHTS).chain([WEIGHTS]) {
+                let target = folder.join(file);
+                remove(&target)?;
+                if listing.files.contains_key(file) {
+                    fs::create_dir_all(target.parent().unwrap_or(folder))?;
+                    fs::rename(next.join(file), target)?;
+                }
+            }
+            fs::remove_dir_all(&next)
+        };
+        moved().map_err(|error| not_written(folder, &error))
+    }
+
     fn is_no_hub(&self) -> String {
         format!("{} does not answer as huggingface.co does; {OFFLINE}", self.endpoint)
     }
@@ -213,6 +239,17 @@ impl Hub {
 impl fmt::Debug for Hub {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.endpoint)
+    }
+}
+
+impl Listing {
+    /// The files that a folder lacks, has in another version, or must not have.
+    fn wrong_files(&self, folder: &Path) -> Vec<&'static str> {
+        let is_right = |file: &&str| match self.files.get(file) {
+            Some(listed) => listed.matches(&folder.join(file)),
+            None => !folder.join(file).exists(),
+        };
+        FILES.into_iter().filter(|file| !is_right(file)).collect()
     }
 }
 

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
 
 use super::super::chunks::has_no_spaces;
-use super::{follows, goes_on, is_within_number};
+use super::{ESCAPES, follows, goes_on, is_within_number};
 
 const IPV6_BYTES_MAX: usize = 45;
 
@@ -21,6 +21,8 @@ pub(super) fn find_email(text: &str) -> Option<Range<usize>> {
     text.match_indices('@').find_map(|(at, _)| {
         let (before, after) = (&text[..at], &text[at + 1..]);
         let name = &before[before.trim_end_matches(|c| is_of_name(c) || "._%+-'".contains(c)).len()..];
+        let is_escaped = before[..before.len() - name.len()].ends_with('\\');
+        let name = name.strip_prefix(ESCAPES).filter(|_| is_escaped).unwrap_or(name);
         let name = name.trim_start_matches(['.', '\'', '-']);
         let rest = after.trim_start_matches(|c| is_of_name(c) || ".-".contains(c));
         let mut domain = &after[..after.len() - rest.len()];
@@ -41,8 +43,9 @@ pub(super) fn ip(before: &str, rest: &str) -> Option<usize> {
         |is_part: fn(&u8) -> bool| &rest[..rest.bytes().take(IPV6_BYTES_MAX + 1).take_while(is_part).count()];
     let six = run(|byte| byte.is_ascii_hexdigit() || b":.".contains(byte)).trim_end_matches('.');
     let six = if six.ends_with("::") { six } else { six.trim_end_matches(':') };
-    // `a::b` is more likely a name in a program.
+    // `a::b` and `[1::2]` are more likely parts of a program.
     if six.contains(|c: char| c.is_ascii_digit())
+        && six.split(':').any(|group| group.len() >= 3)
         && six.parse::<Ipv6Addr>().is_ok()
         && !goes_on(&rest[six.len()..], b"")
     {

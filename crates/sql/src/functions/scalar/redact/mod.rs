@@ -9,6 +9,9 @@ use crate::types::Value;
 
 const EMAIL: &str = "EMAIL";
 
+/// After a backslash, as in the text of JSON, these are white space.
+const ESCAPES: [char; 3] = ['n', 'r', 't'];
+
 /// Given the text before a place and that after it, returns the bytes of what begins there.
 type Pattern = fn(&str, &str) -> Option<usize>;
 
@@ -39,9 +42,9 @@ fn split_numbers(text: &str, write: &mut impl FnMut(&str, Option<&str>)) {
     let mut written = 0;
     let mut previous = b' ';
     for (at, byte) in text.bytes().enumerate() {
-        let begins =
-            (byte.is_ascii_alphanumeric() || b"+(:".contains(&byte)) && !previous.is_ascii_alphanumeric();
-        previous = byte;
+        let is_escape = previous == b'\\' && ESCAPES.contains(&char::from(byte));
+        let begins = (byte.is_ascii_alphanumeric() || b"+(:".contains(&byte)) && !previous.is_ascii_alphanumeric() && !is_escape;
+        previous = if is_escape { b' ' } else { byte };
         if !begins || at < written {
             continue;
         }
@@ -62,6 +65,7 @@ fn follows(before: &str, words: &[&str]) -> bool {
     const BYTES: usize = 32;
     const FILLERS: [&str; 9] = ["no", "nr", "number", "id", "is", "me", "us", "at", "on"];
     let near = before[before.ceil_char_boundary(before.len().saturating_sub(BYTES))..].to_lowercase();
+    let near = ESCAPES.iter().fold(near, |near, letter| near.replace(&format!("\\{letter}"), " "));
     let mut last = near
         .rsplit(|c: char| !c.is_alphanumeric())
         .filter(|word| !word.is_empty() && !FILLERS.contains(word));
@@ -182,6 +186,7 @@ mod tests {
             "1.2.3, v1.2.3.4, version 10.0.0.1, 1.2.3.4.5, 120.0.6099.109, react@18.2.0, 1.0.0+20130313144700",
             "4111 1111 1111 1112, 4006381333931, DE89370400440532013001, 12:30:45, std::vec, a::b, @ann, a@b",
             "01234567-0123-4567-0123-456789012345",
+            "Boston, MA 02134-1234, 1 000 000 000 Euro, Dec 05 2026 1030, a[1::2], x[::2]",
         ] {
             assert_eq!(redact(text, &KINDS), text);
         }
@@ -194,6 +199,10 @@ mod tests {
                 "Tel: 2025550123, {\"phone_number\": \"5550123\"}",
                 "Tel: [PHONE], {\"phone_number\": \"[PHONE]\"}",
             ),
+            (r"Card:\n4111111111111111\tTel:\n2025550123\n192.0.2.7\nann@example.com", r"Card:\n[CARD]\tTel:\n[PHONE]\n[IP]\n[EMAIL]"),
+            ("202-555-0123 24 hours, 202-555-0123 - 2 calls", "[PHONE] 24 hours, [PHONE] - 2 calls"),
+            ("202-555-0123 202-555-0124, +1 202-555-0123x12", "[PHONE] [PHONE], [PHONE]x12"),
+            ("17,202-555-0123,202-555-0124,x", "17,[PHONE],[PHONE],x"),
             ("030 1234567 040 7654321 10:30", "[PHONE] [PHONE] 10:30"),
             ("+44 20 7946 0958 27.12.2026", "[PHONE] 27.12.2026"),
             ("12 4111 1111 1111 1111 123 12/28", "12 [CARD] 123 12/28"),

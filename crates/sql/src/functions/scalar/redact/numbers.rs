@@ -48,6 +48,8 @@ const PHONE_WORDS: [&str; 13] = [
 const ORDER_WORDS: [&str; 10] =
     ["order", "invoice", "ticket", "ref", "reference", "tracking", "sku", "isbn", "bestellung", "rechnung"];
 
+const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+
 fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\u{A0}' | '\u{202F}')
 }
@@ -140,27 +142,34 @@ pub(super) fn phone(before: &str, rest: &str) -> Option<usize> {
         return None;
     }
     let groups = groups(number, |c| is_space(c) || "-./()\u{2011}\u{2013}".contains(c));
-    let groups = &groups[..groups_of_phone(&groups, number)];
+    // North America's form has a fixed length, so what follows after a space is something else.
+    let ends_after = |count: usize| groups.get(count).is_some_and(|next| next.joint.contains(is_space) && is_american(&groups[..count]));
+    let count = [3, 4].into_iter().find(|count| !is_international && !number.starts_with('0') && ends_after(*count));
+    let groups = &groups[..count.unwrap_or_else(|| groups_of_phone(&groups, number))];
     let (first, last) = (groups.first()?, groups.last()?);
     let (lengths, after) = (lengths(groups), &number[last.end..]);
     let digits: usize = lengths.iter().sum();
+    let has_extension = after.starts_with('x') && goes_on(after, b"x");
     let is_closed = first.joint.is_empty() || groups.iter().any(|group| group.joint.contains(')'));
-    if !(7..=PHONE_DIGITS_MAX).contains(&digits) || !is_closed || goes_on(after, b"-./") || is_date(groups) {
+    if !(7..=PHONE_DIGITS_MAX).contains(&digits) || !is_closed || goes_on(after, b"-./") && !has_extension || is_date(groups) {
         return None;
     }
     let is_phone = if is_international {
         digits >= 8 && !first.digits.starts_with('0') && !is_amount(groups, after)
-    } else if is_within_number(before, b"-./:,") {
+    } else if is_within_number(before, if is_american(groups) { b"-./:" } else { b"-./:," }) {
         false
     } else {
+        let is_other = lengths == [5, 4] && last.joint == "-" || first.digits.starts_with("000") || follows(before, &MONTHS);
         let is_national =
-            first.digits.starts_with('0') && digits >= 9 && matches!(lengths[..], [2..=6, _, ..]);
-        let is_american =
-            matches!(lengths[..], [3, 3, 4] | [1, 3, 3, 4]) && (last.joint != " " || first.joint == "(");
+            first.digits.starts_with('0') && digits >= 9 && matches!(lengths[..], [2..=6, _, ..]) && !is_other;
         let is_order = || before.ends_with(['#', '-']) || follows(before, &ORDER_WORDS);
-        (is_national || is_american) && !is_order() || follows(before, &PHONE_WORDS)
+        (is_national || is_american(groups)) && !is_order() || follows(before, &PHONE_WORDS)
     };
     is_phone.then_some(rest.len() - after.len())
+}
+
+fn is_american(groups: &[Group<'_>]) -> bool {
+    matches!(lengths(groups)[..], [3, 3, 4] | [1, 3, 3, 4]) && (groups[groups.len() - 1].joint != " " || groups[0].joint == "(")
 }
 
 /// How many of the groups are one number: after a space, a date, a time or another number may begin.
