@@ -162,7 +162,7 @@ fn check_labels(server: &SqlServer) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Idle and busy take turns, so that other work on the machine hits both alike.
+/// The backlog takes the model minutes, so it is busy during the whole second measurement.
 fn check_latency(bed: &TestBed, node: &Node<'_>, server: &SqlServer) -> anyhow::Result<()> {
     create_stream(server, "probes", &[])?;
     create_stream(server, "backlog", &[])?;
@@ -170,21 +170,15 @@ fn check_latency(bed: &TestBed, node: &Node<'_>, server: &SqlServer) -> anyhow::
     produce.args(["produce", "backlog", "--bootstrap-server", &node.bootstrap()]);
     let line = format!("{}\n", json!({ "id": 0, "text": "The parcel came two days late. ".repeat(8) }));
     execute_ok(produce, &line.repeat(20_000))?;
+    let [idle, idle_p99] = latency(bed, node)?;
     server.run("CREATE STREAM busy AS SELECT AI_EMBEDDING('embedder', text) AS v FROM backlog;")?;
-    let mut medians = [u64::MAX; 2];
-    for _ in 0..2 {
-        for (index, (state, statement)) in
-            [("busy", "RESUME ALL;"), ("idle", "PAUSE ALL;")].into_iter().enumerate()
-        {
-            server.run(statement)?;
-            let [p50, p99] = latency(bed, node)?;
-            eprintln!("      beside the {state} model: p50 {p50} ms, p99 {p99} ms");
-            medians[index] = medians[index].min(p50);
-        }
-    }
-    let rows = server.rows("SELECT * FROM busy LIMIT 1;")?;
-    ensure!(rows.is_ok_and(|rows| !rows.is_empty()), "the model has not worked meanwhile");
-    let [busy, idle] = medians;
+    until_within(PATIENCE, || {
+        Ok(server.rows("SELECT * FROM busy LIMIT 1;")?.is_ok_and(|rows| !rows.is_empty()))
+    })?;
+    let [busy, busy_p99] = latency(bed, node)?;
+    eprintln!(
+        "      p50 and p99: {idle} and {idle_p99} ms beside an idle model, {busy} and {busy_p99} ms beside a busy one"
+    );
     ensure!(busy <= 2 * idle + 1, "the median has risen from {idle} to {busy} ms");
     Ok(())
 }
