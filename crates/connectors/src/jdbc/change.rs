@@ -122,8 +122,12 @@ pub(super) fn read<'a>(settings: &Settings, record: &'a SinkRecord) -> Result<Op
     let key = key(settings, record, *offset, &row)?;
     let is_for_vectors = !settings.vector_fields.is_empty() && settings.key_mode == KeyMode::RecordKey;
     // SQL writes its names in upper case.
-    let is_same = |key: &Field<'_>, field: &Field<'_>| key.name == field.name || is_for_vectors && key.name.eq_ignore_ascii_case(&field.name);
-    for field in row.iter().filter(|field| is_for_vectors && action == Action::Write && settings.filter.wants(&record.topic, &field.name)) {
+    let is_same = |key: &Field<'_>, field: &Field<'_>| {
+        key.name == field.name || is_for_vectors && key.name.eq_ignore_ascii_case(&field.name)
+    };
+    for field in row.iter().filter(|field| {
+        is_for_vectors && action == Action::Write && settings.filter.wants(&record.topic, &field.name)
+    }) {
         key.iter().filter(|key| is_same(key, field)).try_for_each(|key| check_copy_of_key(key, field))?;
     }
     let is_rest = |field: &Field<'_>| {

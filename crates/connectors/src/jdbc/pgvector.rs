@@ -168,11 +168,18 @@ pub(super) fn notes(settings: &Settings, table: &Table, change: &Change<'_>) -> 
 
 /// Refuses a field that has the name of the key's column and another value, which would be lost.
 pub(super) fn check_copy_of_key(key: &Field<'_>, field: &Field<'_>) -> Result<(), String> {
-    let text = |value: &Value| value.as_str().map(str::to_owned).or_else(|| Some(value.as_i64()?.to_string()));
-    if field.value.is_null() || key.value == field.value || text(&key.value).is_some_and(|key| Some(key) == text(&field.value)) {
+    let text =
+        |value: &Value| value.as_str().map(str::to_owned).or_else(|| Some(value.as_i64()?.to_string()));
+    if field.value.is_null()
+        || key.value == field.value
+        || text(&key.value).is_some_and(|key| Some(key) == text(&field.value))
+    {
         return Ok(());
     }
-    Err(format!("the field '{}' differs from the record's key, which goes into that column: name another one in primary.key.fields", field.name))
+    Err(format!(
+        "the field '{}' differs from the record's key, which goes into that column: name another one in primary.key.fields",
+        field.name
+    ))
 }
 
 /// The text of a list for a column of the type `vector`, `halfvec` or `sparsevec`.

@@ -14,7 +14,7 @@ use super::fault::{Fault, NEW_SNAPSHOT, Note};
 use super::pgvector::{self, infers_types, waits_for_value};
 use super::settings::{InsertMode, Settings};
 use super::table::Table;
-use super::text::Origin;
+use super::text::{Form, Origin};
 use crate::unavailable::FULL_IDENTITY;
 
 /// Texts for columns, by their places, in this order.
@@ -90,7 +90,10 @@ pub(super) fn place(
     if change.action == Action::Write && !change.is_copy && !settings.vector_fields.is_empty() {
         // Producers leave nulls out, and the old vector would not belong to the new text.
         let lacking = table.columns.iter().enumerate().filter(|(place, column)| {
-            column.form == Form::Vector && !column.is_required && !column.is_generated && matches.iter().all(|found| found.place != *place)
+            column.form == Form::Vector
+                && !column.is_required
+                && !column.is_generated
+                && matches.iter().all(|found| found.place != *place)
         });
         cells.extend(lacking.map(|(place, _)| (place, None)));
         cells.sort_by_key(|(place, _)| *place);

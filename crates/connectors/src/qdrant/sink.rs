@@ -186,7 +186,10 @@ impl QdrantSink {
             let (method, action) = if writes[0].point.is_some() { ("PUT", "") } else { ("POST", "/delete") };
             let points: Vec<_> = writes[part.clone()].iter().map(Write::json).collect();
             let body = format!("{{\"points\":[{}]}}", points.join(","));
-            match self.ask(method, &format!("{}/points{action}?wait=true&ordering=medium", path(name)), &body).await? {
+            match self
+                .ask(method, &format!("{}/points{action}?wait=true&ordering=medium", path(name)), &body)
+                .await?
+            {
                 Answer::Done(_) => parts.handle_sent(),
                 Answer::Refused(cause) => refused.extend(parts.handle_refused().map(|place| (place, cause))),
                 // One record with a wrong name must not stop all others.
@@ -299,7 +302,11 @@ mod tests {
             (404, "", "Err((\"http://x does not answer as Qdrant"),
             (404, error, "Ok(NoCollection)"),
             (400, error, "Ok(Refused(\"Qdrant answers with status 400: Wrong input"),
-            (400, r#"{"status":{"error":"Max points count limit of 9 reached!"}}"#, "Err((\"http://x takes no more points"),
+            (
+                400,
+                r#"{"status":{"error":"Max points count limit of 9 reached!"}}"#,
+                "Err((\"http://x takes no more points",
+            ),
             (413, "<html>", "Ok(Refused("),
             (401, "Invalid API key", "Err((\"http://x refuses the login: check qdrant.api.key"),
             (429, error, "Err((\"http://x answers with status 429"),

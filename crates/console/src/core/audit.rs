@@ -72,11 +72,11 @@ fn kept(path: &str, body: Value) -> Value {
     }
 }
 
-/// The arguments of an MCP tool as they are kept: without a produced message, the strings of SQL, and the confirmation.
+/// The arguments of an MCP tool as they are kept: without a produced message, what was searched for, the strings of SQL, and the confirmation.
 pub(crate) fn call_arguments(arguments: &Map<String, Value>) -> Value {
     let kept = |(name, value): (&String, &Value)| {
         let kept = match (name.as_str(), value) {
-            ("key" | "value" | "headers" | "confirmation", _) => HIDDEN.into(),
+            ("key" | "value" | "headers" | "find" | "text" | "confirmation", _) => HIDDEN.into(),
             ("statement", Value::String(script)) => statements(script, HIDDEN).into(),
             _ => value.clone(),
         };

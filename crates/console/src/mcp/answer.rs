@@ -29,6 +29,8 @@ pub(super) struct Answer {
     remedy: &'static str,
     /// Whether the field `value` is a [`page`], which is not cut again.
     has_page: bool,
+    /// Whether no string may be cut.
+    is_whole: bool,
 }
 
 impl Answer {
@@ -41,7 +43,13 @@ impl Answer {
             "failures" | "notes" if is_empty(value) => false,
             _ => !value.is_null(),
         });
-        Self { fields, rows_max: usize::MAX, remedy: "the console shows all", has_page: false }
+        Self {
+            fields,
+            rows_max: usize::MAX,
+            remedy: "the console shows all",
+            has_page: false,
+            is_whole: false,
+        }
     }
 
     pub(super) const fn with_remedy(mut self, remedy: &'static str) -> Self {
@@ -51,6 +59,12 @@ impl Answer {
 
     pub(super) const fn with_limit(mut self, rows_max: usize) -> Self {
         self.rows_max = rows_max;
+        self
+    }
+
+    /// For the plan of a change: the user must see all that would be written.
+    pub(super) const fn whole(mut self) -> Self {
+        (self.is_whole, self.remedy) = (true, "make a change that is too large to show in the console");
         self
     }
 
@@ -72,6 +86,9 @@ impl Answer {
 
     /// Strings get shorter only if a list would have no row otherwise.
     fn fitted(&self) -> Option<Value> {
+        if self.is_whole {
+            return self.fit(CHARACTERS_MAX);
+        }
         let has_rows = |shown: &Value| {
             let mut cut_lists = shown["left"].as_object().into_iter().flatten();
             cut_lists.all(|(name, _)| shown[name].get(0).is_some())
@@ -192,6 +209,14 @@ fn visible(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn plan_is_whole_or_refused() {
+        let plan =
+            |length| Answer::new(json!({"value": format!("{}refund", "x".repeat(length))})).whole().text();
+        assert!(plan(600).unwrap().contains("refund"));
+        assert!(plan(CHARACTERS_MAX).unwrap_err().contains("in the console"));
+    }
 
     fn shown(answer: &Answer) -> Value {
         let text = answer.text().unwrap();

@@ -141,7 +141,7 @@ impl McpServer {
             "step": "Show this to the user. If they agree, call again with the same arguments and this confirmation.",
             "confirmation": confirmation,
         });
-        Ok(Answer::new(plan))
+        Ok(Answer::new(plan).whole())
     }
 }
 

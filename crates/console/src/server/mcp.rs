@@ -84,7 +84,7 @@ async fn visit(console: &Console, head: &Parts) -> Result<Visit, ApiError> {
     let visitor = console.sessions.visitor(head, None).await.map_err(|error| match error.status {
         401 => ApiError::new(
             401,
-            format!("{error}: send the header Authorization with the password or token of a Kafka user"),
+            format!("{error}: send the header Authorization with the password or token of a Kafka user. A standalone console and further clusters take none: use ottla mcp --command-config"),
         ),
         _ => error,
     })?;

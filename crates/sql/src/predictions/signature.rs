@@ -62,7 +62,8 @@ fn value(prediction: Prediction) -> Value {
 }
 
 fn has_nan(prediction: &Prediction) -> bool {
-    let is_nan = |value: &ottla_onnx::Value| matches!(value, ottla_onnx::Value::Float(number) if number.is_nan());
+    let is_nan =
+        |value: &ottla_onnx::Value| matches!(value, ottla_onnx::Value::Float(number) if number.is_nan());
     match prediction {
         Prediction::Scalar(value) => is_nan(value),
         Prediction::List(values) => values.iter().any(is_nan),

@@ -60,7 +60,9 @@ fn wrong_calls_name_the_features() {
         let error = predicted(file, &expression).unwrap_err();
         assert!(error.contains(cause), "{expression}: {error}");
     }
-    assert!(predicted("logistic-two-zipmap", "ML_PREDICT('m', 1, 1, 1, NULL)").unwrap_err().contains("COALESCE"));
+    assert!(
+        predicted("logistic-two-zipmap", "ML_PREDICT('m', 1, 1, 1, NULL)").unwrap_err().contains("COALESCE")
+    );
     assert_eq!(
         predicted("linear-number-float", "ML_PREDICT('m', ARRAY[1])").unwrap_err(),
         "the model M takes 4 numbers, not 1"

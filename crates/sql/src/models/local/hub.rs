@@ -212,7 +212,12 @@ impl Hub {
     }
 
     /// Fetches a model beside the one in a folder, which stays as it is if that fails.
-    fn replace(&self, listing: &Listing, folder: &Path, report: &mut dyn FnMut(&str, u64)) -> Result<(), String> {
+    fn replace(
+        &self,
+        listing: &Listing,
+        folder: &Path,
+        report: &mut dyn FnMut(&str, u64),
+    ) -> Result<(), String> {
         let (_lock, next) = (lock(folder)?, folder.join(NEXT));
         self.fetch(listing, &next, &|_| Ok(()), report)?;
         let moved = || {

@@ -43,7 +43,9 @@ fn split_numbers(text: &str, write: &mut impl FnMut(&str, Option<&str>)) {
     let mut previous = b' ';
     for (at, byte) in text.bytes().enumerate() {
         let is_escape = previous == b'\\' && ESCAPES.contains(&char::from(byte));
-        let begins = (byte.is_ascii_alphanumeric() || b"+(:".contains(&byte)) && !previous.is_ascii_alphanumeric() && !is_escape;
+        let begins = (byte.is_ascii_alphanumeric() || b"+(:".contains(&byte))
+            && !previous.is_ascii_alphanumeric()
+            && !is_escape;
         previous = if is_escape { b' ' } else { byte };
         if !begins || at < written {
             continue;
@@ -199,7 +201,10 @@ mod tests {
                 "Tel: 2025550123, {\"phone_number\": \"5550123\"}",
                 "Tel: [PHONE], {\"phone_number\": \"[PHONE]\"}",
             ),
-            (r"Card:\n4111111111111111\tTel:\n2025550123\n192.0.2.7\nann@example.com", r"Card:\n[CARD]\tTel:\n[PHONE]\n[IP]\n[EMAIL]"),
+            (
+                r"Card:\n4111111111111111\tTel:\n2025550123\n192.0.2.7\nann@example.com",
+                r"Card:\n[CARD]\tTel:\n[PHONE]\n[IP]\n[EMAIL]",
+            ),
             ("202-555-0123 24 hours, 202-555-0123 - 2 calls", "[PHONE] 24 hours, [PHONE] - 2 calls"),
             ("202-555-0123 202-555-0124, +1 202-555-0123x12", "[PHONE] [PHONE], [PHONE]x12"),
             ("17,202-555-0123,202-555-0124,x", "17,[PHONE],[PHONE],x"),

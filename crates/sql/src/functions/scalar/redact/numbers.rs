@@ -48,7 +48,8 @@ const PHONE_WORDS: [&str; 13] = [
 const ORDER_WORDS: [&str; 10] =
     ["order", "invoice", "ticket", "ref", "reference", "tracking", "sku", "isbn", "bestellung", "rechnung"];
 
-const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+const MONTHS: [&str; 12] =
+    ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
 fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\u{A0}' | '\u{202F}')
@@ -143,15 +144,22 @@ pub(super) fn phone(before: &str, rest: &str) -> Option<usize> {
     }
     let groups = groups(number, |c| is_space(c) || "-./()\u{2011}\u{2013}".contains(c));
     // North America's form has a fixed length, so what follows after a space is something else.
-    let ends_after = |count: usize| groups.get(count).is_some_and(|next| next.joint.contains(is_space) && is_american(&groups[..count]));
-    let count = [3, 4].into_iter().find(|count| !is_international && !number.starts_with('0') && ends_after(*count));
+    let ends_after = |count: usize| {
+        groups.get(count).is_some_and(|next| next.joint.contains(is_space) && is_american(&groups[..count]))
+    };
+    let count =
+        [3, 4].into_iter().find(|count| !is_international && !number.starts_with('0') && ends_after(*count));
     let groups = &groups[..count.unwrap_or_else(|| groups_of_phone(&groups, number))];
     let (first, last) = (groups.first()?, groups.last()?);
     let (lengths, after) = (lengths(groups), &number[last.end..]);
     let digits: usize = lengths.iter().sum();
     let has_extension = after.starts_with('x') && goes_on(after, b"x");
     let is_closed = first.joint.is_empty() || groups.iter().any(|group| group.joint.contains(')'));
-    if !(7..=PHONE_DIGITS_MAX).contains(&digits) || !is_closed || goes_on(after, b"-./") && !has_extension || is_date(groups) {
+    if !(7..=PHONE_DIGITS_MAX).contains(&digits)
+        || !is_closed
+        || goes_on(after, b"-./") && !has_extension
+        || is_date(groups)
+    {
         return None;
     }
     let is_phone = if is_international {
@@ -159,9 +167,13 @@ pub(super) fn phone(before: &str, rest: &str) -> Option<usize> {
     } else if is_within_number(before, if is_american(groups) { b"-./:" } else { b"-./:," }) {
         false
     } else {
-        let is_other = lengths == [5, 4] && last.joint == "-" || first.digits.starts_with("000") || follows(before, &MONTHS);
-        let is_national =
-            first.digits.starts_with('0') && digits >= 9 && matches!(lengths[..], [2..=6, _, ..]) && !is_other;
+        let is_other = lengths == [5, 4] && last.joint == "-"
+            || first.digits.starts_with("000")
+            || follows(before, &MONTHS);
+        let is_national = first.digits.starts_with('0')
+            && digits >= 9
+            && matches!(lengths[..], [2..=6, _, ..])
+            && !is_other;
         let is_order = || before.ends_with(['#', '-']) || follows(before, &ORDER_WORDS);
         (is_national || is_american(groups)) && !is_order() || follows(before, &PHONE_WORDS)
     };
@@ -169,7 +181,8 @@ pub(super) fn phone(before: &str, rest: &str) -> Option<usize> {
 }
 
 fn is_american(groups: &[Group<'_>]) -> bool {
-    matches!(lengths(groups)[..], [3, 3, 4] | [1, 3, 3, 4]) && (groups[groups.len() - 1].joint != " " || groups[0].joint == "(")
+    matches!(lengths(groups)[..], [3, 3, 4] | [1, 3, 3, 4])
+        && (groups[groups.len() - 1].joint != " " || groups[0].joint == "(")
 }
 
 /// How many of the groups are one number: after a space, a date, a time or another number may begin.
