@@ -18,11 +18,14 @@ def cause(error):
     return f"{error!r} at {''.join(traceback.format_list(place))}"
 
 
-for module in (suite, tools, rights):
-    checks = [(name, check) for name, check in module.CHECKS if (SITE["only"] or "") in name]
-    if checks:
-        module.prepare()
-    for name, check in checks:
+def chosen(module):
+    return [(name, check) for name, check in module.CHECKS if (SITE["only"] or "") in name]
+
+
+for module in filter(chosen, (suite, tools, rights)):
+    module.prepare()
+for module in (tools, rights, suite):
+    for name, check in chosen(module):
         began, failure = time.monotonic(), None
         try:
             asyncio.run(check())

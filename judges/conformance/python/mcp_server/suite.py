@@ -1,8 +1,7 @@
 """The protocol's own test suite. Most of its scenarios call tools, prompts or resources that only its example server has."""
 
-import asyncio
 import json
-import shutil
+import subprocess
 from pathlib import Path
 
 from bed import HANDSHAKE, OPEN, SITE, STATELESS, WORK
@@ -40,19 +39,23 @@ APPLICABLE = {
 }
 
 PROGRAM = Path(SITE["suite"]) / "dist/any-node.js"
+RUNS = {}
 
 
 def prepare():
+    """Starts the suite, which runs beside the other checks."""
     # Node.js 20 lacks this function, which only another command of the suite calls.
     PROGRAM.write_text(PROGRAM.with_name("index.js").read_text().replace("globSync as ", "existsSync as ", 1))
+    for revision in APPLICABLE:
+        options = ["--url", f"http://{OPEN.ports['console']}/mcp", "--suite", "all", "--spec-version", revision]
+        command = ["node", PROGRAM, "server", *options, "--output-dir", WORK / f"suite-{revision}"]
+        with open(WORK / f"suite-{revision}.log", "w") as log:
+            RUNS[revision] = subprocess.Popen(command, stdout=log, stderr=log)
 
 
 async def run(revision):
+    RUNS[revision].wait()
     results = WORK / f"suite-{revision}"
-    shutil.rmtree(results, ignore_errors=True)
-    options = ["--url", f"http://{OPEN.ports['console']}/mcp", "--suite", "all", "--spec-version", revision, "--output-dir", results]
-    with open(WORK / f"suite-{revision}.log", "w") as log:
-        await (await asyncio.create_subprocess_exec("node", PROGRAM, "server", *options, stdout=log, stderr=log)).wait()
     passed, failed = set(), []
     for file in results.glob("*/checks.json"):
         # server-SCENARIO-TIME
@@ -66,7 +69,7 @@ async def run(revision):
             elif check["status"] in ("FAILURE", "WARNING") and (is_of_form or not name.startswith(tuple(EXPECTED))):
                 failed.append(f"{name}: {check.get('errorMessage')}")
     assert not failed, "\n".join(failed)
-    assert passed >= set(APPLICABLE[revision]), f"only {sorted(passed)} have passed, see {log.name}"
+    assert passed >= set(APPLICABLE[revision]), f"only {sorted(passed)} have passed, see {results}.log"
 
 
 CHECKS = [(f"the suite passes in the revision {revision}", lambda revision=revision: run(revision)) for revision in APPLICABLE]
