@@ -11,6 +11,7 @@ mod container;
 mod copy;
 mod crash;
 mod directory;
+mod embeddings;
 mod engines;
 mod events;
 mod failover;
@@ -44,6 +45,7 @@ mod streams;
 mod tiered;
 mod tools;
 mod transactions;
+mod vector_sinks;
 mod verifiable;
 mod volumes;
 mod webhooks;
@@ -57,10 +59,12 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     cloud_sources::SCENARIO.name,
     copy::SCENARIO.name,
     copy::warehouses::SCENARIO.name,
+    embeddings::SCENARIO.name,
     features::SCENARIO.name,
     iceberg::SCENARIO.name,
     mcp::SCENARIO.name,
     questions::SCENARIO.name,
+    vector_sinks::SCENARIO.name,
 ];
 
 /// The scenarios that need Python alone.
@@ -125,6 +129,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     transactions::SCENARIO,
     streams::SCENARIO,
     sql::SCENARIO,
+    embeddings::SCENARIO,
     questions::SCENARIO,
     console::SCENARIO,
     console::LARGE,
@@ -141,6 +146,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     events::SCENARIO,
     mongodb::SCENARIO,
     cloud_sources::SCENARIO,
+    vector_sinks::SCENARIO,
     engines::FLINK,
     engines::SPARK,
     compaction::SCENARIO,
