@@ -224,7 +224,7 @@ fn equal_files_share_memory_and_others_need_their_own() {
 /// Models whose audit topic is never written.
 fn models(state: &Path) -> Arc<Models> {
     let unused = TcpListener::bind("127.0.0.1:0").unwrap();
-    let login = KafkaLogin::plain(&unused.local_addr().unwrap().to_string());
+    let login = KafkaLogin::plain(unused.local_addr().unwrap().to_string());
     let audit = AuditTopic::new(login.clone(), "default_".to_owned(), None, login.admin(&[]).unwrap());
     let keys = Keys::new(&BTreeMap::new(), Callers::ThisMachine).unwrap();
     Arc::new(Models::new(ModelConfig::default(), keys, audit, ModelStore::new(state, MEMORY)))
