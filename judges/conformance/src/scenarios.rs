@@ -22,6 +22,7 @@ mod hostile;
 mod iceberg;
 mod kcat;
 mod limits;
+mod mcp;
 mod mirroring;
 mod mongodb;
 mod moves;
@@ -44,6 +45,7 @@ mod streams;
 mod tiered;
 mod tools;
 mod transactions;
+mod vector_sinks;
 mod verifiable;
 mod volumes;
 mod webhooks;
@@ -60,7 +62,9 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     embeddings::SCENARIO.name,
     features::SCENARIO.name,
     iceberg::SCENARIO.name,
+    mcp::SCENARIO.name,
     questions::SCENARIO.name,
+    vector_sinks::SCENARIO.name,
 ];
 
 /// The scenarios that need Python alone.
@@ -130,6 +134,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     console::SCENARIO,
     console::LARGE,
     console::RIGHTS,
+    mcp::SCENARIO,
     connect::FILES,
     connect::CHANGES,
     connect::MIRROR,
@@ -141,6 +146,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     events::SCENARIO,
     mongodb::SCENARIO,
     cloud_sources::SCENARIO,
+    vector_sinks::SCENARIO,
     engines::FLINK,
     engines::SPARK,
     compaction::SCENARIO,

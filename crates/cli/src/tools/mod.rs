@@ -37,6 +37,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     platform::sql::SERVE,
     platform::model::TOOL,
     platform::console::TOOL,
+    platform::mcp::TOOL,
     platform::connect::TOOL,
     platform::connector::TOOL,
     platform::webhook::TOOL,

@@ -11,6 +11,7 @@ use super::definition::Alteration;
 use super::dialect::Dialect;
 use super::evolution::Evolution;
 use super::fault::{Fault, NEW_SNAPSHOT, Note};
+use super::pgvector::{self, infers_types, waits_for_value};
 use super::settings::{InsertMode, Settings};
 use super::table::Table;
 use super::text::Origin;
@@ -33,7 +34,7 @@ pub(super) struct Row {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Placed {
     Row(Row),
-    /// These fields have schemas, but no columns.
+    /// These fields tell their types, but have no columns.
     Missing(Vec<String>),
     /// These columns must change first.
     Unfit(Vec<Alteration>),
@@ -61,6 +62,9 @@ pub(super) fn place(
     if change.action == Action::Write && settings.insert_mode == InsertMode::Upsert {
         check_key(table, change, &key, notes)?;
     }
+    if change.action == Action::Write {
+        notes.extend(pgvector::notes(settings, table, change));
+    }
     let evolution = Evolution { settings, table };
     let mut alterations = Vec::new();
     let mut cells = Vec::with_capacity(matches.len());
@@ -82,6 +86,14 @@ pub(super) fn place(
                 alterations.push(evolution.widen(*place, field, length, *is_key, notes)?)
             }
         }
+    }
+    if change.action == Action::Write && !change.is_copy && !settings.vector_fields.is_empty() {
+        // Producers leave nulls out, and the old vector would not belong to the new text.
+        let lacking = table.columns.iter().enumerate().filter(|(place, column)| {
+            column.form == Form::Vector && !column.is_required && !column.is_generated && matches.iter().all(|found| found.place != *place)
+        });
+        cells.extend(lacking.map(|(place, _)| (place, None)));
+        cells.sort_by_key(|(place, _)| *place);
     }
     if needs_all_columns(settings, table, change) {
         let has_field = |place: usize| matches.binary_search_by_key(&place, |found| found.place).is_ok();
@@ -119,6 +131,10 @@ fn matches<'a>(
                     true => Fault::Table(cause + ": add or rename it, and make it part of the table's key"),
                     false => Fault::Record(cause),
                 });
+            }
+            (None, _) if waits_for_value(settings, change, field) => {}
+            (None, None) if settings.adds_columns && infers_types(settings, change) => {
+                missing.push(field.name.to_string())
             }
             (None, Some(_)) if is_undecided(settings, field) => {
                 let text = format!(
