@@ -222,6 +222,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
     ("ottla-http", &["ottla-java", "ottla-tls"]),
     ("ottla-schema", &["ottla-java"]),
+    ("ottla-contract", &["ottla-schema"]),
     ("ottla-table-files", &["ottla-java", "ottla-schema"]),
     (
         "ottla-connect-formats",

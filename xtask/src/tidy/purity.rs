@@ -9,6 +9,7 @@ const PURE: &[&str] = &[
     "java",
     "sasl",
     "schema",
+    "contract",
     "config",
     "connect-core",
     "connect-data",

@@ -50,6 +50,8 @@ pub struct MessageField {
     pub is_packed: bool,
     /// Whether it has the word `optional`.
     pub is_optional: bool,
+    /// Whether it has the word `required`, or the presence `LEGACY_REQUIRED` of an edition.
+    pub is_required: bool,
     /// Whether a value that is the type's default differs from none.
     pub has_presence: bool,
     /// The default that a schema of proto2 gives it.
@@ -298,6 +300,8 @@ impl<'a> Resolver<'a> {
             is_repeated,
             is_packed: is_repeated && is_number && is_packed,
             is_optional: field.label == Some(Label::Optional),
+            is_required: field.label == Some(Label::Required)
+                || option("features.field_presence").is_some_and(|value| value == "LEGACY_REQUIRED"),
             has_presence: !is_repeated
                 && (!is_proto3 || is_message || oneof.is_some() || field.label == Some(Label::Optional)),
             default: option("default"),
@@ -345,6 +349,7 @@ impl<'a> Resolver<'a> {
             is_repeated: false,
             is_packed: false,
             is_optional: false,
+            is_required: false,
             has_presence: matches!(kind, FieldKind::Message(_)),
             default: None,
             parameters: Vec::new(),
