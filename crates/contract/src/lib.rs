@@ -32,6 +32,7 @@
 //! - A JSON record may take 256 steps for each of its bytes, and 16 for each subschema; a step is one subschema applied to one value.
 //!   At most 600 subschemas are applied within each other.
 //! - Patterns match in linear time. So back-references and look-arounds are refused, except look-aheads right after the first `^`.
+//! - Protobuf's groups are refused, and so is their form in editions, `DELIMITED`.
 
 mod avro;
 mod json;
@@ -80,7 +81,12 @@ impl Contract {
         if kind == SchemaType::Json {
             return Ok(Self(Checker::Json(json::Checker::new(text, references)?)));
         }
-        Ok(Self(match Schema::parse(kind, text, references)? {
+        let schema = Schema::parse(kind, text, references)?;
+        if kind == SchemaType::Protobuf {
+            protobuf::refuse_delimited(&schema.canonical())?;
+            references.iter().try_for_each(|reference| protobuf::refuse_delimited(&reference.text))?;
+        }
+        Ok(Self(match schema {
             Schema::Avro(schema) => Checker::Avro(avro::Checker::new(&schema)),
             Schema::Protobuf(schema) => Checker::Protobuf(protobuf::Checker::new(&schema)?),
             Schema::Json(_) => unreachable!("the schema has the type that was asked for"),

@@ -251,6 +251,15 @@ impl Field {
     }
 }
 
+/// Such a field is a group on the wire. The parser does not resolve an edition's features, so this looks at the text.
+pub(crate) fn refuse_delimited(text: &str) -> Result<(), UnusableSchema> {
+    let is_delimited = |after: &str| after.trim_start_matches([' ', '=', ':']).starts_with("DELIMITED");
+    if text.split("message_encoding").skip(1).any(is_delimited) {
+        return Err(UnusableSchema("'message_encoding = DELIMITED' is not supported".to_owned()));
+    }
+    Ok(())
+}
+
 const fn wire_name(wire_type: u32) -> &'static str {
     match wire_type {
         VARINT => "a varint",

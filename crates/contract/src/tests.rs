@@ -166,6 +166,17 @@ fn protobuf_index_chooses_the_message() {
 }
 
 #[test]
+fn protobuf_groups_are_refused_by_name() {
+    for (schema, expected) in [
+        ("message A { optional group B = 1 {} }", "the group 'B'"),
+        (r#"edition = "2023"; message A { A a = 1 [features.message_encoding = DELIMITED]; }"#, "DELIMITED"),
+    ] {
+        let error = Contract::compile(SchemaType::Protobuf, schema, &[]).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
 fn protobuf_recursion_ends_at_the_limit() {
     let contract = compiled(SchemaType::Protobuf, PROTO);
     let nested = |levels: usize| {
