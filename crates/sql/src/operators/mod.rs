@@ -1,6 +1,7 @@
 //! The operators of queries, one per file. They turn rows into rows, without clocks, disks or Kafka.
 
 mod aggregate;
+mod as_of_join;
 mod distinct;
 mod filter;
 mod flat_map;
@@ -15,11 +16,14 @@ mod suppress;
 mod table_aggregate;
 mod table_join;
 mod table_source;
+mod time_order;
+mod versions;
 mod window;
 
 use std::fmt;
 
 pub(crate) use self::aggregate::{Aggregate, Column as AggregateColumn};
+pub(crate) use self::as_of_join::AsOfJoin;
 pub(crate) use self::distinct::identity;
 pub(crate) use self::filter::Filter;
 pub(crate) use self::flat_map::{FlatMap, TableCall};
@@ -34,6 +38,8 @@ pub(crate) use self::suppress::Suppress;
 pub(crate) use self::table_aggregate::TableAggregate;
 pub(crate) use self::table_join::TableJoin;
 pub(crate) use self::table_source::TableSource;
+pub(crate) use self::time_order::TimeOrder;
+pub(crate) use self::versions::Versions;
 pub(crate) use self::window::Windows;
 
 use crate::expressions::Cells;
@@ -187,6 +193,14 @@ impl Context<'_> {
     }
 }
 
+/// Numbers of rows that have waited for a table, with `sent <= released <= arrived`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RowCounts {
+    pub(crate) arrived: i64,
+    pub(crate) released: i64,
+    pub(crate) sent: i64,
+}
+
 /// An error that stops the query.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -205,6 +219,28 @@ pub(crate) trait Operator: fmt::Debug + Send + Sync {
     /// Sends the first row that it holds back, if its window is closed at the stream time `until`. Returns whether it has.
     fn send_closed(&self, context: &mut Context<'_>, until: i64, partition: i32) -> bool {
         let _ = (context, until, partition);
+        false
+    }
+
+    /// Whether it keeps each row of its stream until it has all changes of its table that were written before.
+    fn waits_for_tables(&self) -> bool {
+        false
+    }
+
+    /// How many rows of its stream it has ever got, released and sent.
+    fn row_counts(&self, state: &dyn State) -> RowCounts {
+        let _ = state;
+        RowCounts::default()
+    }
+
+    /// Its table has caught up with the first `rows` rows.
+    fn release(&self, state: &mut dyn State, rows: i64) {
+        let _ = (state, rows);
+    }
+
+    /// Handles the first released row. Returns whether there was one.
+    fn send_released(&self, context: &mut Context<'_>) -> bool {
+        let _ = context;
         false
     }
 
