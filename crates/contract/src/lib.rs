@@ -12,7 +12,7 @@
 //! | --- | --- | --- |
 //! | Avro | bytes after the value | the writer used another schema |
 //! | Avro | a boolean above 1, an `int` beyond 32 bits, a `long` beyond 64, a negative index | readers disagree about the value |
-//! | Avro | a block whose size in bytes is wrong | a reader that skips the block loses its place |
+//! | Avro | a block whose size in bytes, or count of 2^63 items, is wrong | a reader that skips the block loses its place |
 //! | Avro, Protobuf | text that is not UTF-8, in proto2 too | some readers fail, others change the text |
 //! | Protobuf | a known field with another wire type | readers silently drop its value |
 //! | Protobuf | a part of a message without a `required` field, even if a later part has it or replaces it | no serializer writes that |

@@ -117,6 +117,8 @@ class Observer(BinaryDecoder):
 
     def iter_array(self):
         while count := self.read_long():
+            # The compiled reader cannot negate this count, and takes the block for empty.
+            self.note(count == -(1 << 63), "block of 2^63 items")
             size = self.read_long() if count < 0 else None
             start = self.fo.tell()
             for position in range(abs(count)):
