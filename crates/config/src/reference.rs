@@ -96,10 +96,15 @@ fn write_own_keys(page: &mut String) {
          | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
     );
     write_own_rows(page, Definition::GROUP);
+    page.push_str(
+        "\nOf a topic, as [governance.md](governance.md) explains them:\n\n\
+         | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
+    );
+    write_own_rows(page, Definition::TOPIC);
 }
 
 fn write_own_rows(page: &mut String, definition: Definition) {
-    let mut keys: Vec<&Key> = definition.keys().filter(|key| key.name.starts_with("ottla.")).collect();
+    let mut keys: Vec<&Key> = definition.keys().filter(|key| key.name.starts_with("ottla.") || key.name.starts_with("confluent.")).collect();
     keys.sort_by_key(|key| key.name);
     for key in keys {
         let (name, kind) = (key.name, key.value_type.name().to_lowercase());

@@ -3,6 +3,14 @@
 use crate::key::{Key, Type};
 use crate::section::section;
 
+const CONTRACTS: &[&str] = &["off", "warn", "enforce"];
+
+const STRATEGIES: &[&str] = &[
+    "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    "io.confluent.kafka.serializers.subject.RecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+];
+
 section! {
     /// Configuration that topics can override.
     pub struct TopicConfig {
@@ -169,6 +177,29 @@ section! {
 
         /// Whether share groups may write their dead letters to the topic.
         errors_deadletterqueue_group_enable: bool = Key::boolean("errors.deadletterqueue.group.enable", false),
+
+        /// Whether the broker refuses a key without the id of a schema that the registry has under the topic's subject.
+        confluent_key_schema_validation: bool = Key::boolean("confluent.key.schema.validation", false).internal(),
+
+        /// Whether the broker refuses a value without the id of a schema that the registry has under the topic's subject.
+        confluent_value_schema_validation: bool = Key::boolean("confluent.value.schema.validation", false).internal(),
+
+        /// How the subject of keys is named.
+        confluent_key_subject_name_strategy: String =
+            Key::string("confluent.key.subject.name.strategy", STRATEGIES[0]).one_of(STRATEGIES).internal(),
+
+        /// How the subject of values is named.
+        confluent_value_subject_name_strategy: String =
+            Key::string("confluent.value.subject.name.strategy", STRATEGIES[0]).one_of(STRATEGIES).internal(),
+
+        /// Whether the broker refuses (`enforce`) or only counts (`warn`) records whose key breaks its [schema](governance.md#contracts).
+        key_contract: String = Key::string("ottla.key.contract", "off").one_of(CONTRACTS).internal(),
+
+        /// Whether the broker refuses (`enforce`) or only counts (`warn`) records whose value breaks its [schema](governance.md#contracts).
+        value_contract: String = Key::string("ottla.value.contract", "off").one_of(CONTRACTS).internal(),
+
+        /// The racks that may hold the topic, separated by commas; `*` stands for any text. Empty for all brokers.
+        placement: String = Key::string("ottla.placement", "").internal(),
 
         /// Overrides `segment.bytes` without its lower bound. For tests only.
         internal_segment_bytes: Option<i32> = Key::optional(Type::Int, "internal.segment.bytes").internal(),
