@@ -110,6 +110,7 @@ def training_sets(node, second, random):
         read("TRAINING", 1)
         node.kill()
         node.start()
+    assert f"retention.ms={9000 * 24 * HOUR}" in run(servers.OTTLA, "topics", "--describe", "--topic", "TRAINING").stdout
     found = pd.DataFrame(read("TRAINING", count)).sort_values("ID")
     totals = spent.assign(total=spent.groupby("card")["amount"].cumsum())
     assert list(found["ID"]) == list(range(count))

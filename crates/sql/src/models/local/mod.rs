@@ -33,7 +33,7 @@ use crate::types::Value;
 /// After this time, a model that could not be loaded is tried again.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// About this many tokens are computed together. More would be hardly faster, and an urgent text waits for the batch under way.
+/// About this many tokens are computed together. More would be hardly faster.
 const BATCH_TOKENS: usize = 256;
 const BYTES_PER_TOKEN: usize = 4;
 

@@ -1,4 +1,5 @@
-//! The threads on which all local models compute. They have the lowest priority, so that producers and consumers never wait for them.
+//! The threads on which all local models compute. Those for streams have the lowest priority, so that producers and consumers never
+//! wait for them. One more, with normal priority, is for pull queries, which would starve on a busy machine.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -15,7 +16,7 @@ type Job = Box<dyn FnOnce() + Send>;
 /// Who waits for a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Urgency {
-    /// A person, for a pull query. Such jobs go first.
+    /// A person, for a pull query.
     Question,
     /// The rows of a stream.
     Backlog,
@@ -24,20 +25,20 @@ pub(crate) enum Urgency {
 /// The threads start with the first jobs, and end when this is dropped.
 pub(super) struct Workers {
     threads_max: usize,
-    shared: Arc<(Mutex<Queue>, Condvar)>,
+    questions: Arc<(Mutex<Queue>, Condvar)>,
+    backlog: Arc<(Mutex<Queue>, Condvar)>,
 }
 
 #[derive(Default)]
 struct Queue {
-    questions: VecDeque<Job>,
-    backlog: VecDeque<Job>,
+    jobs: VecDeque<Job>,
     threads: usize,
     is_closed: bool,
 }
 
 impl Workers {
     pub(super) fn new(threads_max: usize) -> Self {
-        Self { threads_max, shared: Arc::default() }
+        Self { threads_max, questions: Arc::default(), backlog: Arc::default() }
     }
 
     /// Queues a job. It is skipped if the receiver is dropped before its turn. The receiver fails if the job panics, or has no thread.
@@ -52,28 +53,31 @@ impl Workers {
                 let _ = sender.send(job());
             }
         });
-        let (queue, has_job) = &*self.shared;
+        let (shared, threads_max) = match urgency {
+            Urgency::Question => (&self.questions, 1),
+            Urgency::Backlog => (&self.backlog, self.threads_max),
+        };
+        let (queue, has_job) = &**shared;
         let mut queue = queue.lock();
-        if queue.threads < self.threads_max {
-            let shared = Arc::clone(&self.shared);
-            match std::thread::Builder::new().name("sql-model".to_owned()).spawn(move || work(&shared)) {
+        if queue.threads < threads_max {
+            let shared = Arc::clone(shared);
+            match std::thread::Builder::new().name("sql-model".to_owned()).spawn(move || work(&shared, urgency)) {
                 Ok(_) => queue.threads += 1,
                 Err(error) => tracing::warn!(%error, "cannot start a thread for local models"),
             }
         }
-        match urgency {
-            _ if queue.threads == 0 => {}
-            Urgency::Question => queue.questions.push_back(job),
-            Urgency::Backlog => queue.backlog.push_back(job),
+        if queue.threads > 0 {
+            queue.jobs.push_back(job);
         }
         has_job.notify_one();
         receiver
     }
 }
 
-fn work((queue, has_job): &(Mutex<Queue>, Condvar)) {
+fn work((queue, has_job): &(Mutex<Queue>, Condvar), urgency: Urgency) {
     // Elsewhere, the priority is that of the whole process.
     if cfg!(target_os = "linux")
+        && urgency == Urgency::Backlog
         && let Err(error) = rustix::process::nice(LOWEST_PRIORITY)
     {
         tracing::debug!(%error, "local models run with normal priority");
@@ -81,9 +85,9 @@ fn work((queue, has_job): &(Mutex<Queue>, Condvar)) {
     loop {
         let mut queue = queue.lock();
         has_job.wait_while(&mut queue, |queue| {
-            queue.questions.is_empty() && queue.backlog.is_empty() && !queue.is_closed
+            queue.jobs.is_empty() && !queue.is_closed
         });
-        let Some(job) = queue.questions.pop_front().or_else(|| queue.backlog.pop_front()) else { return };
+        let Some(job) = queue.jobs.pop_front() else { return };
         drop(queue);
         let _ = catch_unwind(AssertUnwindSafe(job));
     }
@@ -91,8 +95,10 @@ fn work((queue, has_job): &(Mutex<Queue>, Condvar)) {
 
 impl Drop for Workers {
     fn drop(&mut self) {
-        self.shared.0.lock().is_closed = true;
-        self.shared.1.notify_all();
+        for (queue, has_job) in [&*self.questions, &*self.backlog] {
+            queue.lock().is_closed = true;
+            has_job.notify_all();
+        }
     }
 }
 
@@ -112,14 +118,15 @@ mod tests {
     fn question_goes_before_the_backlog() {
         let workers = Workers::new(1);
         let (open, gate) = mpsc::channel::<()>();
-        let _first = workers.run(Urgency::Question, move || gate.recv());
+        let _first = workers.run(Urgency::Backlog, move || gate.recv());
         let order = Arc::new(Mutex::new(Vec::new()));
         let run = |urgency, name| {
             let order = Arc::clone(&order);
             workers.run(urgency, move || order.lock().push(name))
         };
         drop(run(Urgency::Backlog, "given up"));
-        let (rows, _question) = (run(Urgency::Backlog, "rows"), run(Urgency::Question, "question"));
+        let (rows, question) = (run(Urgency::Backlog, "rows"), run(Urgency::Question, "question"));
+        question.blocking_recv().unwrap();
         drop(open);
         rows.blocking_recv().unwrap();
         assert_eq!(*order.lock(), ["question", "rows"]);
