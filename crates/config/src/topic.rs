@@ -198,7 +198,7 @@ section! {
         /// Whether the broker refuses (`enforce`) or only counts (`warn`) records whose value breaks its [schema](governance.md#contracts).
         value_contract: String = Key::string("ottla.value.contract", "off").one_of(CONTRACTS).internal(),
 
-        /// The racks that may hold the topic, separated by commas; `*` stands for any text. Empty for all brokers.
+        /// The racks that may hold the topic, separated by commas; a `*` at the end of one stands for any text. Empty for all brokers.
         placement: String = Key::string("ottla.placement", "").internal(),
 
         /// Overrides `segment.bytes` without its lower bound. For tests only.

@@ -125,7 +125,10 @@ pub fn configuration<'a>(
     let hidden = INHERITED_KEYS.into_iter().filter(is_hidden).collect();
     let mut configuration = Configuration { hidden, ..Configuration::default() };
     for SourceValue { key, value, is_own } in source {
-        match defaults.get(key).filter(|_| !is_local_key(key)) {
+        // Descriptions have this key only where it is set, so it is not among the defaults.
+        let default =
+            if key == ottla_residency::PLACEMENT { Some("") } else { defaults.get(key).map(String::as_str) };
+        match default.filter(|_| !is_local_key(key)) {
             Some(default) if is_own || replaces_default(key, value, default) => {
                 configuration.values.insert(key.to_owned(), value.to_owned());
                 configuration.inherited.extend((!is_own).then(|| key.to_owned()));

@@ -30,11 +30,20 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-coordinator", &["ottla-wire", "ottla-record"]),
     ("ottla-security", &["ottla-java", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-coordinator"]),
     ("ottla-remote", &["ottla-wire", "ottla-record", "ottla-io", "ottla-log"]),
-    ("ottla-balance", &["ottla-wire"]),
-    ("ottla-mirror", &["ottla-wire", "ottla-record", "ottla-java"]),
+    ("ottla-residency", &["ottla-wire"]),
+    ("ottla-balance", &["ottla-residency", "ottla-wire"]),
+    ("ottla-mirror", &["ottla-residency", "ottla-wire", "ottla-record", "ottla-java"]),
     (
         "ottla-controller",
-        &["ottla-mirror", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-config", "ottla-security"],
+        &[
+            "ottla-residency",
+            "ottla-mirror",
+            "ottla-sasl",
+            "ottla-wire",
+            "ottla-record",
+            "ottla-config",
+            "ottla-security",
+        ],
     ),
     ("ottla-group", &["ottla-wire", "ottla-record", "ottla-config", "ottla-coordinator"]),
     ("ottla-txn", &["ottla-wire", "ottla-record", "ottla-config", "ottla-coordinator"]),
@@ -73,7 +82,15 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
     (
         "ottla-backup",
-        &["ottla-wire", "ottla-record", "ottla-objects", "ottla-mirror", "ottla-security", "ottla-client"],
+        &[
+            "ottla-residency",
+            "ottla-wire",
+            "ottla-record",
+            "ottla-objects",
+            "ottla-mirror",
+            "ottla-security",
+            "ottla-client",
+        ],
     ),
     (
         "ottla-registry",
@@ -106,6 +123,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-connect",
         &[
+            "ottla-residency",
             "ottla-io",
             "ottla-service",
             "ottla-link",
@@ -142,6 +160,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sql",
         &[
+            "ottla-residency",
             "ottla-embedding",
             "ottla-onnx",
             "ottla-vectors",
@@ -194,6 +213,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-broker",
         &[
+            "ottla-residency",
             "ottla-remote",
             "ottla-objects",
             "ottla-balance",
@@ -238,6 +258,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-service",
         &[
+            "ottla-residency",
             "ottla-client",
             "ottla-http",
             "ottla-io",
@@ -263,6 +284,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-cli",
         &[
+            "ottla-residency",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",
@@ -302,6 +324,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sim",
         &[
+            "ottla-residency",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",

@@ -18,6 +18,7 @@ const PURE: &[&str] = &[
     "mirror",
     "remote",
     "balance",
+    "residency",
     "controller",
     "replica",
     "raft",

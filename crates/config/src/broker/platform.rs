@@ -13,6 +13,12 @@ section! {
         remote_abandoned_copy_ms: i64 = Key::long("ottla.remote.abandoned.copy.ms", 3_600_000).at_least(1000).internal(),
         /// Milliseconds for which the objects of a deleted remote segment stay for running reads.
         remote_delete_delay_ms: i64 = Key::long("ottla.remote.delete.delay.ms", 60_000).at_least(0).internal(),
+        /// The rack that the store of `ottla.remote.storage` counts as. A topic with `ottla.placement` is tiered only if that allows this
+        /// rack. It is set for the whole cluster with `ottla configs`, not in a file.
+        remote_storage_rack: Option<String> = Key::optional(Type::String, "ottla.remote.storage.rack").non_empty().cluster_wide().internal(),
+        /// The `ottla.placement` of today's and later topics by the beginning of their names, such as `customers.:eu-*,us.:us-*`. It is
+        /// set for the whole cluster with `ottla configs`, not in a file.
+        placement_prefixes: String = Key::string("ottla.placement.prefixes", "").cluster_wide().internal(),
         /// With `auto`, the cluster moves replicas and leaders in small steps whenever brokers differ in disk, traffic or leaders.
         balance: String = Key::string("ottla.balance", "off").one_of(&["off", "auto"]).cluster_wide().internal(),
         /// Bytes per second that a broker sends or copies for these moves.

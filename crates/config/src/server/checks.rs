@@ -8,7 +8,7 @@ use super::{EVERY_LOG_DIR, ServerConfig};
 use crate::address::{self, Endpoint, ListenerName};
 use crate::key::Type;
 use crate::value::Value;
-use crate::written::Written;
+use crate::written::{Origin, Written};
 
 /// What the checks find, at most one problem each.
 pub(super) fn check(config: &ServerConfig, written: &Written) -> Vec<String> {
@@ -24,8 +24,23 @@ pub(super) fn check(config: &ServerConfig, written: &Written) -> Vec<String> {
         check_advertised_hosts(config),
         check_sasl(config, written),
         check_connections(config),
+        check_residency(written),
     ];
     results.into_iter().filter_map(Result::err).collect()
+}
+
+/// All controllers must have the same rules, so they take them only from the metadata log.
+fn check_residency(written: &Written) -> Result<(), String> {
+    for key in ["ottla.placement.prefixes", "ottla.remote.storage.rack"] {
+        if let Some(value) = written.get(key).filter(|value| value.origin != Origin::MetadataLog) {
+            return Err(format!(
+                "{}: {key} is a key of the whole cluster; remove it here, and run: ottla configs --alter --entity-type brokers \
+                 --entity-default --add-config '{key}=[{}]'",
+                value.origin, value.text
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Fails with the message of Scala's `require`.

@@ -132,7 +132,9 @@ impl Controller {
             let is_told = is_broker || old != new;
             is_told.then(|| record(resource, &change.name, new.map(String::as_str)))
         });
-        Ok(records.collect())
+        let mut records = records.collect();
+        self.apply_residency(alteration, &altered, &mut records)?;
+        Ok(records)
     }
 
     fn altered(

@@ -14,6 +14,7 @@ mod options;
 mod partition_change;
 mod placement;
 mod reassignment;
+mod residency;
 mod sessions;
 mod slow_brokers;
 mod timers;

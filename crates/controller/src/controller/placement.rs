@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_residency::Region;
 use ottla_wire::{ErrorCode, KafkaString};
 
 use super::error::ApiError;
@@ -39,11 +40,11 @@ struct Stripe {
 }
 
 impl<'a> Placer<'a> {
-    /// Uses the brokers that are not stopping and have a directory for new replicas.
-    pub(crate) fn new(cluster: &ClusterImage, random: &'a mut RandomBytes) -> Self {
+    /// Uses the brokers of the region that are not stopping and have a directory for new replicas.
+    pub(crate) fn new(cluster: &ClusterImage, region: &Region, random: &'a mut RandomBytes) -> Self {
         let is_usable = |broker: &&Arc<BrokerRegistration>| {
             let is_stopping = broker.in_controlled_shutdown && !broker.fenced;
-            !is_stopping && broker.has_uncordoned_directory()
+            !is_stopping && broker.has_uncordoned_directory() && region.allows(broker.rack.as_deref())
         };
         let usable = cluster.brokers.values().filter(is_usable);
         let brokers = usable.map(|broker| (broker.id, broker.rack.clone(), broker.fenced));
@@ -70,6 +71,11 @@ impl<'a> Placer<'a> {
         let fenced: usize = racks.iter().map(|rack| rack.fenced.brokers.len()).sum();
         let offset = below(racks.len(), random);
         Self { random, racks, brokers: unfenced + fenced, unfenced, epoch: 0, offset }
+    }
+
+    /// How many brokers it uses, and how many of them are not fenced.
+    pub(crate) const fn counts(&self) -> (usize, usize) {
+        (self.brokers, self.unfenced)
     }
 
     /// The replicas of `partitions` new partitions; the first of each is the leader.

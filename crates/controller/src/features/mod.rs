@@ -187,6 +187,7 @@ pub fn supported_features(unstable_versions: bool) -> BTreeMap<String, VersionRa
 pub fn registered_features(unstable_versions: bool) -> BTreeMap<String, VersionRange> {
     let mut features = supported_features(unstable_versions);
     features.insert(ottla_mirror::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
+    features.insert(ottla_residency::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features
 }
 

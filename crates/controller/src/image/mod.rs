@@ -15,6 +15,7 @@ mod features;
 mod loader;
 mod mirrors;
 mod partition;
+mod residency;
 mod scram;
 mod shared_map;
 #[cfg(test)]

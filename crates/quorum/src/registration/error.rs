@@ -18,6 +18,11 @@ pub enum RegistrationFailure {
          `ottla features describe` lists the levels"
     )]
     UnsupportedFeature,
+    #[error(
+        "with this broker.rack, the broker would have replicas outside the region of their topic (ottla.placement), which the \
+         controller's log names; set the former rack again, or first move the replicas away with `ottla drain`"
+    )]
+    OutsideRegion,
     #[error("the controller refuses to register this broker: {}", .0.message())]
     Refused(ErrorCode),
 }
@@ -26,6 +31,7 @@ impl RegistrationFailure {
     pub(super) fn of(error: ErrorCode) -> Self {
         match error {
             ErrorCode::UnsupportedVersion => Self::UnsupportedFeature,
+            ErrorCode::PolicyViolation => Self::OutsideRegion,
             // The controller has just resigned.
             ErrorCode::NotController => Self::NoAnswer(ControllerUnavailable::NoneActive),
             error => Self::Refused(error),
@@ -34,7 +40,11 @@ impl RegistrationFailure {
 
     /// Whether a retry would fail in the same way.
     pub(super) fn is_final(self) -> bool {
-        matches!(self, Self::Refused(ErrorCode::InconsistentClusterId | ErrorCode::InvalidRegistration))
+        matches!(
+            self,
+            Self::OutsideRegion
+                | Self::Refused(ErrorCode::InconsistentClusterId | ErrorCode::InvalidRegistration)
+        )
     }
 }
 

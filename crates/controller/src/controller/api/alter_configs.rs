@@ -6,6 +6,7 @@ use ottla_config::{Change, Operation};
 use ottla_mirror::Part;
 use ottla_mirror::topics::is_local_key;
 use ottla_record::Timestamp;
+use ottla_residency::{PLACEMENT, PREFIXES, STORE_RACK};
 use ottla_wire::api::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse, AlterConfigsResponse,
     AlterableConfig,
@@ -99,7 +100,10 @@ impl Controller {
         let resource = ConfigResource::new(resource_type, requested.name);
         let mut changes: Vec<Change> = requested.changes.into_iter().collect::<Result<_, _>>()?;
         if requested.replaces_all {
-            changes = replacing(&self.image.configs().texts(&resource), changes);
+            let mut existing = self.image.configs().texts(&resource);
+            // A tool that does not know these keys must not end a rule by leaving it out.
+            existing.retain(|key, _| ![PLACEMENT, PREFIXES, STORE_RACK].contains(&key.as_str()));
+            changes = replacing(&existing, changes);
         }
         if resource_type == ConfigResourceType::Topic
             && !changes.iter().all(|change| is_local_key(&change.name))

@@ -88,6 +88,11 @@ impl Controller {
             None => self.cancel(version, topic, index, partition, records),
             Some(replicas) => {
                 self.check_assignment(replicas, None)?;
+                // Replicas that are older than the rule may stay, so that they can be moved one by one.
+                let is_new = |broker: &&i32| {
+                    !partition.replicas.contains(broker) || partition.adding_replicas.contains(broker)
+                };
+                self.check_within(&self.image.region_of(name), replicas.iter().filter(is_new))?;
                 if !allow_other_factor {
                     check_same_factor(partition, replicas)?;
                 }
@@ -106,6 +111,7 @@ impl Controller {
         }
     }
 
+    /// It only takes replicas away, so it puts none outside the topic's region.
     fn cancel(
         &self,
         version: MetadataVersion,

@@ -65,6 +65,7 @@ impl Controller {
             self.check_directories(request)?;
         }
         self.check_features(version, &request.features)?;
+        self.check_rack(request.broker_id, request.rack.as_deref())?;
         let mut record = RegisterBrokerRecord {
             broker_id: request.broker_id,
             incarnation_id: request.incarnation_id,

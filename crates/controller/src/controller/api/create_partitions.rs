@@ -11,7 +11,6 @@ use ottla_wire::api::create_partitions::{
 use super::create_topics::all_inactive;
 use crate::controller::Controller;
 use crate::controller::error::{ApiError, RECORDS_PER_REQUEST_MAX, error_fields};
-use crate::controller::placement::Placer;
 use crate::features::MetadataVersion;
 use crate::image::TopicImage;
 use crate::outcome::{Outcome, VersionedRecord};
@@ -63,16 +62,18 @@ impl Controller {
         }
         let factor = topic.partitions.values().next().map_or(0, |partition| partition.replicas.len());
         self.charge_mutations(additional)?;
+        let region = self.image.region_of(&topic.name);
         let placements = match &requested.assignments {
             Some(assignments) => {
                 for assignment in assignments {
                     self.check_assignment(&assignment.broker_ids, Some(factor))?;
+                    self.check_within(&region, &assignment.broker_ids)?;
                 }
                 assignments.iter().map(|assignment| assignment.broker_ids.clone()).collect()
             }
             None => {
                 let factor = i16::try_from(factor).unwrap_or(i16::MAX);
-                Placer::new(self.image.cluster(), &mut self.random).place(additional, factor)?
+                self.place_within(&region, additional, factor)?
             }
         };
         let is_manual = requested.assignments.is_some();

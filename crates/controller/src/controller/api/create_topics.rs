@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_config::{Change, Operation, Written};
 use ottla_record::{LeaderEpoch, Timestamp};
+use ottla_residency::{PLACEMENT, Region};
 use ottla_wire::api::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -12,7 +13,7 @@ use ottla_wire::{ErrorCode, KafkaString, Uuid};
 
 use crate::controller::configs::{Alteration, Inherited};
 use crate::controller::error::{ApiError, check_size};
-use crate::controller::placement::Placer;
+use crate::controller::residency::region_under;
 use crate::controller::{Controller, Via, topic_name};
 use crate::features::MetadataVersion;
 use crate::image::{ConfigResource, LeaderRecoveryState, PartitionRegistration};
@@ -100,10 +101,13 @@ impl Controller {
     ) -> Result<(Vec<VersionedRecord>, CreatableTopicResult), ApiError> {
         self.check_new_name(&topic.name)?;
         let config_records = self.check_new_configs(topic, inherited, via)?;
+        let own = topic.configs.iter().rfind(|config| config.name == PLACEMENT);
+        let own = own.and_then(|config| config.value.as_deref());
+        let region = region_under(&self.image.prefix_rules(), &topic.name, own)?;
         let partitions = if topic.assignments.is_empty() {
-            self.placed(version, topic)?
+            self.placed(version, topic, &region)?
         } else {
-            self.assigned(version, topic)?
+            self.assigned(version, topic, &region)?
         };
         self.charge_mutations(partitions.len())?;
         let id = self.new_topic_id();
@@ -113,7 +117,7 @@ impl Controller {
         for (partition, registration) in (0..).zip(&partitions) {
             records.push(self.partition_record(version, id, partition, registration));
         }
-        let result = created(topic, id, &partitions, inherited);
+        let result = created(topic, id, &partitions, &region, inherited);
         Ok((records, result))
     }
 
@@ -149,7 +153,7 @@ impl Controller {
             let message = format!("Null value not supported for topic configs: {}", nulls.join(","));
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
-        if topic.configs.is_empty() {
+        if topic.configs.is_empty() && self.image.region_of(&topic.name).is_anywhere() {
             return Ok(Vec::new());
         }
         // If a key is repeated, the last value counts.
@@ -168,7 +172,12 @@ impl Controller {
     }
 
     /// Partitions with replicas from the request.
-    fn assigned(&self, version: MetadataVersion, topic: &CreatableTopic) -> Result<Partitions, ApiError> {
+    fn assigned(
+        &self,
+        version: MetadataVersion,
+        topic: &CreatableTopic,
+        region: &Region,
+    ) -> Result<Partitions, ApiError> {
         let invalid_request = |message: &str| Err(ApiError::new(ErrorCode::InvalidRequest, message));
         if topic.replication_factor != -1 {
             return invalid_request(
@@ -191,6 +200,7 @@ impl Controller {
                 )));
             }
             self.check_assignment(&assignment.broker_ids, replication_factor)?;
+            self.check_within(region, &assignment.broker_ids)?;
             replication_factor = Some(assignment.broker_ids.len());
             let partition = self.new_partition(version, assignment.broker_ids.clone());
             let partition = partition.ok_or_else(|| invalid(all_inactive(index)))?;
@@ -207,6 +217,7 @@ impl Controller {
         &mut self,
         version: MetadataVersion,
         topic: &CreatableTopic,
+        region: &Region,
     ) -> Result<Partitions, ApiError> {
         let factor = topic.replication_factor;
         if factor < -1 || factor == 0 {
@@ -231,8 +242,8 @@ impl Controller {
             ApiError::new(ErrorCode::InvalidReplicationFactor, message)
         };
         let count = usize::try_from(partitions).unwrap_or(0);
-        let placements = Placer::new(self.image.cluster(), &mut self.random)
-            .place(count, factor)
+        let placements = self
+            .place_within(region, count, factor)
             .map_err(|error| unable(error.message.as_deref().unwrap_or_default()))?;
         let inactive = || unable("All brokers are currently fenced or in controlled shutdown.");
         placements
@@ -330,12 +341,14 @@ fn created(
     topic: &CreatableTopic,
     id: Uuid,
     partitions: &Partitions,
+    region: &Region,
     inherited: &Inherited,
 ) -> CreatableTopicResult {
     let given: BTreeMap<String, String> = topic
         .configs
         .iter()
         .filter_map(|config| Some((config.name.to_string(), config.value.as_ref()?.to_string())))
+        .chain(region.value().map(|value| (PLACEMENT.to_owned(), value)))
         .collect();
     let overrides = Written::from_metadata_log(given.clone());
     let described = inherited.describe_topic(&overrides);

@@ -7,6 +7,7 @@ use ottla_mirror::messages::{Pair, SourceTopic};
 use ottla_mirror::topics::{Relation, is_local_key, raised_epoch, relation};
 use ottla_mirror::{Entry, MirroredTopic, Phase};
 use ottla_record::LeaderEpoch;
+use ottla_residency::{PLACEMENT, Region};
 use ottla_wire::Uuid;
 use ottla_wire::api::create_topics::CreatableTopic;
 use ottla_wire::metadata::topic::TopicRecord;
@@ -15,6 +16,7 @@ use super::{Change, refused};
 use crate::controller::configs::{Alteration, Inherited, replacing};
 use crate::controller::error::{ApiError, RECORDS_PER_REQUEST_MAX};
 use crate::controller::index::is_reserved;
+use crate::controller::residency::region_under;
 use crate::controller::{Controller, Via};
 use crate::image::{ConfigResource, PartitionRegistration, TopicImage};
 use crate::outcome::VersionedRecord;
@@ -70,10 +72,18 @@ impl Controller {
         if change.link.topic(name) != Some(mirrored) {
             change.set(Entry::topic(name, &mirrored));
         }
-        if let Some(configs) = &source.configs {
+        let region = match &source.configs {
+            Some(configs) => {
+                let own = configs.iter().rfind(|pair| pair.key == PLACEMENT).map(|pair| pair.value.as_str());
+                region_under(&self.image.prefix_rules(), name, own)?
+            }
+            None => self.image.region_of(name),
+        };
+        // A new topic gets the key of a rule for its prefix also if no configurations are copied.
+        if let Some(configs) = source.configs.as_deref().or_else(|| here.is_none().then_some(&[])) {
             self.sync_configs(change, source, configs, inherited);
         }
-        self.add_partitions(change, source, id, here.as_deref())
+        self.add_partitions(change, source, id, here.as_deref(), &region)
     }
 
     /// Returns the topic's id, which is the source's if possible: clients that move then take it for the same topic.
@@ -126,6 +136,7 @@ impl Controller {
         source: &SourceTopic,
         id: Uuid,
         here: Option<&TopicImage>,
+        region: &Region,
     ) -> Result<(), ApiError> {
         let first = here.and_then(|topic| topic.partitions.keys().next_back()).map_or(0, |last| last + 1);
         let missing = source.partitions.saturating_sub(first).min(RECORDS_PER_REQUEST_MAX as i32);
@@ -138,10 +149,10 @@ impl Controller {
         let new = default.max(source.replication_factor.into());
         let wanted = existing.unwrap_or_else(|| new.unsigned_abs() as usize);
         let replication_factor =
-            i16::try_from(wanted.min(self.image.cluster().brokers.len()).max(1)).unwrap_or(i16::MAX);
+            i16::try_from(wanted.min(self.brokers_in(region).count()).max(1)).unwrap_or(i16::MAX);
         let layout =
             CreatableTopic { num_partitions: missing, replication_factor, ..CreatableTopic::default() };
-        for (partition, registration) in (first..).zip(self.placed(change.version, &layout)?) {
+        for (partition, registration) in (first..).zip(self.placed(change.version, &layout, region)?) {
             let leader_epoch =
                 raised_epoch(registration.leader_epoch, source).unwrap_or(registration.leader_epoch);
             let registration = PartitionRegistration { leader_epoch, ..registration };

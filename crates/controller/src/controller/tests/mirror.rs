@@ -19,7 +19,7 @@ impl Cluster {
         MirrorResponse::within(&self.apply(outcome)).unwrap()
     }
 
-    fn start_mirror(&mut self, cluster_id: &str) -> MirrorResponse {
+    pub(super) fn start_mirror(&mut self, cluster_id: &str) -> MirrorResponse {
         let client = [(Settings::SERVERS.to_owned(), "old:9092".to_owned())].into();
         let settings = Settings { client, cluster_id: cluster_id.to_owned(), ..Settings::default() };
         self.mirror(&MirrorRequest::with_settings(Action::Start, "old", &settings))

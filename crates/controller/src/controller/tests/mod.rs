@@ -13,6 +13,7 @@ mod mutation_quotas;
 mod partitions;
 mod random;
 mod refused;
+mod residency;
 mod scram_credentials;
 mod slow_brokers;
 mod topics;
