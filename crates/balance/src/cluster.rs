@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use ottla_residency::Region;
 use ottla_wire::KafkaString;
 
 /// No move fills a broker's disks beyond this share.
@@ -15,6 +16,8 @@ pub struct Cluster {
     pub brokers: BTreeMap<i32, Broker>,
     /// All partitions.
     pub partitions: BTreeMap<PartitionId, Partition>,
+    /// The topics that must stay in a region.
+    pub regions: BTreeMap<KafkaString, Region>,
 }
 
 /// A registered broker.
@@ -116,6 +119,12 @@ impl Cluster {
     /// Whether a broker takes replicas.
     pub fn is_serving(&self, broker: i32) -> bool {
         self.brokers.get(&broker).is_some_and(|broker| broker.state == BrokerState::Serving)
+    }
+
+    /// Whether a broker is in the region of a topic. One that is not registered is in none.
+    pub fn may_hold(&self, broker: i32, topic: &str) -> bool {
+        let rack = || self.brokers.get(&broker).and_then(|broker| broker.rack.as_deref());
+        self.regions.get(topic).is_none_or(|region| region.allows(rack()))
     }
 
     /// How many pairs of these brokers are in one rack.

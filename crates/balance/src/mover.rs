@@ -157,7 +157,9 @@ impl Mover {
 fn is_possible(cluster: &Cluster, one: &Move, partition: &Partition) -> bool {
     let takes_it = |broker: i32| {
         let has_room = |disk: crate::Disk| disk.has_room_for(partition.bytes);
-        cluster.is_serving(broker) && cluster.brokers[&broker].disk.is_none_or(has_room)
+        cluster.is_serving(broker)
+            && cluster.may_hold(broker, &one.partition.topic)
+            && cluster.brokers[&broker].disk.is_none_or(has_room)
     };
     let is_unchanged = partition.replicas == one.from && !partition.is_reassigning;
     is_unchanged && partition.leader.is_some() && one.destinations().all(takes_it)

@@ -39,6 +39,8 @@ impl Move {
 pub enum Obstacle {
     /// Each other broker that takes replicas has one already.
     TooFewBrokers,
+    /// The same within its topic's region.
+    RegionTooSmall,
     /// It fits on no other broker's disk.
     NoRoom,
     /// It has no leader to copy from.

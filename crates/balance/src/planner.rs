@@ -17,9 +17,11 @@ const GAIN_PER_COPY: f64 = 0.01;
 
 /// A plan after which brokers are within the tolerance, as far as single moves get them, and replicas are in as many racks as possible.
 ///
-/// It leaves partitions alone that have a replica on a broker that takes none, or whose move would add to a lack of in-sync replicas.
+/// First it moves the replicas that are outside their topic's region. Apart from that, it leaves partitions alone that have a replica on a broker that takes none, or whose move would add to a lack of in-sync replicas.
 pub fn balance(cluster: &Cluster, tolerance: Tolerance) -> Plan {
     let mut search = Search::new(cluster, &[], tolerance);
+    let is_outside = |id: &PartitionId, broker: i32| !cluster.may_hold(broker, &id.topic);
+    let obstacles = search.evacuate_all(&search.with_replica(is_outside), is_outside);
     let is_movable = |partition: &Partition| {
         let is_served = partition.replicas.iter().all(|&broker| cluster.is_serving(broker));
         is_served && !partition.is_reassigning && partition.leader.is_some()
@@ -33,32 +35,18 @@ pub fn balance(cluster: &Cluster, tolerance: Tolerance) -> Plan {
             break;
         }
     }
-    search.into_plan(Vec::new())
+    search.into_plan(obstacles)
 }
 
 /// A plan after which these brokers have no replica. It changes only their partitions, and keeps the number of replicas.
 pub fn drain(cluster: &Cluster, brokers: &[i32]) -> Plan {
     let mut search = Search::new(cluster, brokers, Tolerance::Narrow);
-    let is_affected = |at: &usize| search.entries[*at].replicas.iter().any(|broker| brokers.contains(broker));
-    let affected: Vec<usize> = (0..search.entries.len()).filter(is_affected).collect();
-    let mut largest_first = affected.clone();
-    largest_first.sort_by_key(|&at| Reverse(search.entries[at].partition.bytes));
-    // The controller refuses an assignment with a cordoned or unregistered broker, so such replicas leave, too.
-    let must_leave = |broker: i32| {
-        let state = cluster.brokers.get(&broker).map(|broker| broker.state);
-        brokers.contains(&broker) || state.is_none_or(|state| state == BrokerState::Cordoned)
-    };
-    let mut obstacles = Vec::new();
-    for at in largest_first {
-        if let Err(obstacle) = search.evacuate(at, must_leave) {
-            search.change(at, search.entries[at].partition.replicas.clone());
-            obstacles.push((search.entries[at].id.clone(), obstacle));
-        }
-    }
+    let is_drained = |_: &PartitionId, broker: i32| brokers.contains(&broker);
+    let affected = search.with_replica(is_drained);
+    let obstacles = search.evacuate_all(&affected, is_drained);
     let is_moved = |at: &usize| search.entries[*at].replicas != search.entries[*at].partition.replicas;
     let moved: Vec<usize> = affected.into_iter().filter(is_moved).collect();
     search.settle_leaders(&moved);
-    obstacles.sort();
     search.into_plan(obstacles)
 }
 
@@ -138,8 +126,9 @@ impl<'a> Search<'a> {
 
     /// The replicas with another broker at one place, for each broker that may take the partition.
     fn replacements(&self, at: usize, place: usize) -> impl Iterator<Item = (Vec<i32>, bool)> {
-        let Entry { partition, replicas, .. } = &self.entries[at];
-        self.targets.iter().filter(|(broker, _)| !replicas.contains(broker)).map(move |(&broker, target)| {
+        let Entry { id, partition, replicas } = &self.entries[at];
+        let may_take = |broker: i32| !replicas.contains(&broker) && self.cluster.may_hold(broker, &id.topic);
+        self.targets.iter().filter(move |(broker, _)| may_take(**broker)).map(move |(&broker, target)| {
             let fits = |disk: Disk| disk.has_room_for(target.arriving.saturating_add(partition.bytes));
             let mut replicas = replicas.clone();
             replicas[place] = broker;
@@ -157,14 +146,47 @@ impl<'a> Search<'a> {
             .map(|(_, _, replicas)| replicas)
     }
 
+    /// The partitions that have such a replica.
+    fn with_replica(&self, is_meant: impl Fn(&PartitionId, i32) -> bool) -> Vec<usize> {
+        let has_one = |entry: &Entry<'_>| entry.replicas.iter().any(|&broker| is_meant(entry.id, broker));
+        (0..self.entries.len()).filter(|&at| has_one(&self.entries[at])).collect()
+    }
+
+    /// Moves these replicas of the partitions. Returns the partitions that stay as they are, since not all of those can leave.
+    fn evacuate_all(
+        &mut self,
+        partitions: &[usize],
+        is_meant: impl Fn(&PartitionId, i32) -> bool,
+    ) -> Vec<(PartitionId, Obstacle)> {
+        let mut largest_first = partitions.to_vec();
+        largest_first.sort_by_key(|&at| Reverse(self.entries[at].partition.bytes));
+        let (cluster, mut obstacles) = (self.cluster, Vec::new());
+        for at in largest_first {
+            let id = self.entries[at].id;
+            // The controller refuses an assignment with a cordoned or unregistered broker, so such replicas leave, too.
+            let must_leave = |broker: i32| {
+                let state = cluster.brokers.get(&broker).map(|broker| broker.state);
+                is_meant(id, broker) || state.is_none_or(|state| state == BrokerState::Cordoned)
+            };
+            if let Err(obstacle) = self.evacuate(at, must_leave) {
+                self.change(at, self.entries[at].partition.replicas.clone());
+                obstacles.push((id.clone(), obstacle));
+            }
+        }
+        obstacles.sort();
+        obstacles
+    }
+
     fn evacuate(&mut self, at: usize, must_leave: impl Fn(i32) -> bool) -> Result<(), Obstacle> {
         let partition = self.entries[at].partition;
         if partition.is_reassigning {
             return Err(Obstacle::Reassigning);
         }
         partition.leader.ok_or(Obstacle::NoLeader)?;
+        let has_region = self.cluster.regions.contains_key(&self.entries[at].id.topic);
+        let too_few = if has_region { Obstacle::RegionTooSmall } else { Obstacle::TooFewBrokers };
         for place in (0..partition.replicas.len()).filter(|&place| must_leave(partition.replicas[place])) {
-            self.replacements(at, place).next().ok_or(Obstacle::TooFewBrokers)?;
+            self.replacements(at, place).next().ok_or(too_few)?;
             let fitting =
                 self.replacements(at, place).filter_map(|(replicas, fits)| fits.then_some(replicas));
             let best = self.best(at, fitting).ok_or(Obstacle::NoRoom)?;

@@ -152,6 +152,40 @@ fn drain_names_its_obstacles() {
     assert_eq!(obstacles(&cluster), [Obstacle::NoLeader]);
 }
 
+/// The same cluster, whose topic must stay on the brokers up to `last`.
+fn with_region(mut cluster: Cluster, last: i32) -> Cluster {
+    for (id, broker) in &mut cluster.brokers {
+        broker.rack = Some(format!("{}-{id}", if *id <= last { "eu" } else { "us" }));
+    }
+    cluster.regions.insert("t".into(), ottla_residency::Region::parse("eu-*").unwrap());
+    cluster
+}
+
+#[test]
+fn balance_moves_replicas_home_and_none_away() {
+    let mut cluster = with_region(cluster(5, 4, 120, 2), 3);
+    broker(&mut cluster, 4).state = BrokerState::Down;
+    for tolerance in [Tolerance::Narrow, Tolerance::Wide] {
+        let replicas = after(&balance(&cluster, tolerance), &cluster, |load| load.replicas);
+        assert_eq!(replicas[3..], [0, 0]);
+        assert_even(&replicas[..3]);
+    }
+}
+
+#[test]
+fn small_region_is_an_obstacle() {
+    let too_small = Plan { moves: Vec::new(), obstacles: vec![(id("t", 0), Obstacle::RegionTooSmall)] };
+    assert_eq!(balance(&with_region(cluster(3, 3, 1, 3), 2), Tolerance::Narrow), too_small);
+    assert_eq!(drain(&with_region(cluster(3, 2, 1, 2), 2), &[1]), too_small);
+}
+
+#[test]
+fn move_that_a_new_rule_forbids_is_dropped() {
+    let cluster = cluster(2, 1, 1, 1);
+    let mut mover = Mover::new(drain(&cluster, &[1]).moves, GIB);
+    assert_eq!(mover.next_wave(&with_region(cluster, 1)), []);
+}
+
 #[test]
 fn waves_are_bounded_by_the_throttle() {
     let cluster = cluster(4, 3, 600, 3);

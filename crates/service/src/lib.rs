@@ -16,6 +16,7 @@ mod logins;
 mod metrics;
 mod passwords;
 mod peer;
+mod regions;
 mod service_client;
 pub mod testing;
 mod tickets;
@@ -31,6 +32,7 @@ pub use logins::{LoginError, LoginRules, Logins};
 pub use metrics::{Metrics, Sample};
 pub use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceType, ServiceResource};
 pub use peer::Peer;
+pub use regions::{Regions, ResidencyError, nodes_with_sql};
 pub use service_client::ServiceClient;
 
 /// So many random bytes as hexadecimal digits.

@@ -44,6 +44,8 @@ pub struct RunOptions {
     pub is_full: bool,
     /// How far back a restore must be possible. Older runs are deleted; without it, none are.
     pub keep: Option<Duration>,
+    /// The rack that the place of the backup counts as. A run is refused if it has a topic whose region does not allow that.
+    pub rack: Option<String>,
 }
 
 /// Makes a run, and returns its manifest. `progress` gets the bytes that are copied so far. [`Backup::tidy`] should follow.
@@ -214,6 +216,7 @@ impl Run<'_> {
         topics.retain(|topic| self.reads_offsets_topic || name_of(topic) != OFFSETS_TOPIC);
         let partitions = survey::partitions_of(&topics);
         let mut configs = survey::configs(admin, &topics).await?;
+        survey::check_regions(&configs, self.options.rack.as_deref())?;
         survey::add_access(admin, &mut self.manifest).await?;
 
         // A producer hears of its commit before the markers are written. What it has committed before the run must count.

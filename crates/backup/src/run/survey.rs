@@ -9,6 +9,7 @@ use ottla_client::admin::{
 };
 use ottla_client::{Admin, CallOptions, ClientError, Target, TopicPartition};
 use ottla_mirror::Filter;
+use ottla_residency::{PLACEMENT, Region, rack_text};
 use ottla_security::AccessFilter;
 use ottla_wire::api::metadata::{MetadataRequest, MetadataResponseTopic};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
@@ -103,6 +104,27 @@ pub(super) async fn configs(
         }
     }
     Ok(configs)
+}
+
+/// Refuses topics that must stay in a region, unless the backup is declared to be there.
+pub(super) fn check_regions(
+    configs: &BTreeMap<KafkaString, Vec<Config>>,
+    rack: Option<&str>,
+) -> Result<(), BackupError> {
+    let outside = configs.iter().filter_map(|(topic, configs)| {
+        let own = configs.iter().find(|config| config.key == PLACEMENT);
+        let region = Region::stored(own.map(|config| config.value.as_str()));
+        (!region.allows(rack)).then(|| format!("{topic} ({region})"))
+    });
+    let outside = ottla_mirror::listed(outside);
+    if outside.is_empty() {
+        return Ok(());
+    }
+    Err(BackupError::Refused(format!(
+        "the place of the backup has {}, and these topics must stay in their region: {outside}; if the place is in it, declare that \
+         with --rack, or else leave them out with --exclude",
+        rack_text(rack)
+    )))
 }
 
 pub(super) async fn offsets<'a>(

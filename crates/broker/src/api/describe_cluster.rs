@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use ottla_residency::messages::UnawareNodes;
 use ottla_wire::api::Listener;
 use ottla_wire::api::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
@@ -55,6 +56,9 @@ pub(super) async fn handle(
             true => authorized_operations::CLUSTER,
             false => authorized_operations::NOT_ASKED,
         },
+        unknown_tagged_fields: UnawareNodes::within(&request.unknown_tagged_fields)
+            .map(|_| image.nodes_without_residency().to_fields())
+            .unwrap_or_default(),
         ..DescribeClusterResponse::default()
     }
 }

@@ -10,6 +10,7 @@ use ottla_controller::image::{ConfigResource, MetadataImage};
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse, Pair, SourceTopic};
 use ottla_mirror::topics::{Relation, is_local_key, name_clash, raised_epoch, relation};
 use ottla_mirror::{Link, Part, listed};
+use ottla_residency::{PLACEMENT, PREFIXES, Region};
 use ottla_security::{AccessRule, ResourceType};
 use ottla_wire::{KafkaString, Uuid};
 use tokio::time::{Instant, timeout};
@@ -104,8 +105,28 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
             }
         });
     }
-    topics.retain(|topic| relation(topic) != Relation::Following || differs(&image, &link, topic));
     let mut warnings = Vec::new();
+    if !task.settings.copies(Part::Configs) {
+        let new: Vec<SourceTopic> =
+            topics.iter().filter(|topic| relation(topic) != Relation::Following).cloned().collect();
+        // This cluster's rules for prefixes are then all that keeps a topic in its region.
+        for (name, configuration) in source.configurations(&new, &BTreeMap::new()).await {
+            let values = match configuration {
+                Ok(configuration) => configuration.values,
+                Err(error) if error.code().is_retriable() => {
+                    return Err(format!("the region of {name} cannot be read: {error}"));
+                }
+                // A mirror without configurations needs no right to read them.
+                Err(_) => continue,
+            };
+            let region = Region::stored(values.get(PLACEMENT).map(String::as_str));
+            if !image.region_of(&name).is_within(&region) {
+                warnings.push(format!("{name} is not copied: it must stay in {region}; copy configurations, or set {PREFIXES} here").into());
+                topics.retain(|topic| topic.name != name);
+            }
+        }
+    }
+    topics.retain(|topic| relation(topic) != Relation::Following || differs(&image, &link, topic));
     for request in MirrorRequest::new(Action::SyncTopics, &task.name).for_topics(topics) {
         if !request.topics.is_empty() {
             warnings.extend(ask_controller(task, &request).await?.warnings);

@@ -23,6 +23,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     daily::top::TOOL,
     node::balance::BALANCE,
     node::balance::DRAIN,
+    node::balance::RESIDENCY,
     node::test_server::TOOL,
     node::server::TOOL,
     node::join::TOOL,

@@ -9,6 +9,8 @@ use ottla_client::producer::{Delivery, Producer, ProducerRecord};
 use ottla_connect_core::{DeadLetter, TaskError};
 use ottla_connect_data::topics::Settings;
 use ottla_record::Header;
+use ottla_residency::PLACEMENT;
+use ottla_service::{Regions, ResidencyError};
 
 use super::clients::{Clients, create_topic, is_denial, not_created};
 use super::pipeline::Failure;
@@ -23,6 +25,7 @@ pub(super) struct DeadLetters {
     topic: String,
     has_context: bool,
     producer: Producer,
+    regions: Regions,
     /// Letters that Kafka has not acknowledged yet.
     sent: Vec<Delivery>,
 }
@@ -37,7 +40,16 @@ impl DeadLetters {
         }
         let written = setting("errors.deadletterqueue.topic.replication.factor").parse().ok();
         let factor = written.filter(|factor| *factor > 0);
-        let new = NewTopic::new(topic.as_str(), Some(1), factor);
+        let mut new = NewTopic::new(topic.as_str(), Some(1), factor);
+        let regions = Regions::new(task.worker.admin.clone());
+        // Each letter is checked again, since topics may come later or by `topics.regex`.
+        let mut sources = Vec::new();
+        for source in setting("topics").split(',').map(str::trim).filter(|source| !source.is_empty()) {
+            let found = regions.find(source).await.map_err(|error| refused(error.into()))?;
+            sources.extend(found.map(|_| source));
+        }
+        let region = regions.shared_by(&sources).await.map_err(refused)?;
+        new.configs.extend(region.value().map(|value| (PLACEMENT.into(), value.into())));
         let clients = Clients::new(&task.worker, &task.owner.caller, settings);
         create_topic(&clients.admin()?, new).await.map_err(|error| match error.code() {
             code if is_denial(code) => not_created(&topic),
@@ -51,6 +63,7 @@ impl DeadLetters {
             has_context: setting("errors.deadletterqueue.context.headers.enable")
                 .eq_ignore_ascii_case("true"),
             producer,
+            regions,
             sent: Vec::new(),
         }))
     }
@@ -62,6 +75,7 @@ impl DeadLetters {
         record: &ConsumerRecord<'_>,
         failure: &Failure,
     ) -> Result<(), TaskError> {
+        self.regions.check_copy(&[record.topic()], &self.topic).await.map_err(refused)?;
         let context = DeadLetter {
             connector: &task.id.connector,
             task: task.id.task,
@@ -110,5 +124,12 @@ impl DeadLetters {
 
     pub(super) async fn close(self) {
         self.producer.close(CLOSE_TIMEOUT).await;
+    }
+}
+
+fn refused(error: ResidencyError) -> TaskError {
+    match error {
+        ResidencyError::Client(error) => kafka_error(error.code(), &error),
+        error => TaskError::Stop(format!("dead letters cannot be written: {error}")),
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use ottla_client::admin::IsolationLevel;
 use ottla_client::producer::{Delivery, ProducerRecord};
 use ottla_registry::api::Request;
+use ottla_service::{Regions, ResidencyError};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -30,10 +31,12 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
     if to.as_deref() == Some(topic) {
         return Err(ApiError::bad_request("the messages are in this topic already; choose another one"));
     }
+    let regions = regions(context);
     if let Some(to) = &to {
         context.check_secrets(to)?;
         // Otherwise the producer could auto-create a topic with a misspelt name.
         partitions(&context.access.admin, to, None).await?;
+        check_region(&regions, topic, to).await?;
     }
     let place = context.services.reader()?;
     let described = described(&context.access.admin, topic, None).await?;
@@ -79,6 +82,7 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
                     if !known.contains(&target) {
                         check_secrets(&target, sees_all)?;
                         partitions(&access.admin, &target, None).await?;
+                        check_region(&regions, &topic, &target).await?;
                         known.insert(target.clone());
                     }
                     let headers = original_headers(headers.into_iter());
@@ -109,4 +113,17 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
             Ok(())
         })
     }))
+}
+
+/// In a node they are read with its rights, since the user may lack the right to read configurations.
+pub(super) fn regions(context: &Context) -> Regions {
+    Regions::new(context.services.node_access.as_ref().unwrap_or(&context.access).admin.clone())
+}
+
+/// Refuses to copy messages out of their region.
+pub(super) async fn check_region(regions: &Regions, from: &str, to: &str) -> Result<(), ApiError> {
+    regions.check_copy(&[from], to).await.map_err(|error| match error {
+        ResidencyError::Client(error) => error.into(),
+        error => ApiError::new(409, error.to_string()),
+    })
 }

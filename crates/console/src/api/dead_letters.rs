@@ -5,6 +5,7 @@ use ottla_client::producer::ProducerRecord;
 use ottla_registry::api::Request;
 use serde_json::Value;
 
+use super::copies::{check_region, regions};
 use super::reader::{any_record_at, no_record};
 use super::{Answer, Context, parse, produce};
 use crate::core::dead_letter::{origin, original_headers};
@@ -37,6 +38,7 @@ pub(super) async fn send_back(
     let target = target.ok_or_else(|| {
         ApiError::bad_request("the headers of the message name no topic that it came from; choose one")
     })?;
+    check_region(&regions(context), topic, &target).await?;
     let headers = original_headers(headers.into_iter());
     let record = ProducerRecord {
         topic: &target,

@@ -93,7 +93,7 @@ impl AuditTopic {
     }
 
     /// Creates the topic unless it exists.
-    async fn open(&self) -> Result<&Producer, String> {
+    pub(super) async fn open(&self) -> Result<&Producer, String> {
         let open = async {
             let created = self.followed_from(StartAt::Offset(0)).create().await;
             created.map_err(|error| format!("cannot create the topic {TOPIC}: {error}"))?;

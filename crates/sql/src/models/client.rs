@@ -81,6 +81,11 @@ impl Models {
         }
     }
 
+    /// Creates the audit topic unless it exists, and returns its name.
+    pub(crate) async fn create_audit_topic(&self) -> Result<&'static str, String> {
+        self.audit.open().await.map(|_| super::audit::TOPIC)
+    }
+
     /// Lets queries ask. Before that, a server that has just started could ask for a query that a later statement has ended, or a model
     /// that a later one has replaced.
     pub(crate) fn open(&self) {

@@ -108,6 +108,11 @@ pub(crate) struct Repartition {
 }
 
 impl Plan {
+    /// The topics of its inputs.
+    pub(crate) fn input_topics(&self) -> Vec<&str> {
+        self.inputs.iter().map(|input| input.source.topic.as_str()).collect()
+    }
+
     /// Adds an operator after the last one, which is its only input.
     pub(crate) fn then(&mut self, operator: impl Operator + 'static) -> usize {
         let node = self.add(Step::Run(Box::new(operator)));

@@ -22,6 +22,7 @@ mod print;
 mod pulls;
 mod queries;
 mod queries_file;
+mod residency;
 mod sample;
 mod service;
 mod standalone;

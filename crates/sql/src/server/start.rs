@@ -6,7 +6,8 @@ use std::sync::Arc;
 use ottla_client::admin::{DescribeTopicsOptions, NewTopic, OffsetSpec, TopicSelector};
 use ottla_client::{Admin, CallOptions, ClientError, OffsetAndMetadata, Target, TopicPartition};
 use ottla_record::Offset;
-use ottla_service::{Caller, ResourceType, ServiceResource};
+use ottla_residency::{PLACEMENT, Region};
+use ottla_service::{Caller, Regions, ResourceType, ServiceResource};
 use ottla_wire::ErrorCode;
 use ottla_wire::api::leave_group::{LeaveGroupRequest, MemberIdentity};
 
@@ -14,7 +15,7 @@ use super::commands::Command;
 use super::config::ServerConfig;
 use super::engine::{Engine, Running};
 use super::error::ApiError;
-use super::history;
+use super::{history, residency};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Result, StatementError};
 use crate::plan::{
@@ -106,12 +107,13 @@ impl PlannedQuery {
         topics.chain(ids).chain([ServiceResource::literal(ResourceType::Group, self.names.group())]).collect()
     }
 
-    /// Creates the topics that the query writes to: the internal ones as the service, and the others as the caller.
+    /// Creates the topics that the query writes to: the internal ones as the service, and the others as the caller. They get
+    /// the region of its sources, which is returned.
     pub(super) async fn create_topics(
         &self,
         engine: &Engine,
         caller: &Caller,
-    ) -> std::result::Result<(), ApiError> {
+    ) -> std::result::Result<Region, ApiError> {
         let (config, admin) = (engine.config(), engine.admin());
         let (partitions, replicas) = topic_size(admin, &self.planned.from.topic).await?;
         let mut inputs = Vec::new();
@@ -121,20 +123,28 @@ impl PlannedQuery {
         let repartitions = repartition_sizes(&self.planned.plan, &inputs);
         let repartitions = repartitions.map_err(|error| ApiError::new(40001, error.to_string()))?;
         let replicas = self.sink.with.replicas.unwrap_or(replicas);
+        let written =
+            [self.needs(&engine.catalogue.lock()).writes, self.repartitions(), self.changelogs()].concat();
+        let region = residency::region_of(engine, &self.planned.plan, written).await?;
         if !self.sink.source.is_source {
-            self.create_output_topics(&engine.clients.admin(caller)?, partitions, replicas).await?;
+            self.create_output_topics(&engine.clients.admin(caller)?, partitions, replicas, &region).await?;
         }
         let internal_replicas = config.internal_replicas.or(Some(replicas));
         for (name, partitions) in self.repartitions().iter().zip(&repartitions) {
-            let mut topic = new_topic(name, *partitions, internal_replicas, "delete");
+            let mut topic = new_topic(name, *partitions, internal_replicas, "delete", &region);
             topic.configs.insert("retention.ms".into(), "-1".into());
             topic.configs.insert("segment.bytes".into(), REPARTITION_SEGMENT_BYTES.to_string().into());
             create_topic(admin, topic).await?;
         }
         // Each task has one partition of each topic, so there are as many tasks as partitions of the largest topic.
         let tasks = inputs.into_iter().chain(repartitions).fold(partitions, i32::max);
-        self.create_changelogs(admin, tasks, internal_replicas).await?;
-        create_topic(admin, new_topic(&config.processing_log(), 1, internal_replicas, "delete")).await
+        self.create_changelogs(admin, tasks, internal_replicas, &region).await?;
+        create_topic(
+            admin,
+            new_topic(&config.processing_log(), 1, internal_replicas, "delete", &Region::ANYWHERE),
+        )
+        .await?;
+        Ok(region)
     }
 
     /// Creates the topic of the result, and the topic for rows without an answer of a model.
@@ -143,6 +153,7 @@ impl PlannedQuery {
         admin: &Admin,
         partitions: i32,
         replicas: i16,
+        region: &Region,
     ) -> std::result::Result<(), ApiError> {
         let Sink { source, with } = &self.sink;
         let policy = match source.kind {
@@ -152,15 +163,17 @@ impl PlannedQuery {
         };
         let policy = with.cleanup_policy.as_deref().unwrap_or(policy);
         let mut topic =
-            new_topic(&source.topic, with.partitions.unwrap_or(partitions), Some(replicas), policy);
+            new_topic(&source.topic, with.partitions.unwrap_or(partitions), Some(replicas), policy, region);
         // The rows of a training set keep the times of their labels, by which the usual retention would delete them at once.
         let histories = self.planned.plan.versioned_tables().filter_map(|table| table.history);
-        let history = histories.max().filter(|history| *history > 7 * DAY_MS && source.kind == SourceKind::Stream);
+        let history =
+            histories.max().filter(|history| *history > 7 * DAY_MS && source.kind == SourceKind::Stream);
         if let Some(retention) = with.retention_ms.or(history) {
             topic.configs.insert("retention.ms".into(), retention.to_string().into());
         }
         history::configure(&mut topic, source);
-        let dead_letters = new_topic(&dead_letter_topic(&source.topic), partitions, Some(replicas), "delete");
+        let dead_letters =
+            new_topic(&dead_letter_topic(&source.topic), partitions, Some(replicas), "delete", region);
         let dead_letters = Some(dead_letters).filter(|_| !self.planned.plan.models.is_empty());
         for topic in [Some(topic), dead_letters].into_iter().flatten() {
             // Without CREATE, the request fails even if the topic exists.
@@ -176,10 +189,11 @@ impl PlannedQuery {
         admin: &Admin,
         partitions: i32,
         replicas: Option<i16>,
+        region: &Region,
     ) -> std::result::Result<(), ApiError> {
         for (name, store) in self.changelogs().iter().zip(&self.planned.plan.stores) {
             let policy = if store.retention.is_some() { "compact,delete" } else { "compact" };
-            let mut topic = new_topic(name, partitions, replicas, policy);
+            let mut topic = new_topic(name, partitions, replicas, policy, region);
             if let Some(retention) = store.retention {
                 // One day more, as in Kafka Streams. Records have the time of their commit, so old rows stay as
                 // long as new ones.
@@ -254,9 +268,10 @@ fn dead_letter_topic(topic: &str) -> String {
     format!("{topic}-dead-letters")
 }
 
-fn new_topic(name: &str, partitions: i32, replicas: Option<i16>, policy: &str) -> NewTopic {
+fn new_topic(name: &str, partitions: i32, replicas: Option<i16>, policy: &str, region: &Region) -> NewTopic {
     let mut topic = NewTopic::new(name, Some(partitions), replicas);
     topic.configs.insert("cleanup.policy".into(), policy.into());
+    topic.configs.extend(region.value().map(|value| (PLACEMENT.into(), value.into())));
     topic
 }
 
@@ -422,6 +437,7 @@ fn job(
         topics,
         changelogs,
         processing_log: config.processing_log(),
+        regions: Regions::new(engine.admin().clone()),
         from_latest: properties.from_latest,
         commit_interval: properties.commit_interval,
         status: Status::default(),

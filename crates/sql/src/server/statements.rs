@@ -17,7 +17,7 @@ use super::error::{ApiError, RequestError};
 use super::inserts::write_row;
 use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
-use super::{connectors, history, inference, predictors, sample};
+use super::{connectors, history, inference, predictors, residency, sample};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Parsed, Variables, parse_all};
 use crate::plan::{Rules, Source, With, insert_values};
@@ -213,11 +213,12 @@ async fn change_kafka(
                 }
             }
             schemas.with_registered_schemas(&query.sink.source).await?;
-            query.create_topics(engine, caller).await?;
+            let region = query.create_topics(engine, caller).await?;
             let mut warnings = Vec::new();
             if !replaces_query {
                 warnings = query.commit_starts(engine.config(), engine.admin(), properties).await?;
             }
+            warnings.extend(residency::check_state(engine, &query.planned.plan, &region).await);
             warnings.extend(history::check_topic(engine.admin(), &query.sink.source).await);
             warnings.extend(history::check_order(&query.planned, &query.sink.source));
             for table in query.planned.plan.versioned_tables() {

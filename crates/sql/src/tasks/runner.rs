@@ -92,6 +92,7 @@ pub(crate) struct Job {
     /// The changelog topics of the plan's stores.
     pub(crate) changelogs: Vec<String>,
     pub(crate) processing_log: String,
+    pub(crate) regions: ottla_service::Regions,
     /// The topic for rows without an answer of a model.
     pub(crate) dead_letters: String,
     /// Whether streams are read from their latest offset, according to `auto.offset.reset`.

@@ -551,7 +551,18 @@ impl RunnerTasks {
     async fn log(&mut self, problem: &Problem) -> Result<(), RunError> {
         self.begin()?;
         self.job.status.add_problem(problem);
-        let value = self.job.log_record(&problem.message);
+        // A message may quote a value, and all queries share the log.
+        let value = match self
+            .job
+            .regions
+            .check_copy(&self.job.plan.input_topics(), &self.job.processing_log)
+            .await
+        {
+            Ok(()) => self.job.log_record(&problem.message),
+            Err(error) => self.job.log_record(&format!(
+                "the message is left out, and SHOW QUERIES has the query's last one: {error}"
+            )),
+        };
         self.producer.send(&ProducerRecord::value(&self.job.processing_log, value.as_bytes())).await?;
         Ok(())
     }

@@ -173,7 +173,7 @@ impl Run {
                     cluster.partitions[partition].replicas.len() == cluster.brokers.len()
                 }
                 Obstacle::NoRoom => self.world.is_tight,
-                Obstacle::NoLeader | Obstacle::Reassigning => false,
+                Obstacle::NoLeader | Obstacle::Reassigning | Obstacle::RegionTooSmall => false,
             };
             self.stats.drained += usize::from(last.obstacles.is_empty());
             let is_explained =

@@ -102,6 +102,7 @@ impl World {
         Cluster {
             brokers: self.used().into_iter().map(broker).collect(),
             partitions: self.partitions.iter().map(partition).collect(),
+            regions: BTreeMap::new(),
         }
     }
 

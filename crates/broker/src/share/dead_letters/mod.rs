@@ -16,6 +16,7 @@ use ottla_io::Clock;
 use ottla_log::producer_state::AppendOrigin;
 use ottla_log::validate::ValidationScratch;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
+use ottla_residency::{Breach, PLACEMENT, Region};
 use ottla_share::{DeadLetterRules, DeadLetterTopic, DeadLetterTopicError, DeadLetters, StatePartition};
 use ottla_wire::api::ResponseBody;
 use ottla_wire::api::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -52,6 +53,8 @@ pub(super) enum DeadLetterError {
     Topic(#[from] DeadLetterTopicError),
     #[error("the topic {topic} cannot be created: {reason}")]
     Create { topic: KafkaString, reason: String },
+    #[error(transparent)]
+    Residency(#[from] Breach),
     #[error("the records to copy cannot be read: {0}")]
     Read(ErrorCode),
     #[error("partition {partition} of {topic} does not take them: {error}: {reason}")]
@@ -152,7 +155,12 @@ impl DeadLetterWriter {
             return Ok(last.range.last);
         }
         let written = async {
-            let target = self.target(&topic, source.key.partition).await?;
+            let region = self.cluster.metadata.peek().region_of(&source.partition.topic().name);
+            let target = self.target(&topic, source.key.partition, &region).await?;
+            // Without a copy, a letter says only where its record is.
+            if config.errors_deadletterqueue_copy_record_enable {
+                region.check_target(&topic, &self.cluster.metadata.peek().region_of(&topic))?;
+            }
             let copies = config.errors_deadletterqueue_copy_record_enable.then(|| {
                 Copies::read(source, letters, first.range.first, target.bytes_max.min(BATCH_BYTES_MAX))
             });
@@ -197,12 +205,17 @@ impl DeadLetterWriter {
     }
 
     /// Finds the partition for the letters of a source partition. Creates the topic if it is missing and the cluster allows that.
-    async fn target(&self, topic: &KafkaString, source_partition: i32) -> Result<Target, DeadLetterError> {
+    async fn target(
+        &self,
+        topic: &KafkaString,
+        source_partition: i32,
+        region: &Region,
+    ) -> Result<Target, DeadLetterError> {
         if let Some(target) = self.find(topic, source_partition)? {
             return Ok(target);
         }
         let failed = |reason: String| DeadLetterError::Create { topic: topic.clone(), reason };
-        self.create(topic).await.map_err(failed)?;
+        self.create(topic, region).await.map_err(failed)?;
         self.find(topic, source_partition)?
             .ok_or_else(|| failed("this broker does not know it yet".to_owned()))
     }
@@ -238,11 +251,11 @@ impl DeadLetterWriter {
         }))
     }
 
-    async fn create(&self, name: &KafkaString) -> Result<(), String> {
+    async fn create(&self, name: &KafkaString, region: &Region) -> Result<(), String> {
         if let Some(fault) = topic_name_fault(name) {
             return Err(fault);
         }
-        let topic = CreatableTopic {
+        let mut topic = CreatableTopic {
             name: name.clone(),
             num_partitions: -1,
             replication_factor: -1,
@@ -252,6 +265,7 @@ impl DeadLetterWriter {
             ],
             ..CreatableTopic::default()
         };
+        topic.configs.extend(region.value().map(|value| topic_config(PLACEMENT, &value)));
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
         let response = self.cluster.topics.controller.create_topics(request).await;
         for topic in response.map_err(|error| error.to_string())?.topics {

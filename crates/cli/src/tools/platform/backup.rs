@@ -36,6 +36,11 @@ const KEEP: OptionSpec = OptionSpec::value(
     "DURATION",
     "Keep what a restore needs for any moment of this time, such as 30d, and delete older runs. One run in each such period is a full one.",
 );
+const RACK: OptionSpec = OptionSpec::value(
+    "rack",
+    "RACK",
+    "The rack that URL counts as. Topics with ottla.placement are backed up only if it allows this rack.",
+);
 
 /// How often a long copy says how far it has come.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -47,7 +52,18 @@ pub(crate) const TOOL: Tool = Tool {
     description: "Copies the topics of a running cluster to URL, with their configurations, the offsets of groups, ACLs and quotas. Schemas, SQL queries and connectors are in topics. URL is s3://bucket/prefix, gs://, az:// or a folder. Each run adds only what is new, and counts only once it is whole. The exit status is 1 also after a whole run, if records were deleted or lost before it could copy them. list URL shows the runs. verify URL reads everything, and names what is damaged. ottla restore brings it back.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("URL_OR_COMMAND"), Operand::optional("URL")],
-        options: &[TOPICS, EXCLUDE, FOLLOW, INTERVAL, FULL, KEEP, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        options: &[
+            TOPICS,
+            EXCLUDE,
+            FOLLOW,
+            INTERVAL,
+            FULL,
+            KEEP,
+            RACK,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
         examples: &[
             ("ottla backup /mnt/backups/kafka", "Adds what is new to the backup in this folder."),
             (
@@ -72,7 +88,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         _ => return Err(Stop::Usage("Give a URL alone, or after list or verify.".to_owned())),
     };
     if let Some(option) =
-        [TOPICS, EXCLUDE, FOLLOW, INTERVAL, FULL, KEEP].iter().find(|option| arguments.has(option))
+        [TOPICS, EXCLUDE, FOLLOW, INTERVAL, FULL, KEEP, RACK].iter().find(|option| arguments.has(option))
     {
         return Err(Stop::Usage(format!("--{} is for a run, not for {command}.", option.name)));
     }
@@ -151,6 +167,7 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
         topics: topic_filter(arguments)?,
         is_full: arguments.has(&FULL),
         keep: length_of_time(arguments, &KEEP)?,
+        rack: arguments.value(&RACK)?.map(str::to_owned),
     };
     let settings = store_settings(url, console)?;
     let (backup, admin) = (open(&settings)?, admin(arguments).await?);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use ottla_balance::{Cluster, PartitionId, Plan, Tolerance};
+use ottla_balance::{Cluster, PartitionId, Tolerance};
 use ottla_broker::Node;
 use ottla_client::Admin;
 use ottla_client::admin::DescribeClusterOptions;
@@ -171,16 +171,20 @@ impl<'a> Balancer<'a> {
     async fn step(&mut self, survey: Survey, mut throttle: Throttle) -> anyhow::Result<()> {
         let is_under_way = self.is_under_way;
         let planning = tokio::task::spawn_blocking(move || {
-            let is_uneven =
-                is_under_way || !ottla_balance::balance(&survey.cluster, Tolerance::Wide).moves.is_empty();
-            let plan = if is_uneven {
-                ottla_balance::balance(&survey.cluster, Tolerance::Narrow)
-            } else {
-                Plan::default()
-            };
+            let within = |tolerance| ottla_balance::balance(&survey.cluster, tolerance);
+            let at_rest =
+                (!is_under_way).then(|| within(Tolerance::Wide)).filter(|plan| plan.moves.is_empty());
+            let plan = at_rest.unwrap_or_else(|| within(Tolerance::Narrow));
             (plan, survey)
         });
         let (mut plan, survey) = planning.await?;
+        if !plan.obstacles.is_empty() {
+            let cause = super::report::obstacles(&plan);
+            tracing::warn!(
+                cause = cause.trim(),
+                "automatic balancing cannot move replicas into their region"
+            );
+        }
         if throttle.former_owner() == Some(Owner::Command) {
             throttle.remove(&survey).await?;
             throttle = Throttle::find(&self.admin, &survey).await?;

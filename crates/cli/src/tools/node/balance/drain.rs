@@ -41,11 +41,9 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
     }
 
     let plan = ottla_balance::drain(&command.survey.cluster, &nodes);
-    if plan
-        .obstacles
-        .iter()
-        .any(|(_, obstacle)| matches!(obstacle, Obstacle::TooFewBrokers | Obstacle::NoRoom))
-    {
+    if plan.obstacles.iter().any(|(_, obstacle)| {
+        matches!(obstacle, Obstacle::TooFewBrokers | Obstacle::RegionTooSmall | Obstacle::NoRoom)
+    }) {
         return Err(anyhow!(
             "nothing has changed, since {named} cannot be drained:\n{}",
             report::obstacles(&plan)

@@ -7,6 +7,7 @@ mod auto;
 mod command;
 mod drain;
 mod report;
+mod residency;
 mod run;
 mod survey;
 mod throttle;
@@ -14,6 +15,7 @@ mod throttle;
 use ottla_balance::{Plan, Tolerance};
 
 pub(crate) use auto::keep_balanced;
+pub(crate) use residency::RESIDENCY;
 
 use crate::frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
@@ -39,7 +41,7 @@ pub(crate) const BALANCE: Tool = Tool {
     name: "balance",
     script: None,
     summary: "Even out disks, traffic and leaders among the brokers.",
-    description: "Moves replicas and leaders until the brokers differ little in disk space, traffic and leaders, and puts the replicas of a partition into different racks. It shows its plan and asks, and then moves a few partitions at a time, under a throttle that it removes in the end. Ctrl-C stops it, and the same command continues.",
+    description: "Moves replicas and leaders until the brokers differ little in disk space, traffic and leaders, and puts the replicas of a partition into different racks. Replicas outside the region of their topic (ottla.placement) move into it; the exit status is 1 if some cannot. It shows its plan and asks, and then moves a few partitions at a time, under a throttle that it removes in the end. Ctrl-C stops it, and the same command continues.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[THROTTLE, DRY_RUN, LIST, YES, CANCEL, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
@@ -86,7 +88,15 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     report::write_notes(console.out(), &command.survey)?;
     if plan.moves.is_empty() && !command.has_leftovers() {
         report::write_loads(console.out(), &command.survey.cluster, None)?;
+        check_regions(&plan)?;
         return Ok(writeln!(console.out(), "\nNothing to move: no move would make the brokers more even.")?);
+    }
+    if !plan.obstacles.is_empty() {
+        writeln!(
+            console.out(),
+            "Some replicas will stay outside their region:\n{}\n",
+            report::obstacles(&plan)
+        )?;
     }
     if !command.propose(console, &plan, "Balance?")? {
         return Ok(());
@@ -100,7 +110,20 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         )
         .await?;
     report::write_loads(console.out(), &command.survey.cluster, None)?;
+    if !command.survey.cluster.regions.is_empty() {
+        check_regions(&self::plan(&command.survey))?;
+    }
     Ok(writeln!(console.out(), "\nDone.")?)
+}
+
+/// Fails if a plan of `balance` leaves replicas outside their region.
+fn check_regions(plan: &Plan) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        plan.obstacles.is_empty(),
+        "replicas stay outside their region:\n{}",
+        report::obstacles(plan)
+    );
+    Ok(())
 }
 
 fn plan(survey: &Survey) -> Plan {

@@ -17,7 +17,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(10);
 /// After this time without progress, the line says what the run waits for.
 const STALLED: Duration = Duration::from_secs(30);
 
-fn size(bytes: u64) -> String {
+pub(super) fn size(bytes: u64) -> String {
     disk::size(i64::try_from(bytes).unwrap_or(i64::MAX))
 }
 
@@ -171,6 +171,10 @@ pub(super) fn obstacles(plan: &Plan) -> String {
             Obstacle::TooFewBrokers => {
                 "each other broker has a replica already, or is down or cordoned. Add a broker with `ottla join`, or lower the \
                  replication factor with `ottla reassign-partitions`"
+            }
+            Obstacle::RegionTooSmall => {
+                "the topic's region (ottla.placement) has too few brokers that take replicas. Add one with such a broker.rack, or \
+                 lower the replication factor with `ottla reassign-partitions`"
             }
             Obstacle::NoRoom => {
                 "the other disks would be more than 90 % full. Add a broker or a disk, or delete records"

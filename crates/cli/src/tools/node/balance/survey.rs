@@ -7,14 +7,23 @@ use anyhow::{Context, bail};
 use futures_util::future::join_all;
 use ottla_balance::messages::TrafficReport;
 use ottla_balance::{Broker, BrokerState, Cluster, Disk, Move, Partition, PartitionId, Traffic};
-use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, Reassignment, TopicSelector};
+use ottla_client::admin::{
+    ConfigEntry, ConfigResource, ConfigResourceType, DescribeClusterOptions, DescribeTopicsOptions,
+    Reassignment, TopicSelector,
+};
 use ottla_client::{Admin, ApiError, CallOptions, ClientError, Target, TopicPartition};
+use ottla_residency::{PLACEMENT, PREFIXES, PrefixRules, Region, STORE_RACK};
 use ottla_wire::api::describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
 };
 use ottla_wire::api::metadata::{MetadataRequest, MetadataResponse};
 use ottla_wire::{ErrorCode, KafkaString};
 use tokio::time::Instant;
+
+use super::throttle::describe;
+use crate::tools::kafka::reassign_partitions::throttles;
+
+const TIERED: &str = "remote.storage.enable";
 
 /// How long a broker may take to describe its logs.
 const LOG_DIRS_MAX: Duration = Duration::from_secs(10);
@@ -25,6 +34,12 @@ pub(super) struct Survey {
     pub(super) cluster: Cluster,
     /// The reassignments that run, whichever tool has begun them.
     pub(super) reassigning: BTreeMap<PartitionId, Move>,
+    /// The regions for prefixes. Those of the cluster's topics include them.
+    pub(super) rules: PrefixRules,
+    /// The rack that the store of tiered storage counts as.
+    pub(super) store_rack: Option<String>,
+    /// The topics with segments in that store.
+    pub(super) tiered: BTreeSet<KafkaString>,
     /// The size of each replica that a broker has described.
     sizes: BTreeMap<PartitionId, BTreeMap<i32, u64>>,
 }
@@ -62,7 +77,38 @@ impl Survey {
             survey.add_broker(node.id, node.rack, log_dirs);
         }
         survey.check_hidden_topics(admin).await?;
+        survey.add_regions(admin).await?;
         Ok(survey)
+    }
+
+    async fn add_regions(&mut self, admin: &Admin) -> anyhow::Result<()> {
+        fn value<'a>(entries: &'a [ConfigEntry], key: &str) -> Option<&'a str> {
+            entries.iter().find(|entry| entry.name == key)?.value.as_deref().map(str::trim)
+        }
+        let all_brokers = [ConfigResource::new(ConfigResourceType::Broker, "")];
+        for (_, entries) in describe(admin, &all_brokers, &[PREFIXES, STORE_RACK]).await? {
+            let rules = PrefixRules::parse(value(&entries, PREFIXES).unwrap_or_default());
+            self.rules = rules.with_context(|| format!("cannot read {PREFIXES}"))?;
+            self.store_rack = value(&entries, STORE_RACK).map(str::to_owned);
+        }
+        let topics: Vec<_> = self.topics().into_iter().map(throttles::topic).collect();
+        for (topic, entries) in describe(admin, &topics, &[PLACEMENT, TIERED]).await? {
+            let region =
+                Region::stored(value(&entries, PLACEMENT)).intersection(&self.rules.region_of(&topic));
+            self.tiered.extend((value(&entries, TIERED) == Some("true")).then(|| topic.clone()));
+            self.cluster.regions.extend((!region.is_anywhere()).then_some((topic, region)));
+        }
+        Ok(())
+    }
+
+    pub(super) fn topics(&self) -> BTreeSet<&KafkaString> {
+        self.cluster.partitions.keys().map(|id| &id.topic).collect()
+    }
+
+    /// The bytes of a replica. One on a broker that does not answer counts as large as the largest.
+    pub(super) fn size_on(&self, broker: i32, id: &PartitionId) -> u64 {
+        let described = self.sizes.get(id).and_then(|sizes| sizes.get(&broker)).copied();
+        described.or_else(|| Some(self.cluster.partitions.get(id)?.bytes)).unwrap_or(0)
     }
 
     fn add_partitions(

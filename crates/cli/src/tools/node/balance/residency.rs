@@ -1,0 +1,286 @@
+//! `residency`: shows the regions of topics, where their bytes are, and each breach.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+
+use anyhow::Context;
+use ottla_balance::{PartitionId, Tolerance};
+use ottla_client::admin::GroupFilter;
+use ottla_client::{Admin, Target};
+use ottla_mirror::listed;
+use ottla_residency::messages::UnawareNodes;
+use ottla_residency::{PLACEMENT, PREFIXES, Region, STORE_RACK, rack_text};
+use ottla_wire::KafkaString;
+use ottla_wire::api::describe_cluster::DescribeClusterRequest;
+
+use super::report::{count, obstacles, size};
+use super::survey::Survey;
+use crate::frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Run, Stop, Syntax, TIMEOUT, Tool,
+    write_columns,
+};
+
+/// The group of an SQL query begins with this, and its internal topics begin with the group.
+const SQL_GROUPS: &str = "_confluent-ksql-";
+const MODEL_CALLS: &str = "_ottla_model_calls";
+
+pub(crate) const RESIDENCY: Tool = Tool {
+    name: "residency",
+    script: None,
+    summary: "Show where topics must stay, where they are, and each breach.",
+    description: "Lists the rules of ottla.placement and ottla.placement.prefixes, the racks that hold the bytes of each such topic, and each breach: replicas, tiered segments, and topics or state of SQL queries outside the region. The exit status is 1 if there is a breach. It changes nothing; ottla balance moves replicas into their region.",
+    syntax: Syntax::Operands {
+        operands: &[],
+        options: &[BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        examples: &[("ottla residency", "The rules, and what breaks them.")],
+    },
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+/// The topics that each SQL query has read, by its group.
+type Queries = BTreeMap<KafkaString, BTreeSet<KafkaString>>;
+
+#[derive(Default)]
+struct Findings {
+    breaches: Vec<String>,
+    warnings: Vec<String>,
+}
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let admin = arguments.admin().await?;
+    let survey = Box::pin(Survey::take(&admin)).await?;
+    let mut findings = Findings::default();
+    let request = DescribeClusterRequest {
+        unknown_tagged_fields: UnawareNodes::default().to_fields(),
+        ..Default::default()
+    };
+    let described =
+        admin.client().request(&Target::Any, request).await.context("cannot describe the cluster")?;
+    findings.add_unaware(UnawareNodes::within(&described.unknown_tagged_fields));
+    if !survey.cluster.regions.is_empty() {
+        findings.add_replicas(&survey);
+        let nodes = ottla_service::nodes_with_sql(&admin).await.context("cannot find the SQL servers")?;
+        let nodes: Vec<i32> = nodes.iter().map(|node| node.id).collect();
+        findings.add_queries(&survey, &queries(&admin).await.context("cannot list the SQL queries")?, &nodes);
+    }
+    write(console.out(), &survey, &findings)?;
+    findings.warnings.iter().try_for_each(|warning| writeln!(console.err()?, "Warning: {warning}"))?;
+    if findings.breaches.is_empty() { Ok(()) } else { Err(Stop::Status(1)) }
+}
+
+async fn queries(admin: &Admin) -> anyhow::Result<Queries> {
+    let (groups, errors) = admin.list_groups(&GroupFilter::default()).await?;
+    errors.into_iter().next().map_or(Ok(()), Err)?;
+    let groups: Vec<_> =
+        groups.into_iter().map(|group| group.group_id).filter(|id| id.starts_with(SQL_GROUPS)).collect();
+    let mut queries = Queries::new();
+    for (group, offsets) in admin.list_offsets_of_groups(&groups).await {
+        queries.insert(group, offsets?.into_keys().map(|partition| partition.topic).collect());
+    }
+    Ok(queries)
+}
+
+fn rack_of(survey: &Survey, broker: i32) -> Option<&str> {
+    survey.cluster.brokers.get(&broker)?.rack.as_deref()
+}
+
+/// The partitions of a topic on each broker, also those that are about to leave it.
+fn replicas_of<'a>(survey: &'a Survey, topic: &KafkaString) -> BTreeMap<i32, BTreeSet<&'a PartitionId>> {
+    let id = |index| PartitionId { topic: topic.clone(), index };
+    let mut replicas = BTreeMap::<_, BTreeSet<_>>::new();
+    for (id, partition) in survey.cluster.partitions.range(id(0)..=id(i32::MAX)) {
+        let leaving = survey.reassigning.get(id).into_iter().flat_map(|one| &one.from);
+        for &broker in partition.replicas.iter().chain(leaving) {
+            replicas.entry(broker).or_default().insert(id);
+        }
+    }
+    replicas
+}
+
+impl Findings {
+    fn add_unaware(&mut self, unaware: Option<UnawareNodes>) {
+        let other = format!("Apache Kafka or an earlier release, without {PLACEMENT}");
+        let Some(UnawareNodes { controllers, brokers }) = unaware else {
+            self.warnings.push(format!("the broker that has answered runs {other}. Rules may be hidden, and controllers may ignore them."));
+            return;
+        };
+        self.warnings.extend(controllers.iter().map(|id| {
+            format!("controller {id} runs {other}. While it is active, it places replicas anywhere, and it may drop the key.")
+        }));
+        self.warnings.extend(brokers.iter().map(|id| {
+            format!("broker {id} runs {other}. It hides the key from the SQL queries, connectors, backups and tools that ask it.")
+        }));
+    }
+
+    fn add_replicas(&mut self, survey: &Survey) {
+        for (topic, region) in &survey.cluster.regions {
+            for (broker, partitions) in replicas_of(survey, topic) {
+                if !survey.cluster.may_hold(broker, topic) {
+                    self.breaches.push(format!(
+                        "{topic} must stay in {region}, but broker {broker} with {} has {} of it: {}. `ottla balance` moves that.",
+                        rack_text(rack_of(survey, broker)),
+                        size(partitions.iter().map(|id| survey.size_on(broker, id)).sum()),
+                        listed(&partitions)
+                    ));
+                }
+            }
+            if survey.tiered.contains(topic) && !region.allows(survey.store_rack.as_deref()) {
+                self.breaches.push(format!(
+                    "{topic} must stay in {region}, but is tiered to a store with {}. Set {STORE_RACK} if the store is in the region. \
+                     Otherwise remote.storage.enable=false,remote.log.delete.on.disable=true deletes the segments there.",
+                    rack_text(survey.store_rack.as_deref())
+                ));
+            }
+        }
+        if !self.breaches.is_empty() {
+            let plan = ottla_balance::balance(&survey.cluster, Tolerance::Wide);
+            self.warnings.extend(
+                (!plan.obstacles.is_empty())
+                    .then(|| format!("some replicas cannot move now:\n{}", obstacles(&plan))),
+            );
+        }
+    }
+
+    /// A query that is older than the rule of its source has topics without that rule. `nodes` are those with an SQL server.
+    fn add_queries(&mut self, survey: &Survey, queries: &Queries, nodes: &[i32]) {
+        let region_of = |topic: &str| survey.cluster.regions.get(topic).cloned().unwrap_or_default();
+        let topics = survey.topics();
+        for (group, read) in queries {
+            let query = group.split_once("query_").map_or(group.as_str(), |(_, query)| query);
+            let prefix = format!("{group}-");
+            let sources = read.iter().filter(|topic| !topic.starts_with(&prefix));
+            let region = sources.fold(Region::ANYWHERE, |all, topic| all.intersection(&region_of(topic)));
+            if region.is_anywhere() {
+                continue;
+            }
+            if region.is_nowhere() {
+                self.breaches.push(format!(
+                    "The query {query} reads topics whose regions share no rack: {}. End it.",
+                    listed(read)
+                ));
+                continue;
+            }
+            let names = || topics.iter().map(|topic| topic.as_str());
+            let internal: Vec<&str> = names().filter(|topic| topic.starts_with(&prefix)).collect();
+            let result = names().find(|topic| Some(*topic) == result_name(query));
+            for topic in internal.iter().copied().chain(result) {
+                let breach = region.check_target(topic, &region_of(topic)).err();
+                self.breaches.extend(breach.map(|breach| format!("From the query {query}, {breach}")));
+            }
+            if result.is_none() && !query.starts_with("CST_") {
+                self.warnings.push(format!(
+                    "the result of the query {query} must stay in {region}. If the query is older than that rule, set {PLACEMENT} on \
+                     its topic, which SHOW QUERIES names."
+                ));
+            }
+            let has_state = internal.iter().any(|topic| topic.ends_with("-changelog"));
+            for &node in nodes.iter().filter(|node| has_state && !region.allows(rack_of(survey, **node))) {
+                self.breaches.push(format!(
+                    "The state of the query {query} must stay in {region}, but node {node} with {} runs SQL. Remove its \
+                     ottla.sql.listener and its directory of SQL's state, or end the query.",
+                    rack_text(rack_of(survey, node))
+                ));
+            }
+        }
+        let of_calls = region_of(MODEL_CALLS);
+        if topics.iter().any(|topic| **topic == MODEL_CALLS)
+            && !survey.cluster.regions.values().all(|region| of_calls.is_within(region))
+        {
+            self.warnings.push(format!(
+                "{MODEL_CALLS} may lie in {of_calls}, and has what SELECT statements and queries that are older than a rule ask of \
+                 models. Set its {PLACEMENT}, or use ottla.sql.model.audit=hashes."
+            ));
+        }
+    }
+}
+
+/// The stream or table that a query such as `CSAS_ORDERS_7` makes. Its topic has that name, unless the statement gives another.
+fn result_name(query: &str) -> Option<&str> {
+    let rest = query.strip_prefix("CSAS_").or_else(|| query.strip_prefix("CTAS_"))?;
+    Some(rest.rsplit_once('_')?.0)
+}
+
+fn write(out: &mut dyn Write, survey: &Survey, findings: &Findings) -> io::Result<()> {
+    let prefixes: Vec<_> =
+        survey.rules.iter().map(|(prefix, region)| [prefix.to_owned(), region.to_string()]).collect();
+    if prefixes.is_empty() && survey.cluster.regions.is_empty() {
+        return writeln!(out, "No topic has {PLACEMENT}, and the cluster has no {PREFIXES}.");
+    }
+    if !prefixes.is_empty() {
+        write_columns(out, [Column::Left("PREFIX"), Column::Left("REGION")], &prefixes)?;
+        writeln!(out)?;
+    }
+    let row = |(topic, region): (&KafkaString, &Region)| {
+        let mut racks = BTreeMap::<&str, u64>::new();
+        for (broker, partitions) in replicas_of(survey, topic) {
+            let bytes: u64 = partitions.iter().map(|id| survey.size_on(broker, id)).sum();
+            *racks.entry(rack_of(survey, broker).unwrap_or("no rack")).or_default() += bytes;
+        }
+        let store = survey
+            .tiered
+            .contains(topic)
+            .then(|| format!("{} (tiered)", survey.store_rack.as_deref().unwrap_or("no rack")));
+        let places: Vec<String> =
+            racks.iter().map(|(rack, bytes)| format!("{rack} ({})", size(*bytes))).chain(store).collect();
+        [topic.to_string(), region.to_string(), places.join(", ")]
+    };
+    let rows: Vec<_> = survey.cluster.regions.iter().map(row).collect();
+    write_columns(out, [Column::Left("TOPIC"), Column::Left("REGION"), Column::Left("STORED IN")], &rows)?;
+    writeln!(out)?;
+    if findings.breaches.is_empty() {
+        return writeln!(out, "No breach in {}.", count(rows.len(), "topic"));
+    }
+    findings.breaches.iter().try_for_each(|breach| writeln!(out, "Breach: {breach}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_balance::{Broker, BrokerState, Partition};
+    use ottla_residency::PrefixRules;
+
+    use super::*;
+
+    #[test]
+    fn each_kind_of_breach_is_named() {
+        let group = "_confluent-ksql-default_query_CTAS_SUMS_3";
+        let mut survey = Survey::default();
+        for (id, rack) in [(1, "eu-1"), (2, "us-1")] {
+            survey
+                .cluster
+                .brokers
+                .insert(id, Broker { rack: Some(rack.to_owned()), state: BrokerState::Serving, disk: None });
+        }
+        for topic in ["eu.orders", "SUMS", MODEL_CALLS, &format!("{group}-store-changelog")] {
+            let partition =
+                Partition { replicas: vec![1, 2], leader: Some(1), bytes: 2048, ..Partition::default() };
+            survey.cluster.partitions.insert(PartitionId { topic: topic.into(), index: 0 }, partition);
+        }
+        survey.rules = PrefixRules::parse("eu.:eu-*").unwrap();
+        survey.cluster.regions.insert("eu.orders".into(), survey.rules.region_of("eu.orders"));
+        survey.tiered.insert("eu.orders".into());
+        let queries = [group, "_confluent-ksql-default_query_INSERTQUERY_5"]
+            .map(|group| (group.into(), ["eu.orders".into()].into()));
+
+        let (mut findings, mut out) = (Findings::default(), Vec::new());
+        findings.add_unaware(Some(UnawareNodes { controllers: vec![3], brokers: Vec::new() }));
+        findings.add_replicas(&survey);
+        findings.add_queries(&survey, &queries.into(), &[1, 2]);
+        write(&mut out, &survey, &findings).unwrap();
+        let said = String::from_utf8(out).unwrap() + &findings.warnings.join("\n");
+        for words in [
+            "eu-1 (2.0 KiB), us-1 (2.0 KiB), no rack (tiered)",
+            "broker 2 with rack us-1 has 2.0 KiB of it: eu.orders-0.",
+            "is tiered to a store with no rack",
+            "-store-changelog would get records that must stay in eu-*",
+            "the topic SUMS would get records that must stay in eu-*",
+            "node 2 with rack us-1 runs SQL",
+            "controller 3 runs Apache Kafka or an earlier release",
+            "has too few brokers",
+            "the result of the query INSERTQUERY_5 must stay in eu-*",
+            "_ottla_model_calls may lie in any rack",
+        ] {
+            assert!(said.contains(words), "{words} is not in {said}");
+        }
+        assert_eq!(findings.breaches.len(), 5, "{said}");
+    }
+}
