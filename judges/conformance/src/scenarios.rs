@@ -34,6 +34,7 @@ mod questions;
 mod recipes;
 mod registries;
 mod replacement;
+mod residency;
 mod rest;
 mod schemas;
 mod security;
@@ -64,6 +65,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     iceberg::SCENARIO.name,
     mcp::SCENARIO.name,
     questions::SCENARIO.name,
+    residency::SCENARIO.name,
     vector_sinks::SCENARIO.name,
 ];
 
@@ -122,6 +124,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     backup::SCENARIO,
     moves::SCENARIO,
     balancing::SCENARIO,
+    residency::SCENARIO,
     volumes::SCENARIO,
     tiered::SCENARIO,
     tiered::FAULTS,

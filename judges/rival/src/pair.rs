@@ -39,7 +39,7 @@ impl Pair {
             Product::Ottla => {
                 let mut ottla = Command::new(&self.ottla);
                 // Called by the script's name, it has the exit status of Kafka's script.
-                let has_script = !["balance", "drain", "join"].contains(&name);
+                let has_script = !["backup", "balance", "drain", "join", "residency"].contains(&name);
                 ottla.arg(if has_script { format!("kafka-{name}") } else { name.to_owned() });
                 Ok(ottla)
             }
