@@ -7,16 +7,18 @@
 //!
 //! Start at [`log`], the log of one partition. The others: [`compaction`] (a log that the cleaner compacts),
 //! [`cluster`] (the quorum of controllers), [`replicas`] (replication between brokers), [`group`] (the groups of one
-//! coordinator), [`txn`] (transactions), [`share`] (a share group), [`remote`] (tiered storage) and [`balance`] (plans
+//! coordinator), [`txn`] (transactions), [`share`] (a share group), [`remote`] (tiered storage), [`residency`] (regions of topics) and [`balance`] (plans
 //! that move partitions).
 
 pub mod balance;
 pub mod cluster;
 pub mod compaction;
+mod controller;
 pub mod group;
 pub mod log;
 pub mod remote;
 pub mod replicas;
+pub mod residency;
 mod rounds;
 pub mod share;
 pub mod txn;

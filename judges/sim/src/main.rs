@@ -8,7 +8,7 @@ use std::time::Instant;
 use clap::{Parser, Subcommand};
 use ottla_sim::group::{self, run_operations};
 use ottla_sim::txn::{self, run_events, trace_world};
-use ottla_sim::{balance, cluster, compaction, log, remote, replicas, share};
+use ottla_sim::{balance, cluster, compaction, log, remote, replicas, residency, share};
 
 /// Runs Ottla's real code in a simulated environment, from one seed
 #[derive(Debug, Parser)]
@@ -22,6 +22,8 @@ struct Cli {
 enum Simulation {
     /// Plans that drain and balance random clusters, with brokers that stop and runs that are killed
     Balance(RoundOptions<balance::Plant>),
+    /// The controller and the planner with topics that must stay in their regions
+    Residency(RoundOptions<residency::Plant>),
     /// The log of one partition, with crashes and disk faults
     Log(RoundOptions<log::Plant>),
     /// A log that the cleaner compacts, with crashes and disk faults
@@ -92,6 +94,16 @@ struct RoundOptions<P: Planted> {
 trait Planted: Copy + Debug + Send + Sync + 'static {
     fn all() -> Vec<Self>;
     fn name(self) -> &'static str;
+}
+
+impl Planted for residency::Plant {
+    fn all() -> Vec<Self> {
+        Self::ALL.to_vec()
+    }
+
+    fn name(self) -> &'static str {
+        self.name()
+    }
 }
 
 impl Planted for balance::Plant {
@@ -192,6 +204,10 @@ fn parse_plant<P: Planted>(name: &str) -> Result<P, String> {
 
 fn main() -> ExitCode {
     match Cli::parse().simulation {
+        Simulation::Residency(options) if options.trace => {
+            trace(options.seed, residency::trace_round(options.seed, options.plant))
+        }
+        Simulation::Residency(options) => run("residency", &options, residency::run_rounds),
         Simulation::Balance(options) if options.trace => {
             trace(options.seed, balance::trace_round(options.seed, options.plant))
         }

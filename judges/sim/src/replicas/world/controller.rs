@@ -2,23 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use ottla_config::{Layers, ServerConfig, Written};
-use ottla_controller::features::{self, ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION, VersionRange};
 use ottla_controller::health::{HealthReport, Observation};
 use ottla_controller::image::{LeaderRecoveryState, PartitionRegistration, Provenance};
-use ottla_controller::{Controller, ControllerOptions, Outcome, VersionedRecord, Via};
+use ottla_controller::{Controller, Outcome, VersionedRecord, Via};
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_replica::{Assignment, Brokers, ServingBroker, TopicIdPartition};
 use ottla_wire::Uuid;
 use ottla_wire::api::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use ottla_wire::api::broker_heartbeat::BrokerHeartbeatRequest;
-use ottla_wire::api::broker_registration::{BrokerRegistrationRequest, Feature, Listener};
 use ottla_wire::api::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest};
-use ottla_wire::metadata::feature_level::FeatureLevelRecord;
 
-const NODE: &str = "process.roles=broker,controller\nnode.id=100\ncontroller.listener.names=CONTROLLER\n\
-                    listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n\
-                    controller.quorum.voters=100@localhost:9093\nmin.insync.replicas=2\n";
+use crate::controller::{new_controller, registration};
 
 /// The metadata of the partition at one moment.
 #[derive(Debug, Clone, PartialEq)]
@@ -58,28 +52,8 @@ pub(crate) struct Metadata {
 impl Metadata {
     /// Starts a cluster with brokers 1 to `brokers`, which all have a replica of the one partition.
     pub(crate) fn new(now: Timestamp, brokers: i32) -> Self {
-        let written = Written::from_file("server.properties", NODE.as_bytes()).expect("properties");
-        let level = |(name, feature_level): (&str, i16)| VersionedRecord {
-            record: FeatureLevelRecord { name: name.into(), feature_level, ..FeatureLevelRecord::default() }
-                .into(),
-            version: 0,
-        };
-        let options = ControllerOptions {
-            node_id: 100,
-            cluster_id: "cluster".to_owned(),
-            supported_features: features::supported_features(true),
-            static_voters: vec![100],
-            config: ServerConfig::from_written(&written).expect("a valid configuration"),
-            layers: Layers::new(&written),
-            bootstrap: [(METADATA_VERSION, 30), (ELIGIBLE_LEADER_REPLICAS_VERSION, 1)].map(level).into(),
-        };
-        let mut next_id = 0_u128;
-        let unique = move || {
-            next_id += 1 << 64 | 1;
-            next_id.to_be_bytes()
-        };
         let mut metadata = Self {
-            controller: Controller::new(options, Box::new(unique)),
+            controller: new_controller(),
             next_offset: Offset(0),
             views: Vec::new(),
             partition: TopicIdPartition { topic: Uuid::ZERO, partition: 0 },
@@ -152,27 +126,7 @@ impl Metadata {
         start: u64,
         stopped: Option<i64>,
     ) -> Option<i64> {
-        let feature = |(name, range): (&String, &VersionRange)| Feature {
-            name: name.as_str().into(),
-            min_supported_version: range.min,
-            max_supported_version: range.max,
-            ..Feature::default()
-        };
-        let request = BrokerRegistrationRequest {
-            broker_id: broker,
-            cluster_id: "cluster".into(),
-            incarnation_id: Uuid::from_halves(broker.unsigned_abs().into(), start),
-            listeners: vec![Listener {
-                name: "PLAINTEXT".into(),
-                host: "localhost".into(),
-                port: 9092,
-                ..Listener::default()
-            }],
-            features: features::supported_features(true).iter().map(feature).collect(),
-            log_dirs: vec![Uuid::from_halves(1000, broker.unsigned_abs().into())],
-            previous_broker_epoch: stopped.unwrap_or(-1),
-            ..BrokerRegistrationRequest::default()
-        };
+        let request = registration(broker, start, stopped);
         let outcome = self.controller.handle_broker_registration(now, &request, 4, self.next_offset);
         let response = self.apply(now, outcome);
         (response.error_code == 0).then_some(response.broker_epoch)
