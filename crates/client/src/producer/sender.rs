@@ -346,6 +346,7 @@ impl Sender {
         drop(state);
         match settled {
             Settled::Failed => self.shared.metrics.records_failed.add(records as usize),
+            Settled::SortedOut(failed) => self.shared.metrics.records_failed.add(failed),
             Settled::Split => {
                 self.shared.metrics.batches_split.add(1);
                 if let Some(topic) = self.shared.topics.read().get(partition.topic.as_str()) {

@@ -313,18 +313,20 @@ async fn batch_forgotten_by_new_leader_is_written_once() {
     let producer = producer(&nodes(&brokers), &options);
     // Broker 2 has to return the new leader.
     producer.send(&to(1, "other")).await.unwrap().done().await.unwrap();
+    // No batch follows the very first one before that is acknowledged.
+    producer.send(&to(0, "record 0")).await.unwrap().done().await.unwrap();
     brokers.lock().faults.push_back(Fault::Silence);
-    let first = producer.send(&to(0, "record 0")).await.unwrap();
+    let first = producer.send(&to(0, "record 1")).await.unwrap();
     tokio::time::sleep(Duration::from_millis(100)).await;
     brokers.lock().leaders = vec![2, 2];
     producer.client().metadata().request_update();
     tokio::time::sleep(Duration::from_millis(200)).await;
-    for value in &counted(8)[1..] {
+    for value in &counted(9)[2..] {
         producer.send(&to(0, value)).await.unwrap().done().await.unwrap();
     }
     assert!(matches!(first.done().await, Err(ProduceError::Expired { .. })));
-    producer.send(&to(0, "record 8")).await.unwrap().done().await.unwrap();
-    assert_eq!(brokers.lock().logs[&0], counted(9));
+    producer.send(&to(0, "record 9")).await.unwrap().done().await.unwrap();
+    assert_eq!(brokers.lock().logs[&0], counted(10));
 }
 
 #[tokio::test(start_paused = true)]
@@ -459,8 +461,9 @@ async fn missing_partition_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn invalid_records_are_named_in_a_batch() {
     let brokers = Brokers::new(&[1]);
+    let is_first = AtomicBool::new(true);
     let nodes = Nodes::new(move |asked| match &asked.body {
-        RequestBody::Produce(_) => {
+        RequestBody::Produce(_) if is_first.swap(false, Ordering::Relaxed) => {
             let bad = BatchIndexAndErrorMessage {
                 batch_index: 1,
                 batch_index_error_message: Some("no key".into()),
@@ -480,10 +483,11 @@ async fn invalid_records_are_named_in_a_batch() {
         }
         _ => brokers.lock().answer(asked),
     });
-    let producer = producer(&nodes, &[]);
+    let producer = producer(&nodes, &[("batch.size", "200")]);
     let good = producer.send(&to(0, "good")).await.unwrap();
     let bad = producer.send(&to(0, "bad")).await.unwrap();
-    assert!(matches!(good.done().await, Err(ProduceError::InBadCompany)));
+    assert_eq!(send_all(&producer, 0, 100).await, offsets(101)[1..]);
+    assert_eq!(good.done().await.unwrap().offset.0, 0);
     assert_eq!(bad.done().await.unwrap_err().to_string(), "INVALID_RECORD: no key");
 }
 

@@ -81,6 +81,8 @@ pub(in crate::producer) struct Batches {
     /// Whether a batch with a sequence number has failed but may have been written. The next batch shows it: it continues the
     /// sequence and is either acknowledged or refused. Not used with transactions.
     has_gap: bool,
+    /// Whether a batch was acknowledged. Until then a broker accepts any sequence, so a second batch would overtake a refused first one.
+    is_known: bool,
     /// Whether the transaction's coordinator has to add the partition first.
     is_held: bool,
     /// A failed batch that the transaction has yet to handle.
@@ -152,6 +154,8 @@ pub(in crate::producer) enum Settled {
     Failed,
     Retried,
     Split,
+    /// So many of its records have failed, and the others are sent again.
+    SortedOut(usize),
     /// The batch had already expired.
     Gone,
 }
@@ -168,6 +172,7 @@ impl Batches {
             next_sequence: 0,
             needs_reset: false,
             has_gap: false,
+            is_known: false,
             is_held: false,
             failure: None,
             refused_from: None,
@@ -296,7 +301,8 @@ impl Batches {
         if rules.is_idempotent {
             let identity = identity?;
             // A new identity starts at 0, which the broker only accepts once all batches of the former one are done.
-            if self.has_gap || (self.identity != Some(identity) && !self.in_flight.is_empty()) {
+            let goes_alone = self.identity != Some(identity) || !(self.is_known || rules.is_transactional);
+            if self.has_gap || (goes_alone && !self.in_flight.is_empty()) {
                 return None;
             }
         }
@@ -399,7 +405,16 @@ impl Batches {
         if rules.is_transactional {
             self.note_refused_sequence(position, &verdict);
         }
-        self.fail(position, failure(verdict), rules);
+        let (mut failure, batch) = (failure(verdict), &self.in_flight[position]);
+        failure.records.dedup_by_key(|(index, _)| *index);
+        let named = |(index, _): &(i32, ProduceError)| (0..batch.records).contains(index);
+        let has_good_records =
+            (1..batch.records as usize).contains(&failure.records.len()) && failure.records.iter().all(named);
+        // A transaction fails as a whole.
+        if has_good_records && !rules.is_transactional && !batch.is_written {
+            return self.sort_out(position, failure, rules);
+        }
+        self.fail(position, failure, rules);
         Settled::Failed
     }
 
@@ -454,6 +469,7 @@ impl Batches {
         // A broker only accepts a batch if it has all earlier ones.
         if matches!(outcome, Outcome::Acknowledged { .. }) {
             self.in_flight.iter_mut().take(position).for_each(|before| before.is_written = true);
+            self.is_known = true;
             self.has_gap &= batch.next_sequence() != Some(self.next_sequence);
         }
         batch.result.complete(outcome);

@@ -1,12 +1,13 @@
-//! Splits batches that are too large for the broker.
+//! Splits batches that are too large for the broker, or of which it refuses some records.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_record::{Batch as RecordBatch, BatchBuilder, Decompressor};
 
 use super::{Batches, Rules, Settled};
 use crate::producer::batch::{Batch, Contents, Sequence};
-use crate::producer::delivery::Outcome;
+use crate::producer::delivery::{BatchFailure, Outcome};
 use crate::producer::error::ProduceError;
 
 impl Batches {
@@ -17,41 +18,79 @@ impl Batches {
             true => batch.record_size_max.max(batch.uncompressed / 2),
             false => rules.batch_size,
         };
-        let parts = match self.parts_of(&batch, target, rules) {
+        self.replace(position, batch, target, &BTreeMap::new(), rules).unwrap_or(Settled::Split)
+    }
+
+    /// Fails the records of a batch that the broker has named, and sends the others again. They would be refused for no fault of theirs.
+    pub(super) fn sort_out(&mut self, position: usize, failure: BatchFailure, rules: &Rules) -> Settled {
+        let Some(batch) = self.in_flight.remove(position) else { return Settled::Gone };
+        let refused: BTreeMap<_, _> = failure.records.into_iter().collect();
+        // Behind a batch with an unknown fate, the broker's refusal of the gap asks for the new epoch later.
+        self.needs_reset |= rules.is_idempotent && position == 0;
+        self.replace(position, batch, usize::MAX, &refused, rules)
+            .unwrap_or(Settled::SortedOut(refused.len()))
+    }
+
+    /// Puts the parts of a batch in its place, but fails those with a refused record. Returns what has happened if there are no parts.
+    fn replace(
+        &mut self,
+        mut position: usize,
+        batch: Batch,
+        target: usize,
+        refused: &BTreeMap<i32, ProduceError>,
+        rules: &Rules,
+    ) -> Option<Settled> {
+        let parts = match self.parts_of(&batch, target, refused, rules) {
             Ok(parts) => parts,
             Err(error) => {
                 let error = ProduceError::Build(error);
                 self.note_failure(&error, false, rules);
                 batch.result.complete(Outcome::Failed(error.into()));
-                return Settled::Failed;
+                return Some(Settled::Failed);
             }
         };
         let mut first = 0;
         let mut results = Vec::with_capacity(parts.len());
-        for (index, part) in parts.into_iter().enumerate() {
+        let mut memory = batch.memory;
+        for mut part in parts {
             results.push((first, Arc::clone(&part.result)));
+            let error = refused.get(&first);
             first += part.records;
-            self.in_flight.insert(position + index, part);
-        }
-        if let Some(front) = self.in_flight.get_mut(position) {
-            front.memory = batch.memory;
+            if let Some(error) = error {
+                self.note_failure(error, true, rules);
+                part.result.complete(Outcome::Failed(error.clone().into()));
+                continue;
+            }
+            part.memory = memory.take();
+            self.in_flight.insert(position, part);
+            position += 1;
         }
         batch.result.complete(Outcome::Split(results));
-        Settled::Split
+        None
     }
 
-    fn parts_of(&mut self, batch: &Batch, target: usize, rules: &Rules) -> Result<Vec<Batch>, String> {
+    /// Each refused record is a part of its own.
+    fn parts_of(
+        &mut self,
+        batch: &Batch,
+        target: usize,
+        refused: &BTreeMap<i32, ProduceError>,
+        rules: &Rules,
+    ) -> Result<Vec<Batch>, String> {
         let Contents::Built(bytes) = &batch.contents else { return Err("its bytes are gone".to_owned()) };
         let whole = RecordBatch::parse(bytes).map_err(|error| error.to_string())?;
         let mut decompressor = Decompressor::with_limit(batch.uncompressed);
         let records = whole.records(&mut decompressor).map_err(|error| error.to_string())?;
         let settings = rules.batch_settings();
         let mut parts: Vec<Batch> = Vec::new();
-        for record in records {
+        for (index, record) in (0..).zip(records) {
             let record = record.map_err(|error| error.to_string())?;
             let size = record_size(&record);
             let fits = |part: &Batch| part.uncompressed + size <= target;
-            if !parts.last().is_some_and(fits) {
+            if !parts.last().is_some_and(fits)
+                || refused.contains_key(&index)
+                || refused.contains_key(&(index - 1))
+            {
                 let mut part = self.batch(batch.created, BatchBuilder::new(settings), target);
                 part.is_split = true;
                 part.is_full = true;
