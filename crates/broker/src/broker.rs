@@ -14,6 +14,7 @@ use ottla_record::Timestamp;
 use ottla_wire::KafkaString;
 
 use crate::client_log_limiter::ClientLogLimiter;
+use crate::contracts::Contracts;
 use crate::coordinator::group::GroupCoordinators;
 use crate::coordinator::share::ShareCoordinators;
 use crate::coordinator::transaction::{MarkerWriter, Membership, TransactionCoordinators};
@@ -67,6 +68,8 @@ pub(crate) struct Broker {
     pub(crate) telemetry: Telemetry,
     /// Metrics of connectors and other services that run in the process.
     pub(crate) services: ServiceMetrics,
+    /// The schemas for the contracts of topics.
+    pub(crate) contracts: Contracts,
     /// Mirrors of other clusters.
     pub(crate) mirrors: Mirrors,
     /// Measures how busy the IO threads are.

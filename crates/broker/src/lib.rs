@@ -10,6 +10,7 @@ mod api;
 mod auto_create;
 mod broker;
 mod client_log_limiter;
+mod contracts;
 mod coordinator;
 mod fetch_sessions;
 mod health;

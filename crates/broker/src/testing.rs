@@ -160,6 +160,7 @@ impl Rig {
             gates: Gates::new(&config, &node_clock),
             telemetry: Telemetry::new(&config),
             services: ServiceMetrics::default(),
+            contracts: Default::default(),
             mirrors: Mirrors::default(),
             quotas: Arc::new(Quotas::new(&config, &node_clock)),
             access: AccessControl::new(&config, &node_clock).expect("users").map(Arc::new),

@@ -4,12 +4,13 @@ import { askForAccess } from "./access.js";
 import { get, session } from "./api.js";
 import { button, failure, fill, h, Part, place, refresh } from "./dom.js";
 import { chart } from "./chart.js";
-import { bytes, number } from "./format.js";
+import { bytes, number, time } from "./format.js";
 import { state } from "./groups.js";
 import { periodList, trafficCharts } from "./overview.js";
 import { Table } from "./table.js";
 
 /** @typedef {{id: string, state: string, lag: number | null}} Reader */
+/** @typedef {{user: string, client: string, host: string, cause: string, isRefused: boolean, records: number, last: number}} Breach */
 /** @typedef {import("./access.js").Acl} Acl */
 
 export class TopicUse extends Part {
@@ -42,6 +43,19 @@ export class TopicUse extends Part {
       ],
       { label: "users of the topic", empty: "No ACL applies to this topic." },
     );
+    /** @type {Table<Breach>} */
+    const breaches = new Table(
+      [
+        { title: "Last", cell: (row) => time(row.last), value: (row) => row.last },
+        { title: "Sender", cell: (row) => `${row.client} of ${row.user.replace(/^User:/, "")} at ${row.host}` },
+        { title: "Cause", cell: (row) => row.cause },
+        { title: "Outcome", cell: (row) => (row.isRefused ? "refused" : "stored") },
+        { title: "Records", cell: (row) => number(row.records), value: (row) => row.records, isNumber: true },
+      ],
+      { label: "records that broke the contract", empty: "No record has broken it since the brokers started." },
+    );
+    const contract = h("div", null, h("h2", null, "Contract"), breaches.element);
+    contract.hidden = true;
     const schemas = h("p", null, "None.");
     const problems = h("div");
     const graphs = h("div", { class: "charts" });
@@ -55,6 +69,8 @@ export class TopicUse extends Part {
       const seen = await get(["topics", this.topic, "use"], {}, this.leaving.signal);
       groups.show(seen.groups);
       users.show(byUser(seen.acls));
+      contract.hidden = !seen.breaches;
+      breaches.show(seen.breaches ?? []);
       refresh(problems, seen.failures.map(failure));
       await draw();
     };
@@ -63,6 +79,7 @@ export class TopicUse extends Part {
     };
     fill(
       this,
+      contract,
       h("div", { class: "heading" }, h("h2", null, "Traffic"), period),
       graphs,
       h("h2", null, "Groups that read it"),

@@ -37,13 +37,18 @@
 mod avro;
 mod json;
 mod protobuf;
+mod report;
+mod source;
 #[cfg(test)]
 mod tests;
 mod violation;
 
-use ottla_schema::{InvalidSchema, Referenced, Schema, SchemaType};
+use ottla_schema::{InvalidSchema, Referenced, Schema};
 
 pub use json::{Inference, OtherFields};
+pub use ottla_schema::SchemaType;
+pub use report::{Breach, BreachReport};
+pub use source::{CatchUp, Registered, SchemaSource, Wanted};
 pub use violation::Violation;
 
 /// How deeply records, lists and objects may be nested.

@@ -8,6 +8,7 @@
 
 mod access;
 pub mod api;
+mod contracts;
 pub mod core;
 mod error;
 mod fetched;
@@ -15,5 +16,6 @@ mod percent;
 pub mod server;
 
 pub use access::{AccessError, registry_of};
+pub use contracts::SchemaCopy;
 pub use error::ApiError;
 pub use fetched::{FetchError, Schemas};

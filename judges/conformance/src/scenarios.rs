@@ -8,6 +8,7 @@ mod connect;
 mod connectors;
 mod console;
 mod container;
+mod contracts;
 mod copy;
 mod crash;
 mod directory;
@@ -129,6 +130,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     transactions::SCENARIO,
     streams::SCENARIO,
     sql::SCENARIO,
+    contracts::SCENARIO,
     embeddings::SCENARIO,
     questions::SCENARIO,
     console::SCENARIO,

@@ -78,6 +78,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-registry",
         &[
+            "ottla-contract",
             "ottla-service",
             "ottla-tls",
             "ottla-link",
@@ -174,6 +175,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-console",
         &[
+            "ottla-contract",
             "ottla-remote",
             "ottla-io",
             "ottla-service",
@@ -194,6 +196,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-broker",
         &[
+            "ottla-contract",
             "ottla-remote",
             "ottla-objects",
             "ottla-balance",
@@ -222,7 +225,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
     ("ottla-http", &["ottla-java", "ottla-tls"]),
     ("ottla-schema", &["ottla-java"]),
-    ("ottla-contract", &["ottla-schema"]),
+    ("ottla-contract", &["ottla-schema", "ottla-wire"]),
     ("ottla-table-files", &["ottla-java", "ottla-schema"]),
     (
         "ottla-connect-formats",
@@ -263,6 +266,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-cli",
         &[
+            "ottla-contract",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 use ottla_balance::messages::TrafficReport;
+use ottla_contract::BreachReport;
 use ottla_remote::report::TierReport;
+use ottla_security::AclOperation;
 use ottla_wire::api::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -19,7 +21,7 @@ use crate::remote;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
-    _context: &RequestContext,
+    context: &RequestContext,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
     let partitions = Arc::clone(&broker.partitions);
@@ -29,6 +31,13 @@ pub(super) async fn handle(
     let wants_tiers = TierReport::within(&request.unknown_tagged_fields).is_some();
     let mut unknown_tagged_fields =
         if wants_traffic { partitions.traffic().to_fields() } else { Default::default() };
+    if let Some(BreachReport { topic, .. }) = BreachReport::within(&request.unknown_tagged_fields) {
+        // A cause may have the key of a map, which is part of a record.
+        let may_see = context.access(broker).is_none_or(|access| access.topic(AclOperation::Read, &topic));
+        let breaches =
+            partitions.topics().by_name(&topic).filter(|_| may_see).map(|topic| topic.state.breaches.all());
+        unknown_tagged_fields = BreachReport { topic, breaches: breaches.unwrap_or_default() }.to_fields();
+    }
     let describe = move || {
         let wanted = request.topics.as_deref().map(wanted);
         let directories = partitions.directories().iter();

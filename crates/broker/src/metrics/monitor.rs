@@ -32,6 +32,10 @@ impl Monitor {
         self.0.upgrade().map_or_else(Vec::new, |broker| numbers(&broker))
     }
 
+    pub(crate) fn broker(&self) -> Option<Arc<Broker>> {
+        self.0.upgrade()
+    }
+
     /// Shows the metrics of a service with those of the node.
     pub fn add_service(&self, samples: ReadSamples) {
         if let Some(broker) = self.0.upgrade() {

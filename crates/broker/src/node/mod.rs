@@ -123,6 +123,13 @@ impl Node {
         self.logs.clone()
     }
 
+    /// Gives the node the schemas for the contracts of topics. Until then, producers must retry records whose schemas it would refuse.
+    pub fn check_contracts_by(&self, schemas: Arc<dyn ottla_contract::SchemaSource>) {
+        if let Some(broker) = self.monitor.broker() {
+            broker.contracts.set_source(schemas);
+        }
+    }
+
     /// Passwords, rights and quotas of the node's clients.
     pub fn local_access(&self) -> LocalAccess {
         self.access.clone()

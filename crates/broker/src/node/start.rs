@@ -315,6 +315,7 @@ fn broker(
         requests: RequestMetrics::new(),
         telemetry: Telemetry::new(config),
         services: ServiceMetrics::default(),
+        contracts: Default::default(),
         mirrors: Mirrors::default(),
         idle_share: IdleShare::default(),
         client_log_limiter: ClientLogLimiter::default(),

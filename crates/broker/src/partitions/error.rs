@@ -84,6 +84,9 @@ pub(crate) enum AppendFailure {
     /// The topic follows another cluster. The text says which, and how to open it.
     #[error("{0}")]
     Mirrored(String),
+    /// The topic has a contract, and the node cannot read the schemas. The text says why.
+    #[error("{0}")]
+    NoSchemas(String),
     /// A transactional batch or a marker without a valid producer id and epoch.
     #[error("a transaction needs a producer id and epoch")]
     NoProducer,
@@ -98,7 +101,9 @@ impl AppendFailure {
         match self {
             Self::Partition(error) => error.code(),
             // Producers retry after this error, so they can move to a mirror before its promotion.
-            Self::NotEnoughReplicas { .. } | Self::Mirrored(_) => ErrorCode::NotEnoughReplicas,
+            Self::NotEnoughReplicas { .. } | Self::Mirrored(_) | Self::NoSchemas(_) => {
+                ErrorCode::NotEnoughReplicas
+            }
             Self::NoRoom => ErrorCode::KafkaStorageError,
             Self::NoProducer => ErrorCode::InvalidRequest,
             Self::Log(error) => append_error_code(error),

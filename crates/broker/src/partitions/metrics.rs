@@ -79,6 +79,10 @@ counters! {
         invalid_message_crc_records = INVALID_CRC_RECORDS,
         /// Batches whose offsets or sequence numbers are out of order.
         invalid_offset_or_sequence_records = INVALID_OFFSET_RECORDS,
+        /// Records refused because they break the topic's contract.
+        contract_refused_records = CONTRACT_REFUSED_RECORDS,
+        /// Records stored although they break it.
+        contract_warned_records = CONTRACT_WARNED_RECORDS,
     }
     produced: PerThread<ProduceCounters>
 }

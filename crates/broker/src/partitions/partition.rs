@@ -14,7 +14,9 @@ use ottla_log::paths::TopicPartition;
 use ottla_log::producer_state::{
     AppendOrigin, ProducerStateEntry, Verification, VerificationGuard, VerificationState,
 };
-use ottla_log::validate::{ValidatedBatch, ValidationOptions, ValidationScratch, validate};
+use ottla_log::validate::{
+    Inspector, ValidatedBatch, ValidationOptions, ValidationScratch, validate_inspected,
+};
 use ottla_record::{LeaderEpoch, MarkerSettings, Offset, Timestamp};
 use ottla_remote::LogView;
 use ottla_wire::{ErrorCode, Uuid};
@@ -298,7 +300,7 @@ impl Partition {
         append: &Append,
         scratch: &mut ValidationScratch,
     ) -> Result<AppendInfo, AppendFailure> {
-        let (info, progress) = self.append_unannounced(records, append, scratch)?;
+        let (info, progress) = self.append_unannounced(records, append, scratch, None)?;
         if let Some(progress) = progress {
             self.announce(&progress);
         }
@@ -312,6 +314,7 @@ impl Partition {
         records: &mut [u8],
         append: &Append,
         scratch: &mut ValidationScratch,
+        inspector: Option<&mut dyn Inspector>,
     ) -> Result<(AppendInfo, Option<Progress>), AppendFailure> {
         let (home, settings) = (self.home.load(), self.topic.settings());
         self.check_leader_in(&home)?;
@@ -325,7 +328,8 @@ impl Partition {
             return Err(AppendFailure::NoRoom);
         }
         let options = ValidationOptions { origin: append.origin, now: append.now };
-        let batch = validate(records, &settings.log, &options, scratch).map_err(AppendError::from)?;
+        let batch = validate_inspected(records, &settings.log, &options, scratch, inspector)
+            .map_err(AppendError::from)?;
         let appended = self.watch_append(|| {
             self.with_log_in(home, |log, home| {
                 let verifies_transactions = settings.verifies_transactions;

@@ -12,6 +12,7 @@ use ottla_wire::KafkaString;
 use super::INTERNAL_TOPICS;
 use super::mirrored::MirrorSettings;
 use super::quota::ThrottledReplicas;
+use crate::contracts::TopicContract;
 
 /// Settings of a topic's partitions.
 #[derive(Debug, Clone)]
@@ -26,6 +27,8 @@ pub(crate) struct TopicSettings {
     pub(crate) throttled_replicas: ThrottledReplicas,
     /// What its mirror decides, if it follows another cluster.
     pub(crate) mirror: Option<MirrorSettings>,
+    /// What it demands of the records of producers, if anything.
+    pub(crate) contract: Option<Arc<TopicContract>>,
 }
 
 impl TopicSettings {
@@ -37,6 +40,7 @@ impl TopicSettings {
             verifies_transactions: node.keys.transaction.transaction_partition_verification_enable,
             throttled_replicas: ThrottledReplicas::new(topic, node.node_id),
             mirror: None,
+            contract: None,
         }
     }
 
@@ -77,7 +81,7 @@ impl TopicSettings {
         if config.remote_storage_enable && !node.keys.remote_log.remote_log_storage_system_enable {
             tracing::error!(%topic, "the topic is tiered, but this broker has no store, and keeps all its segments; set ottla.remote.storage");
         }
-        Self::new(&config, node)
+        Self { contract: TopicContract::new(topic, &config).map(Arc::new), ..Self::new(&config, node) }
     }
 }
 

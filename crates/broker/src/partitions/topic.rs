@@ -13,6 +13,7 @@ use super::Partition;
 use super::error::PartitionError;
 use super::metrics::TopicMetrics;
 use super::settings::TopicSettings;
+use crate::contracts::Breaches;
 
 /// State that the partitions of a topic share.
 #[derive(Debug)]
@@ -24,12 +25,13 @@ pub(crate) struct TopicState {
     settings: ArcSwap<TopicSettings>,
     /// Its counters.
     pub(crate) metrics: TopicMetrics,
+    pub(crate) breaches: Breaches,
 }
 
 impl TopicState {
     pub(super) fn new(name: KafkaString, id: Uuid, settings: TopicSettings) -> Arc<Self> {
         let settings = ArcSwap::from_pointee(settings);
-        Arc::new(Self { name, id, settings, metrics: TopicMetrics::default() })
+        Arc::new(Self { name, id, settings, metrics: TopicMetrics::default(), breaches: Breaches::default() })
     }
 
     /// The settings of its partitions.

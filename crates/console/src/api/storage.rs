@@ -80,7 +80,7 @@ async fn has_store(admin: &Admin, view: &ClusterView) -> Option<bool> {
     Some(settings(admin, resource, &[KEY]).await.ok()?.get(KEY).is_some_and(is_true))
 }
 
-async fn settings(
+pub(super) async fn settings(
     admin: &Admin,
     resource: ConfigResource,
     keys: &[&str],

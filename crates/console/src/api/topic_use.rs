@@ -1,15 +1,17 @@
-//! Who uses a topic: the groups that read it, and the ACLs for it.
+//! Who uses a topic: the groups that read it, the ACLs for it, and the producers that break its contract.
 
 use std::collections::HashMap;
 
-use ottla_client::TopicPartition;
-use ottla_client::admin::GroupFilter;
+use ottla_client::admin::{ConfigResource, ConfigResourceType, GroupFilter};
+use ottla_client::{Admin, TopicPartition};
+use ottla_contract::{Breach, BreachReport};
 use ottla_security::{AccessFilter, PatternFilter, ResourceType};
 use ottla_wire::KafkaString;
 use serde_json::{Value, json};
 
 use super::permissions::acl_to_json;
 use super::reader::Offsets;
+use super::storage::settings;
 use super::{Answer, Context, reply};
 use crate::core::lag::known_lag;
 use crate::server::group_view::{CHUNK, committed};
@@ -53,5 +55,49 @@ pub(super) async fn show(context: &Context, topic: &str) -> Answer {
             Vec::new()
         }
     };
-    Ok(reply(&json!({"groups": groups, "acls": acls, "failures": failures})))
+    let breaches = breaches(context, admin, topic, &mut failures).await;
+    Ok(reply(&json!({"groups": groups, "acls": acls, "breaches": breaches, "failures": failures})))
+}
+
+/// What the brokers have lately refused or counted, the latest first; `None` if the topic has no contract.
+async fn breaches(
+    context: &Context,
+    admin: &Admin,
+    topic: &str,
+    failures: &mut Vec<String>,
+) -> Option<Vec<Value>> {
+    let keys = [
+        "ottla.key.contract",
+        "ottla.value.contract",
+        "confluent.key.schema.validation",
+        "confluent.value.schema.validation",
+    ];
+    let settings =
+        settings(admin, ConfigResource::new(ConfigResourceType::Topic, topic), &keys).await.ok()?;
+    settings.values().find(|value| *value != "off" && *value != "false")?;
+    let view = context.access.view().await.ok()?;
+    let brokers: Vec<i32> =
+        view.cluster.nodes.iter().filter(|node| !node.is_fenced).map(|node| node.id).collect();
+    let asked = BreachReport { topic: topic.into(), breaches: Vec::new() }.to_fields();
+    let mut breaches = Vec::new();
+    for (broker, found) in admin.describe_log_dirs_with(&brokers, &asked).await {
+        match found.map(|found| BreachReport::within(&found.fields)) {
+            Ok(Some(report)) => breaches.extend(report.breaches.into_iter().map(|breach| (broker, breach))),
+            Ok(None) => {
+                failures.push(format!("broker {broker} does not report on contracts, and may not check them"))
+            }
+            Err(error) => failures.push(format!("broken contracts on broker {broker}: {error}")),
+        }
+    }
+    breaches.sort_by_key(|(_, breach)| std::cmp::Reverse(breach.last_time_ms));
+    // The path of a field may have the key of a map.
+    let is_hidden = !context.mask(topic).is_empty();
+    let to_json = |(broker, breach): &(i32, Breach)| {
+        json!({
+            "broker": broker, "user": breach.principal.as_str(), "client": breach.client_id.as_str(), "host": breach.host.as_str(),
+            "cause": if is_hidden { "hidden, as some fields of this topic are" } else { breach.cause.as_str() },
+            "isRefused": breach.is_refused, "records": breach.records, "last": breach.last_time_ms,
+        })
+    };
+    Some(breaches.iter().map(to_json).collect())
 }

@@ -53,6 +53,9 @@ pub enum Refusal {
     /// The topic does not take a record as long as this.
     #[error("the topic takes no record as long as this; raise its max.message.bytes")]
     TooLongForTopic,
+    /// The broker refuses the record, as for the topic's contract.
+    #[error("the topic refuses it: {0}")]
+    Invalid(String),
     /// The body did not arrive.
     #[error("{0}")]
     NoBody(String),
@@ -102,6 +105,7 @@ impl Refusal {
             Self::Method(_) => 405,
             Self::TooLong(_) | Self::TooLongForTopic => 413,
             Self::Compressed(_) => 415,
+            Self::Invalid(_) => 422,
             Self::TooMany(_) | Self::OverQuota(_) => 429,
             Self::NoSecret(_)
             | Self::Busy

@@ -44,6 +44,9 @@ pub enum InvalidBatch {
     /// An idempotent producer must set a sequence.
     #[error("base sequence is {0}, a batch with a producer id must have one of at least 0")]
     Sequence(i32),
+    /// An [inspector](super::Inspector) has not admitted the batch, and knows why.
+    #[error("the batch is not admitted")]
+    NotAdmitted,
     /// The records are malformed.
     #[error(transparent)]
     Records(#[from] RecordsError),

@@ -8,7 +8,7 @@ mod rebuild;
 mod records;
 
 use ottla_record::{
-    Batch, BatchMut, Batches, Codec, Compressor, Decompressor, LeaderEpoch, Magic, Offset, Timestamp,
+    Batch, BatchMut, Batches, Codec, Compressor, Decompressor, LeaderEpoch, Magic, Offset, Record, Timestamp,
     TimestampType,
 };
 
@@ -19,7 +19,7 @@ pub use error::{
 
 use crate::config::{CompressionPolicy, LogConfig};
 use crate::producer_state::AppendOrigin;
-use records::{Walk, walk_records};
+use records::{Walk, inspect_records, walk_records};
 
 /// Largest decompressed size of a batch that is only checked, which needs one block of the codec in memory at a time.
 /// Kafka has no such limit; this one bounds the time of the check.
@@ -125,6 +125,30 @@ pub fn validate<'a>(
     options: &ValidationOptions,
     scratch: &'a mut ValidationScratch,
 ) -> Result<ValidatedBatch<'a>, ValidationError> {
+    validate_inspected(records, config, options, scratch, None)
+}
+
+/// Looks at the keys, values and headers of a batch's records while it is validated, so that it is decompressed only once.
+pub trait Inspector {
+    /// Gets all records of a well-formed batch, in order.
+    fn inspect(&mut self, index: u32, record: &Record<'_>);
+
+    /// Whether the batch is to be appended. If not, it is left as it came.
+    fn admits(&mut self) -> bool;
+}
+
+/// Like [`validate`], with an inspector. It sees a compressed batch only if that has at most 128 MiB after decompression.
+///
+/// # Errors
+///
+/// As [`validate`], or the inspector does not admit the batch.
+pub fn validate_inspected<'a>(
+    records: &'a mut [u8],
+    config: &LogConfig,
+    options: &ValidationOptions,
+    scratch: &'a mut ValidationScratch,
+    inspector: Option<&mut dyn Inspector>,
+) -> Result<ValidatedBatch<'a>, ValidationError> {
     let batch = single_batch(records)?;
     check_batch(&batch, config, options)?;
 
@@ -136,8 +160,10 @@ pub fn validate<'a>(
         }
         _ => source.into(),
     };
-    let Walk { max_timestamp, offsets_in_order } =
-        walk_records(&batch, &mut scratch.skimmer, config, options)?;
+    let Walk { max_timestamp, offsets_in_order } = match inspector {
+        None => walk_records(&batch, &mut scratch.skimmer, config, options)?,
+        Some(inspector) => inspect_records(&batch, &mut scratch.decompressor, config, options, inspector)?,
+    };
 
     let log_append_time =
         (config.message_timestamp_type == TimestampType::LogAppendTime).then_some(options.now);

@@ -1,9 +1,11 @@
 //! Checks of a batch's records.
 
-use ottla_record::{Batch, Codec, Decompressor, RecordSummary, RecordsSurvey, Timestamp, TimestampType};
+use ottla_record::{
+    Batch, Codec, Decompressor, InvalidRecord, Record, RecordSummary, RecordsSurvey, Timestamp, TimestampType,
+};
 
-use super::ValidationOptions;
 use super::error::{InvalidBatch, RecordError, RecordErrorCause, RejectedRecordsError, ValidationError};
+use super::{Inspector, ValidationOptions};
 use crate::config::LogConfig;
 
 /// Result of checking all records.
@@ -29,16 +31,50 @@ pub(super) fn walk_records(
             max_timestamp: survey.max_timestamp.max(Timestamp::NONE),
             offsets_in_order: survey.offsets_in_order,
         }),
-        _ => check_each(batch, skimmer, &rules),
+        _ => check_each(batch, batch.skim(skimmer)?, &rules),
     }
 }
 
+/// Like [`walk_records`], but reads each record whole, for an inspector.
+pub(super) fn inspect_records(
+    batch: &Batch<'_>,
+    decompressor: &mut Decompressor,
+    config: &LogConfig,
+    options: &ValidationOptions,
+    inspector: &mut dyn Inspector,
+) -> Result<Walk, ValidationError> {
+    let records = (0..).zip(batch.records(decompressor)?).map(|(index, record)| {
+        let record = record?;
+        inspector.inspect(index, &record);
+        let Record { offset, timestamp, sequence, attributes, size_in_bytes, key, value, .. } = record;
+        let (key_size, value_size) = (key.map(<[u8]>::len), value.map(<[u8]>::len));
+        Ok::<_, InvalidRecord>(RecordSummary {
+            offset,
+            timestamp,
+            sequence,
+            attributes,
+            size_in_bytes,
+            key_size,
+            value_size,
+        })
+    });
+    let walk = check_each(batch, records, &Rules::new(batch, config, options))?;
+    if inspector.admits() { Ok(walk) } else { Err(InvalidBatch::NotAdmitted.into()) }
+}
+
 /// Checks the records one by one, to read compressed ones and to name those that are rejected.
-fn check_each(batch: &Batch<'_>, skimmer: &mut Decompressor, rules: &Rules) -> Result<Walk, ValidationError> {
+fn check_each<E>(
+    batch: &Batch<'_>,
+    records: impl Iterator<Item = Result<RecordSummary, E>>,
+    rules: &Rules,
+) -> Result<Walk, ValidationError>
+where
+    InvalidBatch: From<E>,
+{
     let mut walk = Walk { max_timestamp: Timestamp::NONE, offsets_in_order: true };
     let mut rejected = None;
     let mut expected_offset = batch.base_offset.0;
-    for (index, record) in (0..).zip(batch.skim(skimmer)?) {
+    for (index, record) in (0..).zip(records) {
         let record = record.map_err(InvalidBatch::from)?;
         if record.size_in_bytes > rules.record_size_max {
             check_decompressed_size(&record, rules.record_size_max)?;

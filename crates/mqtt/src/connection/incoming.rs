@@ -9,7 +9,7 @@ use super::Actions;
 use super::action::{Action, WriteId};
 use super::limits::Limits;
 use super::session::Session;
-use crate::codec::{Ack, Fault, Packet, PacketType, Publish, Qos, Reason, Version};
+use crate::codec::{Ack, AckProperties, Fault, Packet, PacketType, Publish, Qos, Reason, Version};
 use crate::message::Message;
 use crate::topic::check_name;
 
@@ -153,7 +153,7 @@ impl Incoming {
     pub(super) fn written(
         &mut self,
         id: WriteId,
-        result: Result<(), Reason>,
+        (result, properties): (Result<(), Reason>, AckProperties),
         session: &mut Session,
         actions: &mut Actions,
     ) -> Result<(), Fault> {
@@ -167,7 +167,7 @@ impl Incoming {
                 return Err(Fault::new(reason, format!("PUBLISH: the message was not stored: {reason}")));
             }
         };
-        let ack = Ack::new(packet_id, reason);
+        let ack = Ack { packet_id, reason, properties };
         if write.qos == Qos::AtLeastOnce {
             self.settle();
             actions.send(Packet::PubAck(ack));

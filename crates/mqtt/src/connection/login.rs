@@ -166,6 +166,7 @@ impl Login {
         let outgoing = Outgoing {
             version: self.version,
             packet_bytes_max: properties.maximum_packet_size.map_or(usize::MAX, |most| most.get() as usize),
+            wants_causes: properties.request_problem_information != Some(false),
             receive_maximum: receive_maximum.get().into(),
             topic_aliases_max: properties.topic_alias_maximum.unwrap_or(0).min(limits.topic_aliases_max),
             qos_max: limits.qos_max,

@@ -29,8 +29,8 @@ pub use outgoing::Delivery;
 pub use session::{SentMessage, Session, SessionParts, Source, Subscription};
 
 use crate::codec::{
-    ConnAck, ConnAckProperties, Decoder, Disconnect, DisconnectProperties, Fault, Packet, PacketType, Reason,
-    Version,
+    Ack, AckProperties, ConnAck, ConnAckProperties, Decoder, Disconnect, DisconnectProperties, Fault, Packet,
+    PacketType, Reason, Version,
 };
 use crate::message::Message;
 
@@ -206,9 +206,35 @@ impl Connection {
     /// A refusal in PUBACK or PUBREC is final: the client discards the message (MQTT-4.4.0-2). For a failure that passes, give a reason
     /// that these packets cannot carry, such as [`Reason::ServerBusy`]. It ends the connection, as all failures do before version 5.
     pub fn handle_written(&mut self, id: WriteId, result: Result<(), Reason>, now: Duration) {
+        self.handle_written_because(id, result, None, now);
+    }
+
+    /// The same with the cause of a failure in words. A client of version 5 gets it if it has room for it, and has not declined such texts.
+    pub fn handle_written_because(
+        &mut self,
+        id: WriteId,
+        result: Result<(), Reason>,
+        cause: Option<&str>,
+        now: Duration,
+    ) {
         let Phase::Open(open) = &mut self.phase else { return };
         open.excuse_silence(now);
-        if let Err(fault) = open.incoming.written(id, result, &mut open.session, &mut self.actions) {
+        let explained = cause.map(|cause| AckProperties {
+            reason_string: Some(reason_string(cause)),
+            ..AckProperties::default()
+        });
+        let fits = |properties: &AckProperties| {
+            let ack = Ack {
+                packet_id: NonZeroU16::MIN,
+                reason: Reason::Unspecified,
+                properties: properties.clone(),
+            };
+            open.outgoing.wants_causes && open.outgoing.takes(&Packet::PubAck(ack))
+        };
+        let properties = explained.filter(fits).unwrap_or_default();
+        if let Err(fault) =
+            open.incoming.written(id, (result, properties), &mut open.session, &mut self.actions)
+        {
             self.fail(fault);
         }
     }

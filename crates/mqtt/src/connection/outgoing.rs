@@ -28,6 +28,8 @@ pub(super) struct Outgoing {
     pub(super) version: Version,
     /// Bytes of the longest packet that the client takes.
     pub(super) packet_bytes_max: usize,
+    /// Whether an acknowledgement may have a reason string.
+    pub(super) wants_causes: bool,
     /// How many messages of QoS 1 and 2 may be under way.
     pub(super) receive_maximum: usize,
     pub(super) topic_aliases_max: u16,

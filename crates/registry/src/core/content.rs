@@ -25,7 +25,7 @@ pub struct Reference {
 
 /// An id of the content that is the same in all registries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Guid([u8; 16]);
+pub struct Guid(pub(super) [u8; 16]);
 
 /// The content of an id.
 #[derive(Debug, Clone, PartialEq, Eq)]

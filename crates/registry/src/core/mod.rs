@@ -5,6 +5,7 @@
 
 mod compatibility;
 mod content;
+mod contracts;
 mod delete;
 mod list;
 mod lookup;

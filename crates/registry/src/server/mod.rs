@@ -6,7 +6,7 @@ mod forward;
 mod http;
 mod protection;
 mod store;
-mod topic;
+pub(crate) mod topic;
 
 use std::sync::Arc;
 

@@ -155,7 +155,7 @@ impl From<TopicError> for ApiError {
     }
 }
 
-fn replay(state: &mut State, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(), Unreadable> {
+pub(crate) fn replay(state: &mut State, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(), Unreadable> {
     let key = Key::read(key.unwrap_or_default())?;
     let value = value.map(serde_json::from_slice).transpose();
     let value = value.map_err(|error| Unreadable(format!("the value is no JSON: {error}")))?;

@@ -7,7 +7,8 @@ use bytes::{Bytes, BytesMut};
 use ottla_log::log::{AppendError, AppendInfo, StorageError};
 use ottla_log::producer_state::{AppendOrigin, ProducerStateError, VerificationGuard};
 use ottla_log::validate::{
-    CorruptBatch, InvalidBatch, RecordErrorCause, RejectedRecordsError, ValidationScratch, single_batch,
+    CorruptBatch, Inspector, InvalidBatch, RecordErrorCause, RejectedRecordsError, ValidationScratch,
+    single_batch,
 };
 use ottla_record::{Batches, Codec, Offset, Timestamp};
 use ottla_replica::{Acknowledgement, Wait};
@@ -15,10 +16,12 @@ use ottla_security::AclOperation;
 use ottla_wire::api::produce::{BatchIndexAndErrorMessage, PartitionProduceResponse};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 
-use super::decode::{LocatedPartition, Request};
+use super::decode::Request;
 use super::find::{find_topic, header};
 use super::verify::{Verdict, Verification};
 use super::{ACKS_ALL, ACKS_LEADER, ACKS_NONE};
+use crate::api::RequestContext;
+use crate::contracts::{Contracts, Finding, Freshness, Inspection, Verdict as ContractVerdict};
 use crate::coordinator::transaction::ClientSupport;
 use crate::partitions::{
     Append, AppendFailure, INTERNAL_TOPICS, Partition, Partitions, Progress, Topic, wait_for,
@@ -47,6 +50,20 @@ pub(super) struct AppendContext<'a> {
     pub(super) now: Timestamp,
     /// The client's permissions; `None` if it may do everything.
     pub(super) access: Option<&'a Access>,
+    pub(super) request: &'a RequestContext,
+    pub(super) contracts: &'a Contracts,
+    pub(super) freshness: &'a Freshness,
+}
+
+/// A batch that is inspected again once the node's schemas have caught up.
+#[derive(Debug)]
+pub(super) struct Deferred {
+    topic: Arc<Topic>,
+    /// The number of its partition in the request.
+    number: usize,
+    guard: Option<VerificationGuard>,
+    /// Whether its contract may refuse it, and does not only warn.
+    pub(super) may_refuse: bool,
 }
 
 /// The result for one partition of a request.
@@ -68,9 +85,24 @@ pub(super) struct Appended {
     pub(super) is_safe: bool,
     /// What to announce to the requests that wait for the partition.
     progress: Option<Progress>,
+    /// Then nothing is appended yet.
+    pub(super) deferred: Option<Box<Deferred>>,
 }
 
 impl Appended {
+    fn new(topic: KafkaString, topic_id: Uuid, index: i32, outcome: Outcome) -> Self {
+        let Outcome { response, required, must_flush, is_alone, is_replicated, progress, deferred } = outcome;
+        let (response, is_safe) =
+            (PartitionProduceResponse { index, ..response }, is_replicated && !must_flush);
+        Self { topic, topic_id, response, required, must_flush, is_alone, is_safe, progress, deferred }
+    }
+
+    fn announce(&self) {
+        if let (Some((partition, _)), Some(progress)) = (&self.required, &self.progress) {
+            partition.announce(progress);
+        }
+    }
+
     /// The state of the batch with `acks=all`; `None` after a failure, or if there is nothing to wait for.
     pub(super) fn acknowledgement(&self) -> Option<Acknowledgement> {
         let (partition, wait) = self.required.as_ref().filter(|_| !self.is_safe)?;
@@ -116,30 +148,31 @@ pub(super) fn append(
                         Some(Verdict::Append(guard)) => *guard,
                         _ => None,
                     };
-                    append_to(context, request.acks, topic, partition, guard, body)
+                    append_to(context, request, topic, number, guard, body)
                 }
             };
-            let response = PartitionProduceResponse { index: partition.index, ..outcome.response };
-            let Outcome { required, must_flush, is_alone, is_replicated, progress, .. } = outcome;
-            appended.push(Appended {
-                topic: name.clone(),
-                topic_id: at.id,
-                response,
-                required,
-                must_flush,
-                is_alone,
-                is_safe: is_replicated && !must_flush,
-                progress,
-            });
+            appended.push(Appended::new(name.clone(), at.id, partition.index, outcome));
         }
     }
     // After the last append, so that one fetch of a follower finds all batches of the request.
-    for Appended { required, progress, .. } in &appended {
-        if let (Some((partition, _)), Some(progress)) = (required, progress) {
-            partition.announce(progress);
-        }
-    }
+    appended.iter().for_each(Appended::announce);
     appended
+}
+
+/// Appends or refuses the batches that have waited for the node's schemas.
+pub(super) fn append_deferred(
+    context: &AppendContext<'_>,
+    request: &Request,
+    body: &mut BytesMut,
+    appended: &mut [Appended],
+) {
+    for appended in appended {
+        let Some(deferred) = appended.deferred.take() else { continue };
+        let outcome = append_to(context, request, &deferred.topic, deferred.number, deferred.guard, body);
+        *appended =
+            Appended::new(appended.topic.clone(), appended.topic_id, appended.response.index, outcome);
+        appended.announce();
+    }
 }
 
 /// The result of one append, still without topic and partition.
@@ -150,6 +183,7 @@ struct Outcome {
     is_alone: bool,
     is_replicated: bool,
     progress: Option<Progress>,
+    deferred: Option<Box<Deferred>>,
 }
 
 impl Outcome {
@@ -166,6 +200,7 @@ impl Outcome {
             is_alone: false,
             is_replicated: false,
             progress: None,
+            deferred: None,
         }
     }
 
@@ -199,7 +234,28 @@ impl Outcome {
             is_replicated: partition.has_replicated(&wait),
             required: Some((Arc::clone(partition), wait)),
             progress,
+            deferred: None,
         }
+    }
+
+    /// Records of the batch break the topic's contract.
+    fn breaking(partition: &Partition, inspection: &Inspection<'_>) -> Self {
+        let mut outcome = Self::error(ErrorCode::InvalidRecord);
+        let refused = || inspection.findings.iter().filter(|finding| finding.is_refused);
+        let error = |finding: &Finding| BatchIndexAndErrorMessage {
+            batch_index: finding.index.cast_signed(),
+            batch_index_error_message: Some(finding.cause.clone().into()),
+            ..BatchIndexAndErrorMessage::default()
+        };
+        let message = |Finding { index, cause, .. }: &Finding| {
+            format!("record {index} of the batch breaks the topic's contract: {cause}")
+        };
+        outcome.response.log_start_offset = partition.log_start_offset().0;
+        outcome.response.error_message = refused().next().map(|first| message(first).into());
+        // librdkafka tells the good records of a batch from the bad ones only if the list has several entries. So a single one is repeated.
+        outcome.response.record_errors =
+            refused().cycle().take(refused().count().max(2)).map(error).collect();
+        outcome
     }
 
     fn failed(partition: &Partition, failure: &AppendFailure) -> Self {
@@ -221,7 +277,9 @@ impl Outcome {
             AppendFailure::NoRoom | AppendFailure::Log(AppendError::Storage(StorageError::NoRoom(_))) => {
                 outcome.response.error_message = Some(AppendFailure::NoRoom.to_string().into());
             }
-            AppendFailure::Mirrored(_) | AppendFailure::Log(AppendError::Corrupt(CorruptBatch::Frame(_))) => {
+            AppendFailure::Mirrored(_)
+            | AppendFailure::NoSchemas(_)
+            | AppendFailure::Log(AppendError::Corrupt(CorruptBatch::Frame(_))) => {
                 outcome.response.error_message = Some(failure.to_string().into());
             }
             _ => {}
@@ -243,7 +301,9 @@ fn rejection_message(rejected: &RejectedRecordsError) -> KafkaString {
 fn has_log_start(failure: &AppendFailure) -> bool {
     match failure {
         AppendFailure::Partition(_) | AppendFailure::NoRoom | AppendFailure::NoProducer => false,
-        AppendFailure::NotEnoughReplicas { .. } | AppendFailure::Mirrored(_) => true,
+        AppendFailure::NotEnoughReplicas { .. }
+        | AppendFailure::Mirrored(_)
+        | AppendFailure::NoSchemas(_) => true,
         AppendFailure::Log(error) => match error {
             AppendError::Invalid(invalid) => !is_malformed(invalid),
             AppendError::Rejected(_) | AppendError::Producer(_) => true,
@@ -302,12 +362,13 @@ fn refusal(request: &Request, body: &[u8]) -> Option<Refusal> {
 
 fn append_to(
     context: &AppendContext<'_>,
-    acks: i16,
-    topic: &Topic,
-    at: &LocatedPartition,
+    request: &Request,
+    topic: &Arc<Topic>,
+    number: usize,
     guard: Option<VerificationGuard>,
     body: &mut BytesMut,
 ) -> Outcome {
+    let (acks, at) = (request.acks, &request.partitions[number]);
     let index = at.index;
     let partition = match topic.partition(index) {
         Ok(partition) => partition,
@@ -329,7 +390,7 @@ fn append_to(
         };
     }
     let counters = topic.state.metrics.produced();
-    counters.total_produce_requests.add(1);
+    counters.total_produce_requests.add((*context.freshness == Freshness::Unknown).into());
     if INTERNAL_TOPICS.contains(&topic.state.name.as_str()) && !context.may_write_internal_topics {
         return Outcome::error(ErrorCode::InvalidTopicException);
     }
@@ -342,11 +403,52 @@ fn append_to(
         now: context.now,
     };
     let size = records.len();
-    let result = SCRATCH.with_borrow_mut(|scratch| {
-        let result = partition.append_unannounced(records, &append, scratch);
-        scratch.shrink_to(SCRATCH_BYTES_MAX);
-        result
-    });
+    let contract = topic.state.settings().contract.clone();
+    let mut inspection =
+        contract.as_deref().map(|contract| Inspection::new(context.contracts, contract, context.freshness));
+    let try_append = |records: &mut [u8], inspector: Option<&mut dyn Inspector>| {
+        SCRATCH.with_borrow_mut(|scratch| {
+            let result = partition.append_unannounced(records, &append, scratch, inspector);
+            scratch.shrink_to(SCRATCH_BYTES_MAX);
+            result
+        })
+    };
+    let mut result =
+        try_append(records, inspection.as_mut().map(|inspection| inspection as &mut dyn Inspector));
+    // A batch that was stored before the contract changed must not be reported as refused.
+    if inspection
+        .take_if(|inspection| {
+            inspection.verdict != ContractVerdict::Append && is_repeated(partition, records)
+        })
+        .is_some()
+    {
+        result = try_append(records, None);
+    }
+    if let Some(inspection) = inspection.filter(|inspection| !inspection.findings.is_empty()) {
+        match &inspection.verdict {
+            ContractVerdict::Append if result.as_ref().is_ok_and(|(info, _)| !info.is_duplicate) => {
+                count_breaches(context, topic, &inspection, false);
+            }
+            ContractVerdict::Append => {}
+            ContractVerdict::Refuse => {
+                count_breaches(context, topic, &inspection, true);
+                return Outcome::breaking(partition, &inspection);
+            }
+            ContractVerdict::Wait { may_refuse } => {
+                let deferred = Deferred { topic: Arc::clone(topic), number, guard, may_refuse: *may_refuse };
+                return Outcome {
+                    deferred: Some(Box::new(deferred)),
+                    ..Outcome::error(ErrorCode::NotEnoughReplicas)
+                };
+            }
+            ContractVerdict::Retry(why) => {
+                return Outcome::failed(
+                    partition,
+                    &partition.explain_gap(AppendFailure::NoSchemas(why.clone())),
+                );
+            }
+        }
+    }
     match result {
         Ok((info, progress)) => {
             counters.bytes_in.add(size as u64);
@@ -360,6 +462,23 @@ fn append_to(
             Outcome::failed(partition, &failure)
         }
     }
+}
+
+/// Whether the partition has this batch of an idempotent producer already.
+fn is_repeated(partition: &Partition, records: &[u8]) -> bool {
+    ottla_record::Batch::parse(records).is_ok_and(|batch| partition.with_log(|log| log.has_repeated(&batch)))
+}
+
+fn count_breaches(context: &AppendContext<'_>, topic: &Topic, inspection: &Inspection<'_>, is_refused: bool) {
+    let metrics = &topic.state.metrics;
+    if is_refused {
+        metrics.failed_produce_requests.add(1);
+        metrics.contract_refused_records.add(inspection.refused as u64);
+    } else {
+        metrics.contract_warned_records.add(inspection.warned as u64);
+    }
+    let findings = inspection.findings.iter().filter(|finding| finding.is_refused == is_refused);
+    topic.state.breaches.add(context.request, findings, context.now);
 }
 
 fn count_failure(topic: &Topic, size: usize, failure: &AppendFailure) {

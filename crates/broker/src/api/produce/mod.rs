@@ -5,7 +5,7 @@
 //! the log from there.
 //!
 //! Before the first batch of a transaction on a partition, the broker asks the transaction coordinator. Until the batch
-//! is appended, no other request of the connection starts.
+//! is appended, no other request of the connection starts. The same holds while a batch waits for the schemas of its topic's contract.
 
 mod append;
 mod decode;
@@ -28,6 +28,7 @@ use self::decode::Request;
 use self::verify::{Verdict, Verification};
 use super::{Reply, RequestContext, RequestError, Started};
 use crate::broker::Broker;
+use crate::contracts::Freshness;
 use crate::partitions::{Registration, Wanted};
 use crate::security::Access;
 
@@ -56,14 +57,25 @@ pub(super) fn start(
             return Ok(Started::Alone(Box::pin(async move {
                 verification.ask(&broker, question).await;
                 let verdicts = verification.into_verdicts();
-                let appended = append(&broker, &context, &request, &mut body, &verdicts, access.as_ref());
-                drop(body);
+                let mut appended = append(&broker, &context, &request, &mut body, &verdicts, access.as_ref());
+                append_deferred(&broker, &context, &request, body, &mut appended).await;
                 end(&broker, &context, &request, appended).await
             })));
         }
         verdicts = verification.into_verdicts();
     }
-    let appended = append(broker, &context, &request, &mut body, &verdicts, access.as_ref());
+    let mut appended = append(broker, &context, &request, &mut body, &verdicts, access.as_ref());
+    if appended.iter().any(|appended| appended.deferred.is_some()) {
+        let broker = Arc::clone(broker);
+        // In a task of its own, since a producer with acks=0 may close its connection meanwhile.
+        let task = tokio::spawn(async move {
+            append_deferred(&broker, &context, &request, body, &mut appended).await;
+            end(&broker, &context, &request, appended).await
+        });
+        return Ok(Started::Alone(Box::pin(async {
+            task.await.unwrap_or_else(|error| Reply::Close(error.to_string()))
+        })));
+    }
     // The batches are in the log; free the frame before the wait.
     drop(body);
     if !must_wait(&appended, request.acks) {
@@ -81,14 +93,40 @@ fn append(
     verdicts: &[Verdict],
     access: Option<&Access>,
 ) -> Vec<Appended> {
-    let append_context = AppendContext {
+    append::append(&append_context(broker, context, access, &Freshness::Unknown), request, body, verdicts)
+}
+
+fn append_context<'a>(
+    broker: &'a Broker,
+    context: &'a RequestContext,
+    access: Option<&'a Access>,
+    freshness: &'a Freshness,
+) -> AppendContext<'a> {
+    AppendContext {
         partitions: &broker.partitions,
         version: context.api_version,
         may_write_internal_topics: context.client_id.as_deref() == Some(ADMIN_CLIENT_ID),
         now: broker.now(),
         access,
-    };
-    append::append(&append_context, request, body, verdicts)
+        request: context,
+        contracts: &broker.contracts,
+        freshness,
+    }
+}
+
+/// Waits for the node's schemas if batches need that, and then appends these. Frees the frame.
+async fn append_deferred(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &Request,
+    mut body: BytesMut,
+    appended: &mut [Appended],
+) {
+    let deferred = appended.iter().filter_map(|appended| appended.deferred.as_ref());
+    let Some(may_refuse) = deferred.map(|deferred| deferred.may_refuse).max() else { return };
+    let freshness = broker.contracts.catch_up(may_refuse).await;
+    // The rights were checked before.
+    append::append_deferred(&append_context(broker, context, None, &freshness), request, &mut body, appended);
 }
 
 /// Waits for the flush and the replicas, and returns the response.

@@ -74,4 +74,13 @@ family! { "Topics":
         "Batches refused because their offsets or sequences are not consecutive",
     )
     .by(BY_TOPIC);
+    CONTRACT_REFUSED_RECORDS = Metric::counter(
+        "ottla_contract_refused_records", Unit::Number, "Records refused because they break the contract of their topic"
+    )
+    .by(BY_TOPIC)
+    .advice("The console's page of the topic shows who sent them, and why they were refused.");
+    CONTRACT_WARNED_RECORDS = Metric::counter(
+        "ottla_contract_warned_records", Unit::Number, "Records stored although they break a contract that only warns"
+    )
+    .by(BY_TOPIC);
 }

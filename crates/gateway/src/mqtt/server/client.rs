@@ -29,7 +29,7 @@ use super::broker::{Broker, Counted};
 use super::device::Device;
 use super::hub::Hub;
 use super::offers::{Next, Offer, Offers};
-use super::publishing::TRY_AGAIN;
+use super::publishing::{NotStored, TRY_AGAIN};
 use super::sessions::ClaimId;
 use super::share::Share;
 use super::socket::{Event, Socket};
@@ -46,7 +46,7 @@ const WORK_TIMEOUT: Duration = Duration::from_secs(1);
 type Work = BoxFuture<'static, Done>;
 
 enum Done {
-    Written(WriteId, Result<(), Reason>),
+    Written(WriteId, Result<(), NotStored>),
     Released(NonZeroU16),
     NotReleased,
 }
@@ -184,7 +184,7 @@ impl Client {
                     None => Err(Reason::NotAuthorized),
                 };
                 if let Err(reason) = result {
-                    self.written(id, Err(reason));
+                    self.written(id, Err(reason.into()));
                 }
                 self.produce_paused_until =
                     self.charge(QuotaKind::Produce, bytes).or(self.produce_paused_until);
@@ -231,7 +231,7 @@ impl Client {
     async fn begin_write(&mut self, id: WriteId, topic: &str, message: &Message) -> Result<(), Reason> {
         let packet_id =
             self.state.packet_id(id).filter(|_| message.qos == Qos::ExactlyOnce && self.keeps_session);
-        let written: BoxFuture<'static, Result<(), Reason>> = match (packet_id, &self.device) {
+        let written: BoxFuture<'static, Result<(), NotStored>> = match (packet_id, &self.device) {
             (Some(packet_id), Some(device)) => {
                 Box::pin(self.broker.publish_once(topic, message, &device.client_id, packet_id).await?)
             }
@@ -241,7 +241,9 @@ impl Client {
         Ok(())
     }
 
-    fn written(&mut self, id: WriteId, result: Result<(), Reason>) {
+    fn written(&mut self, id: WriteId, result: Result<(), NotStored>) {
+        let cause = result.as_ref().err().and_then(|not_stored| not_stored.cause.clone());
+        let result = result.map_err(|not_stored| not_stored.reason);
         if let (Err(reason), Some(device)) = (result, &self.device) {
             let problem = match reason {
                 TRY_AGAIN => "a message cannot be stored at the moment".to_owned(),
@@ -249,12 +251,14 @@ impl Client {
                     "a message was refused: an ACL or ottla.mqtt.topics closes its topic to this client"
                         .to_owned()
                 }
-                reason => format!("a message was refused: {reason}"),
+                reason => {
+                    format!("a message was refused: {}", cause.clone().unwrap_or_else(|| reason.to_string()))
+                }
             };
             self.broker.complain(&device.client_id, self.address, &problem);
         }
         let now = self.now();
-        self.state.handle_written(id, result, now);
+        self.state.handle_written_because(id, result, cause.as_deref(), now);
     }
 
     /// Charges the user's quota. Returns the end of the pause, if the client must make one.

@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::broker::Broker;
-use super::publishing::{self, TRY_AGAIN, reason, reason_of_code};
+use super::publishing::{self, NotStored, TRY_AGAIN, reason_of_code};
 use super::retention::retain;
 use crate::mqtt::{SESSIONS_TOPIC, SessionKey};
 
@@ -33,7 +33,7 @@ pub(super) struct OnceRecord {
 }
 
 /// The outcome for a message, with its record in the topic of retained messages if it has one.
-type Stored = Result<Option<Delivery>, Reason>;
+type Stored = Result<Option<Delivery>, NotStored>;
 
 struct Request {
     record: OnceRecord,
@@ -64,10 +64,10 @@ impl ExactlyOnce {
 }
 
 /// Why messages were not stored.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 enum Failure {
     /// The transaction was aborted.
-    Aborted(Reason),
+    Aborted(NotStored),
     /// The transaction was aborted because a connection has ended. Its client repeats the message, perhaps to another node.
     Abandoned,
     /// The transaction may still be committed. The client's next connection finds the identifier if it was.
@@ -75,17 +75,21 @@ enum Failure {
 }
 
 impl Failure {
-    fn reason(self) -> Reason {
+    fn reason(&self) -> Reason {
         match self {
-            Self::Aborted(reason) => reason,
+            Self::Aborted(not_stored) => not_stored.reason,
             Self::Abandoned | Self::Unknown => TRY_AGAIN,
         }
+    }
+
+    fn not_stored(self) -> NotStored {
+        if let Self::Aborted(not_stored) = self { not_stored } else { TRY_AGAIN.into() }
     }
 }
 
 impl From<ProduceError> for Failure {
     fn from(error: ProduceError) -> Self {
-        Self::Aborted(reason(error))
+        Self::Aborted(error.into())
     }
 }
 
@@ -140,11 +144,11 @@ impl Writer {
             let own = if tries_alone {
                 self.store(broker, std::slice::from_ref(&request)).await
             } else {
-                Err(failure)
+                Err(failure.clone())
             };
             let _ = request
                 .stored
-                .send(own.map(|mut retained| retained.pop().flatten()).map_err(Failure::reason));
+                .send(own.map(|mut retained| retained.pop().flatten()).map_err(Failure::not_stored));
         }
     }
 
@@ -189,7 +193,7 @@ async fn store_with(producer: &Producer, batch: &[Request]) -> Result<Vec<Option
         Err(failure) => failure,
         Ok(retained) => match producer.commit_transaction().await {
             Ok(()) => return Ok(retained),
-            Err(error) if error.is_abortable() => Failure::Aborted(reason_of_code(error.code())),
+            Err(error) if error.is_abortable() => Failure::Aborted(reason_of_code(error.code()).into()),
             Err(error) => return Err(unknown(error)),
         },
     };

@@ -18,6 +18,32 @@ use crate::mqtt::SessionKey;
 /// The reason for a failure that passes. It closes the connection, so that the client repeats its message.
 pub(super) const TRY_AGAIN: Reason = Reason::ServerBusy;
 
+/// Why a message was not stored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct NotStored {
+    pub(super) reason: Reason,
+    /// What the broker has said about an invalid record.
+    pub(super) cause: Option<String>,
+}
+
+impl From<Reason> for NotStored {
+    fn from(reason: Reason) -> Self {
+        Self { reason, cause: None }
+    }
+}
+
+impl From<ProduceError> for NotStored {
+    fn from(error: ProduceError) -> Self {
+        let cause = match &error {
+            ProduceError::Rejected(refusal) if refusal.code == ErrorCode::InvalidRecord => {
+                refusal.message.clone()
+            }
+            _ => None,
+        };
+        Self { reason: reason(error), cause }
+    }
+}
+
 impl Broker {
     /// Begins to write a message. What it returns completes once all in-sync replicas have it, and later subscribers get it if it is
     /// retained. Messages are stored in the order of these calls.
@@ -25,7 +51,7 @@ impl Broker {
         self: &Arc<Self>,
         kafka_topic: &str,
         message: &Message,
-    ) -> Result<impl Future<Output = Result<(), Reason>> + Send + use<>, Reason> {
+    ) -> Result<impl Future<Output = Result<(), NotStored>> + Send + use<>, Reason> {
         self.check_retention(message).await?;
         let (producer, record) = (&self.clients.producer, message.to_record(now_ms()));
         let sent = send(producer, kafka_topic, &record).await.map_err(reason)?;
@@ -36,7 +62,7 @@ impl Broker {
             None
         };
         Ok(async move {
-            sent.done().await.map_err(reason)?;
+            sent.done().await?;
             if let Some((broker, retained)) = retained {
                 broker.until_retained(&retained).await.map_err(reason)?;
             }
@@ -51,7 +77,7 @@ impl Broker {
         message: &Message,
         client: &str,
         packet_id: NonZeroU16,
-    ) -> Result<impl Future<Output = Result<(), Reason>> + Send + use<>, Reason> {
+    ) -> Result<impl Future<Output = Result<(), NotStored>> + Send + use<>, Reason> {
         self.check_retention(message).await?;
         let record = OnceRecord {
             kafka_topic: kafka_topic.to_owned(),
@@ -62,7 +88,7 @@ impl Broker {
         let stored = self.exactly_once.store(record).await;
         let broker = Arc::clone(self);
         Ok(async move {
-            if let Some(retained) = stored.await.unwrap_or(Err(TRY_AGAIN))? {
+            if let Some(retained) = stored.await.unwrap_or_else(|_| Err(TRY_AGAIN.into()))? {
                 broker.until_retained(&retained).await.map_err(reason)?;
             }
             Ok(())

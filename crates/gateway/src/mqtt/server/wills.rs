@@ -60,7 +60,7 @@ impl Broker {
             Err(Reason::NotAuthorized)
         };
         let published = match sent {
-            Ok(written) => written.await,
+            Ok(written) => written.await.map_err(|not_stored| not_stored.reason),
             Err(reason) => Err(reason),
         };
         let Err(reason) = published else { return true };

@@ -87,6 +87,8 @@ fn refused(refusal: &Refusal) -> Response {
         StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
             (status, [(RETRY_AFTER, RETRY_AFTER_SECONDS)]).into_response()
         }
+        // This sender has passed all checks.
+        StatusCode::UNPROCESSABLE_ENTITY => (status, refusal.to_string()).into_response(),
         _ => status.into_response(),
     }
 }

@@ -118,6 +118,9 @@ async fn deliver(
 fn refusal(error: &ProduceError) -> Refusal {
     match error.code() {
         ErrorCode::MessageTooLarge => Refusal::TooLongForTopic,
+        ErrorCode::InvalidRecord if matches!(error, ProduceError::Rejected(_)) => {
+            Refusal::Invalid(error.to_string())
+        }
         _ => Refusal::NotStored(error.to_string()),
     }
 }

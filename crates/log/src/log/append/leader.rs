@@ -124,6 +124,16 @@ impl Log {
         })
     }
 
+    /// Whether the batch has the sequences of one of its producer's last batches, so that an append would write nothing.
+    pub fn has_repeated(&self, batch: &Batch<'_>) -> bool {
+        let producer = self.producers.entry(batch.producer_id).filter(|_| batch.has_producer_id());
+        producer.is_some_and(|producer| {
+            producer
+                .find_duplicate(batch.producer_epoch, batch.base_sequence, batch.last_sequence())
+                .is_some()
+        })
+    }
+
     /// The result of the batch's first append, if it is still among the last batches of its producer.
     fn find_duplicate(&self, batch: &Batch<'_>, options: &LeaderAppendOptions) -> Option<AppendInfo> {
         if options.origin != AppendOrigin::Client || !batch.has_producer_id() {

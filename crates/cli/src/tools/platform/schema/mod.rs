@@ -1,22 +1,33 @@
 //! `schema`: lists, shows, checks and registers schemas.
 
 mod files;
+mod infer;
 
 use anyhow::{Context, anyhow};
 use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
 use serde_json::Value;
 
 use crate::frame::{
-    Arguments, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool, write_table,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool,
+    write_table,
 };
 use crate::schemas::explained;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "schema",
     script: None,
-    summary: "List, show, register and check schemas.",
-    description: "USAGE: ottla schema list [PREFIX] | show SUBJECT [VERSION] | register SUBJECT FILE [--dry-run]",
-    syntax: Syntax::Options(&[REGISTRY, TYPE, REFERENCE, NORMALIZE, DRY_RUN, COMMAND_CONFIG]),
+    summary: "List, show, infer, register and check schemas.",
+    description: "USAGE: ottla schema list [PREFIX] | show SUBJECT [VERSION] | register SUBJECT FILE [--dry-run] | infer TOPIC [--closed]",
+    syntax: Syntax::Options(&[
+        REGISTRY,
+        TYPE,
+        REFERENCE,
+        NORMALIZE,
+        DRY_RUN,
+        infer::CLOSED,
+        BOOTSTRAP_SERVER,
+        COMMAND_CONFIG,
+    ]),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
@@ -45,6 +56,11 @@ const DRY_RUN: OptionSpec = OptionSpec::flag(
 );
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    if let [command, topic] = arguments.words()
+        && command == "infer"
+    {
+        return Box::pin(infer::run(topic, arguments, console)).await;
+    }
     let client = arguments.service(Service::REGISTRY, &REGISTRY).await?;
     let registry = client.registry().await.map_err(failed)?;
     run_command(&registry, arguments, console).await.map_err(|stop| match stop {

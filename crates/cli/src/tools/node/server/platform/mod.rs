@@ -227,7 +227,11 @@ impl Platform {
             local_peers: Vec::new(),
             questions: OnceCell::new(),
         };
-        let (mut platform, mut cluster) = (Self(Vec::new()), None);
+        let mut platform = Self(Vec::new());
+        let cluster = host_node::cluster(node, config);
+        if let Ok(cluster) = &cluster {
+            node.check_contracts_by(Arc::new(ottla_registry::SchemaCopy::new(cluster.own().clone())));
+        }
         for service in &SERVICES {
             let Service { name, title, .. } = service;
             let Some(address) =
@@ -239,8 +243,7 @@ impl Platform {
                 tracing::warn!("ottla.{name}.listener has no effect on a node that is only a controller");
                 continue;
             }
-            let cluster = cluster.get_or_insert_with(|| host_node::cluster(node, config)).clone();
-            match cluster.and_then(|cluster| site.open(service, address, cluster)) {
+            match cluster.clone().and_then(|cluster| site.open(service, address, cluster)) {
                 Ok(open) => platform.0.push(open),
                 Err(reason) if *name == "registry" && !is_without_file => {
                     bail!("no {title} at {address} (ottla.registry.listener): {reason}")

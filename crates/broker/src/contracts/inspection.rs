@@ -1,0 +1,288 @@
+//! Checks the records of one batch against the contract of its topic.
+
+use std::sync::Arc;
+
+use ottla_client::schema_registry::{SchemaId, unframe};
+use ottla_contract::{Contract, Registered, SchemaType, Wanted};
+use ottla_log::validate::{Inspector, RejectedRecordsError};
+use ottla_record::Record;
+
+use super::rules::{Mode, PartRules, Strategy, TopicContract};
+use super::{Contracts, Freshness};
+
+/// The bytes of a header before the message index of Protobuf: a magic byte and the GUID.
+const GUID_HEADER_BYTES: usize = 17;
+
+/// A record that breaks the contract.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Finding {
+    /// Its number in the batch.
+    pub(crate) index: u32,
+    pub(crate) cause: String,
+    /// Whether it makes the batch fail.
+    pub(crate) is_refused: bool,
+    /// Whether a schema that the node has yet to read could make it valid.
+    may_be_stale: bool,
+}
+
+/// What becomes of a batch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Append,
+    /// Its refused [findings](Inspection::findings) say why.
+    Refuse,
+    /// It is inspected again once the schemas have caught up.
+    Wait {
+        may_refuse: bool,
+    },
+    /// The producer is to send it again.
+    Retry(String),
+}
+
+/// A failed check of a key or value.
+struct Failure {
+    cause: String,
+    /// Whether it is about the id, and not the content.
+    is_of_id: bool,
+    may_be_stale: bool,
+}
+
+impl Failure {
+    const fn of_id(cause: String, may_be_stale: bool) -> Self {
+        Self { cause, is_of_id: true, may_be_stale }
+    }
+}
+
+/// The checks of the keys, or of the values.
+struct Part<'a> {
+    rules: &'a PartRules,
+    /// The schema of the last record. Most batches have only one.
+    last: Option<(Wanted, Option<Arc<Registered>>)>,
+    /// Whether that schema has the subject that is named after the topic.
+    has_subject: bool,
+    /// The first bytes of a record that needs no further check.
+    passing: Option<[u8; 5]>,
+}
+
+/// The inspection of one batch.
+pub(crate) struct Inspection<'a> {
+    contracts: &'a Contracts,
+    topic: &'a str,
+    freshness: &'a Freshness,
+    key: Option<Part<'a>>,
+    value: Option<Part<'a>>,
+    /// The first findings that refuse, and the first that only warn.
+    pub(crate) findings: Vec<Finding>,
+    /// The number of records with a finding of each kind.
+    pub(crate) refused: usize,
+    pub(crate) warned: usize,
+    /// Known once all records are inspected.
+    pub(crate) verdict: Verdict,
+}
+
+impl<'a> Inspection<'a> {
+    pub(crate) fn new(
+        contracts: &'a Contracts,
+        contract: &'a TopicContract,
+        freshness: &'a Freshness,
+    ) -> Self {
+        let part = |rules| Part { rules, last: None, has_subject: false, passing: None };
+        Self {
+            contracts,
+            topic: &contract.topic,
+            freshness,
+            key: contract.key.as_ref().map(part),
+            value: contract.value.as_ref().map(part),
+            findings: Vec::new(),
+            refused: 0,
+            warned: 0,
+            verdict: Verdict::Append,
+        }
+    }
+
+    /// Adds the first finding of a record, or the first that refuses it.
+    #[cold]
+    fn add(&mut self, findings: [Option<Finding>; 2]) {
+        let Some(finding) = findings.into_iter().flatten().min_by_key(|finding| !finding.is_refused) else {
+            return;
+        };
+        let count = if finding.is_refused { &mut self.refused } else { &mut self.warned };
+        *count += 1;
+        if *count <= RejectedRecordsError::ERRORS_MAX {
+            self.findings.push(finding);
+        }
+    }
+}
+
+impl Inspector for Inspection<'_> {
+    fn inspect(&mut self, index: u32, record: &Record<'_>) {
+        let (contracts, topic) = (self.contracts, self.topic);
+        let finding = |part: &mut Option<Part<'_>>, bytes: Option<&[u8]>| {
+            let (part, bytes) = (part.as_mut()?, bytes?);
+            if record.headers.is_empty() && part.passing.is_some_and(|start| bytes.starts_with(&start)) {
+                return None;
+            }
+            part.finding(contracts, topic, index, record, bytes)
+        };
+        if self.refused < RejectedRecordsError::ERRORS_MAX {
+            let (key, value) = (finding(&mut self.key, record.key), finding(&mut self.value, record.value));
+            if key.is_some() || value.is_some() {
+                self.add([key, value]);
+            }
+        }
+    }
+
+    fn admits(&mut self) -> bool {
+        let is_doubtful = |is_refused| {
+            self.findings.iter().any(|found| found.may_be_stale && found.is_refused == is_refused)
+        };
+        let may_refuse = self.refused > 0;
+        let freshness = match self.freshness {
+            _ if !is_doubtful(may_refuse) => Freshness::Fresh,
+            Freshness::Unknown => self.contracts.paused(may_refuse).unwrap_or(Freshness::Unknown),
+            known => known.clone(),
+        };
+        self.verdict = match &freshness {
+            Freshness::Unknown => Verdict::Wait { may_refuse },
+            Freshness::Unreadable(why) if may_refuse => {
+                Verdict::Retry(format!("the contract cannot be checked now: {why}"))
+            }
+            _ if may_refuse => Verdict::Refuse,
+            _ => Verdict::Append,
+        };
+        if let Freshness::Unreadable(why) = freshness {
+            let doubtful = self.findings.iter_mut().filter(|found| found.may_be_stale);
+            doubtful.for_each(|found| found.cause = format!("the record was not checked: {why}"));
+        }
+        self.verdict == Verdict::Append
+    }
+}
+
+impl Part<'_> {
+    #[inline(never)]
+    fn finding(
+        &mut self,
+        contracts: &Contracts,
+        topic: &str,
+        index: u32,
+        record: &Record<'_>,
+        bytes: &[u8],
+    ) -> Option<Finding> {
+        let rules = self.rules;
+        let header = record
+            .headers
+            .iter()
+            .filter(|header| header.key == rules.header)
+            .last()
+            .and_then(|header| header.value);
+        let Failure { cause, is_of_id, may_be_stale } = self.check(contracts, topic, bytes, header).err()?;
+        let is_refused = rules.contract == Some(Mode::Enforce) || is_of_id && rules.needs_id;
+        Some(Finding { index, cause: format!("the {} {cause}", rules.name), is_refused, may_be_stale })
+    }
+
+    fn check(
+        &mut self,
+        contracts: &Contracts,
+        topic: &str,
+        bytes: &[u8],
+        header: Option<&[u8]>,
+    ) -> Result<(), Failure> {
+        let rules = self.rules;
+        let Ok(framed) = unframe(bytes, header) else { return self.check_plain(contracts, bytes) };
+        let (wanted, index) = match framed.schema {
+            SchemaId::Id(id) => (Wanted::Id(id), &[][..]),
+            SchemaId::Guid(guid) => (
+                Wanted::Guid(guid),
+                header.and_then(|header| header.get(GUID_HEADER_BYTES..)).unwrap_or_default(),
+            ),
+        };
+        self.look_up(contracts, wanted);
+        let Some((_, Some(schema))) = &self.last else {
+            let named = match framed.schema {
+                SchemaId::Id(id) => format!("the schema id {id}"),
+                SchemaId::Guid(guid) => format!("the schema GUID {:032x}", u128::from_be_bytes(guid)),
+            };
+            return Err(Failure::of_id(format!("has {named}, which the registry does not know"), true));
+        };
+        let id = schema.id;
+        let lacks = |subject: &str| {
+            Failure::of_id(format!("has the schema {id}, which is no version of the subject {subject}"), true)
+        };
+        if rules.strategy == Strategy::Topic {
+            if !self.has_subject {
+                return Err(lacks(&rules.subject));
+            }
+        } else {
+            let name =
+                contract_of(schema, true)?.record_name(if index.is_empty() { framed.payload } else { index });
+            let name = name.ok_or_else(|| {
+                Failure::of_id(format!("has the schema {id}, which gives no name for a subject"), false)
+            })?;
+            let subject =
+                if rules.strategy == Strategy::Record { name.to_owned() } else { format!("{topic}-{name}") };
+            if !schema.subjects.contains(&subject) {
+                return Err(lacks(&subject));
+            }
+        }
+        if rules.contract.is_some() {
+            let checked = contract_of(schema, false)?.check_with_index(index, framed.payload);
+            let cause = |violation| format!("breaks the schema {id}: {violation}");
+            return checked.map_err(|violation| Failure {
+                cause: cause(violation),
+                is_of_id: false,
+                may_be_stale: false,
+            });
+        }
+        if rules.strategy == Strategy::Topic && header.is_none() {
+            self.passing = bytes.first_chunk().copied();
+        }
+        Ok(())
+    }
+
+    /// Checks bytes without an id against the latest version of the subject, if that is a JSON Schema.
+    fn check_plain(&mut self, contracts: &Contracts, bytes: &[u8]) -> Result<(), Failure> {
+        let (rules, remedy) = (self.rules, "write it with a serializer of the schema registry");
+        if rules.needs_id || rules.strategy != Strategy::Topic {
+            return Err(Failure::of_id(format!("has no schema id: {remedy}"), false));
+        }
+        if !matches!(self.last, Some((Wanted::Latest(_), _))) {
+            self.look_up(contracts, Wanted::Latest(Arc::clone(&rules.subject)));
+        }
+        let subject = &rules.subject;
+        let cause = match &self.last {
+            Some((_, Some(schema))) if schema.schema_type == SchemaType::Json => {
+                let contract = contract_of(schema, false)
+                    .map_err(|failure| Failure { may_be_stale: true, ..failure })?;
+                let Err(violation) = contract.check(bytes) else { return Ok(()) };
+                format!("breaks the latest schema of {subject}: {violation}")
+            }
+            Some((_, Some(schema))) => {
+                format!("has no schema id, and {subject} is in {}: {remedy}", schema.schema_type.name())
+            }
+            _ => format!(
+                "has no schema id, and the subject {subject} has no schema: register one, as ottla schema infer proposes it"
+            ),
+        };
+        Err(Failure { cause, is_of_id: false, may_be_stale: true })
+    }
+
+    fn look_up(&mut self, contracts: &Contracts, wanted: Wanted) {
+        if self.last.as_ref().is_none_or(|(last, _)| *last != wanted) {
+            let schema = contracts.source.get().and_then(|source| source.find(&wanted));
+            self.has_subject =
+                schema.as_ref().is_some_and(|schema| schema.subjects.contains(&*self.rules.subject));
+            self.last = Some((wanted, schema));
+        }
+    }
+}
+
+fn contract_of(schema: &Registered, is_of_id: bool) -> Result<&Contract, Failure> {
+    schema.contract().map_err(|why| Failure {
+        cause: format!(
+            "has the schema {}, which cannot be checked: {why}. Change the schema, or check only ids",
+            schema.id
+        ),
+        is_of_id,
+        may_be_stale: false,
+    })
+}
