@@ -101,7 +101,7 @@ async fn refusal_names_record_and_field() {
     let (rig, _) = rig(false, "enforce");
     let response = produce(&rig, &[GOOD, BAD, GOOD]).await;
     let [(1, cause), (1, _)] = causes(&response)[..] else { panic!("{response:?}") };
-    assert!(cause.starts_with("the value breaks the schema 1: n"), "{cause}");
+    assert!(cause.starts_with("the value breaks the schema 1: field 'n'"), "{cause}");
     assert_eq!(rig.partition(0).high_watermark(), Offset(0));
     let breaches = rig.partition(0).topic().breaches.all();
     assert_eq!((breaches.len(), breaches[0].cause.as_str(), breaches[0].is_refused), (1, cause, true));
