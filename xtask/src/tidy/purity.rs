@@ -12,6 +12,7 @@ const PURE: &[&str] = &[
     "config",
     "connect-core",
     "connect-data",
+    "erasure",
     "log",
     "mqtt",
     "mirror",

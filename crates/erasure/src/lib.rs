@@ -1,0 +1,23 @@
+//! Erasure of records: the orders of `ottla forget`, and what replicas report about them.
+//!
+//! Where to start:
+//! - [`Offsets`] says which records of one partition are erased.
+//! - An [`Order`] has those of one command, with who gave it and when. It never has the value that was searched.
+//! - [`Orders`] is what the metadata store. A broker gets the offsets of all orders for a partition by
+//!   `image.erasures().of_partition(PartitionId { topic_id, partition })`, see [`Orders::of_partition`].
+//! - [`messages`] has the requests of the command, and the [`ReplicaReport`](messages::ReplicaReport) of a broker.
+//!
+//! `ottla_log::cleaner::BatchEraser::erase(&mut self, batch: &Batch<'_>, offsets: &Offsets, out: &mut Vec<u8>) -> Result<u64,
+//! FilterError>` appends what stays of one batch to `out`, and returns the number of records that it has left out.
+//!
+//! The crate does no IO and reads no clock. The controller writes the metadata, and `ottla_broker` rewrites the logs.
+
+pub mod messages;
+mod offsets;
+mod order;
+
+pub use offsets::{Offsets, Run};
+pub use order::{Entry, Order, Orders, PARTITIONS_MAX, PartitionId, RESOURCE_TYPE, RUNS_MAX};
+
+/// The feature with which a node registers if it knows orders. Like that of mirrors it has no level in the metadata.
+pub const FEATURE: &str = "ottla.erasure.version";
