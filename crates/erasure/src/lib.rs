@@ -21,3 +21,22 @@ pub use order::{Entry, Order, Orders, PARTITIONS_MAX, PartitionId, RESOURCE_TYPE
 
 /// The feature with which a node registers if it knows orders. Like that of mirrors it has no level in the metadata.
 pub const FEATURE: &str = "ottla.erasure.version";
+
+/// Whether a topic has the state of brokers or of a service, which gaps would break. Its records cannot be erased.
+pub fn is_internal(topic: &str) -> bool {
+    const NAMES: [&str; 10] = [
+        "__consumer_offsets",
+        "__transaction_state",
+        "__share_group_state",
+        "__remote_log_metadata",
+        "_schemas",
+        "connect-configs",
+        "connect-configs-java",
+        "connect-offsets",
+        "connect-status",
+        "connect-status-java",
+    ];
+    NAMES.contains(&topic)
+        || topic.starts_with("_ottla_")
+        || (topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic"))
+}

@@ -50,6 +50,17 @@ impl Offsets {
         self.runs.iter().any(|run| run.first <= last && first <= run.last)
     }
 
+    /// Whether all records of a run are among these.
+    pub fn covers_run(&self, other: &Run) -> bool {
+        let index = self.runs.partition_point(|run| (run.leader_epoch, run.last) < (other.leader_epoch, other.last));
+        self.runs.get(index).is_some_and(|run| run.leader_epoch == other.leader_epoch && run.first <= other.first)
+    }
+
+    /// Whether all records of `other` are among these.
+    pub fn covers(&self, other: &Self) -> bool {
+        other.runs.iter().all(|run| self.covers_run(run))
+    }
+
     /// The runs, by epoch and then by offset.
     pub fn runs(&self) -> &[Run] {
         &self.runs
@@ -104,6 +115,15 @@ mod tests {
     fn neighbours_of_one_epoch_become_a_run() {
         let offsets = offsets(&[(6, 1), (4, 1), (5, 1), (5, 1), (7, 2), (9, 2)]);
         assert_eq!((offsets.runs().len(), offsets.count(), offsets.last()), (3, 5, Some(Offset(9))));
+    }
+
+    #[test]
+    fn run_is_covered_only_as_a_whole() {
+        let all = offsets(&[(4, 1), (5, 1), (7, 1)]);
+        assert!(all.covers(&offsets(&[(5, 1), (7, 1)])) && all.covers(&Offsets::default()));
+        for other in [&[(3, 1), (4, 1)][..], &[(5, 1), (6, 1), (7, 1)], &[(4, 0)]] {
+            assert!(!all.covers(&offsets(other)), "{other:?}");
+        }
     }
 
     #[test]
