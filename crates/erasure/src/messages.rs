@@ -131,7 +131,8 @@ impl ReplicaReport {
 
 impl From<&Order> for OrderData {
     fn from(order: &Order) -> Self {
-        let run = |run: &Run| RunData { leader_epoch: run.leader_epoch.0, first: run.first.0, last: run.last.0 };
+        let run =
+            |run: &Run| RunData { leader_epoch: run.leader_epoch.0, first: run.first.0, last: run.last.0 };
         let partition = |(id, offsets): (&PartitionId, &Offsets)| PartitionData {
             topic_id: id.topic_id,
             partition: id.partition,
@@ -172,7 +173,10 @@ impl ErasureRequest {
 
     /// Asks for the status of one order, or of all.
     pub fn status(id: Option<Uuid>) -> Self {
-        Self { action: Self::STATUS, order: OrderData { id: id.unwrap_or(Uuid::ZERO), ..OrderData::default() } }
+        Self {
+            action: Self::STATUS,
+            order: OrderData { id: id.unwrap_or(Uuid::ZERO), ..OrderData::default() },
+        }
     }
 
     /// The request of Kafka's protocol that carries this one.
@@ -202,7 +206,10 @@ impl ErasureResponse {
     pub fn wrap(&self) -> IncrementalAlterConfigsResponse {
         let field = |response: &Self| UnknownTaggedFields::carrying(TAG, response);
         let fields = field(self).or_else(|error| field(&Self::error(ErrorCode::UnknownServerError, error)));
-        IncrementalAlterConfigsResponse { unknown_tagged_fields: fields.unwrap_or_default(), ..Default::default() }
+        IncrementalAlterConfigsResponse {
+            unknown_tagged_fields: fields.unwrap_or_default(),
+            ..Default::default()
+        }
     }
 
     /// The response in a response of Kafka's protocol. `None` if the node does not know orders.

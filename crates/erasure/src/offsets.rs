@@ -52,8 +52,11 @@ impl Offsets {
 
     /// Whether all records of a run are among these.
     pub fn covers_run(&self, other: &Run) -> bool {
-        let index = self.runs.partition_point(|run| (run.leader_epoch, run.last) < (other.leader_epoch, other.last));
-        self.runs.get(index).is_some_and(|run| run.leader_epoch == other.leader_epoch && run.first <= other.first)
+        let index =
+            self.runs.partition_point(|run| (run.leader_epoch, run.last) < (other.leader_epoch, other.last));
+        self.runs
+            .get(index)
+            .is_some_and(|run| run.leader_epoch == other.leader_epoch && run.first <= other.first)
     }
 
     /// Whether all records of `other` are among these.

@@ -159,7 +159,12 @@ impl Orders {
         {
             let partitions = runs.into_iter().map(|(partition, runs)| (partition, Offsets::from_iter(runs)));
             let time = time.parse().map_or(Timestamp::NONE, Timestamp);
-            self.insert(Order { id, principal: principal.to_owned(), time, partitions: partitions.collect() });
+            self.insert(Order {
+                id,
+                principal: principal.to_owned(),
+                time,
+                partitions: partitions.collect(),
+            });
         }
     }
 }
@@ -205,7 +210,8 @@ mod tests {
 
     #[test]
     fn order_above_the_limit_or_without_records_is_refused() {
-        let with = |runs: usize| order("AAAAAAAAAAAAAAAAAAAAAQ", (0..runs as i64).map(|index| 2 * index)).check();
+        let with =
+            |runs: usize| order("AAAAAAAAAAAAAAAAAAAAAQ", (0..runs as i64).map(|index| 2 * index)).check();
         assert!(with(RUNS_MAX).is_ok() && with(0).is_err());
         assert!(with(RUNS_MAX + 1).unwrap_err().contains("100001 ranges"));
     }

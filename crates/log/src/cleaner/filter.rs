@@ -40,8 +40,8 @@ pub(super) struct Rules<'a> {
 #[derive(Debug)]
 pub(super) struct Scratch {
     pub(super) decompressor: Decompressor,
-    compressor: Compressor,
-    builder: BatchBuilder,
+    pub(super) compressor: Compressor,
+    pub(super) builder: BatchBuilder,
     /// For each record of the batch, whether it is kept.
     keep: Vec<bool>,
 }
@@ -66,15 +66,20 @@ impl Scratch {
 
 /// Why a batch cannot be filtered.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum FilterError {
+pub enum FilterError {
+    /// Its records cannot be read.
     #[error(transparent)]
     Records(#[from] RecordsError),
+    /// Its marker cannot be read.
     #[error(transparent)]
     Control(#[from] InvalidControlBatch),
+    /// Its codec is unknown.
     #[error("batch cannot be built anew: {0}")]
     Codec(#[from] UnknownCodec),
+    /// A record does not fit the new batch.
     #[error("batch cannot be built anew: {0}")]
     Append(#[from] AppendError),
+    /// The new batch cannot be compressed, or is too large.
     #[error("batch cannot be built anew: {0}")]
     Build(#[from] BuildError),
 }

@@ -16,12 +16,16 @@
 //! The log's lock is held to look up and to rename segments, never to read or write records. If the segments change
 //! meanwhile, the round ends with [`CleanError::Changed`]. After a crash, each group of segments is either unchanged or
 //! cleaned. The module reads no clock and starts no threads; the caller sets the pace.
+//!
+//! An [`Erasure`] removes single records from any log in the same way.
 
 mod candidate;
+mod erase;
 mod error;
 mod filter;
 mod grouping;
 mod offset_map;
+mod rewrite;
 mod round;
 mod stats;
 mod transactions;
@@ -31,13 +35,16 @@ use std::ops::ControlFlow;
 use ottla_record::{Offset, Timestamp};
 
 pub use candidate::Cleanable;
+pub use erase::{BatchEraser, Erasure, remove_deleted_files};
 pub use error::{CleanError, UncleanableError};
+pub use filter::FilterError;
 pub(crate) use filter::LastRecord;
 pub use stats::CleanStats;
 
-use crate::log::{LogHandle, lock};
+use crate::log::LogHandle;
 use filter::Scratch;
 use offset_map::OffsetMap;
+use rewrite::Rewrite;
 use round::Round;
 
 /// Smallest buffer for reading or writing, in bytes.
@@ -103,26 +110,14 @@ impl Cleaner {
         now: Timestamp,
         pace: &mut Pace<'_>,
     ) -> Result<Cleaned, CleanError> {
-        let mut round = Round {
-            handle,
-            cleanable,
-            now,
-            version: cleanable.segments_version,
-            map: &mut self.map,
-            scratch: &mut self.scratch,
-            io_buffer_bytes: self.io_buffer_bytes,
-            pace,
-            stats: CleanStats::default(),
-        };
+        let (version, io_buffer_bytes) = (cleanable.segments_version, self.io_buffer_bytes);
+        let rewrite = Rewrite { handle, now, version, io_buffer_bytes, pace, stats: CleanStats::default() };
+        let mut round = Round { rewrite, cleanable, map: &mut self.map, scratch: &mut self.scratch };
         let result = round.run();
-        let (version, stats) = (round.version, round.stats);
+        let result = round.rewrite.conclude(result);
+        let (segments_version, stats) = (round.rewrite.version, round.rewrite.stats);
         self.map.release();
         self.scratch.shrink_to(self.io_buffer_bytes);
-        match result {
-            Ok(clean_to) => Ok(Cleaned { clean_to, stats, segments_version: version }),
-            // An error in a log that was changed meanwhile says nothing about the log.
-            Err(_) if !lock(handle).segments_unchanged_since(version) => Err(CleanError::Changed),
-            Err(error) => Err(error),
-        }
+        Ok(Cleaned { clean_to: result?, stats, segments_version })
     }
 }

@@ -124,7 +124,7 @@ impl CleanedTransactions {
 /// A control batch whose record cannot be read.
 #[derive(Debug, thiserror::Error)]
 #[error("control batch: {0}")]
-pub(super) struct InvalidControlBatch(String);
+pub struct InvalidControlBatch(String);
 
 impl From<RecordsError> for InvalidControlBatch {
     fn from(error: RecordsError) -> Self {

@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use ottla_erasure::Run;
 use ottla_record::{Offset, ProducerId, Timestamp};
 
 use super::Log;
+use super::deletions::DeletionJob;
 use super::directory::sync_dir;
 use super::error::StorageError;
 use super::truncate::{deleted_name, segment_file_names};
@@ -33,6 +35,35 @@ impl Log {
     /// Whether the log is in use and its inactive segments have not changed since this version.
     pub(crate) fn segments_unchanged_since(&self, version: u64) -> bool {
         self.poison.is_none() && self.segments_version == version
+    }
+
+    /// Whether no record of this run can be appended any more, unless the log is truncated: they are committed, or a later leader has
+    /// written to the log.
+    pub fn has_reached(&self, run: &Run) -> bool {
+        self.high_watermark.offset > run.last
+            || self.latest_epoch().is_some_and(|epoch| epoch > run.leader_epoch)
+    }
+
+    /// How often records were cut from the end of the log since it was opened.
+    pub fn truncations(&self) -> u64 {
+        self.unsynced.truncations
+    }
+
+    /// A job that unlinks all files with the suffix `.deleted` for good, to be run without the log's lock.
+    pub(crate) fn removal_of_deleted(&self) -> impl FnOnce() -> Result<(), DiskError> + use<> {
+        let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
+        move || {
+            let listing = disk.list(&dir).map_err(|source| DiskError {
+                action: "list",
+                path: dir.to_path_buf(),
+                source,
+            })?;
+            let names = listing.iter().filter_map(|entry| FileName::parse(&entry.name));
+            let names: Vec<_> = names.filter(|name| name.state == FileState::Deleted).collect();
+            DeletionJob::new(Arc::clone(&disk), &dir, &names).run()?;
+            // Also without any: another thread, or the start of the node, may have removed them without a sync.
+            sync_dir(&*disk, &dir)
+        }
     }
 
     /// Ends a running cleaning, because the segments must not change now.
@@ -156,6 +187,11 @@ impl Log {
             }
         }
         self.delete_later(names, now);
+        // An erasure also replaces segments with records of open transactions.
+        let end = self.segments.as_slice()[first + 1].base_offset();
+        if self.producers.first_unstable_offset().is_some_and(|unstable| unstable.offset < end) {
+            self.producers.forget_positions();
+        }
         self.forget_position_within(&replaced);
         Ok(())
     }

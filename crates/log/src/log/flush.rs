@@ -36,7 +36,7 @@ pub(super) struct UnsyncedFiles {
     /// Whether segments were rolled since the last job was created.
     rolled: bool,
     /// Number of truncations. A flush that began before a truncation does not count after it.
-    truncations: u64,
+    pub(super) truncations: u64,
     /// Whether a job has failed. Locked while files are synced: the operating system reports a lost write only once,
     /// and a second job that syncs the same file would take it for durable.
     has_failed: Arc<Mutex<bool>>,

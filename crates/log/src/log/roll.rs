@@ -104,7 +104,7 @@ impl Log {
 
     /// Fails if the volume has no room, or the process no descriptors, for another segment: a failure in the middle of
     /// a roll would take the log out of use.
-    pub(super) fn check_room_for_segment(&self) -> Result<(), DiskError> {
+    pub(crate) fn check_room_for_segment(&self) -> Result<(), DiskError> {
         match self.disk.space(&self.dir) {
             Ok(space) if space.usable < SEGMENT_FILES_BYTES => Err(DiskError {
                 action: "begin a segment in",

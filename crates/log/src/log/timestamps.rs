@@ -5,6 +5,7 @@ use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use super::error::StorageError;
 use super::options::TimestampQuery;
 use super::{Log, LogHandle, lock};
+use crate::error::SegmentError;
 use crate::index::{TimeIndex, TimestampOffset};
 use crate::offsets::TimestampAndOffset;
 use crate::place::Place;
@@ -115,15 +116,32 @@ impl Log {
             }
             // The matching record may be below the log start offset. As in Kafka, later segments are not searched then.
             let find = |segment: &Segment| segment.find_offset_by_timestamp(timestamp, log_start_offset);
-            return self.query_segment_and_release(index, find);
+            let found = self.query_segment_and_release(index, find)?;
+            // A batch without records keeps its timestamp, so the segment may have no matching record at all.
+            let anywhere =
+                |segment: &Segment| segment.find_offset_by_timestamp(timestamp, segment.base_offset());
+            if found.is_some() || self.query_segment_and_release(index, anywhere)?.is_some() {
+                return Ok(found);
+            }
         }
         Ok(None)
     }
 
     fn offset_of_max_timestamp(&mut self) -> Result<Option<TimestampAndOffset>, StorageError> {
+        match self.record_with_largest(Segment::max_timestamp_and_offset)? {
+            Some(found) => Ok(Some(found)),
+            // The largest timestamp may be that of a batch without records.
+            None => self.record_with_largest(Segment::max_timestamp_of_records),
+        }
+    }
+
+    fn record_with_largest(
+        &mut self,
+        max_of: fn(&Segment) -> Result<TimestampOffset, SegmentError>,
+    ) -> Result<Option<TimestampAndOffset>, StorageError> {
         let mut best: Option<(usize, TimestampOffset)> = None;
         for index in 0..self.segments.as_slice().len() {
-            let max = self.query_segment_and_release(index, Segment::max_timestamp_and_offset)?;
+            let max = self.query_segment_and_release(index, max_of)?;
             if best.is_none_or(|(_, best)| max.timestamp > best.timestamp) {
                 best = Some((index, max));
             }

@@ -16,7 +16,7 @@ pub(super) struct Cleaning {
     /// First dirty offsets, as in the checkpoint. Every log that was ever cleaned has an entry, even if its current
     /// policy is `delete`, because it may have gaps between its segments.
     pub(super) clean_to: BTreeMap<TopicPartition, Offset>,
-    /// Logs that are being cleaned.
+    /// Logs that are being cleaned, or rewritten by an erasure.
     in_progress: BTreeSet<TopicPartition>,
     /// Logs that are being copied to another log directory and must not be cleaned meanwhile.
     paused: BTreeSet<TopicPartition>,
@@ -107,6 +107,21 @@ impl LogManager {
             lock(handle).abort_cleaning();
             self.cleaning.paused.insert(partition.clone());
         }
+    }
+
+    /// Keeps cleanings away from a log until [`LogManager::end_erasure`], which must follow if this returns `true`. Otherwise a
+    /// cleaning is running; it will end soon.
+    pub fn begin_erasure(&mut self, partition: &TopicPartition) -> bool {
+        let is_free = self.cleaning.in_progress.insert(partition.clone());
+        if !is_free && let Some(handle) = self.logs.get(partition) {
+            lock(handle).abort_cleaning();
+        }
+        is_free
+    }
+
+    /// Ends an erasure.
+    pub fn end_erasure(&mut self, partition: &TopicPartition) {
+        self.cleaning.in_progress.remove(partition);
     }
 
     /// Allows a log to be cleaned again.

@@ -331,6 +331,11 @@ impl ProducerStateManager {
         self.snapshots.offsets().first().copied()
     }
 
+    /// Forgets where transactions begin within their segments, after one was rewritten.
+    pub(crate) fn forget_positions(&mut self) {
+        self.transactions = self.transactions.without_positions();
+    }
+
     /// Takes over the state of `former`, which has the same records in another directory, and its pending
     /// verifications. The next snapshot is written even if there is one at that offset.
     pub(crate) fn take_over_from(&mut self, former: &mut Self) {

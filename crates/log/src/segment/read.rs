@@ -111,7 +111,25 @@ impl Segment {
         Ok(*self.max_timestamp.get_or_init(|| max))
     }
 
-    /// The same, if it is known without reading the disk.
+    /// The same among the batches that have records. It reads all headers if the largest is that of an empty batch.
+    pub(crate) fn max_timestamp_of_records(&self) -> Result<TimestampOffset, SegmentError> {
+        let max = self.max_timestamp_and_offset()?;
+        if !max.timestamp.is_some()
+            || self.find_offset_by_timestamp(max.timestamp, self.base_offset)?.is_some()
+        {
+            return Ok(max);
+        }
+        let mut max = TimestampOffset { timestamp: Timestamp::NONE, offset: Offset::NONE };
+        let mut walk = HeaderWalk::new(&self.log, 0);
+        while let Some(Found { header, .. }) = walk.next()? {
+            if header.records_count != 0 && header.max_timestamp > max.timestamp {
+                max = TimestampOffset { timestamp: header.max_timestamp, offset: header.last_offset() };
+            }
+        }
+        Ok(max)
+    }
+
+    /// The largest timestamp, if it is known without reading the disk.
     pub(crate) fn known_max_timestamp(&self) -> Option<TimestampOffset> {
         self.max_timestamp.get().copied()
     }
