@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_config::{Change, Operation};
 use ottla_controller::image::ConfigResourceType;
+use ottla_erasure::messages::ErasureRequest;
 use ottla_mirror::messages::MirrorRequest;
 use ottla_mirror::restore::AppendRequest;
 use ottla_wire::KafkaString;
@@ -16,7 +17,7 @@ use ottla_wire::{ErrorCode, api::Listener};
 
 use super::alter_configs::{Request, RequestedChange, Verdict, preprocess_all, reassemble};
 use super::forwarding::UNAVAILABLE;
-use super::{RequestContext, broker_loggers, mirror};
+use super::{RequestContext, broker_loggers, erasure, mirror};
 use crate::broker::Broker;
 
 const DELETE: i8 = 1;
@@ -31,6 +32,9 @@ pub(super) async fn handle(
     }
     if let Some(within) = AppendRequest::within(&request) {
         return mirror::append(broker, context, within).await;
+    }
+    if let Some(within) = ErasureRequest::within(&request) {
+        return erasure::handle(broker, context, within).await.wrap();
     }
     let resources = request.resources;
     if context.connection.listener == Listener::Controller {

@@ -13,6 +13,7 @@ mod cluster_view;
 mod context;
 mod delegation_tokens;
 mod distinct;
+mod erasure;
 mod forwarding;
 mod group_describe;
 mod guard;

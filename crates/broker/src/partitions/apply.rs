@@ -69,6 +69,7 @@ impl Partitions {
             }
         }
         self.moves.wake();
+        self.follow_orders(delta.image.erasures());
     }
 
     /// The settings of a topic: its overrides and the node's defaults.

@@ -363,6 +363,7 @@ impl Partitions {
     pub(crate) fn close(&self) {
         self.stop_fetchers();
         self.cleaner.stop();
+        self.erasures.stop();
         self.moves.stop();
         let background = self.background.lock().take();
         if let Some(background) = background {

@@ -63,7 +63,7 @@ use background::Background;
 pub(crate) use background::DirectoryLosses;
 pub(crate) use changes::{SessionChanges, WatchedPartition};
 pub(crate) use cleaner::CleanerNumbers;
-use cleaner::LogCleaner;
+use cleaner::{Erasures, LogCleaner};
 pub(crate) use directory::Directory;
 pub(crate) use error::{AppendFailure, PartitionError, ReadFailure};
 use fetchers::Fetchers;
@@ -105,6 +105,7 @@ pub(crate) struct Partitions {
     broker_epoch: AtomicI64,
     background: Mutex<Option<Background>>,
     cleaner: LogCleaner,
+    erasures: Erasures,
     moves: Arc<Moves>,
     random: RandomState,
     /// Totals of deleted topics. Locked while topics are removed from the table.

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 use super::Partitions;
 use super::background::{Background, DirectoryLosses};
-use super::cleaner::LogCleaner;
+use super::cleaner::{Erasures, LogCleaner};
 use super::directory::Directory;
 use super::fetchers::Fetchers;
 use super::flush_times::FlushTimes;
@@ -141,6 +141,7 @@ impl Partitions {
             broker_epoch: AtomicI64::new(-1),
             background: Mutex::new(None),
             cleaner,
+            erasures: Erasures::default(),
             moves,
             random: Default::default(),
             deleted_topics_metrics: Mutex::default(),

@@ -6,6 +6,7 @@ mod configs;
 mod delegation_tokens;
 mod demotions;
 mod elections;
+mod erasure;
 mod error;
 mod index;
 mod mirror;

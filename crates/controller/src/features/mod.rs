@@ -186,6 +186,7 @@ pub fn supported_features(unstable_versions: bool) -> BTreeMap<String, VersionRa
 /// The features with which a node registers: the [supported](supported_features) ones, and Ottla's own, which clients do not see.
 pub fn registered_features(unstable_versions: bool) -> BTreeMap<String, VersionRange> {
     let mut features = supported_features(unstable_versions);
+    features.insert(ottla_erasure::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features.insert(ottla_mirror::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features
 }

@@ -10,6 +10,7 @@ mod cluster;
 mod configurations;
 mod delegation_tokens;
 mod delta;
+mod erasures;
 mod error;
 mod features;
 mod loader;
@@ -23,6 +24,7 @@ mod topics;
 
 use std::sync::Arc;
 
+use ottla_erasure::Orders;
 use ottla_mirror::Links;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_security::{AccessRule, AddressRange};
@@ -36,6 +38,7 @@ pub use cluster::{BrokerRegistration, ClusterImage, ControllerRegistration, List
 pub use configurations::{ConfigResource, ConfigResourceType, ConfigurationsImage};
 pub use delegation_tokens::DelegationTokenImage;
 pub use delta::{LocalChanges, LocalPartition, MetadataDelta, PartitionChanges};
+pub(crate) use erasures::order_records;
 pub use error::ReplayError;
 pub use features::FeaturesImage;
 pub use loader::MetadataLoader;
@@ -81,6 +84,7 @@ pub struct MetadataImage {
     scram: Arc<ScramImage>,
     delegation_tokens: Arc<DelegationTokenImage>,
     mirrors: Arc<Links>,
+    erasures: Arc<Orders>,
 }
 
 impl Default for MetadataImage {
@@ -97,6 +101,7 @@ impl Default for MetadataImage {
             scram: Arc::default(),
             delegation_tokens: Arc::default(),
             mirrors: Arc::default(),
+            erasures: Arc::default(),
         }
     }
 }
@@ -167,6 +172,11 @@ impl MetadataImage {
         &self.delegation_tokens
     }
 
+    /// Orders to erase records.
+    pub fn erasures(&self) -> &Arc<Orders> {
+        &self.erasures
+    }
+
     /// Mirrors of other clusters.
     pub fn mirrors(&self) -> &Links {
         &self.mirrors
@@ -194,6 +204,9 @@ impl MetadataImage {
             | R::UnregisterController(_) => self.replay_cluster(record, touched)?,
             R::Topic(_) | R::Partition(_) | R::PartitionChange(_) | R::RemoveTopic(_) | R::ClearElr(_) => {
                 self.replay_topics(record, touched)?;
+            }
+            R::Config(record) if record.resource_type == ottla_erasure::RESOURCE_TYPE => {
+                erasures::replay(Arc::make_mut(&mut self.erasures), record);
             }
             R::Config(record) if record.resource_type == ottla_mirror::RESOURCE_TYPE => {
                 mirrors::replay(Arc::make_mut(&mut self.mirrors), record);
@@ -332,6 +345,7 @@ impl MetadataImage {
         self.topics.write(version, self.features.is_elr_enabled(), &mut records);
         self.configs.write(&mut records);
         mirrors::write(&self.mirrors, &mut records);
+        erasures::write(&self.erasures, &mut records);
         self.client_quotas.write(&mut records);
         if self.next_producer_id >= 0 {
             let record = ProducerIdsRecord {

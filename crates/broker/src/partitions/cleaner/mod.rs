@@ -5,6 +5,7 @@
 //! together read and write at most `log.cleaner.io.max.bytes.per.second`. A log that cannot be cleaned is skipped until
 //! the next start; the partition stays in use.
 
+mod erasures;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use ottla_log::cleaner::{Cleaner, CleanerSettings};
 use ottla_wire::Uuid;
 use parking_lot::{Condvar, Mutex};
 
+pub(super) use erasures::Erasures;
 pub(crate) use status::CleanerNumbers;
 
 use super::Partitions;

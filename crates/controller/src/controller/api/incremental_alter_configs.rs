@@ -1,6 +1,8 @@
-//! IncrementalAlterConfigs, API key 44: changes single configuration values (KIP-339). It also carries the requests about mirrors.
+//! IncrementalAlterConfigs, API key 44: changes single configuration values (KIP-339). It also carries the requests about mirrors
+//! and erasures.
 
 use ottla_config::{Change, Operation};
+use ottla_erasure::messages::{ErasureRequest, ErasureResponse};
 use ottla_mirror::messages::{MirrorRequest, MirrorResponse};
 use ottla_record::Timestamp;
 use ottla_wire::api::incremental_alter_configs::{
@@ -19,7 +21,7 @@ impl Controller {
     /// are refused here; the broker processes them itself.
     pub fn handle_incremental_alter_configs(
         &mut self,
-        _now: Timestamp,
+        now: Timestamp,
         request: &IncrementalAlterConfigsRequest,
         via: Via,
     ) -> Outcome<IncrementalAlterConfigsResponse> {
@@ -28,6 +30,13 @@ impl Controller {
                 |error| Outcome::unchanged(MirrorResponse::error(ErrorCode::InvalidRequest, error));
             return mirror
                 .map_or_else(malformed, |request| self.handle_mirror(&request))
+                .map(|response| response.wrap());
+        }
+        if let Some(erasure) = ErasureRequest::within(request) {
+            let malformed =
+                |error| Outcome::unchanged(ErasureResponse::error(ErrorCode::InvalidRequest, error));
+            return erasure
+                .map_or_else(malformed, |request| self.handle_erasure(now, &request))
                 .map(|response| response.wrap());
         }
         let requested = request.resources.iter().map(requested).collect();

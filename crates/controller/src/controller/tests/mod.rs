@@ -7,6 +7,7 @@ mod client_quotas;
 mod configs;
 mod delegation_tokens;
 mod elections;
+mod erasure;
 mod feature_levels;
 mod mirror;
 mod mutation_quotas;
