@@ -104,7 +104,10 @@ fn write_own_keys(page: &mut String) {
 }
 
 fn write_own_rows(page: &mut String, definition: Definition) {
-    let mut keys: Vec<&Key> = definition.keys().filter(|key| key.name.starts_with("ottla.") || key.name.starts_with("confluent.")).collect();
+    let mut keys: Vec<&Key> = definition
+        .keys()
+        .filter(|key| key.name.starts_with("ottla.") || key.name.starts_with("confluent."))
+        .collect();
     keys.sort_by_key(|key| key.name);
     for key in keys {
         let (name, kind) = (key.name, key.value_type.name().to_lowercase());

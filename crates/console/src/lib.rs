@@ -10,7 +10,7 @@
 //!   values are kept for graphs, what a tile of a board may run, and what happens in the demo's shop.
 //!
 //! [`ClusterSummary`] is the overview for a terminal, and [`ClusterObserver`] repeats it. [`EmptyTails`] tells a lag from markers of
-//! transactions. [`Tiers`] says what lies in tiered storage.
+//! transactions. [`Tiers`] says what lies in tiered storage. [`RecordFilter`] is the filter of a search for other tools.
 //!
 //! An engine that the node hands in answers [`Questions`]; the console does not depend on it.
 //!
@@ -21,6 +21,7 @@ mod core;
 mod empty_tails;
 mod mcp;
 mod questions;
+mod record_filter;
 pub mod server;
 mod summary;
 mod tiers;
@@ -28,4 +29,5 @@ mod tiers;
 pub use crate::core::tiers::{PartitionTiers, StoreFailure, Tiers};
 pub use empty_tails::EmptyTails;
 pub use questions::{QuestionAnswer, Questions};
+pub use record_filter::{RecordFilter, RecordPart, Verdict};
 pub use summary::{ClusterObserver, ClusterSummary};

@@ -44,6 +44,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     platform::mirror::TOOL,
     platform::backup::TOOL,
     platform::restore::TOOL,
+    platform::forget::TOOL,
     platform::connect::STANDALONE,
     platform::connect::DISTRIBUTED,
     platform::connect::MIRROR_MAKER,

@@ -155,7 +155,8 @@ impl PlannedQuery {
             new_topic(&source.topic, with.partitions.unwrap_or(partitions), Some(replicas), policy);
         // The rows of a training set keep the times of their labels, by which the usual retention would delete them at once.
         let histories = self.planned.plan.versioned_tables().filter_map(|table| table.history);
-        let history = histories.max().filter(|history| *history > 7 * DAY_MS && source.kind == SourceKind::Stream);
+        let history =
+            histories.max().filter(|history| *history > 7 * DAY_MS && source.kind == SourceKind::Stream);
         if let Some(retention) = with.retention_ms.or(history) {
             topic.configs.insert("retention.ms".into(), retention.to_string().into());
         }

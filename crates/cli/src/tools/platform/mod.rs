@@ -5,6 +5,7 @@ pub(crate) mod connect;
 pub(crate) mod connector;
 pub(crate) mod console;
 pub(crate) mod console_clusters;
+pub(crate) mod forget;
 pub(crate) mod mcp;
 pub(crate) mod mirror;
 pub(crate) mod model;

@@ -61,7 +61,10 @@ impl Workers {
         let mut queue = queue.lock();
         if queue.threads < threads_max {
             let shared = Arc::clone(shared);
-            match std::thread::Builder::new().name("sql-model".to_owned()).spawn(move || work(&shared, urgency)) {
+            match std::thread::Builder::new()
+                .name("sql-model".to_owned())
+                .spawn(move || work(&shared, urgency))
+            {
                 Ok(_) => queue.threads += 1,
                 Err(error) => tracing::warn!(%error, "cannot start a thread for local models"),
             }
@@ -84,9 +87,7 @@ fn work((queue, has_job): &(Mutex<Queue>, Condvar), urgency: Urgency) {
     }
     loop {
         let mut queue = queue.lock();
-        has_job.wait_while(&mut queue, |queue| {
-            queue.jobs.is_empty() && !queue.is_closed
-        });
+        has_job.wait_while(&mut queue, |queue| queue.jobs.is_empty() && !queue.is_closed);
         let Some(job) = queue.jobs.pop_front() else { return };
         drop(queue);
         let _ = catch_unwind(AssertUnwindSafe(job));
