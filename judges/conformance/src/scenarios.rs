@@ -17,6 +17,7 @@ mod events;
 mod failover;
 mod features;
 mod flights;
+mod forget;
 mod groups;
 mod hostile;
 mod iceberg;
@@ -61,11 +62,15 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     copy::warehouses::SCENARIO.name,
     embeddings::SCENARIO.name,
     features::SCENARIO.name,
+    forget::SCENARIO.name,
     iceberg::SCENARIO.name,
     mcp::SCENARIO.name,
     questions::SCENARIO.name,
     vector_sinks::SCENARIO.name,
 ];
+
+/// Those of them that start Apache Kafka without `--quick`.
+pub(crate) const WITH_JARS_IF_LONG: &[&str] = &[forget::SCENARIO.name];
 
 /// The scenarios that need Python alone.
 pub(crate) const WITH_PYTHON_ALONE: &[&str] =
@@ -120,6 +125,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     replacement::SCENARIO,
     mirroring::SCENARIO,
     backup::SCENARIO,
+    forget::SCENARIO,
     moves::SCENARIO,
     balancing::SCENARIO,
     volumes::SCENARIO,

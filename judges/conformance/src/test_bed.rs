@@ -10,7 +10,7 @@ use ottla_rival::{Kafka, Machine, Node, Pair, Product, Release};
 use crate::Options;
 use crate::clients::{self, Kcat};
 use crate::process::{TIMEOUT, execute};
-use crate::scenarios::{WITH_PYTHON_ALONE, WITHOUT_CLIENTS};
+use crate::scenarios::{WITH_JARS_IF_LONG, WITH_PYTHON_ALONE, WITHOUT_CLIENTS};
 
 /// The folder of our Java sources.
 const JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/java");
@@ -66,8 +66,10 @@ impl TestBed {
             let (python, kcat) = (clients::python(&kafka.work)?, Kcat::prepare(&kafka.work)?);
             (kafka, python, kcat)
         } else {
-            // The work directory stands in for that of the jars.
-            let kafka = Kafka::prepare(&options.work, Some(&options.work), None)?;
+            // The work directory stands in for that of the jars, unless a long form starts Apache Kafka.
+            let needs_jars = !options.quick && names().any(|name| WITH_JARS_IF_LONG.contains(&name));
+            let libs = if needs_jars { options.libs.as_deref() } else { Some(options.work.as_path()) };
+            let kafka = Kafka::prepare(&options.work, libs, None)?;
             let python = if needs_python { clients::python(&kafka.work)? } else { PathBuf::new() };
             (kafka, python, Kcat::default())
         };

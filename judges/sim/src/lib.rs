@@ -6,6 +6,7 @@
 //! under test except for reading and building batches.
 //!
 //! Start at [`log`], the log of one partition. The others: [`compaction`] (a log that the cleaner compacts),
+//! [`erasure`] (a log from which records are erased),
 //! [`cluster`] (the quorum of controllers), [`replicas`] (replication between brokers), [`group`] (the groups of one
 //! coordinator), [`txn`] (transactions), [`share`] (a share group), [`remote`] (tiered storage) and [`balance`] (plans
 //! that move partitions).
@@ -13,6 +14,7 @@
 pub mod balance;
 pub mod cluster;
 pub mod compaction;
+pub mod erasure;
 pub mod group;
 pub mod log;
 pub mod remote;

@@ -8,7 +8,7 @@ use std::time::Instant;
 use clap::{Parser, Subcommand};
 use ottla_sim::group::{self, run_operations};
 use ottla_sim::txn::{self, run_events, trace_world};
-use ottla_sim::{balance, cluster, compaction, log, remote, replicas, share};
+use ottla_sim::{balance, cluster, compaction, erasure, log, remote, replicas, share};
 
 /// Runs Ottla's real code in a simulated environment, from one seed
 #[derive(Debug, Parser)]
@@ -26,6 +26,8 @@ enum Simulation {
     Log(RoundOptions<log::Plant>),
     /// A log that the cleaner compacts, with crashes and disk faults
     Compaction(RoundOptions<compaction::Plant>),
+    /// An erasure of records, with a crash at each change of the disk
+    Erasure(RoundOptions<erasure::Plant>),
     /// The groups of one coordinator, with clients that join, leave and hang, and writes that fail
     Group(GroupOptions),
     /// Transactions, with lost, late and repeated requests, and a node that crashes
@@ -164,6 +166,16 @@ impl Planted for compaction::Plant {
     }
 }
 
+impl Planted for erasure::Plant {
+    fn all() -> Vec<Self> {
+        Self::ALL.to_vec()
+    }
+
+    fn name(self) -> &'static str {
+        self.name()
+    }
+}
+
 impl Planted for group::Plant {
     fn all() -> Vec<Self> {
         Self::ALL.to_vec()
@@ -204,6 +216,10 @@ fn main() -> ExitCode {
             trace(options.seed, compaction::trace_round(options.seed, options.plant))
         }
         Simulation::Compaction(options) => run("compaction", &options, compaction::run_rounds),
+        Simulation::Erasure(options) if options.trace => {
+            trace(options.seed, erasure::trace_round(options.seed, options.plant))
+        }
+        Simulation::Erasure(options) => run("erasure", &options, erasure::run_rounds),
         Simulation::Cluster(options) if options.trace => {
             trace(options.seed, cluster::trace_round(options.seed, options.plant))
         }

@@ -35,7 +35,15 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-mirror", &["ottla-wire", "ottla-record", "ottla-java"]),
     (
         "ottla-controller",
-        &["ottla-erasure", "ottla-mirror", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-config", "ottla-security"],
+        &[
+            "ottla-erasure",
+            "ottla-mirror",
+            "ottla-sasl",
+            "ottla-wire",
+            "ottla-record",
+            "ottla-config",
+            "ottla-security",
+        ],
     ),
     ("ottla-group", &["ottla-wire", "ottla-record", "ottla-config", "ottla-coordinator"]),
     ("ottla-txn", &["ottla-wire", "ottla-record", "ottla-config", "ottla-coordinator"]),
@@ -305,6 +313,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sim",
         &[
+            "ottla-erasure",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",
