@@ -1,0 +1,42 @@
+//! Erasure of records: the orders of `ottla forget`, and what replicas report about them.
+//!
+//! Where to start:
+//! - [`Offsets`] says which records of one partition are erased.
+//! - An [`Order`] has those of one command, with who gave it and when. It never has the value that was searched.
+//! - [`Orders`] is what the metadata store. A broker gets the offsets of all orders for a partition by
+//!   `image.erasures().of_partition(PartitionId { topic_id, partition })`, see [`Orders::of_partition`].
+//! - [`messages`] has the requests of the command, and the [`ReplicaReport`](messages::ReplicaReport) of a broker.
+//!
+//! `ottla_log::cleaner::BatchEraser::erase(&mut self, batch: &Batch<'_>, offsets: &Offsets, out: &mut Vec<u8>) -> Result<u64,
+//! FilterError>` appends what stays of one batch to `out`, and returns the number of records that it has left out.
+//!
+//! The crate does no IO and reads no clock. The controller writes the metadata, and `ottla_broker` rewrites the logs.
+
+pub mod messages;
+mod offsets;
+mod order;
+
+pub use offsets::{Offsets, Run};
+pub use order::{Entry, Order, Orders, PARTITIONS_MAX, PartitionId, RESOURCE_TYPE, RUNS_MAX};
+
+/// The feature with which a node registers if it knows orders. Like that of mirrors it has no level in the metadata.
+pub const FEATURE: &str = "ottla.erasure.version";
+
+/// Whether a topic has the state of brokers or of a service, which gaps would break. Its records cannot be erased.
+pub fn is_internal(topic: &str) -> bool {
+    const NAMES: [&str; 10] = [
+        "__consumer_offsets",
+        "__transaction_state",
+        "__share_group_state",
+        "__remote_log_metadata",
+        "_schemas",
+        "connect-configs",
+        "connect-configs-java",
+        "connect-offsets",
+        "connect-status",
+        "connect-status-java",
+    ];
+    NAMES.contains(&topic)
+        || topic.starts_with("_ottla_")
+        || (topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic"))
+}
