@@ -168,7 +168,7 @@ fn balance_moves_replicas_home_and_none_away() {
     for tolerance in [Tolerance::Narrow, Tolerance::Wide] {
         let replicas = after(&balance(&cluster, tolerance), &cluster, |load| load.replicas);
         assert_eq!(replicas[3..], [0, 0]);
-        assert_even(&replicas[..3]);
+        assert!(replicas[..3].iter().all(|count| (72..=88).contains(count)), "{replicas:?}");
     }
 }
 

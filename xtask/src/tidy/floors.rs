@@ -22,7 +22,8 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-vectors", &[]),
     ("ottla-objects", &["ottla-java"]),
     ("ottla-config", &["ottla-java", "ottla-sasl"]),
-    ("ottla-log", &["ottla-wire", "ottla-record", "ottla-io", "ottla-java"]),
+    ("ottla-erasure", &["ottla-wire", "ottla-record"]),
+    ("ottla-log", &["ottla-erasure", "ottla-wire", "ottla-record", "ottla-io", "ottla-java"]),
     ("ottla-raft", &["ottla-wire", "ottla-record"]),
     ("ottla-replica", &["ottla-wire", "ottla-record"]),
     ("ottla-connect-data", &["ottla-java"]),
@@ -37,6 +38,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         "ottla-controller",
         &[
             "ottla-residency",
+            "ottla-erasure",
             "ottla-mirror",
             "ottla-sasl",
             "ottla-wire",
@@ -95,6 +97,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-registry",
         &[
+            "ottla-contract",
             "ottla-service",
             "ottla-tls",
             "ottla-link",
@@ -193,6 +196,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-console",
         &[
+            "ottla-contract",
             "ottla-remote",
             "ottla-io",
             "ottla-service",
@@ -214,6 +218,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         "ottla-broker",
         &[
             "ottla-residency",
+            "ottla-contract",
             "ottla-remote",
             "ottla-objects",
             "ottla-balance",
@@ -227,6 +232,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-quorum",
             "ottla-client",
             "ottla-controller",
+            "ottla-erasure",
             "ottla-mirror",
             "ottla-replica",
             "ottla-coordinator",
@@ -242,7 +248,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
     ("ottla-http", &["ottla-java", "ottla-tls"]),
     ("ottla-schema", &["ottla-java"]),
-    ("ottla-contract", &["ottla-schema"]),
+    ("ottla-contract", &["ottla-schema", "ottla-wire"]),
     ("ottla-table-files", &["ottla-java", "ottla-schema"]),
     (
         "ottla-connect-formats",
@@ -285,6 +291,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         "ottla-cli",
         &[
             "ottla-residency",
+            "ottla-contract",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",
@@ -296,6 +303,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-security",
             "ottla-tls",
             "ottla-controller",
+            "ottla-erasure",
             "ottla-mirror",
             "ottla-client",
             "ottla-registry",
@@ -325,6 +333,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         "ottla-sim",
         &[
             "ottla-residency",
+            "ottla-erasure",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",
@@ -357,6 +366,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "ottla-connect-data",
             "ottla-connectors",
             "ottla-controller",
+            "ottla-erasure",
             "ottla-mirror",
             "ottla-registry",
             "ottla-gateway",
