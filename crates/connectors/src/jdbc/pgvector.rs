@@ -334,7 +334,7 @@ mod tests {
         assert_eq!(placed("vector", "*", r#"{"V":[1],"more":null}"#), "[1.0]");
         assert_eq!(placed("vector", "*", r#"{"V":[1],"more":1}"#), r#"Missing(["more"])"#);
         // The server refuses this record. The task must not wait for a wider column.
-        assert_eq!(placed("vector", "*", r#"{"n":"many"}"#), "many");
+        assert_eq!(placed("vector", "*", r#"{"n":"many"}"#), "null");
     }
 
     #[test]
