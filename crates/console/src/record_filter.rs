@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::core::content::{Content, is_json, number};
 use crate::core::filter::Filter;
+use crate::core::json_path::PathCondition;
 
 /// Finds records by their key, by a condition on their value, or by a text.
 #[derive(Debug, Clone)]
@@ -12,10 +13,10 @@ pub struct RecordFilter {
     filter: Filter,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 enum Kind {
     Key,
-    Path,
+    Path(PathCondition),
     Text,
 }
 
@@ -49,9 +50,13 @@ impl RecordFilter {
     ///
     /// # Errors
     ///
-    /// If the condition is empty or malformed.
+    /// If the condition is malformed, or asks for something else than equality.
     pub fn of_condition(condition: &str) -> Result<Self, String> {
-        Self::new(Kind::Path, "path", condition)
+        let parsed = PathCondition::parse(condition).map_err(|error| error.to_string())?;
+        let parsed = parsed
+            .into_identity()
+            .ok_or("the condition must have the form PATH=VALUE, such as customer.id=42")?;
+        Self::new(Kind::Path(parsed), "path", condition)
     }
 
     /// Finds the records that have a text in their key, value or headers, in upper or lower case.
@@ -75,18 +80,24 @@ impl RecordFilter {
     pub fn judge(&self, key: RecordPart<'_>, value: RecordPart<'_>, headers: &[&[u8]]) -> Verdict {
         let as_key = |text: &str| self.filter.matches(&Content::Text(text), &Content::Null, &[]);
         let as_value = |text: &str| self.filter.matches(&Content::Null, &Content::Text(text), &[]);
-        let (is_found, is_decoded) = match self.kind {
+        let (is_found, is_decoded) = match &self.kind {
             Kind::Key => {
                 // A schema decodes a string with its quotes.
                 let unquoted = key.decoded.and_then(|json| serde_json::from_str::<String>(json).ok());
                 let number = key.number().map(|number| number.to_string());
                 let is_found =
                     [key.text(), unquoted.as_deref(), number.as_deref()].into_iter().flatten().any(as_key);
-                (is_found, key.is_readable() || number.is_some())
+                // Four or eight printable bytes are a text or a number, and only the user knows which.
+                let as_number = key.bytes.filter(|_| key.decoded.is_none()).and_then(self::number);
+                let is_doubtful = as_number.is_some_and(|number| as_key(&number.to_string()));
+                (is_found, (key.is_readable() || number.is_some()) && !is_doubtful)
             }
-            Kind::Path => {
+            Kind::Path(condition) => {
                 let json = value.text().map(|text| text.trim_start_matches('\u{feff}'));
-                (json.is_some_and(as_value), value.bytes.is_none() || json.is_some_and(is_json))
+                (
+                    json.is_some_and(|json| condition.matches(json)),
+                    value.bytes.is_none() || json.is_some_and(is_json),
+                )
             }
             Kind::Text => {
                 // Most binary formats keep texts as they are.
@@ -149,6 +160,22 @@ mod tests {
         assert_eq!([part(b"42"), part(b"\0\0\0\x2a"), decoded].map(judge), [Found; 3]);
         assert_eq!([part(b"420"), part(b"\0\0\0\x2b"), RecordPart::default()].map(judge), [Other; 3]);
         assert_eq!(judge(RecordPart { decoded: None, ..decoded }), Undecoded);
+    }
+
+    #[test]
+    fn printable_number_as_key_is_in_doubt() {
+        assert_eq!(RecordFilter::of_key("1094861636").judge(part(b"ABCD"), part(b""), &[]), Undecoded);
+    }
+
+    #[test]
+    fn condition_finds_only_the_very_id() {
+        let filter = RecordFilter::of_condition("id=1200").unwrap();
+        let judge = |value: &str| filter.judge(RecordPart::default(), part(value.as_bytes()), &[]);
+        assert_eq!(
+            [r#"{"id":1200.0}"#, r#"{"id":"1200"}"#, r#"{"id":"12e2"}"#].map(judge),
+            [Found, Found, Other]
+        );
+        assert!(RecordFilter::of_condition("id").is_err() && RecordFilter::of_condition("id!=7").is_err());
     }
 
     #[test]

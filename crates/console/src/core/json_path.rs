@@ -27,6 +27,8 @@ pub(crate) struct PathCondition {
 enum Literal {
     Null,
     Number(Numeral),
+    /// A number that equals a string only if both are written alike.
+    Id(Numeral),
     /// A text or a boolean.
     Text(String),
 }
@@ -111,6 +113,16 @@ impl PathCondition {
         Ok(Self { steps, comparison: None })
     }
 
+    /// The condition as it must be to find one person: `"12e2"` is another id than 1200. `None` unless it asks for equality.
+    pub(crate) fn into_identity(self) -> Option<Self> {
+        let literal = match self.comparison? {
+            (Operator::Equal, Literal::Number(number)) => Literal::Id(number),
+            (Operator::Equal, literal) => literal,
+            _ => return None,
+        };
+        Some(Self { steps: self.steps, comparison: Some((Operator::Equal, literal)) })
+    }
+
     /// Bytes that each matching JSON text contains: the last name of the path, and the literal if it has only one spelling.
     pub(crate) fn needles(&self) -> Vec<Needle> {
         let mut names = self.steps.iter().rev().filter_map(|step| match step {
@@ -189,7 +201,7 @@ fn literal_needle(wanted: &Literal) -> Option<Needle> {
     match wanted {
         Literal::Null => None,
         Literal::Text(text) => text_needle(text),
-        Literal::Number(number) => {
+        Literal::Number(number) | Literal::Id(number) => {
             let beginnings = number.beginnings();
             let exact = beginnings.iter().map(|text| Needle::exact(text));
             Some(Needle::OneOf(exact.chain([Needle::Exponent]).collect()))
@@ -280,7 +292,8 @@ fn compare(node: &Node<'_>, json: &str, wanted: &Literal) -> Option<Ordering> {
     match wanted {
         Literal::Null => None,
         Literal::Text(wanted) => Some(text.as_ref().cmp(wanted)),
-        Literal::Number(wanted) => Some(match Numeral::parse(&text) {
+        Literal::Id(wanted) if matches!(node, Node::Text(_)) => Some(text.as_ref().cmp(wanted.text())),
+        Literal::Number(wanted) | Literal::Id(wanted) => Some(match Numeral::parse(&text) {
             Some(number) => number.compare(wanted),
             None => text.as_ref().cmp(wanted.text()),
         }),

@@ -1,7 +1,7 @@
 //! Stores the orders of `ottla forget`. The node has checked the caller's rights, and filled in the principal.
 
 use ottla_erasure::messages::{ErasureRequest, ErasureResponse};
-use ottla_erasure::{FEATURE, Order, PartitionId, is_internal};
+use ottla_erasure::{FEATURE, Offsets, Order, PartitionId, is_internal};
 use ottla_record::Timestamp;
 use ottla_wire::ErrorCode;
 
@@ -45,7 +45,10 @@ impl Controller {
             _ => return Err(refused(format!("the id {} is taken", order.id))),
         }
         order.check().map_err(refused)?;
-        order.partitions.keys().try_for_each(|partition| self.check_erasable(*partition))?;
+        order
+            .partitions
+            .iter()
+            .try_for_each(|(partition, offsets)| self.check_erasable(*partition, offsets))?;
         self.check_supported(self.metadata_version()?, FEATURE, 1).map_err(|reason| {
             let remedy = "all nodes must run a release of Ottla with ottla forget, since others would keep the records";
             ApiError::new(ErrorCode::UnsupportedVersion, format!("{remedy}: {reason}"))
@@ -56,7 +59,11 @@ impl Controller {
         })
     }
 
-    fn check_erasable(&self, PartitionId { topic_id, partition }: PartitionId) -> Result<(), ApiError> {
+    fn check_erasable(
+        &self,
+        PartitionId { topic_id, partition }: PartitionId,
+        offsets: &Offsets,
+    ) -> Result<(), ApiError> {
         let topics = self.image.topics();
         let Some(topic) = topics.topic(topic_id).filter(|_| topics.partition(topic_id, partition).is_some())
         else {
@@ -64,6 +71,12 @@ impl Controller {
                 format!("there is no partition {partition} of a topic with the id {topic_id}; search again");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         };
+        let latest = topics.partition(topic_id, partition).map(|partition| partition.leader_epoch);
+        if offsets.runs().iter().any(|run| latest.is_some_and(|latest| run.leader_epoch > latest)) {
+            let message =
+                format!("{}-{partition} has no records of such a late leader epoch yet", topic.name);
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        }
         if is_internal(&topic.name) {
             let message = format!("{} is an internal topic, whose records cannot be erased", topic.name);
             return Err(ApiError::new(ErrorCode::InvalidTopicException, message));

@@ -3,6 +3,8 @@
 //! Each batch keeps its header, if need be without records, and markers stay. So producers and transactions are as before, and no
 //! gap opens between batches, which recovery would take for lost records.
 
+use std::borrow::Cow;
+use std::collections::HashMap;
 use std::ops::Range;
 
 use ottla_erasure::{Offsets, Run};
@@ -115,7 +117,7 @@ impl BatchEraser {
 #[derive(Debug)]
 pub struct Erasure<'a> {
     handle: &'a LogHandle,
-    offsets: &'a Offsets,
+    offsets: Cow<'a, Offsets>,
     version: u64,
     /// The segments with erased records, oldest first: an older value of a key must not outlive a newer one.
     segments: Vec<Offset>,
@@ -135,18 +137,54 @@ impl<'a> Erasure<'a> {
         now: Timestamp,
         pace: &mut Pace<'_>,
     ) -> Result<Option<Self>, CleanError> {
+        let Some(erasure) = Self::locate(handle, Cow::Borrowed(offsets), now, pace)? else { return Ok(None) };
+        if !lock(handle).config().cleanup_policy.compact {
+            return Ok(Some(erasure));
+        }
+        let mut rewrite = erasure.begin(now, pace);
+        let older = erasure.older_values(&mut rewrite);
+        let older = rewrite.conclude(older)?;
+        Self::locate(handle, Cow::Owned(offsets.union(&older)), now, pace)
+    }
+
+    /// The earlier records with the keys of the erased ones. The order lacks those that the leader had compacted before the search. Here
+    /// they may still exist, and would become the keys' values again.
+    fn older_values(&self, rewrite: &mut Rewrite<'_>) -> Result<Offsets, CleanError> {
+        let (mut latest, mut older) = (HashMap::new(), Vec::new());
+        for &segment in &self.segments {
+            visit_keys(rewrite, segment, |key, record| {
+                if self.offsets.covers_run(&record) {
+                    latest.insert(key.to_vec(), record.first);
+                }
+            })?;
+        }
+        let bounds = rewrite.unchanged(|log| Ok(log.segment_bounds()))?;
+        for segment in bounds.iter().filter(|segment| Some(&segment.base_offset) <= self.segments.last()) {
+            visit_keys(rewrite, segment.base_offset, |key, record| {
+                older.extend(latest.get(key).filter(|latest| record.first < **latest).map(|_| record));
+            })?;
+        }
+        Ok(older.into_iter().collect())
+    }
+
+    fn locate(
+        handle: &'a LogHandle,
+        offsets: Cow<'a, Offsets>,
+        now: Timestamp,
+        pace: &mut Pace<'_>,
+    ) -> Result<Option<Self>, CleanError> {
         let (version, bounds, end) = {
             let log = lock(handle);
             (log.segments_version(), log.segment_bounds(), log.log_end_offset())
         };
         let mut erasure = Self { handle, offsets, version, segments: Vec::new(), bytes_max: 0 };
-        let mut runs = offsets.runs().to_vec();
+        let mut runs = erasure.offsets.runs().to_vec();
         runs.sort_by_key(|run| run.first);
         let (mut rewrite, mut eraser) = (erasure.begin(now, pace), BatchEraser::new());
         rewrite.unchanged(|_| Ok(()))?;
         for (index, segment) in bounds.iter().enumerate() {
             let range = segment.base_offset..bounds.get(index + 1).map_or(end, |next| next.base_offset);
-            let found = has_records(&mut rewrite, &mut eraser, offsets, &runs, &range);
+            let found = has_records(&mut rewrite, &mut eraser, &erasure.offsets, &runs, &range);
             if rewrite.conclude(found)? {
                 erasure.segments.push(segment.base_offset);
                 erasure.bytes_max = erasure.bytes_max.max(segment.size);
@@ -204,7 +242,7 @@ impl<'a> Erasure<'a> {
                 }
                 let end = rewrite.unchanged(|log| Ok(end_of(log, base_offset)))?;
                 rewrite.copy(cleaned, base_offset, end, &mut |batch, out, _| {
-                    erased += eraser.erase(batch, self.offsets, out)?;
+                    erased += eraser.erase(batch, &self.offsets, out)?;
                     Ok(None)
                 })
             });
@@ -240,6 +278,32 @@ pub fn remove_deleted_files(handle: &LogHandle) -> Result<(), CleanError> {
 fn end_of(log: &Log, base_offset: Offset) -> Offset {
     let mut bases = log.segment_bounds().into_iter().map(|segment| segment.base_offset);
     bases.find(|next| *next > base_offset).expect("the segment is not the active one")
+}
+
+/// Calls `visit` with the key and the place of each record of a segment.
+fn visit_keys(
+    rewrite: &mut Rewrite<'_>,
+    base_offset: Offset,
+    mut visit: impl FnMut(&[u8], Run),
+) -> Result<(), CleanError> {
+    let (reader, position) = rewrite.reader(base_offset, base_offset)?;
+    let (mut scanner, mut scratch) = (reader.scan(position, IO_BUFFER_BYTES), Scratch::new());
+    while let Some(scanned) = scanner.next()? {
+        let corrupt = |what: String| reader.corrupt(scanned.position, what);
+        let batch = scanned.batch.ok_or_else(|| corrupt("the batch was not read whole".to_owned()))?;
+        if !batch.attributes.is_control() {
+            for record in
+                batch.records(&mut scratch.decompressor).map_err(|error| corrupt(error.to_string()))?
+            {
+                let record = record.map_err(|error| corrupt(error.to_string()))?;
+                if let Some(key) = record.key {
+                    visit(key, Run::of_record(record.offset, batch.partition_leader_epoch));
+                }
+            }
+        }
+        rewrite.pace(batch.size_in_bytes() as u64)?;
+    }
+    check_end(scanner.into_end())
 }
 
 /// Whether the segment with this range has an erased record. `runs` are those of `offsets`, by their first offsets.

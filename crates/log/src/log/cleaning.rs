@@ -40,8 +40,9 @@ impl Log {
     /// Whether no record of this run can be appended any more, unless the log is truncated: they are committed, or a later leader has
     /// written to the log.
     pub fn has_reached(&self, run: &Run) -> bool {
-        self.high_watermark.offset > run.last
-            || self.latest_epoch().is_some_and(|epoch| epoch > run.leader_epoch)
+        // Not the latest epoch: a leader's own has no record at first, and goes without a truncation.
+        let last_epoch = self.leader_epochs.epoch_for_offset(Offset(self.log_end_offset().0 - 1));
+        self.high_watermark.offset > run.last || last_epoch.is_some_and(|epoch| epoch > run.leader_epoch)
     }
 
     /// How often records were cut from the end of the log since it was opened.

@@ -114,7 +114,11 @@ impl Partitions {
         let partition = match partition {
             Ok(partition) => partition,
             Err(PartitionError::Offline) => return Some(Progress::failed("its log directory is offline")),
-            Err(_) => return state.map_or_else(|| Some(not_yet()), |state| state.elsewhere),
+            Err(_) => {
+                return state
+                    .filter(|state| state.log.is_none())
+                    .map_or_else(|| Some(not_yet()), |state| state.elsewhere);
+            }
         };
         let log = Some(LogIdentity::of(&partition.home().log));
         Some(match state.filter(|state| state.log == log) {

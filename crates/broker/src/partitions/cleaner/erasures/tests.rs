@@ -29,7 +29,12 @@ fn batch(base_offset: i64, epoch: i32, values: &[&str]) -> Vec<u8> {
         BatchBuilder::new(BatchSettings { base_offset, partition_leader_epoch, ..BatchSettings::default() });
     for value in values {
         builder
-            .append(&NewRecord { timestamp: NOW, key: None, value: Some(value.as_bytes()), headers: &[] })
+            .append(&NewRecord {
+                timestamp: NOW,
+                key: Some(&value.as_bytes()[..1]),
+                value: Some(value.as_bytes()),
+                headers: &[],
+            })
             .unwrap();
     }
     builder.build(&mut Compressor::new()).unwrap()
@@ -97,6 +102,18 @@ fn follower_erases_what_it_copies_later_and_again_after_a_truncation() {
         assert!(round(&rig, &orders).is_done && !is_on_disk(&rig, "secret"));
         rig.partition(0).with_log(|log| log.truncate_to(Offset(0), NOW)).unwrap();
     }
+}
+
+#[test]
+fn older_value_that_the_leader_had_compacted_goes_too() {
+    let (rig, orders) = (Rig::with_config(&format!("{CONFIG}log.cleanup.policy=compact\n")), orders());
+    rig.create_topic(1);
+    follow(&rig, &batch(0, 0, &["stale", "secret", "since", "other"]));
+    assert!(round(&rig, &orders).is_done);
+    assert_eq!(
+        ["stale", "secret", "since", "other"].map(|text| is_on_disk(&rig, text)),
+        [false, false, true, true]
+    );
 }
 
 #[test]

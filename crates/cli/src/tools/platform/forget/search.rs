@@ -85,6 +85,13 @@ pub(super) async fn search(
             })
             .await?;
         if !keys.is_empty() {
+            if topic.partitions.iter().any(|partition| partition.in_sync.len() < partition.replicas.len()) {
+                writeln!(
+                    console.err()?,
+                    "WARNING: {} is compacted, and has a replica that is not in sync. That replica may keep an older value of a key, which the leader no longer has. To be sure, wait for it before you erase.",
+                    topic.name
+                )?;
+            }
             // Otherwise an older value of the key would count again. It may be in another partition, if partitions were added.
             reader
                 .read(console, async |partition, epoch, record| {

@@ -156,6 +156,9 @@ impl Survey {
                     BTreeSet::from_iter(assigned.iter().flat_map(|partition| &partition.replica_nodes));
                 // A former replica may have left files behind.
                 brokers.extend(reports.iter().flat_map(|reports| reports.keys()));
+                brokers.extend(
+                    self.answers.iter().filter(|(_, answer)| answer.is_err()).map(|(broker, _)| broker),
+                );
                 for broker in brokers {
                     let mut state =
                         self.state(*broker, reports.and_then(|reports| reports.get(broker)).copied());
@@ -210,7 +213,9 @@ impl Overview {
         }
         let Order { id, principal, time, .. } = &self.order;
         let time = jiff::Timestamp::from_second(time.0 / 1000).unwrap_or_default();
-        let (all, records) = (self.replicas.len(), count(self.order.count(), "record"));
+        let of_deleted = self.order.partitions.iter().filter(|(id, _)| self.deleted.contains(&id.topic_id));
+        let unchecked: u64 = of_deleted.map(|(_, offsets)| offsets.count()).sum();
+        let (all, records) = (self.replicas.len(), count(self.order.count() - unchecked, "record"));
         let open = self.replicas.iter().filter(|(.., state)| *state != State::Done).count();
         if open > 0 {
             console.note_failure();
@@ -219,6 +224,13 @@ impl Overview {
         writeln!(out, "Order:    {id}\nGiven by: {principal}\nGiven at: {time}")?;
         let deleted = self.deleted.iter().map(|id| format!("{id} (deleted since)"));
         writeln!(out, "Topics:   {}", listed(self.topics.iter().cloned().chain(deleted)))?;
+        if unchecked > 0 {
+            writeln!(
+                out,
+                "Unknown:  {} of deleted topics, whose remains are not checked",
+                count(unchecked, "record")
+            )?;
+        }
         match open {
             0 => writeln!(out, "Erased:   {records}, from {}", count(all, "replica"))?,
             _ => {
