@@ -32,14 +32,13 @@ pub enum InvalidRule {
 
 /// Records of a region would go to a topic that may lie outside it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the topic {topic} would get records that must stay in {needed}, but may lie {found}. Choose another topic, or run: \
-     ottla configs --alter --topic {topic} --add-config '{PLACEMENT}=[{needed}]'"
-)]
+#[error("the topic {topic} would get records that must stay in {needed}, but may lie {found}. Choose another topic{or_run}")]
 pub struct Breach {
     topic: String,
     needed: Region,
     found: String,
+    /// A command that narrows the topic's region. It never widens it, since the topic has other records.
+    or_run: String,
 }
 
 impl Region {
@@ -124,8 +123,10 @@ impl Region {
         if found.is_within(self) {
             return Ok(());
         }
+        let command = |shared| format!(", or run: ottla configs --alter --topic {topic} --add-config '{PLACEMENT}=[{shared}]'");
+        let or_run = self.intersection(found).value().map(command).unwrap_or_default();
         let found = if found.is_anywhere() { "on any broker".to_owned() } else { format!("in {found}") };
-        Err(Breach { topic: topic.to_owned(), needed: self.clone(), found })
+        Err(Breach { topic: topic.to_owned(), needed: self.clone(), found, or_run })
     }
 }
 

@@ -52,9 +52,9 @@ impl Regions {
     /// # Errors
     /// The cluster does not answer.
     pub async fn find(&self, topic: &str) -> Result<Option<Region>, ClientError> {
-        let known = self.known.lock().get(topic).filter(|(read, _)| read.elapsed() < AGE_MAX).cloned();
-        if let Some((_, region)) = known {
-            return Ok(Some(region));
+        let known = self.known.lock().get(topic).cloned();
+        if let Some((_, region)) = known.as_ref().filter(|(read, _)| read.elapsed() < AGE_MAX) {
+            return Ok(Some(region.clone()));
         }
         let region = match value(
             &self.admin,
@@ -75,7 +75,8 @@ impl Regions {
                 tracing::warn!(topic, %error, "cannot see whether the topic must stay in a region, which needs DESCRIBE_CONFIGS");
                 Region::ANYWHERE
             }
-            Err(error) => return Err(error),
+            // Otherwise each record would wait for a timeout.
+            Err(error) => known.ok_or(error)?.1,
         };
         self.known.lock().insert(topic.to_owned(), (Instant::now(), region.clone()));
         Ok(Some(region))

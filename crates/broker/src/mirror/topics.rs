@@ -114,7 +114,9 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
             let values = match configuration {
                 Ok(configuration) => configuration.values,
                 Err(error) if error.code().is_retriable() => {
-                    return Err(format!("the region of {name} cannot be read: {error}"));
+                    warnings.push(format!("{name} is not copied yet: its region cannot be read: {error}").into());
+                    topics.retain(|topic| topic.name != name);
+                    continue;
                 }
                 // A mirror without configurations needs no right to read them.
                 Err(_) => continue,

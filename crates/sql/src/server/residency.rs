@@ -37,9 +37,14 @@ pub(super) async fn region_of(
     Ok(region)
 }
 
+/// As [`check_state`], for the rows of a source table.
+pub(super) async fn check_source_table(engine: &Engine, topic: &str) -> Option<String> {
+    check_state(engine, &Regions::new(engine.admin().clone()).find(topic).await.ok()??).await
+}
+
 /// A warning if the query's state would be on a disk outside the region. All servers of a service run all its queries.
-pub(super) async fn check_state(engine: &Engine, plan: &Plan, region: &Region) -> Option<String> {
-    if region.is_anywhere() || plan.stores.is_empty() {
+pub(super) async fn check_state(engine: &Engine, region: &Region) -> Option<String> {
+    if region.is_anywhere() {
         return None;
     }
     let cause = format!("the query keeps records that must stay in {region} on the disk of each SQL server");

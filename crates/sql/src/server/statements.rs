@@ -202,7 +202,11 @@ async fn change_kafka(
             if !source.is_source && rights.may_write(&source.topic) {
                 schemas.register_missing_schemas(&source).await?;
             }
-            return Ok(history::check_topic(engine.admin(), &source).await.into_iter().collect());
+            let mut warnings = Vec::from_iter(history::check_topic(engine.admin(), &source).await);
+            if source.is_source && source.kind == SourceKind::Table {
+                warnings.extend(residency::check_source_table(engine, &source.topic).await);
+            }
+            return Ok(warnings);
         }
         KafkaChange::PrepareQuery { query, replaces_query } => {
             let needs = query.needs(&engine.catalogue.lock());
@@ -218,7 +222,9 @@ async fn change_kafka(
             if !replaces_query {
                 warnings = query.commit_starts(engine.config(), engine.admin(), properties).await?;
             }
-            warnings.extend(residency::check_state(engine, &query.planned.plan, &region).await);
+            if !query.planned.plan.stores.is_empty() {
+                warnings.extend(residency::check_state(engine, &region).await);
+            }
             warnings.extend(history::check_topic(engine.admin(), &query.sink.source).await);
             warnings.extend(history::check_order(&query.planned, &query.sink.source));
             for table in query.planned.plan.versioned_tables() {

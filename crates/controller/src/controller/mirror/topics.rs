@@ -75,7 +75,10 @@ impl Controller {
         let region = match &source.configs {
             Some(configs) => {
                 let own = configs.iter().rfind(|pair| pair.key == PLACEMENT).map(|pair| pair.value.as_str());
-                region_under(&self.image.prefix_rules(), name, own)?
+                match own {
+                    Some(_) => region_under(&self.image.prefix_rules(), name, own)?,
+                    None => self.image.region_of(name),
+                }
             }
             None => self.image.region_of(name),
         };
@@ -171,7 +174,9 @@ impl Controller {
     ) {
         let resource = ConfigResource::topic(source.name.clone());
         let mut existing = self.image.configs().texts(&resource);
-        existing.retain(|key, _| !is_local_key(key));
+        // A source without a region must not lift the one here, as after a failback.
+        let has_region = configs.iter().any(|pair| pair.key == PLACEMENT);
+        existing.retain(|key, _| !is_local_key(key) && (has_region || *key != PLACEMENT));
         let set = |pair: &Pair| ConfigChange {
             name: pair.key.to_string(),
             operation: Operation::Set,
