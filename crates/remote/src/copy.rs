@@ -17,6 +17,8 @@ use ottla_record::Offset;
 
 use crate::check::check_batches;
 use crate::delete::{delete_objects, finish_deletion};
+use crate::erase::stamp::{may_hold, stamped, touches};
+use crate::erase::{Filtered, filter_local, is_finished};
 use crate::layout::{Format, INDEX_FILES, INDEXES, LOG, MANIFEST};
 use crate::lineage::{LogView, note_copies};
 use crate::manifest::{Compressed, Manifest};
@@ -84,11 +86,37 @@ impl LogParts {
     }
 }
 
+/// What is copied.
+#[derive(Debug, Clone)]
+pub(crate) enum Source {
+    Local(SegmentToCopy),
+    Filtered(Filtered),
+}
+
+impl Source {
+    fn log(&self) -> &FilePart {
+        match self {
+            Self::Local(SegmentToCopy { log, .. }) | Self::Filtered(Filtered { log, .. }) => log,
+        }
+    }
+
+    /// The indexes, and whether the first batch is compressed.
+    fn read(self) -> io::Result<([Vec<u8>; 5], bool)> {
+        let is_compressed = is_compressed(self.log())?;
+        match self {
+            Self::Local(source) => Ok((read_indexes(&source)?, is_compressed)),
+            Self::Filtered(filtered) => Ok((filtered.indexes, is_compressed)),
+        }
+    }
+}
+
 /// A copy that has begun.
 #[derive(Debug)]
-struct Begun {
-    source: SegmentToCopy,
+pub(crate) struct Begun {
+    source: Source,
     segment: RemoteSegment,
+    /// The remote segment that it is made from; `None` if it is from the log.
+    original: Option<Arc<RemoteSegment>>,
     has_objects: bool,
     /// Whether the record "finished" was sent. From then on replicas may rely on the copy, even if the write has failed.
     may_count: bool,
@@ -167,12 +195,23 @@ async fn begin(tier: &impl Tier) -> Result<Option<Begun>, TierError> {
         broker: tier.settings().broker,
         changed: now,
     };
-    Ok(Some(Begun { source, segment, has_objects: false, may_count: false }))
+    let erased = tier.erased();
+    if !touches(&segment, &erased) {
+        return Ok(Some(Begun::new(Source::Local(source), segment, None)));
+    }
+    let filtered = filter_local(tier, source, &segment, &erased).await?;
+    let (id, size) = (stamped(segment.id, &segment, &erased), filtered.log.len);
+    let segment = RemoteSegment { id, size, changed: tier.now(), ..segment };
+    Ok(Some(Begun::new(Source::Filtered(filtered), segment, None)))
 }
 
 impl Begun {
+    pub(crate) fn new(source: Source, segment: RemoteSegment, original: Option<Arc<RemoteSegment>>) -> Self {
+        Self { source, segment, original, has_objects: false, may_count: false }
+    }
+
     /// Returns whether the copy counts; false if it is no longer wanted.
-    async fn copy(&mut self, tier: &impl Tier) -> Result<bool, TierError> {
+    pub(crate) async fn copy(&mut self, tier: &impl Tier) -> Result<bool, TierError> {
         if !self.has_objects {
             if !self.is_wanted(tier).await? {
                 return Ok(false);
@@ -184,7 +223,9 @@ impl Begun {
                 }
                 tier.write(vec![self.segment.first_record()]).await?;
             }
-            if self.state(tier) != Some(SegmentState::CopyStarted) {
+            // If an order comes after this look, this broker's catalogue shows it the copy, and it does not report the order as done.
+            if self.state(tier) != Some(SegmentState::CopyStarted) || may_hold(&self.segment, &tier.erased())
+            {
                 return Ok(false);
             }
             self.segment.custom_metadata = self.write_objects(tier).await?;
@@ -203,11 +244,16 @@ impl Begun {
         tier.segments().get(self.segment.id).map(|segment| segment.state)
     }
 
-    /// Whether the log is still copied, and still has the segment's records.
+    /// Whether the log is still copied, and still has the segment's records, and no more of them are erased.
     async fn is_wanted(&self, tier: &impl Tier) -> Result<bool, TierError> {
         let log = tier.with_leader_log(|log| LogView::of(log)).await?;
-        let common_end = log.lineage(&tier.segments()).common_end(&self.segment);
-        Ok(log.config.tiering.copying().is_some() && common_end == Some(self.segment.next_offset()))
+        let has_records = match &self.original {
+            Some(original) => is_finished(tier, original),
+            None => {
+                log.lineage(&tier.segments()).common_end(&self.segment) == Some(self.segment.next_offset())
+            }
+        };
+        Ok(log.config.tiering.copying().is_some() && has_records && !may_hold(&self.segment, &tier.erased()))
     }
 
     /// Returns the custom metadata.
@@ -221,9 +267,7 @@ impl Begun {
                 "the custom metadata are too long; raise remote.log.metadata.custom.metadata.max.bytes";
             return Err(TierError::failed(remedy));
         }
-        let read = tier
-            .blocking(move || Ok::<_, io::Error>((read_indexes(&source)?, is_compressed(&source.log)?)))
-            .await;
+        let read = tier.blocking(move || source.read()).await;
         let (indexes, is_compressed) = read.map_err(|error| {
             TierError::Failed(format!(
                 "the segment at offset {} cannot be read: {error}",
@@ -232,7 +276,7 @@ impl Begun {
         })?;
         let compresses = layout.compresses && segment.size > 0 && !(layout.skips_compressed && is_compressed);
         let parts = LogParts {
-            file: Arc::clone(&self.source.log.file),
+            file: Arc::clone(&self.source.log().file),
             segment: segment.clone(),
             position: 0,
             checked: 0,
@@ -260,7 +304,7 @@ impl Begun {
     }
 
     /// Deletes a copy that cannot count any more. Any other is left to the leader's next round of retention.
-    async fn discard(self, tier: &impl Tier) -> Result<(), TierError> {
+    pub(crate) async fn discard(self, tier: &impl Tier) -> Result<(), TierError> {
         tier.read_to_end().await?;
         match self.state(tier) {
             Some(SegmentState::CopyStarted) if !self.may_count => {
@@ -285,7 +329,7 @@ fn read(part: &FilePart) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn read_indexes(source: &SegmentToCopy) -> io::Result<[Vec<u8>; 5]> {
+pub(crate) fn read_indexes(source: &SegmentToCopy) -> io::Result<[Vec<u8>; 5]> {
     Ok([
         read(&source.offset_index)?,
         read(&source.time_index)?,

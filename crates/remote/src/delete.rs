@@ -40,10 +40,12 @@ pub struct Expired {
 /// If a step fails. The next round goes on.
 pub async fn expire(tier: &impl Tier) -> Result<Expired, TierError> {
     mend_log_start(tier).await?;
-    while look(tier, false).await?.has_work {
+    while look(tier, false, tier.now()).await?.has_work {
         tier.confirm_metadata().await?;
+        // A copy is abandoned only if it was still unfinished at this time. An erasure relies on that when it deletes the copy before.
+        let now = tier.now();
         tier.read_to_end().await?;
-        let unneeded = look(tier, true).await?.unneeded;
+        let unneeded = look(tier, true, now).await?.unneeded;
         if unneeded.is_empty() {
             break;
         }
@@ -110,8 +112,8 @@ struct Look {
 }
 
 /// Looks at the log and its segments. With `applies_retention`, the log start offset is raised first.
-async fn look(tier: &impl Tier, applies_retention: bool) -> Result<Look, TierError> {
-    let (segments, settings, now) = (tier.segments(), tier.settings().clone(), tier.now());
+async fn look(tier: &impl Tier, applies_retention: bool, now: Timestamp) -> Result<Look, TierError> {
+    let (segments, settings) = (tier.segments(), tier.settings().clone());
     let known = Arc::clone(&segments);
     let viewed = tier.with_leader_log(move |log| {
         note_copies(log, &known);

@@ -9,14 +9,15 @@
 //! 4. Only the log start offset makes an offset out of range. All else is an error that clients retry.
 //! 5. The code that reads local segments reads remote ones, too.
 //!
-//! Start at [`Catalog`], which the records build, and [`Lineage`], which finds the segments of one log in it. [`Copier`] and
-//! [`expire`] are a leader's work. [`Cache`] reads.
+//! Start at [`Catalog`], which the records build, and [`Lineage`], which finds the segments of one log in it. [`Copier`],
+//! [`expire`] and [`erase()`] are a leader's work. [`Cache`] reads.
 
 mod cache;
 mod catalog;
 mod check;
 mod copy;
 mod delete;
+mod erase;
 mod layout;
 mod lineage;
 mod manifest;
@@ -28,6 +29,7 @@ pub use cache::{Cache, CacheCounts, CacheOptions, Download, RemoteRead, RemoteRe
 pub use catalog::{Catalog, Segments};
 pub use copy::{Copier, LogParts};
 pub use delete::{Expired, expire, sweep_deleted_topic};
+pub use erase::{ErasureView, copies_to_erase, erase};
 pub use layout::{CustomField, Format, Layout};
 pub use lineage::{Lineage, LogView, Span, note_copies};
 pub use segment::{METADATA_TOPIC, PartitionId, RemoteSegment, SegmentState};

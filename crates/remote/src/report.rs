@@ -28,7 +28,7 @@ pub struct TierReport {
 /// A failure that goes on.
 #[derive(Clone, Debug, PartialEq, Eq, Struct)]
 pub struct Problem {
-    /// What fails: `copy`, `read`, `delete` or `metadata`.
+    /// What fails: `copy`, `read`, `delete`, `erase` or `metadata`.
     pub action: KafkaString,
     /// The topic; empty if it concerns the whole broker.
     pub topic: KafkaString,

@@ -8,11 +8,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_erasure::Offsets;
 use ottla_log::log::Log;
 use ottla_record::Timestamp;
 use ottla_wire::remote::RemoteLogRecord;
 use ottla_wire::{KafkaString, Uuid};
 
+use crate::cache::Cache;
 use crate::catalog::Segments;
 use crate::copy::LogParts;
 use crate::layout::Layout;
@@ -80,6 +82,12 @@ pub trait Tier: Objects {
 
     /// The partition's segments, as far as the node has read the metadata topic.
     fn segments(&self) -> Arc<Segments>;
+
+    /// The partition's erased records, as far as the node has applied the cluster's metadata.
+    fn erased(&self) -> Arc<Offsets>;
+
+    /// The node's cache.
+    fn cache(&self) -> Arc<Cache>;
 
     /// Calls `work` with the locked log, if the node still leads the partition.
     async fn with_leader_log<T: Send + 'static>(

@@ -7,6 +7,7 @@ fn no_record_is_lost_and_no_object_left() {
     let stats = run_rounds(1, 20, 2, None).unwrap_or_else(|failure| panic!("{failure}"));
     assert!(stats.copies > 100 && stats.deletions > 20 && stats.crashes > 50, "{stats:?}");
     assert!(stats.remote_reads > 500 && stats.remote_aborted > 50 && stats.remote_starts > 5, "{stats:?}");
+    assert!(stats.erasures > 10 && stats.erased_reads > 50, "{stats:?}");
 }
 
 #[test]

@@ -30,7 +30,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-connect-core", &["ottla-connect-data", "ottla-java"]),
     ("ottla-coordinator", &["ottla-wire", "ottla-record"]),
     ("ottla-security", &["ottla-java", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-coordinator"]),
-    ("ottla-remote", &["ottla-wire", "ottla-record", "ottla-io", "ottla-log"]),
+    ("ottla-remote", &["ottla-erasure", "ottla-wire", "ottla-record", "ottla-io", "ottla-log"]),
     ("ottla-balance", &["ottla-wire"]),
     ("ottla-mirror", &["ottla-wire", "ottla-record", "ottla-java"]),
     (
@@ -82,7 +82,16 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
     (
         "ottla-backup",
-        &["ottla-wire", "ottla-record", "ottla-objects", "ottla-mirror", "ottla-security", "ottla-client"],
+        &[
+            "ottla-erasure",
+            "ottla-log",
+            "ottla-wire",
+            "ottla-record",
+            "ottla-objects",
+            "ottla-mirror",
+            "ottla-security",
+            "ottla-client",
+        ],
     ),
     (
         "ottla-registry",
@@ -315,6 +324,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         &[
             "ottla-erasure",
             "ottla-balance",
+            "ottla-erasure",
             "ottla-wire",
             "ottla-record",
             "ottla-io",

@@ -1,7 +1,7 @@
 //! The requests of `ottla forget`, which come in a tagged field of IncrementalAlterConfigs.
 
 use ottla_controller::image::MetadataImage;
-use ottla_erasure::messages::{ErasureRequest, ErasureResponse, Progress, ReplicaReport};
+use ottla_erasure::messages::{ErasureRequest, ErasureResponse, ReplicaReport};
 use ottla_erasure::{Offsets, Order, PartitionId};
 use ottla_security::{AclOperation, ResourceType};
 use ottla_wire::{DecodeError, ErrorCode, Uuid};
@@ -9,6 +9,7 @@ use ottla_wire::{DecodeError, ErrorCode, Uuid};
 use super::RequestContext;
 use super::forwarding::{self, UNAVAILABLE};
 use crate::broker::Broker;
+use crate::remote;
 use crate::security::Access;
 
 /// Answers a request for the status, and forwards the others to the controller.
@@ -72,7 +73,8 @@ fn status(broker: &Broker, image: &MetadataImage, access: Option<&Access>, id: U
             continue;
         }
         response.orders.push((&**order).into());
-        let reports = order.partitions.iter().filter_map(|(id, offsets)| report(broker, order, *id, offsets));
+        let reports =
+            order.partitions.iter().filter_map(|(id, offsets)| report(broker, image, order, *id, offsets));
         response.replicas.extend(reports);
     }
     response
@@ -90,13 +92,15 @@ fn may_describe(image: &MetadataImage, access: &Access, order: &Order) -> bool {
 }
 
 /// `None` if this broker has nothing of the partition.
-fn report(broker: &Broker, order: &Order, id: PartitionId, offsets: &Offsets) -> Option<ReplicaReport> {
+fn report(
+    broker: &Broker,
+    image: &MetadataImage,
+    order: &Order,
+    id: PartitionId,
+    offsets: &Offsets,
+) -> Option<ReplicaReport> {
     let local = broker.partitions.erasure_progress(id, offsets)?;
-    let topics = broker.partitions.topics();
-    let remote = match topics.by_id(id.topic_id)?.state.settings().log.tiering.may_be_remote() {
-        true => Progress::failed("records in tiered storage are not erased"),
-        false => Progress::done(),
-    };
+    let remote = remote::erasure_progress(&broker.partitions, image, id, offsets);
     Some(ReplicaReport { order_id: order.id, topic_id: id.topic_id, partition: id.partition, local, remote })
 }
 

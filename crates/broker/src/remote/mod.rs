@@ -4,6 +4,7 @@
 //! the partitions that this broker leads. It hands all work on the disk to other threads. Requests [`read`] from the cache in their
 //! own turn, and never wait for the store there.
 
+mod erasure;
 mod metadata;
 mod problems;
 mod read;
@@ -15,7 +16,7 @@ mod tasks;
 pub(crate) mod tests;
 mod tier;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
@@ -27,11 +28,12 @@ use ottla_log::manager::REMOTE_INDEX_CACHE;
 use ottla_objects::Store;
 use ottla_quorum::metadata::follower::MetadataPublisher;
 use ottla_record::Timestamp;
-use ottla_remote::{Cache, CacheOptions};
+use ottla_remote::{Cache, CacheOptions, PartitionId};
 use ottla_wire::KafkaString;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 
+pub(crate) use self::erasure::erasure_progress;
 use self::metadata::MetadataState;
 pub(crate) use self::problems::Action;
 use self::problems::Problems;
@@ -82,6 +84,8 @@ pub(crate) struct RemoteTier {
     /// Counts the downloads that have ended.
     arrivals: watch::Sender<u64>,
     problems: Problems,
+    /// The partitions whose erasure has last failed for a damaged copy.
+    unerasable: Mutex<BTreeSet<PartitionId>>,
     counts: Mutex<BTreeMap<KafkaString, TopicCounts>>,
     /// Requests to the store, by kind and by whether they have succeeded.
     requests: Mutex<BTreeMap<(&'static str, bool), u64>>,
@@ -123,6 +127,7 @@ impl RemoteTier {
             has_downloads: Notify::new(),
             arrivals: watch::Sender::new(0),
             problems: Problems::new(Arc::clone(clock)),
+            unerasable: Mutex::default(),
             counts: Mutex::default(),
             requests: Mutex::default(),
         })

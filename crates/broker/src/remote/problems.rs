@@ -20,17 +20,19 @@ pub(crate) enum Action {
     Copy,
     Read,
     Delete,
+    Erase,
     Metadata,
 }
 
 impl Action {
-    pub(crate) const ALL: [Self; 4] = [Self::Copy, Self::Read, Self::Delete, Self::Metadata];
+    pub(crate) const ALL: [Self; 5] = [Self::Copy, Self::Read, Self::Delete, Self::Erase, Self::Metadata];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Copy => "copy",
             Self::Read => "read",
             Self::Delete => "delete",
+            Self::Erase => "erase",
             Self::Metadata => "metadata",
         }
     }
@@ -79,6 +81,15 @@ impl Problems {
 
     pub(super) fn clear(&self, subject: &Subject) {
         self.failures.lock().remove(subject);
+    }
+
+    /// The last cause of a problem that goes on.
+    pub(super) fn of(&self, subject: &Subject) -> Option<String> {
+        let (now, failures) = (self.clock.now_ms(), self.failures.lock());
+        failures
+            .get(subject)
+            .filter(|known| now - known.last_ms < FORGOTTEN_MS)
+            .map(|known| known.message.clone())
     }
 
     /// The current problems, oldest first.

@@ -17,6 +17,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, sleep};
 
+use super::erasure::{self, Settled};
 use super::problems::Subject;
 use super::store::{Pace, Requests, blocking};
 use super::tier::PartitionTier;
@@ -37,6 +38,9 @@ const SWEEP_DELAY: Duration = Duration::from_secs(5);
 /// The most requests at once for the copies of other brokers.
 const LOOKS_MAX: i32 = 4;
 
+/// The most partitions that erase at once. Each needs room for a segment on the cache's volume.
+const ERASURES_MAX: i32 = 2;
+
 /// The most parts of uploads in memory, 8 MiB each.
 const PARTS_MAX: usize = 6;
 
@@ -53,6 +57,7 @@ pub(super) struct Worker {
     pub(super) read_pace: Pace,
     copies: Slots,
     deletions: Slots,
+    pub(super) erasures: Slots,
     looks: Slots,
     /// The partitions that this broker has led last, as far as it knows. It deletes their segments when their topic is deleted,
     /// since a broker of Apache Kafka that leads the metadata would not.
@@ -62,7 +67,7 @@ pub(super) struct Worker {
 }
 
 /// Limits how much work of one kind runs at once. The limit may change.
-struct Slots {
+pub(super) struct Slots {
     free: Semaphore,
     count: Cell<usize>,
 }
@@ -78,7 +83,7 @@ impl Slots {
         self.count.set(wanted.max(now) - self.free.forget_permits(now.saturating_sub(wanted)));
     }
 
-    async fn run<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(super) async fn run<T>(&self, work: impl Future<Output = T>) -> T {
         let _slot = self.free.acquire().await;
         work.await
     }
@@ -109,6 +114,7 @@ impl Worker {
             read_pace: Pace::default(),
             copies: Slots::new(),
             deletions: Slots::new(),
+            erasures: Slots::new(),
             looks: Slots::new(),
             led: RefCell::default(),
         })
@@ -224,7 +230,9 @@ async fn look_for(tier: PartitionTier, segment: Arc<RemoteSegment>) {
 async fn lead(worker: &Rc<Worker>) {
     let (mut copying, mut deleting) = (Running(BTreeMap::new()), Running(BTreeMap::new()));
     let (mut looking, mut unknown_since) = (Running(BTreeMap::new()), BTreeMap::new());
+    let (mut erasing, mut settled) = (Running(BTreeMap::new()), Settled::default());
     worker.looks.resize(LOOKS_MAX);
+    worker.erasures.resize(ERASURES_MAX);
     let mut next_round = Instant::now();
     loop {
         worker.copies.resize(worker.key(|keys| keys.remote_log_manager_copier_thread_pool_size));
@@ -254,6 +262,10 @@ async fn lead(worker: &Rc<Worker>) {
             if has_copy_due {
                 copying.start(id, copy(PartitionTier::new(worker, Action::Copy, topic, id)));
             }
+        }
+        erasing.forget_ended();
+        for tier in settled.find_work(worker) {
+            erasing.start(tier.partition().0, erasure::run(tier));
         }
         let interval = milliseconds(worker.key(|keys| keys.remote_log_manager_task_interval_ms));
         if Instant::now() >= next_round {

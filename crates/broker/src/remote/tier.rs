@@ -5,14 +5,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_erasure::Offsets;
 use ottla_log::log::Log;
 use ottla_quorum::storage::random_bytes;
 use ottla_record::Timestamp;
-use ottla_remote::{LogParts, Objects, PartitionId, Segments, Tier, TierError, TierSettings};
+use ottla_remote::{Cache, LogParts, Objects, PartitionId, Segments, Tier, TierError, TierSettings};
 use ottla_wire::remote::RemoteLogRecord;
 use ottla_wire::{KafkaString, Uuid};
 
 use super::Action;
+use super::erasure::erased;
 use super::problems::Subject;
 use super::store::{Requests, blocking};
 use super::tasks::Worker;
@@ -80,6 +82,14 @@ impl Tier for PartitionTier {
 
     fn segments(&self) -> Arc<Segments> {
         self.worker().remote.metadata.segments(self.id).unwrap_or_default()
+    }
+
+    fn erased(&self) -> Arc<Offsets> {
+        erased(&self.worker().broker.metadata.peek(), self.id)
+    }
+
+    fn cache(&self) -> Arc<Cache> {
+        Arc::clone(&self.worker().remote.cache)
     }
 
     async fn with_leader_log<T: Send + 'static>(

@@ -181,6 +181,7 @@ impl StoreFailure {
             "copy" => format!("Copying to {store}"),
             "read" => format!("Reading from {store}"),
             "delete" => format!("Deleting from {store}"),
+            "erase" => format!("Erasing records in {store}"),
             "metadata" => format!("Access to the topic {}", ottla_remote::METADATA_TOPIC),
             _ => format!("Tiered storage in {store}"),
         };
@@ -193,6 +194,7 @@ impl StoreFailure {
             "copy" => "Segments stay on the disks until they are copied, so the disks fill. ",
             "read" => "Consumers of offsets that are only in the store wait; others are not delayed. ",
             "delete" => "Expired segments stay in the store. ",
+            "erase" => "Records that ottla forget is to erase stay in the store. ",
             "metadata" => "Segments may not be copied, deleted or read from the store meanwhile. ",
             _ => "",
         };

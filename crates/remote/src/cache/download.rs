@@ -119,17 +119,14 @@ impl Cache {
         download: &Download,
     ) -> Result<u64, TierError> {
         let segment = download.segment();
-        let path: Arc<Path> = {
-            let mut state = self.state.lock();
-            state.serial += 1;
-            self.options
-                .dir
-                .join(format!("{}_{}.{}.tmp", segment.start_offset, segment.id, state.serial))
-                .into()
-        };
+        let name = format!("{}_{}.{}.tmp", segment.start_offset, segment.id, self.next_serial());
+        let path: Arc<Path> = self.options.dir.join(name).into();
         let stored = async {
             let (bytes, contents) = match &download.0 {
-                Wanted::Indexes(segment) => self.fetch_indexes(store, segment).await?,
+                Wanted::Indexes(segment) => {
+                    let (indexes, contents) = self.fetch_indexes(store, segment).await?;
+                    (vec![indexes], Some(contents))
+                }
                 Wanted::Batches(contents, number) => (fetch_batches(store, contents, *number).await?, None),
             };
             let (cache, path) = (Arc::clone(self), Arc::clone(&path));
@@ -142,10 +139,7 @@ impl Cache {
                 contents,
             ))
         };
-        let stored = stored.await.map_err(|error| match error {
-            TierError::Missing(cause) => TierError::Missing(lost(segment, &cause)),
-            error => error,
-        });
+        let stored = stored.await.map_err(|error| explained(segment, error));
         let (state, now) = (&mut *self.state.lock(), store.now());
         let Some(entry) = state.entries.get_mut(&download.key()) else { return stored.map(|(len, _)| len) };
         state.counts.bytes -= entry.len;
@@ -165,11 +159,27 @@ impl Cache {
         }
     }
 
+    /// Begins to read all of a segment. Nothing of it is cached.
+    pub(crate) async fn fetch_whole(
+        &self,
+        store: &impl Objects,
+        segment: &Arc<RemoteSegment>,
+    ) -> Result<WholeSegment, TierError> {
+        let (all, contents) =
+            self.fetch_indexes(store, segment).await.map_err(|error| explained(segment, error))?;
+        let indexes = contents
+            .manifest
+            .indexes
+            .clone()
+            .map(|place| all[place.start as usize..place.end as usize].to_vec());
+        Ok(WholeSegment { indexes, contents: Arc::new(contents), number: 0 })
+    }
+
     async fn fetch_indexes(
         &self,
         store: &impl Objects,
         segment: &Arc<RemoteSegment>,
-    ) -> Result<(Vec<Bytes>, Option<Contents>), TierError> {
+    ) -> Result<(Bytes, Contents), TierError> {
         let layout = &store.settings().layout;
         let get = |suffix| async move {
             match store.get(&layout.key(segment, suffix)).await {
@@ -225,7 +235,7 @@ impl Cache {
             open_from,
             checked: Mutex::default(),
         };
-        Ok((vec![indexes], Some(contents)))
+        Ok((indexes, contents))
     }
 
     fn write(&self, path: &Path, pieces: &[Bytes]) -> io::Result<u64> {
@@ -246,6 +256,27 @@ impl Cache {
             len += written as u64;
         }
         Ok(len)
+    }
+}
+
+/// A segment that is read from its start to its end.
+#[derive(Debug)]
+pub(crate) struct WholeSegment {
+    /// By [`Index`].
+    pub(crate) indexes: [Vec<u8>; 5],
+    contents: Arc<Contents>,
+    number: u32,
+}
+
+impl WholeSegment {
+    /// The next piece of its batches; `None` after the last.
+    pub(crate) async fn next_piece(&mut self, store: &impl Objects) -> Result<Option<Vec<Bytes>>, TierError> {
+        if self.contents.positions(self.number).is_empty() {
+            return Ok(None);
+        }
+        self.number += 1;
+        let piece = fetch_batches(store, &self.contents, self.number - 1).await;
+        piece.map(Some).map_err(|error| explained(&self.contents.segment, error))
     }
 }
 
@@ -271,8 +302,15 @@ async fn fetch_batches(
     }
 }
 
+fn explained(segment: &RemoteSegment, error: TierError) -> TierError {
+    match error {
+        TierError::Missing(cause) => TierError::Missing(lost(segment, &cause)),
+        error => error,
+    }
+}
+
 /// The message for records that will not come back by themselves.
-pub(super) fn lost(segment: &RemoteSegment, cause: &str) -> String {
+pub(crate) fn lost(segment: &RemoteSegment, cause: &str) -> String {
     let RemoteSegment { topic, partition, start_offset, end_offset, .. } = segment;
     let cause = cause.trim_end_matches('.');
     format!(

@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use self::ahead::Readers;
 use self::download::Contents;
 pub use self::download::Download;
+pub(crate) use self::download::lost;
 pub use self::read::{RemoteRead, RemoteRecords};
 use crate::segment::RemoteSegment;
 
@@ -104,6 +105,7 @@ enum Place {
 
 #[derive(Debug)]
 struct Entry {
+    segment: Arc<RemoteSegment>,
     place: Place,
     /// The bytes that it counts with.
     len: u64,
@@ -165,10 +167,35 @@ impl Cache {
         CacheCounts { queued: state.queues.iter().map(VecDeque::len).sum(), ..state.counts }
     }
 
+    /// The segments of which it has pieces, or is downloading some.
+    pub(crate) fn segments(&self) -> Vec<Arc<RemoteSegment>> {
+        let state = self.state.lock();
+        let present = state
+            .entries
+            .values()
+            .filter(|entry| matches!(entry.place, Place::Loading | Place::There { .. }));
+        let mut segments: Vec<_> = present.map(|entry| &entry.segment).collect();
+        segments.dedup_by_key(|segment| segment.id);
+        segments.into_iter().cloned().collect()
+    }
+
+    /// An empty file on its volume that goes when it is closed. It does not count for the size. Waits for the disk.
+    pub(crate) fn nameless_file(&self) -> io::Result<Arc<dyn DiskFile>> {
+        let path = self.options.dir.join(format!("erasure.{}.tmp", self.next_serial()));
+        self.disk.create_dir_all(&self.options.dir)?;
+        let file = self.disk.open(&path, OpenMode::Truncate)?;
+        self.disk.remove_file(&path).map(|()| file)
+    }
+
+    fn next_serial(&self) -> u64 {
+        let mut state = self.state.lock();
+        state.serial += 1;
+        state.serial
+    }
+
     /// Sets its size, and removes what exceeds that, was long unused, or belongs to a deleted segment. Waits for the disk.
     pub fn trim(&self, bytes_max: u64, now: Timestamp, exists: impl Fn(&RemoteSegment) -> bool) {
-        let cached: Vec<_> =
-            self.state.lock().contents.values().map(|contents| Arc::clone(&contents.segment)).collect();
+        let cached = self.segments();
         let deleted: BTreeSet<Uuid> =
             cached.iter().filter(|segment| !exists(segment)).map(|segment| segment.id).collect();
         let mut state = self.state.lock();
@@ -247,7 +274,8 @@ impl State {
         is_ahead: bool,
         now: Timestamp,
     ) -> Result<Arc<Path>, Unavailable> {
-        let entry = self.entries.entry(download.key()).or_insert(Entry {
+        let entry = self.entries.entry(download.key()).or_insert_with(|| Entry {
+            segment: Arc::clone(download.segment()),
             place: Place::Absent,
             len: 0,
             used: now,

@@ -8,13 +8,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use ottla_erasure::{Offsets, Run};
+use ottla_io::Disk as _;
 use ottla_io::sim::{SimClock, SimDisk};
 use ottla_log::config::{LogConfig, TierConfig, Tiering};
 use ottla_log::log::{FetchIsolation, FollowerAppendOptions, Log, OpenOptions, ReadOptions};
 use ottla_record::{BatchBuilder, BatchSettings, Compressor, LeaderEpoch, NewRecord, Offset, Timestamp};
 use ottla_remote::{
-    Cache, CacheOptions, Catalog, Copier, Layout, LogParts, LogView, Objects, PartitionId, RemoteRead,
-    RemoteRecords, Segments, Tier, TierError, TierSettings, Unavailable,
+    Cache, CacheOptions, Catalog, Copier, ErasureView, Layout, LogParts, LogView, Objects, PartitionId,
+    RemoteRead, RemoteRecords, Segments, Tier, TierError, TierSettings, Unavailable,
 };
 use ottla_wire::remote::RemoteLogRecord;
 use ottla_wire::{KafkaString, Uuid};
@@ -32,6 +34,7 @@ pub(crate) struct Rig {
     pub(crate) downloads: Cell<usize>,
     pub(crate) now: Cell<Timestamp>,
     cache: Arc<Cache>,
+    erased: RefCell<Arc<Offsets>>,
     settings: TierSettings,
     topic: KafkaString,
     ids: Cell<u64>,
@@ -106,6 +109,7 @@ impl Rig {
         Self {
             cache: Cache::open(Arc::new(disk.clone()), options, 1 << 20).expect("opens"),
             disk,
+            erased: RefCell::default(),
             log: RefCell::new(log),
             catalog: RefCell::default(),
             objects: RefCell::default(),
@@ -132,6 +136,43 @@ impl Rig {
 
     pub(crate) fn pass(&self, ms: i64) {
         self.now.set(Timestamp(self.now().0 + ms));
+    }
+
+    /// Erases the records at these offsets.
+    pub(crate) fn order(&self, offsets: &[i64]) {
+        self.order_in_epoch(offsets, 0);
+    }
+
+    pub(crate) fn order_in_epoch(&self, offsets: &[i64], epoch: i32) {
+        let order =
+            offsets.iter().map(|offset| Run::of_record(Offset(*offset), LeaderEpoch(epoch))).collect();
+        self.erased.replace(Arc::new(self.erased().union(&order)));
+    }
+
+    /// How far all orders have come.
+    pub(crate) fn progress(&self) -> String {
+        let (segments, erased, tiering) =
+            (self.segments(), self.erased(), self.log.borrow().config().tiering);
+        let view = ErasureView {
+            partition: PARTITION,
+            segments: &segments,
+            erased: &erased,
+            tiering,
+            cache: &self.cache,
+        };
+        match view.progress(&erased) {
+            progress if progress.is_done => "done".to_owned(),
+            progress if progress.has_failed => format!("failed: {}", progress.cause),
+            progress => progress.cause.to_string(),
+        }
+    }
+
+    pub(crate) fn trim(&self) {
+        self.cache.trim(1 << 20, self.now(), |segment| self.segments().get(segment.id).is_some());
+    }
+
+    pub(crate) fn cached_files(&self) -> usize {
+        self.disk.list(self.cache.dir()).expect("lists").len()
     }
 
     /// One read, and the downloads that it has queued.
@@ -224,6 +265,14 @@ impl Tier for Rig {
 
     fn segments(&self) -> Arc<Segments> {
         self.catalog.borrow().segments(PARTITION)
+    }
+
+    fn erased(&self) -> Arc<Offsets> {
+        Arc::clone(&self.erased.borrow())
+    }
+
+    fn cache(&self) -> Arc<Cache> {
+        Arc::clone(&self.cache)
     }
 
     async fn with_leader_log<T: Send + 'static>(

@@ -12,9 +12,12 @@
 //! - a follower has its leader's producers and epochs, wherever it has started;
 //! - each object has a record, and each finished copy all its objects. The one exception is the upload of a writer that was so slow
 //!   that another has deleted its copy as abandoned: it must delete that object itself, unless it fails or dies first;
+//! - readers miss no records but erased ones, and once each node has reported an order as done, no object has its records, with the
+//!   same exception. One round in three has orders;
 //! - once all is well, all replicas get in sync, the leader's first offset can be read, all copies are finished or gone, and
-//!   nothing is left of deleted topics.
+//!   nothing is left of deleted topics or, in store and caches, of erased records.
 
+mod erasure;
 mod node;
 mod reads;
 mod replication;
@@ -46,11 +49,13 @@ pub enum Plant {
     EvictedWhileSent,
     /// A new follower keeps no leader epochs below its local start.
     EpochsCutAtLocalStart,
+    /// A node reports an erasure as done while old objects are still to be deleted.
+    ErasureReportedEarly,
 }
 
 impl Plant {
     /// All planted bugs.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::LocalSegmentGoesEarly,
         Self::FinishedBeforeManifest,
         Self::ObjectsDeletedEarly,
@@ -58,6 +63,7 @@ impl Plant {
         Self::YoungTopicSwept,
         Self::EvictedWhileSent,
         Self::EpochsCutAtLocalStart,
+        Self::ErasureReportedEarly,
     ];
 
     /// The name on the command line.
@@ -70,6 +76,7 @@ impl Plant {
             Self::YoungTopicSwept => "young-topic-swept",
             Self::EvictedWhileSent => "evicted-while-sent",
             Self::EpochsCutAtLocalStart => "epochs-cut-at-local-start",
+            Self::ErasureReportedEarly => "erasure-reported-early",
         }
     }
 }
@@ -99,6 +106,10 @@ pub struct RemoteStats {
     pub crashes: u64,
     /// Elections of a leader that was not in sync.
     pub unclean_elections: u64,
+    /// Orders that all nodes have reported as done.
+    pub erasures: u64,
+    /// Batches that were read without their erased records.
+    pub erased_reads: u64,
 }
 
 impl Stats for RemoteStats {
@@ -114,6 +125,8 @@ impl Stats for RemoteStats {
         self.moves += other.moves;
         self.crashes += other.crashes;
         self.unclean_elections += other.unclean_elections;
+        self.erasures += other.erasures;
+        self.erased_reads += other.erased_reads;
     }
 }
 

@@ -194,6 +194,16 @@ impl Node {
         });
     }
 
+    /// The bytes of each file of the cache.
+    pub(super) fn cached_files(&self) -> std::io::Result<Vec<Vec<u8>>> {
+        let read = |entry: ottla_io::DirEntry| {
+            let file = self.cache_disk.open(&self.cache.dir().join(entry.name), OpenMode::Read)?;
+            let mut bytes = vec![0; file.len()? as usize];
+            file.read_exact_at(&mut bytes, 0).map(|()| bytes)
+        };
+        self.cache_disk.list(self.cache.dir())?.into_iter().map(read).collect()
+    }
+
     /// Trims the cache as if holes were punched into evicted files.
     pub(super) fn trim_cache_with_holes(&self, bytes_max: u64, now: Timestamp) -> std::io::Result<()> {
         let mut files = Vec::new();

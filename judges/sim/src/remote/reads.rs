@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use ottla_log::log::{FetchIsolation, LogHandle, LogRead, LogSlice, ReadError, ReadOptions, lock};
 use ottla_log::offsets::LogOffsetMetadata;
-use ottla_record::{Offset, Timestamp};
+use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp};
 use ottla_remote::{Cache, LogView, RemoteRead, RemoteRecords, Segments, Unavailable};
 
+use super::erasure::check_filtered;
 use super::truth::{Batch, Content};
 use super::world::{World, text};
 
@@ -98,7 +99,8 @@ impl World {
         let checked = self
             .check_read(&read, offset, end)
             .map_err(|what| format!("a read at offset {offset} of node {node}: {what}"));
-        let (next, aborted) = checked?;
+        let (next, aborted, filtered) = checked?;
+        self.stats.erased_reads += filtered;
         if let Some(slice) = read.slice.filter(|_| is_remote) {
             self.stats.remote_reads += 1;
             self.stats.remote_aborted += aborted;
@@ -109,16 +111,23 @@ impl World {
         Ok(Ok(next))
     }
 
-    /// Returns the offset behind the whole batches, and how many of them are aborted.
-    fn check_read(&self, read: &LogRead, offset: Offset, end: Offset) -> Result<(Offset, u64), String> {
+    /// Returns the offset behind the whole batches, how many of them are aborted, and how many lack erased records.
+    fn check_read(&self, read: &LogRead, offset: Offset, end: Offset) -> Result<(Offset, u64, u64), String> {
         let mut expected = self.truth.from(offset.0).iter().take_while(|batch| batch.next() <= end.0);
         let Some(slice) = &read.slice else {
-            return expected.next().map_or(Ok((end, 0)), |_| Err("it is empty".to_owned()));
+            return expected.next().map_or(Ok((end, 0, 0)), |_| Err("it is empty".to_owned()));
         };
         let (bytes, mut batches) = (bytes_of(slice)?, Vec::new());
-        let mut rest = &bytes[..];
+        let (mut rest, mut filtered, erased) = (&bytes[..], 0, &self.newest().erased);
         while !rest.is_empty() {
             let batch = expected.next().ok_or_else(|| format!("it goes beyond offset {end}"))?;
+            if erased.touches_batch(Offset(batch.base), Offset(batch.next() - 1), LeaderEpoch(batch.epoch)) {
+                let Some(Ok(found)) = Batches::new(rest).next() else { break };
+                filtered += u64::from(check_filtered(found.as_bytes(), batch, erased)?);
+                batches.push(&**batch);
+                rest = &rest[found.size_in_bytes()..];
+                continue;
+            }
             let len = batch.bytes.len().min(rest.len());
             if rest[..len] != batch.bytes[..len] {
                 return Err(format!("the batch at offset {} has other bytes", batch.base));
@@ -127,7 +136,7 @@ impl World {
             rest = &rest[len..];
         }
         let next = batches.last().ok_or("it has no whole batch")?.next();
-        Ok((Offset(next), self.check_transactions(read, &batches)?))
+        Ok((Offset(next), self.check_transactions(read, &batches)?, filtered))
     }
 
     /// Skips batches as a consumer does, by the list of aborted transactions. Returns how many.
@@ -163,7 +172,10 @@ impl World {
             Err(unavailable) => return Ok(Err(unavailable)),
         };
         self.stats.remote_searches += u64::from(found.is_some());
-        let expected = self.truth.search(log.log_start.0, timestamp.0);
+        let expected = self.truth.search(log.log_start.0, timestamp.0, |offset, epoch| {
+            // An erased record may be there or not.
+            found.is_some_and(|found| found.0 == offset.0) || !self.newest().erased.contains(offset, epoch)
+        });
         let is_local = found.is_none() && expected.is_none_or(|(offset, _)| offset >= log.local_start.0);
         if found == expected || is_local || log.log_start.0 < self.truth.compared_from {
             return Ok(Ok(()));

@@ -13,7 +13,7 @@ use ottla_log::log::{FetchIsolation, lock};
 use ottla_log::manager::flush_log;
 use ottla_record::{Offset, ProducerId, Timestamp};
 use ottla_remote::{
-    Cache, Copier, LogView, PartitionId, TierError, Unavailable, expire, sweep_deleted_topic,
+    Cache, Copier, LogView, PartitionId, TierError, Unavailable, erase, expire, sweep_deleted_topic,
 };
 
 use super::node::open_cache;
@@ -79,6 +79,9 @@ impl Round {
             let pause = Duration::from_millis(self.below(25) as u64);
             self.world().clock.advance(pause);
             let node = self.below(NODES);
+            if self.world().erases && self.below(60) == 0 {
+                self.world().order_erasure()?;
+            }
             let done = if self.below(calm) == 0 { self.disturb(node) } else { self.work(node) };
             self.end_step(done)?;
         }
@@ -226,6 +229,8 @@ impl Round {
             _ => world.nodes[node].trim_cache(world.cache_bytes, now),
         }
         world.check_held(node)?;
+        world.report_erasures(node);
+        world.check_erased()?;
         world.retain(node)
     }
 
@@ -281,6 +286,7 @@ impl Round {
         let future = async move {
             let ended = match work {
                 Work::Expire => expire(&tier).await.map(drop),
+                Work::Erase => erase(&tier).await,
                 Work::Sweep => sweep_deleted_topic(&tier).await.map(drop),
                 Work::Copy | Work::Download => {
                     let mut copier = Copier::default();
@@ -332,6 +338,9 @@ impl Round {
         if image.leader == node {
             self.spawn(node, Work::Copy, image.partition);
             self.spawn(node, Work::Expire, image.partition);
+            if !image.erased.is_empty() {
+                self.spawn(node, Work::Erase, image.partition);
+            }
         }
     }
 
@@ -433,6 +442,7 @@ impl Round {
             drop(world);
             self.read_all(&source, start)?;
             self.world().check_held(node)?;
+            self.world().check_cache_erased(node)?;
         }
         Ok(())
     }
@@ -488,7 +498,11 @@ impl Round {
     }
 
     fn check_settled(&self) -> Result<(), String> {
-        let world = self.world();
+        let mut world = self.world();
+        if let Some(node) = (0..NODES).find(|node| !world.report_erasures(*node)) {
+            return Err(format!("node {node} does not finish an erasure"));
+        }
+        world.check_erased()?;
         let leader = world.current_log(world.newest().leader).ok_or("the leader has no log")?;
         let (start, end) =
             (lock(&leader).log_start_offset(), world.truth.batches.last().map_or(0, |last| last.next()));

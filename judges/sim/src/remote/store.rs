@@ -72,6 +72,10 @@ impl Store {
         !matches!(self.state_of(key), Ok(Some(_)))
     }
 
+    pub(super) fn is_late(&self, key: &str) -> bool {
+        self.late.contains(key)
+    }
+
     pub(super) fn get(&self, key: &str) -> Result<Bytes, TierError> {
         self.objects.get(key).cloned().ok_or_else(|| TierError::Missing(format!("{key} does not exist")))
     }

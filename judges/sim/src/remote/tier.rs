@@ -8,10 +8,13 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
+use ottla_erasure::Offsets;
 use ottla_log::config::Tiering;
 use ottla_log::log::{Log, lock};
 use ottla_record::Timestamp;
-use ottla_remote::{LogParts, Objects, PartitionId, SegmentState, Segments, Tier, TierError, TierSettings};
+use ottla_remote::{
+    Cache, LogParts, Objects, PartitionId, SegmentState, Segments, Tier, TierError, TierSettings,
+};
 use ottla_wire::remote::RemoteLogRecord;
 use ottla_wire::{KafkaString, Uuid};
 
@@ -24,6 +27,7 @@ use super::world::{TOPIC, World};
 pub(super) enum Work {
     Copy,
     Expire,
+    Erase,
     Sweep,
     Download,
 }
@@ -123,7 +127,10 @@ impl NodeTier {
                 let is_foreign = world.stats.unclean_elections > 0
                     && segment.state == SegmentState::CopyFinished
                     && !world.truth.has_end_of(&segment);
-                if (self.saw_off.get() || is_foreign) && self.partition == world.partition() {
+                if (self.saw_off.get() || is_foreign)
+                    && self.partition == world.partition()
+                    && self.work != Work::Erase
+                {
                     world.give_up(segment.next_offset().0);
                 }
                 if world.plant == Some(Plant::ObjectsDeletedEarly) {
@@ -140,8 +147,9 @@ impl NodeTier {
                 });
                 format!("  node {} writes {state:?} of {id}: {now:?}", self.node)
             });
-            if let Some((segment, image)) =
-                segment.zip(world.nodes[self.node].image).filter(|_| state == SegmentState::CopyStarted)
+            if let Some((segment, image)) = segment
+                .zip(world.nodes[self.node].image)
+                .filter(|_| state == SegmentState::CopyStarted && self.work != Work::Erase)
             {
                 world.note_copy(image, &segment);
             }
@@ -199,6 +207,20 @@ impl Tier for NodeTier {
 
     fn segments(&self) -> Arc<Segments> {
         self.world.borrow().nodes[self.node].catalog.segments(self.partition)
+    }
+
+    fn erased(&self) -> Arc<Offsets> {
+        let world = self.world.borrow();
+        let known = &world.images[..world.nodes[self.node].image.map_or(0, |image| image + 1)];
+        known
+            .iter()
+            .rfind(|image| image.partition == self.partition)
+            .map(|image| Arc::clone(&image.erased))
+            .unwrap_or_default()
+    }
+
+    fn cache(&self) -> Arc<Cache> {
+        Arc::clone(&self.world.borrow().nodes[self.node].cache)
     }
 
     async fn with_leader_log<T: Send + 'static>(

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use ottla_log::config::LogConfig;
 use ottla_log::log::Log;
-use ottla_record::{Offset, ProducerId};
+use ottla_record::{LeaderEpoch, Offset, ProducerId};
 use ottla_remote::{RemoteSegment, SegmentState, Segments};
 
 /// Producers below this id are idempotent, the others transactional.
@@ -90,10 +90,17 @@ impl Truth {
             .is_some_and(|batch| segment.last_epoch().is_some_and(|last| last.0 == batch.epoch))
     }
 
-    /// The first record from an offset on that is not older than `timestamp`.
-    pub(super) fn search(&self, start: i64, timestamp: i64) -> Option<(i64, i64)> {
-        let mut records =
-            self.from(start).iter().flat_map(|batch| (batch.base..).zip(batch.timestamps.iter().copied()));
+    /// The first record from an offset on that `counts`, and is not older than `timestamp`.
+    pub(super) fn search(
+        &self,
+        start: i64,
+        timestamp: i64,
+        counts: impl Fn(Offset, LeaderEpoch) -> bool,
+    ) -> Option<(i64, i64)> {
+        let mut records = self.from(start).iter().flat_map(|batch| {
+            let records = (batch.base..).zip(batch.timestamps.iter().copied());
+            records.filter(|record| counts(Offset(record.0), LeaderEpoch(batch.epoch)))
+        });
         records.find(|record| record.0 >= start && record.1 >= timestamp)
     }
 

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ottla_erasure::Offsets;
 use ottla_io::Clock as _;
 use ottla_io::sim::{Dice, SimClock};
 use ottla_log::config::{LogConfig, TierConfig, Tiering};
@@ -17,6 +18,7 @@ use ottla_remote::{
 };
 use ottla_wire::Uuid;
 
+use super::erasure::Order;
 use super::node::{Node, empty_disk};
 use super::store::Store;
 use super::truth::Truth;
@@ -36,6 +38,7 @@ pub(super) struct Image {
     pub(super) leader: usize,
     pub(super) epoch: LeaderEpoch,
     pub(super) config: Arc<LogConfig>,
+    pub(super) erased: Arc<Offsets>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +60,8 @@ pub(super) struct World {
     pub(super) failure_odds: u64,
     /// Whether the last replica in sync may lose records, and others may be elected.
     pub(super) allows_unclean: bool,
+    pub(super) erases: bool,
+    pub(super) orders: Vec<Order>,
     pub(super) images: Vec<Image>,
     pub(super) in_sync: [bool; NODES],
     /// How far the current leader knows each follower to be.
@@ -107,7 +112,15 @@ impl World {
             cache_bytes: *dice.pick(&[800, 2000, 20_000]),
             failure_odds: *dice.pick(&[0, 15, 60]),
             allows_unclean: dice.one_in(3),
-            images: vec![Image { partition, leader: 0, epoch: LeaderEpoch(0), config: Arc::new(config) }],
+            images: vec![Image {
+                partition,
+                leader: 0,
+                epoch: LeaderEpoch(0),
+                config: Arc::new(config),
+                erased: Arc::default(),
+            }],
+            erases: seed.is_multiple_of(3),
+            orders: Vec::new(),
             in_sync: [true; NODES],
             fetched: [0; NODES],
             nodes: (0..NODES).map(|_| Node::new(dice.roll(), &clock, &cache_options)).collect(),
@@ -178,7 +191,7 @@ impl World {
     }
 
     pub(super) fn publish(&mut self, image: Image) {
-        let (number, Image { partition, leader, epoch, config }) = (self.images.len(), &image);
+        let (number, Image { partition, leader, epoch, config, .. }) = (self.images.len(), &image);
         let limits = (config.retention_ms, config.retention_bytes, config.tiering);
         self.note(|| {
             format!(
@@ -221,7 +234,13 @@ impl World {
         let (partition, leader) = (PartitionId { topic: self.new_id(), index: 0 }, self.newest().leader);
         (self.truth, self.in_sync, self.fetched) = (Truth::default(), [true; NODES], [0; NODES]);
         self.copies.clear();
-        self.publish(Image { partition, epoch: LeaderEpoch(0), ..self.newest().clone() });
+        self.orders.clear();
+        self.publish(Image {
+            partition,
+            epoch: LeaderEpoch(0),
+            erased: Arc::default(),
+            ..self.newest().clone()
+        });
         self.nodes[leader].disk.restore_power();
         self.apply_metadata(leader, self.images.len() - 1)
     }
