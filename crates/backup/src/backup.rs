@@ -18,7 +18,7 @@ const REQUESTS_AT_ONCE: usize = 8;
 #[derive(Debug, Clone)]
 pub struct Backup {
     pub(crate) store: Store,
-    prefix: String,
+    pub(crate) prefix: String,
     url: String,
 }
 

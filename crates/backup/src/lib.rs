@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `data/RUN/TOKEN-NUMBER` | a chunk: [pieces](manifest::Piece) of many partitions, end to end |
 //! | `runs/RUN` | the manifest. It is written last, and only if no other run has written it |
+//! | `erasures/ID-CHECKSUM` | an order of `ottla forget`, which a restore applies to any run |
 //! | `latest` | the number of the last run, so that the loss of its manifest shows |
 //!
 //! Where to start:
@@ -19,6 +20,7 @@
 //! No object is ever changed, except `latest`. Memory does not grow with the records or with the number of runs.
 
 mod backup;
+mod erasures;
 mod error;
 pub mod manifest;
 mod marker;

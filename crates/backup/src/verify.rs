@@ -70,6 +70,10 @@ pub async fn verify(backup: &Backup, report: &mut dyn FnMut(&str)) -> Result<Ver
             verified.last_whole_run = Some(manifest.run);
         }
     }
+    if let Err(error) = backup.orders().await {
+        note(error, &mut verified.damages)?;
+        verified.last_whole_run = None;
+    }
     Ok(verified)
 }
 

@@ -202,6 +202,18 @@ impl ErasureResponse {
         Self { error_code: code.number(), error_message, ..Self::default() }
     }
 
+    /// Its orders.
+    ///
+    /// # Errors
+    ///
+    /// With the message of a refusal.
+    pub fn into_orders(self) -> Result<Vec<Order>, String> {
+        match self.error_code {
+            0 => Ok(self.orders.iter().map(Order::from).collect()),
+            _ => Err(self.error_message.to_string()),
+        }
+    }
+
     /// The response of Kafka's protocol that carries this one.
     pub fn wrap(&self) -> IncrementalAlterConfigsResponse {
         let field = |response: &Self| UnknownTaggedFields::carrying(TAG, response);

@@ -8,8 +8,10 @@ mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
+use std::sync::Arc;
 
 use futures_util::TryStreamExt as _;
+use ottla_erasure::{Offsets, PartitionId};
 use ottla_mirror::messages::Transaction;
 use ottla_mirror::{Filter, listed};
 use ottla_record::Batches;
@@ -48,6 +50,8 @@ pub struct Plan {
     /// Where it may differ from the cluster at the moment.
     pub warnings: Vec<String>,
     transactions: Transactions,
+    /// The records that `ottla forget` has erased, by series.
+    erased: BTreeMap<i64, Arc<Offsets>>,
 }
 
 /// A topic of a [`Plan`].
@@ -176,11 +180,37 @@ impl Plan {
             groups,
             warnings,
             transactions,
+            erased: BTreeMap::new(),
         };
+        plan.find_erased(backup, before.iter().chain([&after])).await?;
         plan.fit_groups(&reaches, until.is_none() || base.is_some());
         plan.warn(&after, moment, until.is_some(), &reaches);
         let purged = base.map(|base| plan.purged(base, &after, filter)).unwrap_or_default();
         Ok((plan, purged))
+    }
+
+    async fn find_erased(
+        &mut self,
+        backup: &Backup,
+        runs: impl Iterator<Item = &Manifest>,
+    ) -> Result<(), BackupError> {
+        let (orders, mut names) = (backup.orders().await?, BTreeSet::new());
+        let restored: BTreeSet<i64> =
+            self.topics.iter().flat_map(|topic| &topic.partitions).map(|span| span.series).collect();
+        for (topic, index, partition) in runs.flat_map(Manifest::partitions) {
+            let offsets = orders.of_partition(PartitionId { topic_id: topic.id, partition: index });
+            if let Some(offsets) = offsets.filter(|_| restored.contains(&partition.series)) {
+                self.erased.insert(partition.series, Arc::clone(offsets));
+                names.insert(&topic.name);
+            }
+        }
+        if !names.is_empty() {
+            self.warnings.push(format!(
+                "records that ottla forget has erased are left out. Those that retention or compaction had removed before it searched may come back, so run it again for: {}",
+                listed(names)
+            ));
+        }
+        Ok(())
     }
 
     fn purged(&self, before: &Manifest, after: &Manifest, filter: &Filter) -> BTreeSet<KafkaString> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::TryStreamExt as _;
 use futures_util::future::join_all;
 use ottla_client::{Admin, CallOptions, Target, TopicPartition};
+use ottla_log::cleaner::BatchEraser;
 use ottla_mirror::messages::CARRIER_VERSION;
 use ottla_mirror::restore::{Append, AppendRequest, AppendResponse};
 use ottla_record::{
@@ -47,6 +48,7 @@ pub struct Sender<'a> {
     backup: &'a Backup,
     pub(super) plan: &'a Plan,
     taken_ids: BTreeSet<i64>,
+    eraser: BatchEraser,
     /// The producer ids that were changed so far.
     pub moved_ids: BTreeSet<i64>,
     /// The bytes that were sent so far.
@@ -69,7 +71,7 @@ impl<'a> Sender<'a> {
     /// `taken_ids` are the ids of producers that write to the new cluster already, and have nothing to do with those in the backup.
     /// Batches with such an id get another one: else the first batch of that producer could pass for a repetition, and be lost.
     pub fn new(backup: &'a Backup, plan: &'a Plan, taken_ids: BTreeSet<i64>) -> Self {
-        Self { backup, plan, taken_ids, moved_ids: BTreeSet::new(), bytes: 0 }
+        Self { backup, plan, taken_ids, eraser: BatchEraser::new(), moved_ids: BTreeSet::new(), bytes: 0 }
     }
 
     pub(super) fn original_id(&self, id: i64) -> i64 {
@@ -118,7 +120,7 @@ impl<'a> Sender<'a> {
             while let Some((piece, bytes)) = pieces.try_next().await? {
                 let Some(destination) = destinations.get_mut(&piece.series) else { continue };
                 let before = destination.unsent.len();
-                Batches::new(&bytes).flatten().for_each(|batch| self.add(destination, &batch));
+                Batches::new(&bytes).flatten().try_for_each(|batch| self.add(destination, &batch))?;
                 unsent += destination.unsent.len() - before;
                 if unsent >= SEND_BYTES {
                     unsent = 0;
@@ -136,10 +138,10 @@ impl<'a> Sender<'a> {
         Ok(destinations.into_values().map(|destination| (destination.partition, destination.end)).collect())
     }
 
-    fn add(&mut self, destination: &mut Destination, batch: &Batch<'_>) {
+    fn add(&mut self, destination: &mut Destination, batch: &Batch<'_>) -> Result<(), BackupError> {
         let Span { series, cut_offset, .. } = destination.span;
         if batch.next_offset().0 <= destination.end || batch.base_offset.0 >= cut_offset {
-            return;
+            return Ok(());
         }
         (destination.end, destination.last_epoch) = (batch.next_offset().0, batch.partition_leader_epoch);
         let start = destination.unsent.len();
@@ -159,7 +161,17 @@ impl<'a> Sender<'a> {
                     .unsent
                     .extend(EndTxnMarker { result: TransactionResult::Abort, ..marker }.to_batch(&settings));
             }
-            None => destination.unsent.extend_from_slice(batch.as_bytes()),
+            None => match self.plan.erased.get(&series) {
+                Some(erased) => {
+                    self.eraser.erase(batch, erased, &mut destination.unsent).map_err(|error| {
+                        let (partition, offset) = (&destination.partition, batch.base_offset);
+                        BackupError::Damaged(format!(
+                            "cannot leave the erased records out of the batch at offset {offset} of {partition}: {error}"
+                        ))
+                    })?;
+                }
+                None => destination.unsent.extend_from_slice(batch.as_bytes()),
+            },
         }
         let id = batch.producer_id.0;
         if batch.has_producer_id()
@@ -169,6 +181,7 @@ impl<'a> Sender<'a> {
             added.set_producer(ProducerId(id + MOVED_BY), batch.producer_epoch);
             self.moved_ids.insert(id);
         }
+        Ok(())
     }
 
     async fn flush(

@@ -1,7 +1,8 @@
 //! Restores of backups in memory.
 
+use ottla_erasure::{Order, Run};
 use ottla_mirror::restore::Append;
-use ottla_record::{BatchSettings, NewRecord, Timestamp, TransactionResult};
+use ottla_record::{BatchSettings, LeaderEpoch, NewRecord, Offset, Timestamp, TransactionResult};
 use ottla_wire::group::offset_commit::{OffsetCommitKey, OffsetCommitValue};
 use ottla_wire::{Message as _, Uuid};
 
@@ -59,6 +60,31 @@ fn group_commit(settings: BatchSettings, offset: i64, time_ms: i64) -> Vec<u8> {
             ..NewRecord::default()
         },
     )
+}
+
+#[tokio::test]
+async fn order_of_a_later_run_counts_for_earlier_runs() {
+    let mut recorder = Recorder::new(&["a", "b"]);
+    let topic_id = Uuid::from_halves(1, 1);
+    recorder.manifest.topics[0].id = topic_id;
+    let of_epoch = BatchSettings { partition_leader_epoch: LeaderEpoch(2), ..BatchSettings::default() };
+    for topic in ["a", "a", "a", "b", "b"] {
+        recorder.append(topic, batch(of_epoch, &NewRecord::default()));
+    }
+    recorder.end_run(10).await;
+    recorder.end_run(20).await;
+    let offsets = Offsets::from_iter([Run::of_record(Offset(1), LeaderEpoch(2))]);
+    let partitions = BTreeMap::from([(PartitionId { topic_id, partition: 0 }, offsets)]);
+    let order = Order { id: topic_id, principal: "User:ann".to_owned(), time: Timestamp(15), partitions };
+    recorder.backup.add_orders(&[order]).await.unwrap();
+    for moment in [Moment::Latest, Moment::Run(1), Moment::Until(12)] {
+        check(&recorder, moment, "a: 0 _1 2 b: 0 1").await;
+    }
+
+    let (key, _) = recorder.backup.store.list("erasures/").await.unwrap().remove(0);
+    recorder.backup.store.put(&key, "other".into()).await.unwrap();
+    let error = restored(&recorder, Moment::Latest).await.unwrap_err().to_string();
+    assert!(error.contains(&key) && error.contains("would bring erased records back"), "{error}");
 }
 
 #[tokio::test]

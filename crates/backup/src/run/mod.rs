@@ -19,6 +19,7 @@ use ottla_wire::KafkaString;
 use ottla_wire::api::metadata::MetadataResponseTopic;
 use tokio::time::{Instant, sleep};
 
+use crate::erasures::orders_of;
 use crate::manifest::{FullRun, Manifest, Partition, Topic, first_series, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
 use chunks::Chunks;
@@ -29,7 +30,7 @@ use survey::{Offsets, name_of};
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The limit of a request with its retries, after which a new round begins.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A round that takes longer is followed by another, at most [`ROUNDS_MAX`] times.
 const SHORT_ROUND: Duration = Duration::from_secs(10);
@@ -118,6 +119,12 @@ pub async fn back_up(
     }
     forget_old(&mut full_runs, keep_ms, manifest.time_ms);
     manifest.full_runs = full_runs;
+    match orders_of(admin).await {
+        Ok(orders) => backup.add_orders(&orders).await?,
+        Err(cause) => manifest.notes.push(
+            format!("the orders of ottla forget could not be read, so a restore may bring erased records back: {cause:.500}").into(),
+        ),
+    }
     backup.commit(&manifest).await?;
     Ok(manifest)
 }
