@@ -3,6 +3,7 @@
 //! A thread starts with the first mirror. For each mirror it copies the [`records`] of the partitions that this broker leads, and the
 //! [`offsets`] of the groups that it coordinates. The live broker with the lowest id also copies [`topics`] and ACLs.
 
+mod erasures;
 mod offsets;
 mod records;
 mod requests;
@@ -170,7 +171,11 @@ impl LinkTask {
                 source = for_others => source,
                 never = offsets::attempt_nothing(&self) => match never {},
             };
-            tokio::join!(topics::run(&self, &source), offsets::run(&self, &source))
+            tokio::join!(
+                topics::run(&self, &source),
+                offsets::run(&self, &source),
+                erasures::run(&self, &source)
+            )
         });
     }
 

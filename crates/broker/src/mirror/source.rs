@@ -88,6 +88,19 @@ impl Source {
         answer.await.map_err(|error| format!("broker {broker} of the source: {error}"))
     }
 
+    /// Sends a request to any broker.
+    pub(super) async fn ask_any<R: Request + Clone>(
+        &self,
+        request: &R,
+        versions: Versions,
+    ) -> Result<R::Response, String> {
+        let options =
+            CallOptions { versions, deadline: Some(Instant::now() + TIMEOUT), ..CallOptions::default() };
+        let response =
+            self.admin.client().call(&Target::Any, options, |_| request.clone(), |_| ErrorCode::None).await;
+        response.map_err(|error| format!("{} does not answer: {error}", self.address))
+    }
+
     /// The configurations that these topics must have here. `defaults` are the values that topics inherit here.
     pub(super) async fn configurations(
         &self,

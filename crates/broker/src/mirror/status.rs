@@ -28,6 +28,7 @@ pub(super) enum Work {
     Configs,
     Offsets,
     Markers,
+    Erasures,
 }
 
 /// What the task of a mirror has done.
