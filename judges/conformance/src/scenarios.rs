@@ -63,6 +63,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     embeddings::SCENARIO.name,
     features::SCENARIO.name,
     forget::SCENARIO.name,
+    forget::copies::SCENARIO.name,
     iceberg::SCENARIO.name,
     mcp::SCENARIO.name,
     questions::SCENARIO.name,
@@ -70,7 +71,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
 ];
 
 /// Those of them that start Apache Kafka without `--quick`.
-pub(crate) const WITH_JARS_IF_LONG: &[&str] = &[forget::SCENARIO.name];
+pub(crate) const WITH_JARS_IF_LONG: &[&str] = &[forget::SCENARIO.name, forget::copies::SCENARIO.name];
 
 /// The scenarios that need Python alone.
 pub(crate) const WITH_PYTHON_ALONE: &[&str] =
@@ -126,6 +127,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     mirroring::SCENARIO,
     backup::SCENARIO,
     forget::SCENARIO,
+    forget::copies::SCENARIO,
     moves::SCENARIO,
     balancing::SCENARIO,
     volumes::SCENARIO,

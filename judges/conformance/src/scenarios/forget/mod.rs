@@ -1,6 +1,7 @@
 //! `ottla forget` on three nodes, of which one is down meanwhile.
 
 mod clients;
+pub(super) mod copies;
 
 use std::collections::BTreeSet;
 use std::fs;

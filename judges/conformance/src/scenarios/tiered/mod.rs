@@ -11,7 +11,8 @@ mod store;
 use ottla_rival::{AivenPlugin, Product, Settings};
 
 pub(super) use self::seaweed::Seaweed;
-use self::store::{Folder, Store};
+pub(super) use self::store::Folder;
+use self::store::Store;
 use super::Scenario;
 use crate::report::Report;
 use crate::test_bed::TestBed;
@@ -38,7 +39,7 @@ pub(super) const AIVEN: Scenario = Scenario {
 };
 
 /// Settings by which nodes copy and delete soon. Apache Kafka ignores ours.
-const PROMPT: [(&str, &str); 7] = [
+pub(super) const PROMPT: [(&str, &str); 7] = [
     ("remote.log.manager.task.interval.ms", "300"),
     ("log.retention.check.interval.ms", "300"),
     ("log.initial.task.delay.ms", "300"),

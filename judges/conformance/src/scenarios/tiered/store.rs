@@ -117,13 +117,13 @@ fn left_over(store: &dyn Store, segments: &[Segment], mut objects: Objects, topi
 
 /// The folder of Apache Kafka's `LocalTieredStorage`.
 #[derive(Debug)]
-pub(super) struct Folder {
+pub(in crate::scenarios) struct Folder {
     dir: PathBuf,
     jars: PathBuf,
 }
 
 impl Folder {
-    pub(super) fn new(bed: &TestBed, name: &str) -> anyhow::Result<Self> {
+    pub(in crate::scenarios) fn new(bed: &TestBed, name: &str) -> anyhow::Result<Self> {
         let jars = bed.release().own(&bed.work().join("local-tiered-storage"));
         bed.release().fetch_jars(Path::new(POM), &jars)?;
         let dir = bed.work().join("nodes").join(format!("{name}-store"));
@@ -131,7 +131,7 @@ impl Folder {
         Ok(Self { dir, jars })
     }
 
-    pub(super) fn settings(&self) -> Settings {
+    pub(in crate::scenarios) fn settings(&self) -> Settings {
         let class = "org.apache.kafka.server.log.remote.storage.LocalTieredStorage";
         Settings::default().with(&[
             ("remote.log.storage.system.enable", "true"),

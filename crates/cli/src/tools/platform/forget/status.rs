@@ -27,6 +27,11 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// For so long a wait expects that brokers have not heard of a new order yet.
 const UNKNOWN_MAX: Duration = Duration::from_secs(5);
 
+/// A cluster knows neither its backups nor its mirrors.
+const ELSEWHERE: &str = "\
+Backups:  still hold the records. After the next ottla backup, restores leave them out; they go when --keep deletes the earlier runs.
+Mirrors:  ottla mirror takes over the order; run ottla forget status there. Other copies, and promoted mirrors, need their own erasure.";
+
 /// How far a broker has come with a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum State {
@@ -95,7 +100,7 @@ pub(super) async fn show(
         overview.write(id.is_some() || overviews.len() == 1, console)?;
         readers.write(&overview.topics, console.out())?;
     }
-    Ok(())
+    Ok(writeln!(console.out(), "{ELSEWHERE}")?)
 }
 
 impl Survey {
