@@ -69,7 +69,7 @@ async fn send(
     }
     let mut sent = Vec::new();
     for (delivery, partition, key, value) in deliveries {
-        let (offset, timestamp) = (delivery.await?.offset, timestamp.unwrap_or(Timestamp::NONE));
+        let (offset, timestamp) = (delivery.done().await?.offset, timestamp.unwrap_or(Timestamp::NONE));
         sent.push(Read { topic: topic.to_owned(), partition, offset, timestamp, key, value });
     }
     Ok(sent)
