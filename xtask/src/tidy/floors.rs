@@ -30,7 +30,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-connect-core", &["ottla-connect-data", "ottla-java"]),
     ("ottla-coordinator", &["ottla-wire", "ottla-record"]),
     ("ottla-security", &["ottla-java", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-coordinator"]),
-    ("ottla-remote", &["ottla-wire", "ottla-record", "ottla-io", "ottla-log"]),
+    ("ottla-remote", &["ottla-erasure", "ottla-wire", "ottla-record", "ottla-io", "ottla-log"]),
     ("ottla-residency", &["ottla-wire"]),
     ("ottla-balance", &["ottla-residency", "ottla-wire"]),
     ("ottla-mirror", &["ottla-residency", "ottla-wire", "ottla-record", "ottla-java"]),
@@ -86,6 +86,8 @@ const FLOORS: &[(&str, &[&str])] = &[
         "ottla-backup",
         &[
             "ottla-residency",
+            "ottla-erasure",
+            "ottla-log",
             "ottla-wire",
             "ottla-record",
             "ottla-objects",
