@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn key_as_text_number_or_string_of_a_schema() {
         let judge = |key| RecordFilter::of_key("42").judge(key, part(b"42"), &[]);
-        let decoded = RecordPart { decoded: Some("\"42\""), ..part(b"\0\0\0\0\x01\x0442") };
+        let decoded = RecordPart { decoded: Some("\"42\""), ..part(b"\0\0\0\0\x01\x0442\0") };
         assert_eq!([part(b"42"), part(b"\0\0\0\x2a"), decoded].map(judge), [Found; 3]);
         assert_eq!([part(b"420"), part(b"\0\0\0\x2b"), RecordPart::default()].map(judge), [Other; 3]);
         assert_eq!(judge(RecordPart { decoded: None, ..decoded }), Undecoded);

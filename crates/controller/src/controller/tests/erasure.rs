@@ -19,7 +19,7 @@ impl Cluster {
 #[test]
 fn order_is_stored_once_and_survives_a_snapshot() {
     let mut cluster = Cluster::with_elr(2);
-    let topic = cluster.create_assigned("orders", &[&[0, 1]]);
+    let topic = cluster.create_assigned("orders", &[&[1, 2]]);
     assert_eq!(cluster.erase(ErasureRequest::CHECK, topic, 0, 4).error_message, "");
     assert!(cluster.image().erasures().is_empty());
     let stored = cluster.erase(ErasureRequest::STORE, topic, 0, 4);
@@ -37,7 +37,7 @@ fn order_is_stored_once_and_survives_a_snapshot() {
 #[test]
 fn internal_topic_and_unknown_partition_are_refused() {
     let mut cluster = Cluster::with_elr(2);
-    let topic = cluster.create_assigned("__consumer_offsets", &[&[0, 1]]);
+    let topic = cluster.create_assigned("__consumer_offsets", &[&[1, 2]]);
     assert!(cluster.erase(ErasureRequest::STORE, topic, 0, 4).error_message.contains("internal topic"));
     assert!(cluster.erase(ErasureRequest::STORE, topic, 1, 4).error_message.contains("no partition 1"));
     assert!(cluster.image().erasures().is_empty());
@@ -46,7 +46,7 @@ fn internal_topic_and_unknown_partition_are_refused() {
 #[test]
 fn broker_that_does_not_know_orders_is_named() {
     let mut cluster = Cluster::with_elr(2);
-    let topic = cluster.create_assigned("orders", &[&[0, 1]]);
+    let topic = cluster.create_assigned("orders", &[&[1, 2]]);
     let mut request = registration(5, 1);
     request.features.retain(|feature| feature.name != FEATURE);
     assert_code(cluster.register(&request).error_code, ErrorCode::None);
