@@ -70,7 +70,7 @@ struct Copies<'a> {
 impl Copies<'_> {
     fn write(&mut self) -> anyhow::Result<()> {
         let story = &mut self.story;
-        story.clients.write(story.bed.pick(1500, 300))?;
+        story.clients.write(story.bed.pick(1800, 900))?;
         story.clients.go_on()?;
         story.clients.until_stable()?;
         let is_first =
