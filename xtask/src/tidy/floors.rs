@@ -96,6 +96,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-registry",
         &[
+            "ottla-contract",
             "ottla-service",
             "ottla-tls",
             "ottla-link",
@@ -192,6 +193,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-console",
         &[
+            "ottla-contract",
             "ottla-remote",
             "ottla-io",
             "ottla-service",
@@ -212,6 +214,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-broker",
         &[
+            "ottla-contract",
             "ottla-remote",
             "ottla-objects",
             "ottla-balance",
@@ -241,7 +244,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
     ("ottla-http", &["ottla-java", "ottla-tls"]),
     ("ottla-schema", &["ottla-java"]),
-    ("ottla-contract", &["ottla-schema"]),
+    ("ottla-contract", &["ottla-schema", "ottla-wire"]),
     ("ottla-table-files", &["ottla-java", "ottla-schema"]),
     (
         "ottla-connect-formats",
@@ -282,6 +285,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-cli",
         &[
+            "ottla-contract",
             "ottla-balance",
             "ottla-wire",
             "ottla-record",
