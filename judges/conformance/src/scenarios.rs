@@ -36,6 +36,7 @@ mod questions;
 mod recipes;
 mod registries;
 mod replacement;
+mod residency;
 mod rest;
 mod schemas;
 mod security;
@@ -68,6 +69,7 @@ pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
     iceberg::SCENARIO.name,
     mcp::SCENARIO.name,
     questions::SCENARIO.name,
+    residency::SCENARIO.name,
     vector_sinks::SCENARIO.name,
 ];
 
@@ -131,6 +133,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     forget::copies::SCENARIO,
     moves::SCENARIO,
     balancing::SCENARIO,
+    residency::SCENARIO,
     volumes::SCENARIO,
     tiered::SCENARIO,
     tiered::FAULTS,

@@ -31,11 +31,13 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("ottla-coordinator", &["ottla-wire", "ottla-record"]),
     ("ottla-security", &["ottla-java", "ottla-sasl", "ottla-wire", "ottla-record", "ottla-coordinator"]),
     ("ottla-remote", &["ottla-erasure", "ottla-wire", "ottla-record", "ottla-io", "ottla-log"]),
-    ("ottla-balance", &["ottla-wire"]),
-    ("ottla-mirror", &["ottla-wire", "ottla-record", "ottla-java"]),
+    ("ottla-residency", &["ottla-wire"]),
+    ("ottla-balance", &["ottla-residency", "ottla-wire"]),
+    ("ottla-mirror", &["ottla-residency", "ottla-wire", "ottla-record", "ottla-java"]),
     (
         "ottla-controller",
         &[
+            "ottla-residency",
             "ottla-erasure",
             "ottla-mirror",
             "ottla-sasl",
@@ -83,6 +85,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-backup",
         &[
+            "ottla-residency",
             "ottla-erasure",
             "ottla-log",
             "ottla-wire",
@@ -125,6 +128,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-connect",
         &[
+            "ottla-residency",
             "ottla-io",
             "ottla-service",
             "ottla-link",
@@ -161,6 +165,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sql",
         &[
+            "ottla-residency",
             "ottla-embedding",
             "ottla-onnx",
             "ottla-vectors",
@@ -214,6 +219,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-broker",
         &[
+            "ottla-residency",
             "ottla-contract",
             "ottla-remote",
             "ottla-objects",
@@ -260,6 +266,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-service",
         &[
+            "ottla-residency",
             "ottla-client",
             "ottla-http",
             "ottla-io",
@@ -285,6 +292,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-cli",
         &[
+            "ottla-residency",
             "ottla-contract",
             "ottla-balance",
             "ottla-wire",
@@ -326,9 +334,9 @@ const FLOORS: &[(&str, &[&str])] = &[
     (
         "ottla-sim",
         &[
+            "ottla-residency",
             "ottla-erasure",
             "ottla-balance",
-            "ottla-erasure",
             "ottla-wire",
             "ottla-record",
             "ottla-io",

@@ -19,6 +19,7 @@ const PURE: &[&str] = &[
     "mirror",
     "remote",
     "balance",
+    "residency",
     "controller",
     "replica",
     "raft",

@@ -188,6 +188,7 @@ pub fn registered_features(unstable_versions: bool) -> BTreeMap<String, VersionR
     let mut features = supported_features(unstable_versions);
     features.insert(ottla_erasure::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features.insert(ottla_mirror::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
+    features.insert(ottla_residency::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features
 }
 

@@ -17,7 +17,7 @@ use super::error::{ApiError, RequestError};
 use super::inserts::write_row;
 use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
-use super::{connectors, history, inference, predictors, sample};
+use super::{connectors, history, inference, predictors, residency, sample};
 use crate::parser::ast::{SourceKind, Statement};
 use crate::parser::{Parsed, Variables, parse_all};
 use crate::plan::{Rules, Source, With, insert_values};
@@ -202,7 +202,11 @@ async fn change_kafka(
             if !source.is_source && rights.may_write(&source.topic) {
                 schemas.register_missing_schemas(&source).await?;
             }
-            return Ok(history::check_topic(engine.admin(), &source).await.into_iter().collect());
+            let mut warnings = Vec::from_iter(history::check_topic(engine.admin(), &source).await);
+            if source.is_source && source.kind == SourceKind::Table {
+                warnings.extend(residency::check_source_table(engine, &source.topic).await);
+            }
+            return Ok(warnings);
         }
         KafkaChange::PrepareQuery { query, replaces_query } => {
             let needs = query.needs(&engine.catalogue.lock());
@@ -213,10 +217,13 @@ async fn change_kafka(
                 }
             }
             schemas.with_registered_schemas(&query.sink.source).await?;
-            query.create_topics(engine, caller).await?;
+            let region = query.create_topics(engine, caller).await?;
             let mut warnings = Vec::new();
             if !replaces_query {
                 warnings = query.commit_starts(engine.config(), engine.admin(), properties).await?;
+            }
+            if !query.planned.plan.stores.is_empty() {
+                warnings.extend(residency::check_state(engine, &region).await);
             }
             warnings.extend(history::check_topic(engine.admin(), &query.sink.source).await);
             warnings.extend(history::check_order(&query.planned, &query.sink.source));
