@@ -32,7 +32,9 @@ pub enum InvalidRule {
 
 /// Records of a region would go to a topic that may lie outside it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the topic {topic} would get records that must stay in {needed}, but may lie {found}. Choose another topic{or_run}")]
+#[error(
+    "the topic {topic} would get records that must stay in {needed}, but may lie {found}. Choose another topic{or_run}"
+)]
 pub struct Breach {
     topic: String,
     needed: Region,
@@ -123,7 +125,9 @@ impl Region {
         if found.is_within(self) {
             return Ok(());
         }
-        let command = |shared| format!(", or run: ottla configs --alter --topic {topic} --add-config '{PLACEMENT}=[{shared}]'");
+        let command = |shared| {
+            format!(", or run: ottla configs --alter --topic {topic} --add-config '{PLACEMENT}=[{shared}]'")
+        };
         let or_run = self.intersection(found).value().map(command).unwrap_or_default();
         let found = if found.is_anywhere() { "on any broker".to_owned() } else { format!("in {found}") };
         Err(Breach { topic: topic.to_owned(), needed: self.clone(), found, or_run })

@@ -82,7 +82,6 @@ impl Copies<'_> {
         }
         story.expected = story.clients.read()?;
         let source = story.cluster.bootstrap();
-        self.mirror.start()?;
         self.ottla(&["mirror", "start", "old", "--from", &source, "--yes"], &self.mirror.bootstrap())?;
         self.ottla(&["backup", &self.backup.display().to_string()], &source)?;
         self.until_reads_expected(&self.mirror)?;
@@ -138,10 +137,9 @@ impl Copies<'_> {
     }
 
     fn restore(&self) -> anyhow::Result<()> {
-        let (backup, mut target) =
+        let (backup, target) =
             (self.backup.display().to_string(), self.story.bed.fresh(&format!("{NAME}-restored"))?);
         self.ottla(&["backup", &backup], &self.story.cluster.bootstrap())?;
-        target.start()?;
         let said =
             self.ottla(&["restore", &backup, "--run", "1", "--no-retention", "--yes"], &target.bootstrap())?;
         ensure!(said.contains("records that ottla forget has erased are left out"), "{said}");
