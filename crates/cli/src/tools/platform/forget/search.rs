@@ -97,6 +97,9 @@ pub(super) async fn search(
                 .read(console, async |partition, epoch, record| {
                     if record.key.is_some_and(|key| keys.contains(key)) {
                         found.add(partition, Run::of_record(record.offset, epoch));
+                        let parts =
+                            [record.key, record.value].map(|bytes| RecordPart { bytes, decoded: None });
+                        found.add_sample(partition, record.offset, parts);
                     }
                 })
                 .await?;
@@ -247,10 +250,7 @@ impl FoundInTopic {
             Verdict::Found => {
                 self.matching += 1;
                 self.add(partition, record);
-                if self.samples.len() < SAMPLES_MAX {
-                    let place = [format!("{}-{partition}", self.name), record.first.to_string()];
-                    self.samples.push(place.into_iter().chain(parts.map(shown)).collect());
-                }
+                self.add_sample(partition, record.first, parts);
             }
             Verdict::Undecoded => {
                 self.undecoded += 1;
@@ -259,6 +259,15 @@ impl FoundInTopic {
                 }
             }
             Verdict::Other => {}
+        }
+    }
+
+    fn add_sample(&mut self, partition: i32, offset: Offset, parts: [RecordPart<'_>; 2]) {
+        if self.samples.len() < SAMPLES_MAX {
+            let place = [format!("{}-{partition}", self.name), offset.to_string()];
+            if !self.samples.iter().any(|sample| sample.starts_with(&place)) {
+                self.samples.push(place.into_iter().chain(parts.map(shown)).collect());
+            }
         }
     }
 
@@ -321,6 +330,10 @@ impl Found {
                 )?;
             }
             writeln!(console.out(), ".")?;
+        }
+        if samples.is_empty() {
+            let hint = "Nothing matches. Check the spelling of topics and paths; the items of a list need [*], as in items[*].id=42.";
+            writeln!(console.err()?, "{hint}")?;
         }
         let mut undecoded = self.topics.iter().filter(|topic| topic.undecoded > 0).peekable();
         let notice = self.notice.as_ref().filter(|_| undecoded.peek().is_some());
