@@ -214,7 +214,7 @@ fn look_up(node: &proto::Node) -> Option<&'static Operator> {
     table.iter().find(|operator| operator.name == node.operator)
 }
 
-/// Names the missing operators together, so that nobody mends one only to meet the next.
+/// Names the missing operators together, so that the user does not mend one only to meet the next.
 pub(crate) fn refuse_unknown(nodes: &[proto::Node]) -> Result<()> {
     let name =
         |node: &proto::Node| format!("{}.{}", node.domain, node.operator).trim_start_matches('.').to_owned();

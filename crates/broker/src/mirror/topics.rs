@@ -114,7 +114,8 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
             let values = match configuration {
                 Ok(configuration) => configuration.values,
                 Err(error) if error.code().is_retriable() => {
-                    warnings.push(format!("{name} is not copied yet: its region cannot be read: {error}").into());
+                    warnings
+                        .push(format!("{name} is not copied yet: its region cannot be read: {error}").into());
                     topics.retain(|topic| topic.name != name);
                     continue;
                 }
