@@ -70,7 +70,7 @@ fn every_key_is_declared_as_in_kafka() {
         let fields: Vec<&str> = line.split('\t').collect();
         expected.insert((fields[0], fields[1]), fields[2..].to_vec());
     }
-    let of_kafka = |key: &&Key| !key.name.starts_with("ottla.");
+    let of_kafka = |key: &&Key| !key.name.starts_with("ottla.") && !key.name.starts_with("confluent.");
     let declared: usize =
         SCOPES.iter().map(|(_, definition)| definition.keys().filter(of_kafka).count()).sum();
     assert_eq!(declared, expected.len());

@@ -35,6 +35,9 @@ fn keys_are_used_or_declared_without_effect() {
     }
     let mut resolved = String::new();
     sources(&crates.join("config/src/server"), &mut resolved);
+    // The controller reads these keys from the metadata, by their names.
+    let mut named = String::new();
+    sources(&crates.join("residency/src"), &mut named);
     let words = |text: &str| -> BTreeSet<String> {
         text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').map(str::to_owned).collect()
     };
@@ -46,6 +49,7 @@ fn keys_are_used_or_declared_without_effect() {
         let is_inherited = Definition::TOPIC.keys().any(|topic| topic.synonyms.contains(&key.name));
         match key.effect {
             Effect::None if node.contains(&field) => wrong.push(format!("{} has an effect", key.name)),
+            Effect::Full if named.contains(&format!("\"{}\"", key.name)) => {}
             Effect::Full if !node.contains(&field) && !resolved.contains(&field) && !is_inherited => {
                 wrong.push(format!("{} has no effect", key.name));
             }
