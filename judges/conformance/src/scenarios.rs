@@ -81,7 +81,8 @@ pub(crate) const WITH_PYTHON_ALONE: &[&str] =
     &[platform::SCENARIO.name, operating::JOINING.name, operating::KUBERNETES.name, mongodb::SCENARIO.name];
 
 /// The scenarios whose quick form is still too slow for CI. With `--quick` they run only if they are named.
-pub(crate) const SLOW: &[&str] = &[tiered::FAULTS.name, console::LARGE.name];
+pub(crate) const SLOW: &[&str] =
+    &[tiered::FAULTS.name, console::LARGE.name, forget::copies::SCENARIO.name, vector_sinks::SCENARIO.name];
 
 /// A scenario.
 pub(crate) struct Scenario {

@@ -223,7 +223,8 @@ mod tests {
             let options = ValidationOptions { origin: AppendOrigin::Client, now: Timestamp(5) };
             let mut skimmer = Decompressor::with_limit(0);
             let found = walk_records(&batch, &mut skimmer, &config, &options);
-            let expected = check_each(&batch, batch.skim(&mut skimmer).unwrap(), &Rules::new(&batch, &config, &options));
+            let records = batch.skim(&mut skimmer).map_err(ValidationError::from);
+            let expected = records.and_then(|records| check_each(&batch, records, &Rules::new(&batch, &config, &options)));
             prop_assert_eq!(found, expected);
         }
     }
