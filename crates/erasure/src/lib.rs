@@ -7,9 +7,6 @@
 //!   `image.erasures().of_partition(PartitionId { topic_id, partition })`, see [`Orders::of_partition`].
 //! - [`messages`] has the requests of the command, and the [`ReplicaReport`](messages::ReplicaReport) of a broker.
 //!
-//! `ottla_log::cleaner::BatchEraser::erase(&mut self, batch: &Batch<'_>, offsets: &Offsets, out: &mut Vec<u8>) -> Result<u64,
-//! FilterError>` appends what stays of one batch to `out`, and returns the number of records that it has left out.
-//!
 //! The crate does no IO and reads no clock. The controller writes the metadata, and `ottla_broker` rewrites the logs.
 
 pub mod messages;
