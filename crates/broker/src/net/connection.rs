@@ -216,6 +216,8 @@ impl ConnectionTask {
         // Closes the connection once the earlier requests have their responses.
         let mut refused = None;
         let mut may_read_on = false;
+        // With TLS, one read can bring requests and the client's end. A producer with `acks=0` does not wait before it closes.
+        let mut is_closed = false;
         loop {
             if self.done_bytes >= TURN_BYTES {
                 self.done_bytes = 0;
@@ -228,8 +230,11 @@ impl ConnectionTask {
             // Sending costs more than all else that a request needs, so the next requests may join the responses.
             if may_read_on && refused.is_none() && self.can_read_on() {
                 may_read_on = false;
-                self.read()?;
+                is_closed |= !self.read()?;
                 continue;
+            }
+            if is_closed && refused.is_none() && !self.incoming.has_frame() {
+                return Ok(());
             }
             let is_written = self.write()?;
             may_read_on = is_written;
@@ -257,9 +262,7 @@ impl ConnectionTask {
                 }
                 readable = self.stream.readable(), if wants_bytes && has_room => {
                     readable?;
-                    if !self.read()? {
-                        return Ok(());
-                    }
+                    is_closed |= !self.read()?;
                 }
                 () = self.options.memory.has_room(), if !has_room => continue,
                 () = self.throttle.end(), if self.throttle.is_on() => {

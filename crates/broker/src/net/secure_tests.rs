@@ -137,6 +137,20 @@ async fn tls_without_and_with_a_certificate() {
 }
 
 #[tokio::test]
+async fn request_that_comes_with_the_end_of_tls() {
+    let scene = Scene::new(SecurityProtocol::Ssl, "");
+    let (stream, _) = scene.open().await;
+    let security = Security::new(Some(tls()), None).unwrap();
+    let mut stream = security.encrypt(Box::new(stream) as Box<dyn Transport>, "localhost").await.unwrap();
+    scene.rig.create_topic(1);
+    // The node's task runs on this thread, so it reads both at once.
+    stream.write_all(&super::tests::produce(0)).await.unwrap();
+    stream.shutdown().await.unwrap();
+    let _ = stream.read_to_end(&mut Vec::new()).await;
+    assert_eq!(scene.rig.partition(0).high_watermark().0, 1);
+}
+
+#[tokio::test]
 async fn plain_login_over_tls_and_without() {
     for (protocol, tls) in [(SecurityProtocol::SaslPlaintext, None), (SecurityProtocol::SaslSsl, Some(tls()))]
     {

@@ -109,7 +109,7 @@ fn waiting_produce() -> Bytes {
     produce(-1)
 }
 
-fn produce(acks: i16) -> Bytes {
+pub(super) fn produce(acks: i16) -> Bytes {
     let records = PartitionProduceData { records: Some(batch(1)), ..PartitionProduceData::default() };
     let topic =
         TopicProduceData { name: TOPIC.into(), partition_data: vec![records], ..TopicProduceData::default() };
