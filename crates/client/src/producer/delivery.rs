@@ -46,8 +46,18 @@ pub(super) enum Outcome {
         log_append_time: Option<Timestamp>,
     },
     Failed(BatchFailure),
-    /// The batch was split: the index of the first record in each part.
-    Split(Vec<(i32, Arc<BatchResult>)>),
+    /// The batch was split. The runs are in the order of its records.
+    Split(Vec<Run>),
+}
+
+/// Consecutive records of a split batch that are in the same part.
+#[derive(Debug)]
+pub(super) struct Run {
+    /// The index of the first one in the batch.
+    pub(super) first: i32,
+    /// Its index in the part.
+    pub(super) first_in_part: i32,
+    pub(super) part: Arc<BatchResult>,
 }
 
 /// Why a batch has failed, with the broker's errors for single records.
@@ -93,7 +103,7 @@ impl BatchResult {
         let mut results = vec![Arc::clone(self)];
         while let Some(result) = results.pop() {
             if let (Outcome::Split(parts), _) = result.outcome().await {
-                results.extend(parts.iter().map(|(_, part)| Arc::clone(part)));
+                results.extend(parts.iter().map(|run| Arc::clone(&run.part)));
             }
         }
     }
@@ -160,9 +170,9 @@ impl Delivery {
 }
 
 /// The part that contains the record; changes `index` to the record's index in it.
-fn part(parts: &[(i32, Arc<BatchResult>)], index: &mut i32) -> Arc<BatchResult> {
-    let position = parts.partition_point(|(first, _)| first <= index).saturating_sub(1);
-    let (first, part) = &parts[position];
-    *index -= first;
+fn part(runs: &[Run], index: &mut i32) -> Arc<BatchResult> {
+    let position = runs.partition_point(|run| run.first <= *index).saturating_sub(1);
+    let Run { first, first_in_part, part } = &runs[position];
+    *index += first_in_part - first;
     Arc::clone(part)
 }

@@ -7,7 +7,7 @@ use ottla_record::{Batch as RecordBatch, BatchBuilder, Decompressor};
 
 use super::{Batches, Rules, Settled};
 use crate::producer::batch::{Batch, Contents, Sequence};
-use crate::producer::delivery::{BatchFailure, Outcome};
+use crate::producer::delivery::{BatchFailure, BatchResult, Outcome, Run};
 use crate::producer::error::ProduceError;
 
 impl Batches {
@@ -31,7 +31,7 @@ impl Batches {
             .unwrap_or(Settled::SortedOut(refused.len()))
     }
 
-    /// Puts the parts of a batch in its place, but fails those with a refused record. Returns what has happened if there are no parts.
+    /// Puts the parts of a batch in its place, and fails the refused records. Returns what has happened if there are no parts.
     fn replace(
         &mut self,
         mut position: usize,
@@ -40,8 +40,8 @@ impl Batches {
         refused: &BTreeMap<i32, ProduceError>,
         rules: &Rules,
     ) -> Option<Settled> {
-        let parts = match self.parts_of(&batch, target, refused, rules) {
-            Ok(parts) => parts,
+        let (parts, runs) = match self.parts_of(&batch, target, refused, rules) {
+            Ok(split) => split,
             Err(error) => {
                 let error = ProduceError::Build(error);
                 self.note_failure(&error, false, rules);
@@ -49,48 +49,43 @@ impl Batches {
                 return Some(Settled::Failed);
             }
         };
-        let mut first = 0;
-        let mut results = Vec::with_capacity(parts.len());
+        refused.values().for_each(|error| self.note_failure(error, true, rules));
         let mut memory = batch.memory;
         for mut part in parts {
-            results.push((first, Arc::clone(&part.result)));
-            let error = refused.get(&first);
-            first += part.records;
-            if let Some(error) = error {
-                self.note_failure(error, true, rules);
-                part.result.complete(Outcome::Failed(error.clone().into()));
-                continue;
-            }
             part.memory = memory.take();
             self.in_flight.insert(position, part);
             position += 1;
         }
-        batch.result.complete(Outcome::Split(results));
+        batch.result.complete(Outcome::Split(runs));
         None
     }
 
-    /// Each refused record is a part of its own.
+    /// The parts with the records that are not refused, and where each record is. Parts are sent one by one, so a refused record
+    /// does not end one.
     fn parts_of(
         &mut self,
         batch: &Batch,
         target: usize,
         refused: &BTreeMap<i32, ProduceError>,
         rules: &Rules,
-    ) -> Result<Vec<Batch>, String> {
+    ) -> Result<(Vec<Batch>, Vec<Run>), String> {
         let Contents::Built(bytes) = &batch.contents else { return Err("its bytes are gone".to_owned()) };
         let whole = RecordBatch::parse(bytes).map_err(|error| error.to_string())?;
         let mut decompressor = Decompressor::with_limit(batch.uncompressed);
         let records = whole.records(&mut decompressor).map_err(|error| error.to_string())?;
         let settings = rules.batch_settings();
-        let mut parts: Vec<Batch> = Vec::new();
+        let (mut parts, mut runs): (Vec<Batch>, Vec<Run>) = (Vec::new(), Vec::new());
         for (index, record) in (0..).zip(records) {
             let record = record.map_err(|error| error.to_string())?;
+            if let Some(error) = refused.get(&index) {
+                let part = BatchResult::new(batch.result.topic.clone(), batch.result.partition);
+                part.complete(Outcome::Failed(error.clone().into()));
+                runs.push(Run { first: index, first_in_part: 0, part });
+                continue;
+            }
             let size = record_size(&record);
             let fits = |part: &Batch| part.uncompressed + size <= target;
-            if !parts.last().is_some_and(fits)
-                || refused.contains_key(&index)
-                || refused.contains_key(&(index - 1))
-            {
+            if !parts.last().is_some_and(fits) {
                 let mut part = self.batch(batch.created, BatchBuilder::new(settings), target);
                 part.is_split = true;
                 part.is_full = true;
@@ -101,6 +96,9 @@ impl Batches {
                 parts.push(part);
             }
             let Some(part) = parts.last_mut() else { continue };
+            if !runs.last().is_some_and(|run| Arc::ptr_eq(&run.part, &part.result)) {
+                runs.push(Run { first: index, first_in_part: part.records, part: Arc::clone(&part.result) });
+            }
             let Contents::Open(builder) = &mut part.contents else { continue };
             let offset = builder.next_offset();
             builder.append_record_at(offset, &record).map_err(|error| error.to_string())?;
@@ -114,7 +112,7 @@ impl Batches {
                 first = part.next_sequence().unwrap_or(0);
             }
         }
-        Ok(parts)
+        Ok((parts, runs))
     }
 }
 
