@@ -8,6 +8,7 @@ use crate::error::{BatchError, CrcMismatch, RecordsError};
 use crate::header::{BatchHeader, Magic, at};
 use crate::ids::Offset;
 use crate::legacy::LegacyRecords;
+use crate::record::Record;
 use crate::records::Records;
 use crate::skim::Skim;
 use crate::survey::RecordsSurvey;
@@ -98,15 +99,19 @@ impl<'a> Batch<'a> {
         if self.header.magic != Magic::V2 {
             return Ok(Records::legacy(LegacyRecords::open(*self, decompressor)?));
         }
-        if self.header.records_count == 0 {
-            return Records::current(&self.header, &[]);
-        }
-        let bytes = if self.header.attributes.is_compressed() {
-            decompressor.decompress(self.header.attributes.codec()?, self.records_bytes())?
-        } else {
-            self.records_bytes()
-        };
-        Records::current(&self.header, bytes)
+        Records::current(&self.header, self.decompressed(decompressor)?)
+    }
+
+    /// The bytes of the records of a batch with magic 2.
+    fn decompressed<'b>(&self, decompressor: &'b mut Decompressor) -> Result<&'b [u8], RecordsError>
+    where
+        'a: 'b,
+    {
+        Ok(match self.header.attributes.is_compressed() {
+            _ if self.header.records_count == 0 => &[],
+            true => decompressor.decompress(self.header.attributes.codec()?, self.records_bytes())?,
+            false => self.records_bytes(),
+        })
     }
 
     /// What a leader must know of all records, read by the same rules as [`Batch::skim`] reads them, but faster.
@@ -116,6 +121,21 @@ impl<'a> Batch<'a> {
     pub fn survey(&self) -> Option<RecordsSurvey> {
         let is_plain = self.header.magic == Magic::V2 && !self.header.attributes.is_compressed();
         if is_plain { RecordsSurvey::of(&self.header, self.records_bytes()) } else { None }
+    }
+
+    /// Like [`Batch::survey`], but for any codec, and `visit` gets each record with its number. That is faster than
+    /// [`Batch::records`]. The batch must have magic 2.
+    ///
+    /// # Errors
+    /// As [`Batch::records`] and its iterator.
+    #[inline]
+    pub fn survey_with(
+        &self,
+        decompressor: &mut Decompressor,
+        visit: impl FnMut(u32, Record<'_>),
+    ) -> Result<RecordsSurvey, RecordsError> {
+        debug_assert_eq!(self.header.magic, Magic::V2);
+        RecordsSurvey::visiting(&self.header, self.decompressed(decompressor)?, visit)
     }
 
     /// The records without keys and values, read by the same rules. Compressed records are decompressed in chunks, so

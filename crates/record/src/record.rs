@@ -70,7 +70,7 @@ impl RecordBase {
 
 impl<'a> Record<'a> {
     /// Reads the record at the cursor by Kafka's rules: its fields have exactly its size, and header keys are not null.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn read(cursor: &mut Cursor<'a>, base: &RecordBase) -> Result<Self, RecordDefect> {
         let start = cursor.position();
         let (declared, size) = read_size(cursor)?;

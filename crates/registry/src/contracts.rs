@@ -95,8 +95,13 @@ async fn follow(topic: FollowedTopic, schemas: Arc<RwLock<Schemas>>) {
 
 impl SchemaSource for SchemaCopy {
     fn find(&self, wanted: &Wanted) -> Option<Arc<Registered>> {
-        if let Some(found) = self.schemas.read().found.get(wanted) {
-            return Some(Arc::clone(found));
+        {
+            let schemas = self.schemas.read();
+            if let Some(found) = schemas.found.get(wanted) {
+                return Some(Arc::clone(found));
+            }
+            // A flood of unknown ids must not take the lock from other topics.
+            schemas.state.registered(wanted)?;
         }
         let mut schemas = self.schemas.write();
         let found = Arc::new(schemas.is_loaded.then(|| schemas.state.registered(wanted))??);

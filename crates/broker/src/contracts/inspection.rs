@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_client::schema_registry::{SchemaId, unframe};
 use ottla_contract::{Contract, Registered, SchemaType, Wanted};
-use ottla_log::validate::{Inspector, RejectedRecordsError};
+use ottla_log::validate::{Inspector, Passing, RejectedRecordsError};
 use ottla_record::Record;
 
 use super::rules::{Mode, PartRules, Strategy, TopicContract};
@@ -60,8 +60,8 @@ struct Part<'a> {
     last: Option<(Wanted, Option<Arc<Registered>>)>,
     /// Whether that schema has the subject that is named after the topic.
     has_subject: bool,
-    /// The first bytes of a record that needs no further check.
-    passing: Option<[u8; 5]>,
+    /// What needs no further check, unless a header names another schema.
+    passing: Passing,
 }
 
 /// The inspection of one batch.
@@ -86,7 +86,7 @@ impl<'a> Inspection<'a> {
         contract: &'a TopicContract,
         freshness: &'a Freshness,
     ) -> Self {
-        let part = |rules| Part { rules, last: None, has_subject: false, passing: None };
+        let part = |rules| Part { rules, last: None, has_subject: false, passing: Passing::Nothing };
         Self {
             contracts,
             topic: &contract.topic,
@@ -115,14 +115,10 @@ impl<'a> Inspection<'a> {
 }
 
 impl Inspector for Inspection<'_> {
-    fn inspect(&mut self, index: u32, record: &Record<'_>) {
+    fn inspect(&mut self, index: u32, record: &Record<'_>) -> [Passing; 2] {
         let (contracts, topic) = (self.contracts, self.topic);
         let finding = |part: &mut Option<Part<'_>>, bytes: Option<&[u8]>| {
-            let (part, bytes) = (part.as_mut()?, bytes?);
-            if record.headers.is_empty() && part.passing.is_some_and(|start| bytes.starts_with(&start)) {
-                return None;
-            }
-            part.finding(contracts, topic, index, record, bytes)
+            part.as_mut()?.finding(contracts, topic, index, record, bytes?)
         };
         if self.refused < RejectedRecordsError::ERRORS_MAX {
             let (key, value) = (finding(&mut self.key, record.key), finding(&mut self.value, record.value));
@@ -130,6 +126,7 @@ impl Inspector for Inspection<'_> {
                 self.add([key, value]);
             }
         }
+        [&self.key, &self.value].map(|part| part.as_ref().map_or(Passing::Everything, |part| part.passing))
     }
 
     fn admits(&mut self) -> bool {
@@ -159,7 +156,6 @@ impl Inspector for Inspection<'_> {
 }
 
 impl Part<'_> {
-    #[inline(never)]
     fn finding(
         &mut self,
         contracts: &Contracts,
@@ -175,6 +171,9 @@ impl Part<'_> {
             .filter(|header| header.key == rules.header)
             .last()
             .and_then(|header| header.value);
+        if header.is_none() && self.passing.has(Some(bytes)) {
+            return None;
+        }
         let Failure { cause, is_of_id, may_be_stale } = self.check(contracts, topic, bytes, header).err()?;
         let is_refused = rules.contract == Some(Mode::Enforce) || is_of_id && rules.needs_id;
         Some(Finding { index, cause: format!("the {} {cause}", rules.name), is_refused, may_be_stale })
@@ -233,8 +232,10 @@ impl Part<'_> {
                 may_be_stale: false,
             });
         }
-        if rules.strategy == Strategy::Topic && header.is_none() {
-            self.passing = bytes.first_chunk().copied();
+        // The name of a Protobuf message depends on the bytes after the id.
+        let id_decides = rules.strategy == Strategy::Topic || schema.schema_type != SchemaType::Protobuf;
+        if id_decides && header.is_none() {
+            self.passing = bytes.first_chunk().copied().map_or(Passing::Nothing, Passing::Starting);
         }
         Ok(())
     }
@@ -277,9 +278,10 @@ impl Part<'_> {
 }
 
 fn contract_of(schema: &Registered, is_of_id: bool) -> Result<&Contract, Failure> {
+    let remedy = if is_of_id { "name subjects after the topic" } else { "check only ids" };
     schema.contract().map_err(|why| Failure {
         cause: format!(
-            "has the schema {}, which cannot be checked: {why}. Change the schema, or check only ids",
+            "has the schema {}, which cannot be checked: {why}. Change the schema, or {remedy}",
             schema.id
         ),
         is_of_id,

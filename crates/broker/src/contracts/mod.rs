@@ -5,6 +5,7 @@
 
 mod breaches;
 mod inspection;
+mod refused_batches;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use tokio::time::{Instant, timeout};
 
 pub(crate) use self::breaches::Breaches;
 pub(crate) use self::inspection::{Finding, Inspection, Verdict};
+pub(crate) use self::refused_batches::RefusedBatches;
 pub(crate) use self::rules::TopicContract;
 
 /// How long a request waits for the schemas. Clients wait 30 s for its response.

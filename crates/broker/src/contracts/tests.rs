@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use ottla_contract::{CatchUp, Registered, SchemaSource, SchemaType, Wanted};
-use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord, Offset, ProducerId};
+use ottla_record::{BatchBuilder, BatchSettings, Compressor, Header, NewRecord, Offset, ProducerId};
 use ottla_wire::api::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData,
 };
@@ -123,6 +123,23 @@ async fn check_of_ids_ignores_content() {
 }
 
 #[tokio::test]
+async fn header_overrides_id_that_has_passed() {
+    let (rig, _) = rig(true, "off");
+    let guid = [&[1][..], &[7; 16]].concat();
+    let mut builder = BatchBuilder::new(BatchSettings::default());
+    for key in [&b"trace"[..], b"trace", b"__value_schema_id"] {
+        let headers = &[Header { key, value: Some(&guid) }];
+        builder.append(&NewRecord { timestamp: NOW, key: None, value: Some(GOOD), headers }).unwrap();
+    }
+    let mut request = request(BatchSettings::default(), &[GOOD]);
+    request.topic_data[0].partition_data[0].records =
+        Some(builder.build(&mut Compressor::new()).unwrap().into());
+    let response = send(&rig, &request).await;
+    let [(2, cause), (2, _)] = causes(&response)[..] else { panic!("{response:?}") };
+    assert!(cause.starts_with("the value has the schema GUID 0707"), "{cause}");
+}
+
+#[tokio::test]
 async fn warning_stores_and_counts() {
     let (rig, _) = rig(false, "warn");
     assert_eq!(produce(&rig, &[BAD, GOOD, BAD]).await.error_code, 0);
@@ -169,6 +186,28 @@ async fn batch_stored_before_contract_is_not_refused() {
         (response.error_code, response.base_offset, rig.partition(0).high_watermark()),
         (0, 0, Offset(2))
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn second_batch_does_not_overtake_unchecked_first() {
+    let (rig, registry) = rig(false, "enforce");
+    let code = async |base_sequence, value| {
+        let settings = BatchSettings {
+            producer_id: ProducerId(7),
+            producer_epoch: 0,
+            base_sequence,
+            ..Default::default()
+        };
+        ErrorCode::from(send(&rig, &request(settings, &[value])).await.error_code)
+    };
+    registry.is_down.store(true, Ordering::Relaxed);
+    assert_eq!(code(0, GOOD).await, ErrorCode::NotEnoughReplicas);
+    // A null value needs no schema.
+    assert_eq!(code(1, b"").await, ErrorCode::NotLeaderOrFollower);
+    registry.is_down.store(false, Ordering::Relaxed);
+    tokio::time::advance(super::PAUSE).await;
+    assert_eq!([code(0, GOOD).await, code(1, b"").await], [ErrorCode::None; 2]);
+    assert_eq!(rig.partition(0).high_watermark(), Offset(2));
 }
 
 #[tokio::test]

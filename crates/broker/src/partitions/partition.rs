@@ -33,6 +33,7 @@ use super::settings::TopicSettings;
 use super::topic::TopicState;
 use super::traffic::Traffic;
 use super::waiters::{Progress, Waiters};
+use crate::contracts::RefusedBatches;
 
 /// Instead of a leader epoch: no broker leads the partition, or this replica is out of use.
 pub(super) const NOT_LEADING: i32 = -1;
@@ -82,6 +83,8 @@ pub(crate) struct Partition {
     waiters: Waiters,
     /// See [`Partition::explain_gap`].
     explains_gaps_until: AtomicI64,
+    /// Stays empty without a contract.
+    pub(crate) refused_batches: RefusedBatches,
     /// What clients write and read.
     pub(crate) traffic: Traffic,
     /// Held during a flush. Callers that waited for it often find their records flushed.
@@ -150,6 +153,7 @@ impl Partition {
             high_watermark: AtomicI64::new(high_watermark.0),
             waiters: Waiters::default(),
             explains_gaps_until: AtomicI64::new(i64::MIN),
+            refused_batches: RefusedBatches::default(),
             traffic: Traffic::default(),
             flushing: Mutex::new(()),
         })

@@ -130,11 +130,36 @@ pub fn validate<'a>(
 
 /// Looks at the keys, values and headers of a batch's records while it is validated, so that it is decompressed only once.
 pub trait Inspector {
-    /// Gets all records of a well-formed batch, in order.
-    fn inspect(&mut self, index: u32, record: &Record<'_>);
+    /// Gets the records of a batch in order. Returns the keys and the values that it need not see from now on: a record
+    /// without headers is left out if both pass.
+    fn inspect(&mut self, index: u32, record: &Record<'_>) -> [Passing; 2];
 
     /// Whether the batch is to be appended. If not, it is left as it came.
     fn admits(&mut self) -> bool;
+}
+
+/// The keys, or the values, that an [`Inspector`] need not see. A call for each record would cost more than the check of a
+/// schema's id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Passing {
+    /// It must see all.
+    Nothing,
+    /// Those that begin with these bytes.
+    Starting([u8; 5]),
+    /// It looks at none.
+    Everything,
+}
+
+impl Passing {
+    /// Whether a key or value passes.
+    #[inline]
+    pub fn has(self, bytes: Option<&[u8]>) -> bool {
+        match self {
+            Self::Nothing => false,
+            Self::Starting(start) => bytes.and_then(<[u8]>::first_chunk) == Some(&start),
+            Self::Everything => true,
+        }
+    }
 }
 
 /// Like [`validate`], with an inspector. It sees a compressed batch only if that has at most 128 MiB after decompression.

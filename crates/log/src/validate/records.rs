@@ -1,11 +1,11 @@
 //! Checks of a batch's records.
 
 use ottla_record::{
-    Batch, Codec, Decompressor, InvalidRecord, Record, RecordSummary, RecordsSurvey, Timestamp, TimestampType,
+    Batch, Codec, Decompressor, RecordSummary, RecordsSurvey, Skim, Timestamp, TimestampType,
 };
 
 use super::error::{InvalidBatch, RecordError, RecordErrorCause, RejectedRecordsError, ValidationError};
-use super::{Inspector, ValidationOptions};
+use super::{Inspector, Passing, ValidationOptions};
 use crate::config::LogConfig;
 
 /// Result of checking all records.
@@ -15,6 +15,15 @@ pub(super) struct Walk {
     pub(super) max_timestamp: Timestamp,
     /// Whether the records' offsets are consecutive from the batch's base offset.
     pub(super) offsets_in_order: bool,
+}
+
+impl From<RecordsSurvey> for Walk {
+    fn from(survey: RecordsSurvey) -> Self {
+        Self {
+            max_timestamp: survey.max_timestamp.max(Timestamp::NONE),
+            offsets_in_order: survey.offsets_in_order,
+        }
+    }
 }
 
 /// Reads every record without its key and value, which proves the batch well formed, and checks each against the
@@ -27,10 +36,7 @@ pub(super) fn walk_records(
 ) -> Result<Walk, ValidationError> {
     let rules = Rules::new(batch, config, options);
     match batch.survey() {
-        Some(survey) if rules.are_kept_by(&survey) => Ok(Walk {
-            max_timestamp: survey.max_timestamp.max(Timestamp::NONE),
-            offsets_in_order: survey.offsets_in_order,
-        }),
+        Some(survey) if rules.are_kept_by(&survey) => Ok(survey.into()),
         _ => check_each(batch, batch.skim(skimmer)?, &rules),
     }
 }
@@ -43,34 +49,24 @@ pub(super) fn inspect_records(
     options: &ValidationOptions,
     inspector: &mut dyn Inspector,
 ) -> Result<Walk, ValidationError> {
-    let records = (0..).zip(batch.records(decompressor)?).map(|(index, record)| {
-        let record = record?;
-        inspector.inspect(index, &record);
-        let Record { offset, timestamp, sequence, attributes, size_in_bytes, key, value, .. } = record;
-        let (key_size, value_size) = (key.map(<[u8]>::len), value.map(<[u8]>::len));
-        Ok::<_, InvalidRecord>(RecordSummary {
-            offset,
-            timestamp,
-            sequence,
-            attributes,
-            size_in_bytes,
-            key_size,
-            value_size,
-        })
-    });
-    let walk = check_each(batch, records, &Rules::new(batch, config, options))?;
+    let (mut keys, mut values, mut size_max) = (Passing::Nothing, Passing::Nothing, 0);
+    let survey = batch.survey_with(decompressor, |index, record| {
+        size_max = size_max.max(record.size_in_bytes);
+        if !(record.headers.is_empty() && keys.has(record.key) && values.has(record.value)) {
+            // The copy lets the record stay in registers if it passes.
+            [keys, values] = inspector.inspect(index, &{ record });
+        }
+    })?;
+    let rules = Rules::new(batch, config, options);
+    let walk = match rules.are_kept_by(&survey) && size_max <= rules.record_size_max {
+        true => Walk::from(survey),
+        false => check_each(batch, batch.skim(decompressor)?, &rules)?,
+    };
     if inspector.admits() { Ok(walk) } else { Err(InvalidBatch::NotAdmitted.into()) }
 }
 
 /// Checks the records one by one, to read compressed ones and to name those that are rejected.
-fn check_each<E>(
-    batch: &Batch<'_>,
-    records: impl Iterator<Item = Result<RecordSummary, E>>,
-    rules: &Rules,
-) -> Result<Walk, ValidationError>
-where
-    InvalidBatch: From<E>,
-{
+fn check_each(batch: &Batch<'_>, records: Skim<'_>, rules: &Rules) -> Result<Walk, ValidationError> {
     let mut walk = Walk { max_timestamp: Timestamp::NONE, offsets_in_order: true };
     let mut rejected = None;
     let mut expected_offset = batch.base_offset.0;
@@ -152,13 +148,28 @@ impl Rules {
 
 #[cfg(test)]
 mod tests {
-    use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord, Offset};
+    use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord, Offset, Record};
     use proptest::collection::vec;
     use proptest::prelude::*;
 
     use super::*;
     use crate::config::CleanupPolicy;
     use crate::producer_state::AppendOrigin;
+
+    /// Wants to see all records, and counts them.
+    #[derive(Default)]
+    struct Counter(i32);
+
+    impl Inspector for Counter {
+        fn inspect(&mut self, _: u32, _: &Record<'_>) -> [Passing; 2] {
+            self.0 += 1;
+            [Passing::Everything, Passing::Nothing]
+        }
+
+        fn admits(&mut self) -> bool {
+            true
+        }
+    }
 
     /// A batch of records with these offsets, timestamps and keys.
     fn batch(records: &[(i64, i64, bool)], log_append_time: Option<Timestamp>) -> Vec<u8> {
@@ -184,7 +195,10 @@ mod tests {
             let config = LogConfig { max_decompressed_message_bytes, ..LogConfig::default() };
             let options = ValidationOptions { origin: AppendOrigin::Client, now: Timestamp(0) };
             let batch = crate::validate::single_batch(&bytes).unwrap();
-            walk_records(&batch, &mut Decompressor::with_limit(1 << 20), &config, &options).is_ok()
+            let mut decompressor = Decompressor::with_limit(1 << 20);
+            let walk = walk_records(&batch, &mut decompressor, &config, &options);
+            assert_eq!(inspect_records(&batch, &mut decompressor, &config, &options, &mut Counter(0)), walk);
+            walk.is_ok()
         };
         // The other fields take 6 bytes, or 7 with a longer value. The size field has 2 bytes from 64 on.
         for (value_len, size) in [(57, 63), (58, 64), (100, 107)] {
@@ -225,6 +239,10 @@ mod tests {
             let found = walk_records(&batch, &mut skimmer, &config, &options);
             let records = batch.skim(&mut skimmer).map_err(ValidationError::from);
             let expected = records.and_then(|records| check_each(&batch, records, &Rules::new(&batch, &config, &options)));
+            let mut counter = Counter::default();
+            let inspected = inspect_records(&batch, &mut skimmer, &config, &options, &mut counter);
+            prop_assert_eq!(inspected.as_ref().ok(), expected.as_ref().ok());
+            prop_assert!(inspected.is_err() || counter.0 == batch.records_count);
             prop_assert_eq!(found, expected);
         }
     }

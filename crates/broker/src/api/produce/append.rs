@@ -10,7 +10,7 @@ use ottla_log::validate::{
     CorruptBatch, Inspector, InvalidBatch, RecordErrorCause, RejectedRecordsError, ValidationScratch,
     single_batch,
 };
-use ottla_record::{Batches, Codec, Offset, Timestamp};
+use ottla_record::{BatchHeader, Batches, Codec, NO_SEQUENCE, Offset, Timestamp};
 use ottla_replica::{Acknowledgement, Wait};
 use ottla_security::AclOperation;
 use ottla_wire::api::produce::{BatchIndexAndErrorMessage, PartitionProduceResponse};
@@ -404,6 +404,17 @@ fn append_to(
     };
     let size = records.len();
     let contract = topic.state.settings().contract.clone();
+    let numbered = contract.as_ref().and_then(|_| header(records)).filter(BatchHeader::has_producer_id);
+    let is_new = |batch: &BatchHeader| !partition.with_log(|log| log.knows_producer(batch.producer_id));
+    if let Some(batch) = &numbered
+        && partition.refused_batches.has_one_before(batch, context.now)
+        && is_new(batch)
+    {
+        return Outcome::failed(partition, &partition.explain_gap(gap_before(batch)));
+    }
+    let note_refusal = || {
+        numbered.filter(is_new).inspect(|batch| partition.refused_batches.add(batch, context.now));
+    };
     let mut inspection =
         contract.as_deref().map(|contract| Inspection::new(context.contracts, contract, context.freshness));
     let try_append = |records: &mut [u8], inspector: Option<&mut dyn Inspector>| {
@@ -431,6 +442,7 @@ fn append_to(
             }
             ContractVerdict::Append => {}
             ContractVerdict::Refuse => {
+                note_refusal();
                 count_breaches(context, topic, &inspection, true);
                 return Outcome::breaking(partition, &inspection);
             }
@@ -442,6 +454,7 @@ fn append_to(
                 };
             }
             ContractVerdict::Retry(why) => {
+                note_refusal();
                 return Outcome::failed(
                     partition,
                     &partition.explain_gap(AppendFailure::NoSchemas(why.clone())),
@@ -462,6 +475,18 @@ fn append_to(
             Outcome::failed(partition, &failure)
         }
     }
+}
+
+/// The failure of a batch that follows a refused one, as a log that knows the producer would give it.
+fn gap_before(batch: &BatchHeader) -> AppendFailure {
+    AppendFailure::Log(AppendError::Producer(ProducerStateError::OutOfOrderSequence {
+        producer_id: batch.producer_id,
+        offset: Offset::NONE,
+        epoch: batch.producer_epoch,
+        sequence: batch.base_sequence,
+        last: NO_SEQUENCE,
+        why: "the topic's contract has refused an earlier batch",
+    }))
 }
 
 /// Whether the partition has this batch of an idempotent producer already.

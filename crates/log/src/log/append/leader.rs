@@ -1,6 +1,6 @@
 //! A leader's append: one batch is validated and gets its offsets.
 
-use ottla_record::{Batch, Decompressor, LeaderEpoch, Offset, Timestamp};
+use ottla_record::{Batch, Decompressor, LeaderEpoch, Offset, ProducerId, Timestamp};
 
 use super::super::Log;
 use super::super::roll::{Incoming, Placement};
@@ -122,6 +122,11 @@ impl Log {
             is_duplicate: false,
             must_flush: self.reached_flush_messages(),
         })
+    }
+
+    /// Whether the log has the state of a producer. If not, it takes any sequence from it.
+    pub fn knows_producer(&self, id: ProducerId) -> bool {
+        self.producers.entry(id).is_some()
     }
 
     /// Whether the batch has the sequences of one of its producer's last batches, so that an append would write nothing.
