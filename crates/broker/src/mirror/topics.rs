@@ -2,7 +2,7 @@
 //!
 //! The live broker with the lowest id does it. If two take themselves for that one, they send the same requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ottla_config::Written;
@@ -88,6 +88,8 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
         // The controller may be a node of its own, with another default.
         topic.replication_factor = topic.replication_factor.max(default_replication_factor(&task.broker));
     }
+    let following = topics.iter().filter(|topic| relation(topic) == Relation::Following);
+    let following: BTreeSet<KafkaString> = following.map(|topic| topic.name.clone()).collect();
     let mut unreadable = Vec::new();
     if task.settings.copies(Part::Configs) {
         let mut configurations = source.configurations(&topics, &topic_defaults(&task.broker)).await;
@@ -107,13 +109,12 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
     }
     let mut warnings = Vec::new();
     if !task.settings.copies(Part::Configs) {
-        let new: Vec<SourceTopic> =
-            topics.iter().filter(|topic| relation(topic) != Relation::Following).cloned().collect();
         // This cluster's rules for prefixes are then all that keeps a topic in its region.
-        for (name, configuration) in source.configurations(&new, &BTreeMap::new()).await {
+        for (name, configuration) in source.configurations(&topics, &BTreeMap::new()).await {
+            let is_following = following.contains(&name);
             let values = match configuration {
                 Ok(configuration) => configuration.values,
-                Err(error) if error.code().is_retriable() => {
+                Err(error) if error.code().is_retriable() && !is_following => {
                     warnings
                         .push(format!("{name} is not copied yet: its region cannot be read: {error}").into());
                     topics.retain(|topic| topic.name != name);
@@ -123,11 +124,19 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
                 Err(_) => continue,
             };
             let region = Region::stored(values.get(PLACEMENT).map(String::as_str));
-            if !image.region_of(&name).is_within(&region) {
-                warnings.push(format!("{name} is not copied: it must stay in {region}; copy configurations, or set {PREFIXES} here").into());
-                topics.retain(|topic| topic.name != name);
+            if image.region_of(&name).is_within(&region) {
+                continue;
             }
+            let state = if is_following { "is still copied, but" } else { "is not copied:" };
+            let remedy = format!("copy configurations, or set {PREFIXES} here");
+            warnings.push(format!("{name} {state} it must stay in {region}; {remedy}").into());
+            topics.retain(|topic| is_following || topic.name != name);
         }
+    }
+    for name in following.iter().filter(|name| image.has_replica_outside_region(name)) {
+        let remedy = "run ottla balance here, or stop the mirror and delete the topic";
+        let region = image.region_of(name);
+        warnings.push(format!("{name} is still copied, but has replicas outside {region}; {remedy}").into());
     }
     topics.retain(|topic| relation(topic) != Relation::Following || differs(&image, &link, topic));
     for request in MirrorRequest::new(Action::SyncTopics, &task.name).for_topics(topics) {

@@ -58,6 +58,15 @@ fn check_store(topic: &str, region: &Region, values: &Values, store: Option<&str
     )))
 }
 
+/// Refuses records that change the cluster's rules, in a request that also changes topics. Each would be checked without the other.
+pub(super) fn check_rules_stay(records: &[VersionedRecord]) -> Result<(), ApiError> {
+    let key = records.iter().find_map(|one| match &one.record {
+        MetadataRecord::Config(config) => [PREFIXES, STORE_RACK].into_iter().find(|key| config.name == *key),
+        _ => None,
+    });
+    key.map_or(Ok(()), |key| Err(invalid(format!("Change {key} in a request without topics."))))
+}
+
 impl Controller {
     /// Checks a change that leads to the values `altered`, and makes its records obey the rules for prefixes.
     pub(super) fn apply_residency(

@@ -18,6 +18,17 @@ impl MetadataImage {
         Region::stored(own.map(|own| own.as_str())).intersection(&self.prefix_rules().region_of(topic))
     }
 
+    /// Whether a registered broker outside a topic's region has a replica of it.
+    pub fn has_replica_outside_region(&self, topic: &str) -> bool {
+        let region = self.region_of(topic);
+        let Some(topic) = self.topics().topic_by_name(topic).filter(|_| !region.is_anywhere()) else {
+            return false;
+        };
+        let replicas = topic.partitions.values().flat_map(|partition| partition.replicas.iter());
+        let mut brokers = replicas.filter_map(|id| self.cluster().brokers.get(id));
+        brokers.any(|broker| !region.allows(broker.rack.as_deref()))
+    }
+
     /// The registered nodes that do not know these rules.
     pub fn nodes_without_residency(&self) -> UnawareNodes {
         let cluster = self.cluster();

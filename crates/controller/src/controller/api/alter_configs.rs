@@ -15,6 +15,7 @@ use ottla_wire::{ErrorCode, KafkaString};
 
 use crate::controller::configs::{Alteration, Inherited, replacing};
 use crate::controller::error::{ApiError, check_size, error_fields};
+use crate::controller::residency::check_rules_stay;
 use crate::controller::{Controller, Via};
 use crate::image::{ConfigResource, ConfigResourceType};
 use crate::outcome::{Outcome, VersionedRecord};
@@ -64,6 +65,8 @@ impl Controller {
             *counts.entry((resource.resource_type, resource.name.clone())).or_default() += 1;
         }
         let inherited = self.inherited();
+        let has_topics =
+            requested.iter().any(|resource| resource.resource_type == ConfigResourceType::Topic.id());
         let mut records = Vec::new();
         let mut results = Vec::new();
         for resource in requested {
@@ -72,6 +75,9 @@ impl Controller {
             let Some(count) = counts.remove(&key) else { continue };
             let result = self.alter_one(resource, count, &inherited, via).and_then(|altered| {
                 check_size(records.len() + altered.len())?;
+                if has_topics {
+                    check_rules_stay(&altered)?;
+                }
                 Ok(altered)
             });
             let (error_code, error_message) = error_fields(&result);

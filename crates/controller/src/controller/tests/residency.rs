@@ -54,20 +54,27 @@ fn set(
     key: &str,
     value: Option<&str>,
 ) -> Result<(), String> {
+    alter(cluster, vec![change(resource, key, value)])
+}
+
+fn change(resource: &ConfigResource, key: &str, value: Option<&str>) -> incremental::AlterConfigsResource {
     let config = incremental::AlterableConfig {
         name: key.into(),
         config_operation: value.is_none().into(),
         value: value.map(Into::into),
         ..Default::default()
     };
-    let resource = incremental::AlterConfigsResource {
+    incremental::AlterConfigsResource {
         resource_type: resource.resource_type.id(),
         resource_name: resource.name.clone(),
         configs: vec![config],
         ..Default::default()
-    };
-    let request =
-        incremental::IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    }
+}
+
+/// The result for the first resource.
+fn alter(cluster: &mut Cluster, resources: Vec<incremental::AlterConfigsResource>) -> Result<(), String> {
+    let request = incremental::IncrementalAlterConfigsRequest { resources, ..Default::default() };
     let altered = cluster.controller.handle_incremental_alter_configs(cluster.now, &request, Via::Broker);
     let result = &cluster.apply(altered).responses[0];
     outcome(result.error_code, result.error_message.as_deref())
@@ -199,6 +206,18 @@ fn topic_is_tiered_only_to_a_store_in_its_region() {
 }
 
 #[test]
+fn one_request_cannot_set_a_rule_and_tier_its_topic() {
+    let cluster = &mut cluster();
+    create(cluster, topic("t", 1, 1), None).unwrap();
+    let resources = vec![
+        change(&ConfigResource::ALL_BROKERS, PREFIXES, Some("t:eu-*")),
+        change(&ConfigResource::topic("t"), "remote.storage.enable", Some("true")),
+    ];
+    assert_refused(alter(cluster, resources), "in a request without topics");
+    assert_eq!(key_of(cluster, "t"), None);
+}
+
+#[test]
 fn broker_cannot_take_its_replicas_out_of_the_region() {
     let cluster = &mut cluster();
     cluster.create_assigned("t", &[&[1, 3]]);
@@ -237,6 +256,28 @@ fn mirror_copies_a_topic_only_into_its_region() {
     assert_eq!(cluster.image().topics().iter().count(), 2);
     assert_eq!((brokers_of(cluster, "t"), brokers_of(cluster, "us.t")), (vec![1, 2], vec![3]));
     assert_eq!(key_of(cluster, "us.t").as_deref(), Some("us-*"));
+}
+
+#[test]
+fn mirrored_topic_gets_a_later_region_and_keeps_it() {
+    let cluster = &mut cluster();
+    assert_code(cluster.start_mirror("source").error_code, ErrorCode::None);
+    for (region, expected) in [(None, None), (Some("eu-*"), Some("eu-*")), (None, Some("eu-*"))] {
+        let pair = region.map(|region: &str| Pair { key: PLACEMENT.into(), value: region.into() });
+        let topics = vec![SourceTopic {
+            name: "t".into(),
+            id: Uuid::from_halves(7, 7),
+            partitions: 1,
+            replication_factor: 4,
+            leader_epoch: 0,
+            configs: Some(pair.into_iter().collect()),
+        }];
+        let request = MirrorRequest { topics, ..MirrorRequest::new(Action::SyncTopics, "old") };
+        let synced = cluster.controller.handle_mirror(&request);
+        assert!(cluster.apply(synced).warnings.is_empty());
+        assert_eq!(key_of(cluster, "t").as_deref(), expected);
+        assert_eq!(cluster.image().has_replica_outside_region("t"), expected.is_some());
+    }
 }
 
 #[test]
