@@ -247,6 +247,12 @@ impl<'a> Node<'a> {
         self.dir.join("server.properties")
     }
 
+    /// Adds lines to its configuration file, for the next start.
+    pub fn configure(&self, lines: &str) -> anyhow::Result<()> {
+        let before = fs::read_to_string(self.properties())?;
+        Ok(fs::write(self.properties(), format!("{before}\n{lines}\n"))?)
+    }
+
     /// The value of a key in its configuration file.
     pub fn setting(&self, key: &str) -> anyhow::Result<String> {
         let properties = fs::read_to_string(self.properties())?;

@@ -7,11 +7,13 @@ use futures_util::future::BoxFuture;
 use ottla_record::Offset;
 use ottla_wire::api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 use ottla_wire::{ErrorCode, Versions};
+use tokio::time::Instant;
 
 use super::Admin;
 use super::by_leader::LeaderOperation;
 use crate::error::{ApiError, ClientError};
 use crate::topic_partition::TopicPartition;
+use crate::{CallOptions, Target};
 
 /// The limit of one fetch, unless the first batch is larger.
 const FETCH_BYTES: i32 = 4 << 20;
@@ -34,6 +36,33 @@ impl Admin {
             let fetching = Fetching { partition, offset };
             let mut results = self.by_leader(&fetching, BTreeMap::from([(partition.clone(), ())])).await;
             results.remove(partition).unwrap_or_else(|| Err(ErrorCode::UnknownTopicOrPartition.into()))
+        })
+    }
+
+    /// The same from one broker's replica, which may be a follower. The result is empty at its high watermark.
+    ///
+    /// # Errors
+    ///
+    /// The broker refuses the fetch, or does not answer until the deadline.
+    pub fn fetch_batches_at<'a>(
+        &'a self,
+        broker: i32,
+        partition: &'a TopicPartition,
+        offset: Offset,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<Bytes, ClientError>> {
+        Box::pin(async move {
+            let fetching = Fetching { partition, offset };
+            // Followers answer consumers from version 11 on.
+            let options = CallOptions {
+                versions: Versions::new(11, 12),
+                deadline: Some(deadline),
+                ..CallOptions::default()
+            };
+            let (target, request) = (Target::Broker(broker), |_| fetching.request(&[]));
+            let response = self.client().call(&target, options, request, |_| ErrorCode::None).await?;
+            let (_, batches) = fetching.results(response).pop().ok_or(ErrorCode::UnknownTopicOrPartition)?;
+            Ok(batches?)
         })
     }
 }

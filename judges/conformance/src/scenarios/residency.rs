@@ -1,7 +1,6 @@
 //! Topics stay in their region on three nodes, of which the third is outside and runs SQL. The judge looks into its directory.
 
-use std::fs::{self, OpenOptions};
-use std::io::Write as _;
+use std::fs;
 
 use anyhow::{bail, ensure};
 use ottla_rival::process::{execute_ok, until};
@@ -36,9 +35,9 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     ];
     let mut cluster = Cluster::formatted_with(&bed.pair, [bed.subject; 3], "residency", &few, &[])?;
     let [sql] = ports::free()?;
-    configure(cluster.node(1), "broker.rack=eu-1")?;
-    configure(cluster.node(2), "broker.rack=eu-2")?;
-    configure(cluster.node(3), &format!("broker.rack=us-1\nottla.sql.listener=127.0.0.1:{sql}"))?;
+    cluster.node(1).configure("broker.rack=eu-1")?;
+    cluster.node(2).configure("broker.rack=eu-2")?;
+    cluster.node(3).configure(&format!("broker.rack=us-1\nottla.sql.listener=127.0.0.1:{sql}"))?;
     cluster.start()?;
     until(|| Ok(cluster.tool("broker-api-versions", &[])?.matches("(id: ").count() == 3))?;
     let site = Site { bed, cluster: &cluster, sql };
@@ -87,7 +86,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     report.check("a broker cannot return outside the region of its replicas", || {
         let node = cluster.node(2);
         node.stop()?;
-        configure(node, "broker.rack=us-2")?;
+        node.configure("broker.rack=us-2")?;
         // It may listen for a moment before the controller answers.
         let _ = node.start();
         until(|| Ok(fs::read_to_string(node.log())?.contains("outside the region of their topic")))
@@ -183,10 +182,6 @@ fn refused(result: anyhow::Result<String>, words: &str) -> anyhow::Result<()> {
         Err(error) if error.to_string().contains(words) => Ok(()),
         other => bail!("expected a refusal with '{words}', and got {other:?}"),
     }
-}
-
-fn configure(node: &Node<'_>, lines: &str) -> anyhow::Result<()> {
-    Ok(writeln!(OpenOptions::new().append(true).open(node.properties())?, "\n{lines}")?)
 }
 
 /// The partitions of a node that have the marked text in a segment.

@@ -44,6 +44,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         return Ok(());
     }
     let mut cluster = Cluster::formatted_with(&bed.pair, [Product::Ottla; 3], "forget", SETTINGS, &[])?;
+    cluster.node(1).configure("log.cleaner.enable=true\nlog.cleaner.backoff.ms=20")?;
     cluster.start()?;
     cluster.tool(
         "topics",
@@ -58,7 +59,10 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         && report.check("the node erases when it returns, and the receipt says so", || story.bring_back())
         && report.check("all other records are as before", || story.must_read_expected())
         && report.check("producers go on, and the open transaction commits", || story.go_on())
-        && report.check("a node that was killed finds out again that it is done", || story.restart());
+        && report.check("a node that was killed finds out again that it is done", || story.restart())
+        && report.check("a value that only the leader has compacted is found on the followers", || {
+            story.erase_old_value()
+        });
     if !bed.quick {
         holds = holds
             && report.check("Apache Kafka recovers the directories, and is named", || story.hand_over());
@@ -159,6 +163,27 @@ impl Story<'_> {
         self.must_have_no_mark()
     }
 
+    /// Only the first node compacts.
+    fn erase_old_value(&mut self) -> anyhow::Result<()> {
+        let create = "--create --topic addresses --replica-assignment 1:2:3 --config cleanup.policy=compact \
+                      --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+        self.cluster.tool("topics", &create.split(' ').collect::<Vec<_>>())?;
+        let write = |value: &str| {
+            let mut command = Command::new(&self.bed.pair.ottla);
+            command.args(["console-producer", "--topic", "addresses", "--reader-property", "parse.key=true"]);
+            command.args(["--bootstrap-server", &self.cluster.bootstrap()]);
+            execute(command, &format!("ann\t{value}\n"), TIMEOUT)?.ok()
+        };
+        write(MARK)?;
+        ottla_rival::process::until(|| {
+            write("unknown")?;
+            Ok(files_with(&self.cluster.nodes()[0].data().join("addresses-0"), MARK)?.is_empty())
+        })?;
+        ensure!(self.must_have_no_mark().is_err(), "the followers have compacted, too");
+        self.forget(&["--topics", "addresses", "--text", MARK, "--yes"], "")?.ok()?;
+        ottla_rival::process::until(|| Ok(self.must_have_no_mark().is_ok()))
+    }
+
     /// Without the checkpoints of recovery points, Apache Kafka recovers each segment.
     fn hand_over(&mut self) -> anyhow::Result<()> {
         self.cluster.until_in_sync()?;
@@ -216,7 +241,7 @@ impl Story<'_> {
 }
 
 /// The files below a directory that have a text, as it is or in a compressed batch.
-fn files_with(dir: &Path, text: &str) -> anyhow::Result<Vec<String>> {
+pub(super) fn files_with(dir: &Path, text: &str) -> anyhow::Result<Vec<String>> {
     let pattern = regex::bytes::Regex::new(&regex::escape(text))?;
     let (mut found, mut decompressor) = (Vec::new(), Decompressor::with_limit(64 << 20));
     for path in files(dir)? {

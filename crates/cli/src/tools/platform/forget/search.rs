@@ -31,6 +31,8 @@ const SAMPLES_MAX: usize = 10;
 const SHOWN_CHARS_MAX: usize = 100;
 /// The limit of a decompressed batch, as in a broker.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
+/// How long a follower may take for one fetch.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a search says where it is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -55,6 +57,8 @@ struct FoundInTopic {
     undecoded: u64,
     /// Where the first of those are.
     undecoded_samples: Vec<String>,
+    /// Whether a partition starts above offset 0. Its first segment may still have earlier records, which no client can read.
+    is_cut: bool,
 }
 
 /// Searches the topics whose names match.
@@ -73,25 +77,38 @@ pub(super) async fn search(
         let mut reader = Reader::new(admin, &topic).await?;
         reader
             .read(console, async |partition, epoch, record| {
-                let (key, value) = decode(&mut decoder, record).await;
-                let key = RecordPart { bytes: record.key, decoded: key.as_deref() };
-                let value = RecordPart { bytes: record.value, decoded: value.as_deref() };
-                let headers = record.headers.iter().flat_map(|header| [Some(header.key), header.value]);
-                let verdict = filter.judge(key, value, &headers.flatten().collect::<Vec<_>>());
-                found.note(verdict, partition, Run::of_record(record.offset, epoch), [key, value]);
-                if is_compacted && verdict == Verdict::Found {
-                    keys.extend(record.key.map(<[u8]>::to_vec));
-                }
+                judge(&mut decoder, filter, record, |verdict, parts| {
+                    found.note(verdict, partition, Run::of_record(record.offset, epoch), parts);
+                    keys.extend(
+                        record.key.filter(|_| is_compacted && verdict == Verdict::Found).map(<[u8]>::to_vec),
+                    );
+                })
+                .await;
             })
             .await?;
-        if !keys.is_empty() {
-            if topic.partitions.iter().any(|partition| partition.in_sync.len() < partition.replicas.len()) {
+        if is_compacted {
+            // Each replica compacts by itself, so a follower may have values that the leader no longer has.
+            let unread = reader
+                .read_followers(&topic, async |partition, epoch, record| {
+                    judge(&mut decoder, filter, record, |verdict, parts| {
+                        if verdict == Verdict::Found {
+                            found.add(partition, Run::of_record(record.offset, epoch));
+                            found.add_sample(partition, record.offset, parts);
+                            keys.extend(record.key.map(<[u8]>::to_vec));
+                        }
+                    })
+                    .await;
+                })
+                .await?;
+            for (broker, cause) in unread {
                 writeln!(
                     console.err()?,
-                    "WARNING: {} is compacted, and has a replica that is not in sync. That replica may keep an older value of a key, which the leader no longer has. To be sure, wait for it before you erase.",
+                    "WARNING: {} is compacted, and broker {broker} was not searched: {cause}. It may keep an older value that the leader no longer has, so search again later.",
                     topic.name
                 )?;
             }
+        }
+        if !keys.is_empty() {
             // Otherwise an older value of the key would count again. It may be in another partition, if partitions were added.
             reader
                 .read(console, async |partition, epoch, record| {
@@ -104,7 +121,7 @@ pub(super) async fn search(
                 })
                 .await?;
         }
-        topics.push(found);
+        topics.push(FoundInTopic { is_cut: reader.is_cut, ..found });
     }
     Ok(Found { topics, notice: decoder.take_notice() })
 }
@@ -147,13 +164,23 @@ async fn is_compacted(admin: &Admin, topic: &KafkaString) -> anyhow::Result<bool
     Ok(policy.is_some_and(|policy| policy.contains("compact")))
 }
 
-/// The JSON of the key and of the value, as far as they have schemas.
-async fn decode(decoder: &mut Decoder, record: &Record<'_>) -> (Option<String>, Option<String>) {
+/// Gives `take` the verdict on a record, with its key and value as their schemas decode them.
+async fn judge(
+    decoder: &mut Decoder,
+    filter: &RecordFilter,
+    record: &Record<'_>,
+    take: impl FnOnce(Verdict, [RecordPart<'_>; 2]),
+) {
     let mut text = async |bytes: Option<&[u8]>, name: &[u8]| {
         let header = record.headers.iter().find(|header| header.key == name).and_then(|header| header.value);
         decoder.text(bytes?, header).await
     };
-    (text(record.key, b"__key_schema_id").await, text(record.value, b"__value_schema_id").await)
+    let (key, value) =
+        (text(record.key, b"__key_schema_id").await, text(record.value, b"__value_schema_id").await);
+    let key = RecordPart { bytes: record.key, decoded: key.as_deref() };
+    let value = RecordPart { bytes: record.value, decoded: value.as_deref() };
+    let headers = record.headers.iter().flat_map(|header| [Some(header.key), header.value]);
+    take(filter.judge(key, value, &headers.flatten().collect::<Vec<_>>()), [key, value]);
 }
 
 /// Reads a topic up to the high watermarks that it had at first.
@@ -162,6 +189,7 @@ struct Reader<'a> {
     ends: BTreeMap<TopicPartition, Offset>,
     decompressor: Decompressor,
     progress_due: Instant,
+    is_cut: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -170,7 +198,13 @@ impl<'a> Reader<'a> {
             topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.clone(), partition.index));
         let ends = offsets(admin, partitions, OffsetSpec::Latest).await?;
         let decompressor = Decompressor::with_limit(DECOMPRESSED_BYTES_MAX);
-        Ok(Self { admin, ends, decompressor, progress_due: Instant::now() + PROGRESS_INTERVAL })
+        Ok(Self {
+            admin,
+            ends,
+            decompressor,
+            progress_due: Instant::now() + PROGRESS_INTERVAL,
+            is_cut: false,
+        })
     }
 
     /// Calls `visit` with each record, its partition, and the leader epoch of its batch.
@@ -183,6 +217,7 @@ impl<'a> Reader<'a> {
             offsets(self.admin, self.ends.keys().cloned(), OffsetSpec::Earliest).await?
         {
             let end = self.ends[&partition];
+            self.is_cut |= next > Offset(0);
             while next < end {
                 if Instant::now() >= self.progress_due {
                     writeln!(console.err()?, "Searching {partition}: at offset {next} of {end}")?;
@@ -199,28 +234,68 @@ impl<'a> Reader<'a> {
                     }
                     bytes => bytes.with_context(failed)?,
                 };
-                // The last batch may be incomplete. If another one is damaged, the next fetch begins with it.
-                for batch in Batches::new(&bytes).map_while(Result::ok) {
-                    batch.verify().with_context(failed)?;
-                    next = next.max(batch.next_offset());
-                    if batch.attributes.is_control() {
-                        continue;
-                    }
-                    for record in batch.records(&mut self.decompressor).with_context(failed)? {
-                        visit(
-                            partition.partition,
-                            batch.partition_leader_epoch,
-                            &record.with_context(failed)?,
-                        )
-                        .await;
-                    }
-                }
+                next = self.visit_batches(&partition, &bytes, next, &mut visit).await.with_context(failed)?;
                 if next <= from {
                     return Err(anyhow!("the leader has no whole batch there").context(failed()).into());
                 }
             }
         }
         Ok(())
+    }
+
+    /// The same for all followers. Returns the brokers that could not be read, with the cause.
+    async fn read_followers(
+        &mut self,
+        topic: &TopicDescription,
+        mut visit: impl AsyncFnMut(i32, LeaderEpoch, &Record<'_>),
+    ) -> anyhow::Result<BTreeMap<i32, String>> {
+        let starts = offsets(self.admin, self.ends.keys().cloned(), OffsetSpec::Earliest).await?;
+        let mut unread = BTreeMap::new();
+        for described in &topic.partitions {
+            let partition = TopicPartition::new(topic.name.clone(), described.index);
+            for &broker in described.replicas.iter().filter(|broker| described.leader != Some(**broker)) {
+                if described.offline.contains(&broker) {
+                    unread.insert(broker, "it is down".to_owned());
+                }
+                let mut next = starts[&partition];
+                while next < self.ends[&partition] && !unread.contains_key(&broker) {
+                    let deadline = Instant::now() + FOLLOWER_TIMEOUT;
+                    let read = match self.admin.fetch_batches_at(broker, &partition, next, deadline).await {
+                        Ok(bytes) => self.visit_batches(&partition, &bytes, next, &mut visit).await,
+                        Err(error) => Err(error.into()),
+                    };
+                    match read {
+                        Ok(end) if end > next => next = end,
+                        // It gets all further records from the leader.
+                        Ok(_) => break,
+                        Err(error) => drop(unread.insert(broker, format!("{partition}: {error:#}"))),
+                    }
+                }
+            }
+        }
+        Ok(unread)
+    }
+
+    /// Returns the offset after the last whole batch, at least `next`.
+    async fn visit_batches(
+        &mut self,
+        partition: &TopicPartition,
+        bytes: &[u8],
+        mut next: Offset,
+        visit: &mut impl AsyncFnMut(i32, LeaderEpoch, &Record<'_>),
+    ) -> anyhow::Result<Offset> {
+        // The last batch may be incomplete. If another one is damaged, the next fetch begins with it.
+        for batch in Batches::new(bytes).map_while(Result::ok) {
+            batch.verify()?;
+            next = next.max(batch.next_offset());
+            if batch.attributes.is_control() {
+                continue;
+            }
+            for record in batch.records(&mut self.decompressor)? {
+                visit(partition.partition, batch.partition_leader_epoch, &record?).await;
+            }
+        }
+        Ok(next)
     }
 }
 
@@ -334,6 +409,14 @@ impl Found {
         if samples.is_empty() {
             let hint = "Nothing matches. Check the spelling of topics and paths; the items of a list need [*], as in items[*].id=42.";
             writeln!(console.err()?, "{hint}")?;
+        }
+        let cut: Vec<_> = self.topics.iter().filter(|topic| topic.is_cut).map(|topic| &topic.name).collect();
+        if !cut.is_empty() {
+            writeln!(
+                console.err()?,
+                "Records below the start offsets of {} cannot be searched. Some may stay on disk until retention deletes their segment.",
+                listed(cut)
+            )?;
         }
         let mut undecoded = self.topics.iter().filter(|topic| topic.undecoded > 0).peekable();
         let notice = self.notice.as_ref().filter(|_| undecoded.peek().is_some());
