@@ -11,6 +11,7 @@
 mod filter;
 pub(crate) mod stamp;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_erasure::Offsets;
@@ -58,9 +59,7 @@ pub async fn erase(tier: &impl Tier) -> Result<(), TierError> {
         // Apache Kafka would take a new copy that lies within another one for the only one of its offsets.
         let outer = segments.finished_from(segment.end_offset).filter(|outer| contains(outer, segment));
         let original = outer.max_by_key(|outer| outer.end_offset - outer.start_offset).unwrap_or(segment);
-        let replaced =
-            segments.finished_from(original.start_offset).filter(|inner| contains(original, inner));
-        match replace(tier, original, replaced.cloned().collect()).await {
+        match replace(tier, &segments, original).await {
             Err(TierError::Missing(_)) if !is_finished(tier, original) => {}
             Err(error @ TierError::Missing(_)) => damaged = damaged.and(Err(error)),
             replaced => replaced?,
@@ -81,13 +80,36 @@ pub(crate) fn is_finished(tier: &impl Tier, segment: &RemoteSegment) -> bool {
     tier.segments().get(segment.id).is_some_and(|known| known.state == SegmentState::CopyFinished)
 }
 
-/// Copies `original` anew, and begins to delete `replaced`. These were finished before the new copy begins, so two leaders never
-/// delete each other's.
+/// Copies `original` anew, and begins to delete the copies that it contains. Those of `segments` were finished before the new copy
+/// begins, so two leaders never delete each other's.
 async fn replace(
     tier: &impl Tier,
+    segments: &Segments,
     original: &Arc<RemoteSegment>,
-    replaced: Vec<Arc<RemoteSegment>>,
 ) -> Result<(), TierError> {
+    let (mut next, mut replaced) = (Some(original), BTreeMap::new());
+    while let Some(original) = next {
+        copy_anew(tier, original).await?;
+        let inner = segments.finished_from(original.start_offset).filter(|inner| contains(original, inner));
+        replaced.extend(inner.map(|inner| (inner.id, inner)));
+        next = hidden_by(segments, original);
+    }
+    let (broker, now) = (tier.settings().broker, tier.now());
+    tier.write(replaced.values().map(|old| old.update(SegmentState::DeleteStarted, broker, now)).collect())
+        .await
+}
+
+/// The later copy that Apache Kafka would lose by a new copy of `original`: it keeps only the latest one for each start of an epoch.
+fn hidden_by<'a>(segments: &'a Segments, original: &RemoteSegment) -> Option<&'a Arc<RemoteSegment>> {
+    let shares_start =
+        |later: &RemoteSegment| later.epochs.iter().any(|entry| original.epochs.contains(entry));
+    segments
+        .finished_from(original.next_offset())
+        .filter(|later| shares_start(later))
+        .max_by_key(|later| later.end_offset)
+}
+
+async fn copy_anew(tier: &impl Tier, original: &Arc<RemoteSegment>) -> Result<(), TierError> {
     let (erased, settings) = (tier.erased(), tier.settings());
     let filtered = filter_remote(tier, original, &erased).await?;
     let segment = RemoteSegment {
@@ -107,15 +129,14 @@ async fn replace(
         return copied.and(discarded);
     }
     // A leader may have taken a slow copy for abandoned, because the old one has its records. Its deletion may still be under way.
-    let (now, limit_ms) = (tier.now(), settings.abandoned_copy_ms / 2);
-    if now - began >= limit_ms {
+    let limit_ms = settings.abandoned_copy_ms / 2;
+    if tier.now() - began >= limit_ms {
         return Err(TierError::Failed(format!(
             "the new copy of offsets {} to {} took more than {limit_ms} ms; raise ottla.remote.abandoned.copy.ms",
             original.start_offset, original.end_offset
         )));
     }
-    let deletion = |old: &Arc<RemoteSegment>| old.update(SegmentState::DeleteStarted, settings.broker, now);
-    tier.write(replaced.iter().map(deletion).collect()).await
+    Ok(())
 }
 
 async fn filter_remote(
@@ -188,5 +209,24 @@ impl ErasureView<'_> {
             return Progress::waiting("the cache has pieces of the old remote segments");
         }
         Progress::done()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::tests::finished;
+    use crate::segment::tests::segment;
+
+    #[test]
+    fn overlapping_copy_with_the_same_start_of_an_epoch_is_hidden() {
+        let copies = [
+            segment(1, &[(0, 0), (1, 100)], 150),
+            segment(2, &[(0, 80), (1, 100)], 300),
+            segment(3, &[(1, 250)], 400),
+        ];
+        let segments = finished(&copies);
+        let hidden = copies.each_ref().map(|copy| hidden_by(&segments, copy).map(|later| later.id));
+        assert_eq!(hidden, [Some(copies[1].id), None, None]);
     }
 }
