@@ -1,5 +1,6 @@
 //! The requests of `ottla forget`, which come in a tagged field of IncrementalAlterConfigs.
 
+use ottla_controller::Via;
 use ottla_controller::image::MetadataImage;
 use ottla_erasure::messages::{ErasureRequest, ErasureResponse, ReplicaReport};
 use ottla_erasure::{Offsets, Order, PartitionId};
@@ -26,11 +27,17 @@ pub(super) async fn handle(
     if request.action == ErasureRequest::STATUS {
         return status(broker, &image, access.as_ref(), request.order.id);
     }
-    if let Some(refusal) = access.and_then(|access| refusal(&image, &access, &request)) {
-        return refusal;
+    // A broker with a mirror hands on an order of its source, which names its principal.
+    let is_of_broker = context.via() == Via::Controller
+        && !request.order.principal.is_empty()
+        && access.as_ref().is_none_or(|access| access.cluster(AclOperation::ClusterAction));
+    if !is_of_broker {
+        if let Some(refusal) = access.and_then(|access| refusal(&image, &access, &request)) {
+            return refusal;
+        }
+        // The controller's node comes here, too, with the principal of the envelope.
+        request.order.principal = format!("{:.1000}", context.connection.principal().to_string()).into();
     }
-    // The controller's node comes here, too, with the principal of the envelope.
-    request.order.principal = format!("{:.1000}", context.connection.principal().to_string()).into();
     let carrier = match request.wrap() {
         Ok(carrier) => carrier,
         Err(error) => return ErasureResponse::error(ErrorCode::InvalidRequest, error),
