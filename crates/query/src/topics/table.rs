@@ -367,7 +367,7 @@ impl Reader {
             if signs.has_gap.load(Ordering::SeqCst) && signs.has_later_record.load(Ordering::SeqCst) {
                 let remedy = "ask for a time within its min.compaction.lag.ms, or keep the history in a topic without compaction";
                 let message = format!(
-                    "compaction has removed records of {name}, so its state at that time is not known; {remedy}"
+                    "compaction or ottla forget has removed records of {name}, so its state at that time is not known; {remedy}"
                 );
                 return Err(QueryError::new(code::REMOVED, message));
             }

@@ -74,7 +74,7 @@ impl TopicPull {
                 && reader.needs_all_offsets(partition.partition, range.end.0)
                 && !has_all_offsets(&self.admin, partition, range.end).await?
             {
-                return Err(self.no_history("compaction", partition));
+                return Err(self.no_history("compaction or ottla forget", partition));
             }
         }
         warnings.extend(reader.warning());
