@@ -79,11 +79,8 @@ impl Visit {
             query: query.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
             body,
         };
-        let answered = api::answer(&self.context, &request).await;
-        if let Some(change) = Change::of(&request, self.cluster.as_deref()) {
-            self.audit.note(&change, self.context.user.as_deref(), &answered);
-        }
-        answered
+        let (change, user) = (Change::of(&request, self.cluster.as_deref()), self.context.user.as_deref());
+        self.audit.noting(change, user, Box::pin(api::answer(&self.context, &request))).await
     }
 }
 

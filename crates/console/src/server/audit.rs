@@ -15,6 +15,9 @@ use crate::core::audit::{Change, TOPIC};
 /// Records of a topic that wait until the cluster takes them. Further ones are only in the log.
 const WAITING_MAX: usize = 1000;
 
+/// The status of a change whose caller has stopped waiting, as in the logs of nginx. The change may have happened.
+const ABANDONED: u16 = 499;
+
 const CLIENT_ID: (&str, &str) = ("client.id", "console-audit");
 
 /// The audit of a console. Without a node it is in the log only.
@@ -29,18 +32,42 @@ struct Writer {
     records: Option<mpsc::Sender<String>>,
 }
 
+/// Writes the record of a change when it is dropped.
+struct Note<'a> {
+    audit: &'a Audit,
+    change: Change,
+    user: Option<&'a str>,
+    status: u16,
+}
+
+impl Drop for Note<'_> {
+    fn drop(&mut self) {
+        let record = self.change.to_json(now_ms(), self.user, self.status).to_string();
+        tracing::info!(record, "a user has changed something in the console");
+        self.audit.changes.put(record);
+    }
+}
+
 impl Audit {
     /// Writes with the login of the node. Must be called within a runtime.
     pub(super) fn new(node: Option<&KafkaLogin>) -> Self {
         Self { changes: Writer::new(node, TOPIC), calls: Writer::new(node, MCP_CALLS) }
     }
 
-    /// Notes a change and its outcome.
-    pub(crate) fn note(&self, change: &Change, user: Option<&str>, answered: &Result<Response, ApiError>) {
-        let status = answered.as_ref().map_or_else(|error| error.status, |answer| answer.status().as_u16());
-        let record = change.to_json(now_ms(), user, status).to_string();
-        tracing::info!(record, "a user has changed something in the console");
-        self.changes.put(record);
+    /// Runs a request. If it is a change, notes that with its outcome, also if the caller stops waiting.
+    pub(crate) async fn noting(
+        &self,
+        change: Option<Change>,
+        user: Option<&str>,
+        request: impl Future<Output = Result<Response, ApiError>>,
+    ) -> Result<Response, ApiError> {
+        let mut note = change.map(|change| Note { audit: self, change, user, status: ABANDONED });
+        let answered = request.await;
+        if let Some(note) = &mut note {
+            note.status =
+                answered.as_ref().map_or_else(|error| error.status, |answer| answer.status().as_u16());
+        }
+        answered
     }
 
     /// Notes the call of an MCP tool.
@@ -102,4 +129,24 @@ async fn create(node: &KafkaLogin, topic: &str) {
     let Ok(admin) = node.admin(&[CLIENT_ID]) else { return };
     let _ = admin.create_topics(&[NewTopic::new(topic, None, None)], CreateTopicsOptions::default()).await;
     admin.close();
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use ottla_registry::api::{Method, Request};
+
+    use super::*;
+
+    #[test]
+    fn abandoned_change_is_noted() {
+        let (sender, mut records) = mpsc::channel(1);
+        let audit = Audit { changes: Writer { topic: TOPIC, records: Some(sender) }, ..Audit::new(None) };
+        let path = ["api", "topics", "orders"].map(String::from).into();
+        let request = Request { method: Method::Delete, path, query: Vec::new(), body: Vec::new() };
+        let waiting = audit.noting(Change::of(&request, None), Some("ann"), std::future::pending());
+        assert!(waiting.now_or_never().is_none());
+        let record: Value = serde_json::from_str(&records.try_recv().unwrap()).unwrap();
+        assert_eq!((record["path"].as_str(), record["status"].as_u64()), (Some("topics/orders"), Some(499)));
+    }
 }

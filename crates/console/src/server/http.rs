@@ -254,11 +254,7 @@ async fn answer(
     let context = console.context(console.sessions.visitor(head, token).await?);
     check_role(&console.roles, context.user.as_deref(), request)?;
     let change = Change::of(request, console.cluster.as_deref());
-    let answered = api::answer(&context, request).await;
-    if let Some(change) = change {
-        console.audit.note(&change, context.user.as_deref(), &answered);
-    }
-    answered
+    console.audit.noting(change, context.user.as_deref(), Box::pin(api::answer(&context, request))).await
 }
 
 /// Refuses what the user's role does not include.
