@@ -138,13 +138,20 @@ impl SecuredCluster {
         KafkaUser::connect(&self.runtime, settings)
     }
 
-    /// Runs `ottla webhook` as a user, with this on its standard input.
-    pub(super) fn webhook_tool(&self, login: &Login, arguments: &[&str], input: &str) -> anyhow::Result<()> {
+    /// A tool with the login of a user.
+    pub(super) fn tool(&self, login: &Login, name: &str) -> anyhow::Result<Command> {
         let file = self.dir.join(format!("{}.properties", login.user));
         let lines = self.settings_of(login).into_iter().map(|(key, value)| format!("{key}={value}\n"));
         fs::write(&file, lines.collect::<String>())?;
         let mut tool = command(&self.ottla, &self.dir);
-        tool.arg("webhook").args(arguments).args(["--timeout", "2m", "--command-config"]).arg(file);
+        tool.arg(name).arg("--command-config").arg(file);
+        Ok(tool)
+    }
+
+    /// Runs `ottla webhook` as a user, with this on its standard input.
+    pub(super) fn webhook_tool(&self, login: &Login, arguments: &[&str], input: &str) -> anyhow::Result<()> {
+        let mut tool = self.tool(login, "webhook")?;
+        tool.args(arguments).args(["--timeout", "2m"]);
         tool.arg("--worker").arg(format!("https://localhost:{}", self.port("connect", NODES[0])));
         execute_ok(tool, input).map(drop)
     }

@@ -2,13 +2,14 @@
 //!
 //! All parts use one [`cluster`] of three nodes with TLS, SCRAM and ACLs, which an administrator has filled with a [`fixture`].
 //! Each port must refuse wrong [`logins`]. Under random [`acls`], a [`trial`] finds the [`rights`] of a user by trying with a
-//! [`kafka`] client, and then pays a [`visit`] to all [`ports`]. Last, the [`owner`] of a query and a connector loses a right.
+//! [`kafka`] client, and then pays a [`visit`] to all [`ports`]. [`governance`] must work there, too. Last, the [`owner`] of a query and a connector loses a right.
 //!
 //! The nodes are always Ottla's, also with `--against kafka`.
 
 mod acls;
 mod cluster;
 mod fixture;
+mod governance;
 mod https;
 mod kafka;
 mod logins;
@@ -63,6 +64,9 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     }
     if selects("acls") {
         random_sets(bed, report, &cluster, &fixture)?;
+    }
+    if selects("governance") {
+        governance::check(report, &cluster)?;
     }
     if selects("owner") {
         owner::check(bed, report, &mut cluster, &fixture.receiver)?;
