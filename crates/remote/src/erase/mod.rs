@@ -89,7 +89,14 @@ async fn replace(
 ) -> Result<(), TierError> {
     let (mut next, mut replaced) = (Some(original), BTreeMap::new());
     while let Some(original) = next {
-        copy_anew(tier, original).await?;
+        match copy_anew(tier, original).await {
+            Ok(true) => {}
+            // The next round begins again.
+            Ok(false) => return Ok(()),
+            // A damaged copy that only overlaps must not keep the records in the others.
+            Err(TierError::Missing(_)) if !replaced.is_empty() => break,
+            Err(error) => return Err(error),
+        }
         let inner = segments.finished_from(original.start_offset).filter(|inner| contains(original, inner));
         replaced.extend(inner.map(|inner| (inner.id, inner)));
         next = hidden_by(segments, original);
@@ -109,7 +116,8 @@ fn hidden_by<'a>(segments: &'a Segments, original: &RemoteSegment) -> Option<&'a
         .max_by_key(|later| later.end_offset)
 }
 
-async fn copy_anew(tier: &impl Tier, original: &Arc<RemoteSegment>) -> Result<(), TierError> {
+/// Returns false if the new copy was discarded, as when another order has overtaken it.
+async fn copy_anew(tier: &impl Tier, original: &Arc<RemoteSegment>) -> Result<bool, TierError> {
     let (erased, settings) = (tier.erased(), tier.settings());
     let filtered = filter_remote(tier, original, &erased).await?;
     let segment = RemoteSegment {
@@ -126,7 +134,7 @@ async fn copy_anew(tier: &impl Tier, original: &Arc<RemoteSegment>) -> Result<()
     let copied = begun.copy(tier).await;
     if copied != Ok(true) {
         let discarded = begun.discard(tier).await;
-        return copied.and(discarded);
+        return copied.and(discarded).map(|()| false);
     }
     // A leader may have taken a slow copy for abandoned, because the old one has its records. Its deletion may still be under way.
     let limit_ms = settings.abandoned_copy_ms / 2;
@@ -136,7 +144,7 @@ async fn copy_anew(tier: &impl Tier, original: &Arc<RemoteSegment>) -> Result<()
             original.start_offset, original.end_offset
         )));
     }
-    Ok(())
+    Ok(true)
 }
 
 async fn filter_remote(

@@ -76,6 +76,17 @@ fn each_order_costs_one_copy() {
 }
 
 #[test]
+fn order_during_the_upload_keeps_the_old_copy() {
+    let rig = Rig::copied(plain());
+    rig.order(&[1]);
+    rig.late_order.set(Some(4));
+    run(erase(&rig)).unwrap();
+    assert_eq!(offsets_from(&rig, 0), [0, 1, 2, 3, 4, 5]);
+    run(erase(&rig)).unwrap();
+    assert_eq!(offsets_from(&rig, 0), [0, 2, 3, 5]);
+}
+
+#[test]
 fn first_copy_lacks_the_records_that_the_disk_still_has() {
     let rig = Rig::new(plain());
     rig.order(&[0, 1, 2, 3, 4]);

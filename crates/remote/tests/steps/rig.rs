@@ -33,6 +33,8 @@ pub(crate) struct Rig {
     /// The downloads that have run.
     pub(crate) downloads: Cell<usize>,
     pub(crate) now: Cell<Timestamp>,
+    /// The offset of an order that comes during the next upload.
+    pub(crate) late_order: Cell<Option<i64>>,
     cache: Arc<Cache>,
     erased: RefCell<Arc<Offsets>>,
     settings: TierSettings,
@@ -115,6 +117,7 @@ impl Rig {
             objects: RefCell::default(),
             downloads: Cell::new(0),
             now: Cell::new(now),
+            late_order: Cell::new(None),
             settings: TierSettings { broker: 1, layout, abandoned_copy_ms: 1000, delete_delay_ms: 0 },
             topic: "orders".into(),
             ids: Cell::new(0),
@@ -300,6 +303,9 @@ impl Tier for Rig {
     }
 
     async fn upload(&self, key: &str, mut parts: LogParts) -> Result<LogParts, TierError> {
+        if let Some(offset) = self.late_order.take() {
+            self.order(&[offset]);
+        }
         let mut bytes = Vec::new();
         while !parts.is_done() {
             bytes.extend(parts.next_part()?);
