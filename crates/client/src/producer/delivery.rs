@@ -94,16 +94,14 @@ impl BatchResult {
         self.done.notify_waiters();
     }
 
-    pub(super) fn is_done(&self) -> bool {
-        self.outcome.get().is_some()
-    }
-
     /// Waits until the batch or all of its parts are acknowledged or have failed.
     pub(super) async fn wait(self: &Arc<Self>) {
         let mut results = vec![Arc::clone(self)];
         while let Some(result) = results.pop() {
             if let (Outcome::Split(parts), _) = result.outcome().await {
-                results.extend(parts.iter().map(|run| Arc::clone(&run.part)));
+                // A part may have many runs.
+                let firsts = parts.iter().filter(|run| run.first_in_part == 0);
+                results.extend(firsts.map(|run| Arc::clone(&run.part)));
             }
         }
     }

@@ -113,7 +113,7 @@ impl Shared {
         let results: Vec<_> =
             partitions.iter().flat_map(|p| p.state.lock().batches.results().collect::<Vec<_>>()).collect();
         self.wake_all();
-        for result in results.iter().filter(|result| !result.is_done()) {
+        for result in &results {
             result.wait().await;
         }
     }

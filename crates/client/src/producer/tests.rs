@@ -486,8 +486,9 @@ async fn invalid_records_are_named_in_a_batch() {
     let producer = producer(&nodes, &[("batch.size", "200")]);
     let good = producer.send(&to(0, "good")).await.unwrap();
     let bad = producer.send(&to(0, "bad")).await.unwrap();
-    assert_eq!(send_all(&producer, 0, 100).await, offsets(101)[1..]);
-    assert_eq!(good.done().await.unwrap().offset.0, 0);
+    let behind = producer.send(&to(0, "behind")).await.unwrap();
+    assert_eq!(send_all(&producer, 0, 100).await, offsets(102)[2..]);
+    assert_eq!([good.done().await.unwrap().offset.0, behind.done().await.unwrap().offset.0], [0, 1]);
     assert_eq!(bad.done().await.unwrap_err().to_string(), "INVALID_RECORD: no key");
 }
 
