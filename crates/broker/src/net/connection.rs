@@ -234,6 +234,8 @@ impl ConnectionTask {
                 continue;
             }
             if is_closed && refused.is_none() && !self.incoming.has_frame() {
+                // A request that must flush its records begins that when it is first polled.
+                let _ = self.pending.next().now_or_never();
                 return Ok(());
             }
             let is_written = self.write()?;
