@@ -91,7 +91,7 @@ impl Site<'_> {
         let data = self.cluster.dir.join("data");
         let forget = format!("forget --topics {TOPIC} --text {MARK} --yes");
         self.refuses(&stranger, &forget, "no topic that you may describe")?;
-        self.refuses(&clerk, &forget, "Delete")?;
+        self.refuses(&clerk, &forget, "needs DELETE on the topic")?;
         ensure!(!files_with(&data, MARK)?.is_empty(), "the search of files finds nothing");
         let ordered = self.run(&officer, &forget)?.ok()?.stdout;
         let id = ordered.split("The order ").nth(1).and_then(|rest| rest.split(' ').next());

@@ -87,43 +87,64 @@ pub(super) async fn search(
             })
             .await?;
         if is_compacted {
-            // Each replica compacts by itself, so a follower may have values that the leader no longer has.
-            let unread = reader
-                .read_followers(&topic, async |partition, epoch, record| {
-                    judge(&mut decoder, filter, record, |verdict, parts| {
-                        if verdict == Verdict::Found {
-                            found.add(partition, Run::of_record(record.offset, epoch));
-                            found.add_sample(partition, record.offset, parts);
-                            keys.extend(record.key.map(<[u8]>::to_vec));
-                        }
-                    })
-                    .await;
-                })
-                .await?;
-            for (broker, cause) in unread {
+            for (broker, cause) in
+                search_compacted(&mut reader, &topic, &mut decoder, filter, keys, &mut found, console).await?
+            {
                 writeln!(
                     console.err()?,
-                    "WARNING: {} is compacted, and broker {broker} was not searched: {cause}. It may keep an older value that the leader no longer has, so search again later.",
+                    "WARNING: {} is compacted, and broker {broker} was not searched to its end: {cause}. It may keep an older value that the leader no longer has, so search again later.",
                     topic.name
                 )?;
             }
         }
-        if !keys.is_empty() {
-            // Otherwise an older value of the key would count again. It may be in another partition, if partitions were added.
-            reader
-                .read(console, async |partition, epoch, record| {
-                    if record.key.is_some_and(|key| keys.contains(key)) {
-                        found.add(partition, Run::of_record(record.offset, epoch));
-                        let parts =
-                            [record.key, record.value].map(|bytes| RecordPart { bytes, decoded: None });
-                        found.add_sample(partition, record.offset, parts);
-                    }
-                })
-                .await?;
-        }
         topics.push(FoundInTopic { is_cut: reader.is_cut, ..found });
     }
     Ok(Found { topics, notice: decoder.take_notice() })
+}
+
+/// Adds what only followers have, since each replica compacts by itself, and all records of the found keys. Returns the brokers that
+/// could not be read, with the cause.
+async fn search_compacted(
+    reader: &mut Reader<'_>,
+    topic: &TopicDescription,
+    decoder: &mut Decoder,
+    filter: &RecordFilter,
+    mut keys: HashSet<Vec<u8>>,
+    found: &mut FoundInTopic,
+    console: &mut Console<'_>,
+) -> Result<BTreeMap<i32, String>, Stop> {
+    // If the leader has records that cannot be decoded, the user is warned already.
+    let (is_warned, mut undecoded) = (found.undecoded > 0, HashSet::new());
+    let mut unread = reader
+        .read_followers(topic, async |partition, epoch, record| {
+            let run = Run::of_record(record.offset, epoch);
+            judge(decoder, filter, record, |verdict, parts| match verdict {
+                Verdict::Found => {
+                    found.add(partition, run);
+                    found.add_sample(partition, record.offset, parts);
+                    keys.extend(record.key.map(<[u8]>::to_vec));
+                }
+                Verdict::Undecoded if !is_warned && undecoded.insert((partition, record.offset)) => {
+                    found.note(verdict, partition, run, parts);
+                }
+                Verdict::Undecoded | Verdict::Other => {}
+            })
+            .await;
+        })
+        .await?;
+    if !keys.is_empty() {
+        // Otherwise an older value of the key would count again. It may be in another partition, if partitions were added.
+        let mut add = async |partition, epoch, record: &Record<'_>| {
+            if record.key.is_some_and(|key| keys.contains(key)) {
+                found.add(partition, Run::of_record(record.offset, epoch));
+                let parts = [record.key, record.value].map(|bytes| RecordPart { bytes, decoded: None });
+                found.add_sample(partition, record.offset, parts);
+            }
+        };
+        reader.read(console, &mut add).await?;
+        unread.extend(reader.read_followers(topic, &mut add).await?);
+    }
+    Ok(unread)
 }
 
 async fn selected_topics(
@@ -266,8 +287,9 @@ impl<'a> Reader<'a> {
                     };
                     match read {
                         Ok(end) if end > next => next = end,
-                        // It gets all further records from the leader.
-                        Ok(_) => break,
+                        // Its high watermark is a moment behind the leader's.
+                        Ok(_) if described.in_sync.contains(&broker) => break,
+                        Ok(_) => drop(unread.insert(broker, format!("{partition} is not in sync"))),
                         Err(error) => drop(unread.insert(broker, format!("{partition}: {error:#}"))),
                     }
                 }
