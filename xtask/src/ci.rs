@@ -2,6 +2,7 @@
 //! those that mostly wait.
 
 use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
@@ -19,6 +20,9 @@ pub(crate) struct Options {
     /// Run only these steps
     #[arg(long, value_name = "STEP", value_delimiter = ',')]
     only: Vec<String>,
+    /// Remove the programs of the tests once they have passed, which frees several GB
+    #[arg(long)]
+    save_disk: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +86,9 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
 
     let mut times = Vec::new();
     let mut outcome = run_all(of(Kind::Alone), &mut times);
+    if outcome.is_ok() && options.save_disk {
+        outcome = remove_test_programs();
+    }
     if outcome.is_ok() {
         outcome = if of(Kind::Waits).next().is_some() && of(Kind::Computes).next().is_some() {
             let background =
@@ -179,6 +186,18 @@ fn clippy() -> anyhow::Result<()> {
 
 fn test() -> anyhow::Result<()> {
     shell::run(shell::cargo().args(["test", "--locked", "--workspace"]))
+}
+
+/// Of the files that cargo has built, only programs have no extension. All but tests have a second link in `target/debug`.
+fn remove_test_programs() -> anyhow::Result<()> {
+    for entry in fs::read_dir(shell::target_dir().join("debug/deps"))? {
+        let path = entry?.path();
+        let metadata = fs::metadata(&path)?;
+        if path.extension().is_none() && metadata.is_file() && metadata.nlink() == 1 {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 fn docs() -> anyhow::Result<()> {

@@ -19,7 +19,7 @@ pub(crate) const FULL: &str = "ottla-cli/full";
 pub(crate) enum For {
     /// For a person who needs only this program.
     Person,
-    /// For `ci`, whose tests have built all programs already. Building a release would take longer than it saves.
+    /// For `ci`, whose tests have built all libraries already. Building a release would take longer than it saves.
     Ci,
 }
 
@@ -57,15 +57,15 @@ fn build(profile: &str, flags: &[&str], package: &'static str, product: For) -> 
             cargo.args(["build", "--locked", "--package", package]).args(flags);
             profile
         }
-        // Cargo has built the binary of each package that has tests under `tests/`. The feature rebuilds only the one of Ottla.
+        // With examples, cargo chooses the features of dependencies as for tests, and so reuses their build. The feature rebuilds
+        // only the binary of Ottla.
         For::Ci => {
             cargo.args([
-                "test",
+                "build",
                 "--locked",
                 "--workspace",
-                "--test",
-                "*",
-                "--no-run",
+                "--bins",
+                "--examples",
                 "--quiet",
                 "--features",
                 FULL,

@@ -32,10 +32,13 @@ use std::process::ExitCode;
 
 use anyhow::ensure;
 use clap::Parser;
-use ottla_rival::{Product, Release, process};
+use ottla_rival::{Product, Release, files, process};
 use report::Report;
 use scenarios::{SCENARIOS, SLOW};
 use test_bed::TestBed;
+
+/// With less free disk, scenarios would fail or hang for causes that mislead.
+const FREE_MIB_MIN: u64 = 500;
 
 /// Runs real clients against a real node.
 #[derive(Debug, Parser)]
@@ -110,6 +113,12 @@ fn main() -> anyhow::Result<ExitCode> {
         let is_default = !(options.quick && SLOW.contains(&scenario.name));
         let is_wanted_unnamed = options.scenarios.is_empty() && is_default;
         if is_wanted_unnamed || options.scenarios.iter().any(|name| name == scenario.name) {
+            let free = files::free_mib(bed.work())?;
+            ensure!(
+                free >= FREE_MIB_MIN,
+                "the disk of {} is nearly full: {free} MiB are free",
+                bed.work().display()
+            );
             report.scenario(scenario, &bed);
         }
     }

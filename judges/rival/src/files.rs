@@ -24,6 +24,14 @@ pub fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     run(Command::new("cp").args(["-a", "--sparse=always"]).arg(from).arg(to))
 }
 
+/// The free space on the volume of a directory, in MiB.
+pub fn free_mib(dir: &Path) -> anyhow::Result<u64> {
+    let said =
+        Command::new("df").args(["-m", "--output=avail"]).arg(dir).output().context("cannot start df")?;
+    let said = String::from_utf8_lossy(&said.stdout);
+    said.lines().nth(1).and_then(|line| line.trim().parse().ok()).with_context(|| format!("df says {said}"))
+}
+
 /// How many lines of a log are shown in an error; a Java stack trace has about as many.
 const LINES: usize = 40;
 

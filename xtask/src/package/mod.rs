@@ -74,9 +74,14 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Builds the package and checks it.
+/// Builds the package and checks it. Its three copies of a large binary do not stay.
 pub(crate) fn smoke() -> anyhow::Result<()> {
-    check(&build(&programs::ottla(For::Ci)?, 1, "none", None)?.file)
+    check(&build(&programs::ottla(For::Ci)?, 1, "none", None)?.file)?;
+    Ok(fs::remove_dir_all(work_dir())?)
+}
+
+fn work_dir() -> PathBuf {
+    shell::target_dir().join("package")
 }
 
 /// A finished package.
@@ -103,7 +108,7 @@ pub(crate) fn build(
     compression: &str,
     portable: Option<&Portable>,
 ) -> anyhow::Result<Package> {
-    let work = shell::target_dir().join("package");
+    let work = work_dir();
     if work.exists() {
         fs::remove_dir_all(&work).with_context(|| format!("cannot remove {}", work.display()))?;
     }
