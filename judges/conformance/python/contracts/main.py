@@ -9,6 +9,7 @@ import queue
 import statistics
 import subprocess
 import sys
+import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -167,26 +168,28 @@ def subjects():
 
 
 def measure(node, work):
-    """The node's CPU time for the same records, in turns."""
+    """The node's CPU time for the same records, in short turns, since the speed of a shared machine drifts."""
+    clock = ~node.pid << 3 | 2  # What `clock_getcpuclockid` returns on Linux: it counts ended threads too.
 
-    def seconds(topic):
-        def now():
-            return sum(int(open(f"/proc/{node.pid}/task/{task}/schedstat").read().split()[0]) for task in os.listdir(f"/proc/{node.pid}/task")) / 1e9
-
-        before = now()
-        words = ["--payload-file", work / f"{topic}.txt", "--num-records", 1_000_000, "--throughput", -1]
+    def seconds(topic, codec):
+        before = time.clock_gettime(clock)
+        words = ["--payload-file", work / f"{topic}.txt", "--num-records", 200_000, "--throughput", -1]
         run(OTTLA, "producer-perf-test", "--topic", topic, *words, "--command-property", "bootstrap.servers=127.0.0.1:9092", f"compression.type={codec}")
-        return now() - before
+        return time.clock_gettime(clock) - before
+
+    def ratio(codec, order):
+        times = {topic: seconds(topic, codec) for topic in order}
+        return times["ids"] / times["plain"]
 
     topics = {"plain": {}, "ids": {"confluent.value.schema.validation": "true"}}
     for topic, config in topics.items():
         create(topic, config)
         id = register(f"{topic}-value", "AVRO", '"string"')
         (work / f"{topic}.txt").write_bytes(b"\n".join(framed(id, os.urandom(100).hex().encode()) for _ in range(1000)))
+    assert all(send(Producer(KAFKA), "ids", [b"no id"])), "the contract is not in force"
     for codec in "none", "lz4":
-        rounds = [[seconds(topic) for topic in topics] for _ in range(7)]
-        plain, ids = map(statistics.median, zip(*rounds, strict=True))
-        print(f"{codec}: {plain:.3f} s without a contract, {ids:.3f} s with the check of ids; {rounds}", file=sys.stderr)
+        ratios = [ratio(codec, sorted(topics, reverse=turn % 2 == 0)) for turn in range(60)]
+        print(f"{codec}: CPU time with the check of ids over that without; quartiles {statistics.quantiles(ratios)}", file=sys.stderr)
 
 
 def story(work):
