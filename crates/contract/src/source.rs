@@ -9,7 +9,7 @@ use ottla_schema::{Referenced, SchemaType};
 use crate::{Contract, UnusableSchema};
 
 /// How a record names its schema.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Wanted {
     /// By the id in its first bytes.
     Id(i32),
@@ -43,6 +43,15 @@ pub struct Registered {
     text: String,
     references: Result<Vec<Referenced>, String>,
     contract: OnceLock<Result<Contract, UnusableSchema>>,
+}
+
+/// Whether the checker is compiled does not count.
+impl PartialEq for Registered {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { id, subjects, schema_type, text, references, contract: _ } = self;
+        (id, subjects, schema_type, text, references)
+            == (&other.id, &other.subjects, &other.schema_type, &other.text, &other.references)
+    }
 }
 
 impl Registered {

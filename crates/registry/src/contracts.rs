@@ -1,7 +1,7 @@
 //! A node's own copy of the topic `_schemas`, for the contracts of its topics. It needs no registry on that node, and also reads the
 //! topic of Confluent's registry.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -29,8 +29,28 @@ pub struct SchemaCopy {
 struct Schemas {
     state: State,
     is_loaded: bool,
-    /// Those that records have named since the last change.
-    found: HashMap<Wanted, Arc<Registered>>,
+    /// Counts the records of the topic.
+    revision: u64,
+    /// Those that records have named, each with the revision at which it was last found. Every batch looks here, and to hash an id
+    /// costs more than to compare some.
+    found: BTreeMap<Wanted, (u64, Arc<Registered>)>,
+}
+
+impl Schemas {
+    fn replay(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
+        // The registry itself logs the records that it leaves out.
+        let _ = replay(&mut self.state, key, value);
+        self.revision += 1;
+    }
+
+    /// Finds a schema in the state. If it is as before, it keeps its checker, which an IO thread would have to compile again.
+    fn refresh(&mut self, wanted: &Wanted) -> Option<Arc<Registered>> {
+        let before = self.found.remove(wanted).map(|(_, schema)| schema);
+        let now = self.state.registered(wanted).filter(|_| self.is_loaded)?;
+        let schema = before.filter(|before| **before == now).unwrap_or_else(|| Arc::new(now));
+        self.found.insert(wanted.clone(), (self.revision, Arc::clone(&schema)));
+        Some(schema)
+    }
 }
 
 #[derive(Debug)]
@@ -79,11 +99,7 @@ async fn follow(topic: FollowedTopic, schemas: Arc<RwLock<Schemas>>) {
         let mut schemas = schemas.write();
         match event {
             TopicEvent::Records(records) => {
-                // The registry itself logs the records that it leaves out.
-                records
-                    .iter()
-                    .for_each(|record| drop(replay(&mut schemas.state, record.key(), record.value())));
-                schemas.found.clear();
+                records.iter().for_each(|record| schemas.replay(record.key(), record.value()));
             }
             TopicEvent::Loaded => schemas.is_loaded = true,
             // As in the registry: a topic with schemas was deleted by mistake, and records still have their ids.
@@ -93,19 +109,22 @@ async fn follow(topic: FollowedTopic, schemas: Arc<RwLock<Schemas>>) {
     }
 }
 
+fn find(schemas: &RwLock<Schemas>, wanted: &Wanted) -> Option<Arc<Registered>> {
+    {
+        let schemas = schemas.read();
+        match schemas.found.get(wanted) {
+            Some((revision, schema)) if *revision == schemas.revision => return Some(Arc::clone(schema)),
+            Some(_) => {}
+            // A flood of unknown ids must not take the lock from other topics.
+            None => drop(schemas.state.registered(wanted)?),
+        }
+    }
+    schemas.write().refresh(wanted)
+}
+
 impl SchemaSource for SchemaCopy {
     fn find(&self, wanted: &Wanted) -> Option<Arc<Registered>> {
-        {
-            let schemas = self.schemas.read();
-            if let Some(found) = schemas.found.get(wanted) {
-                return Some(Arc::clone(found));
-            }
-            // A flood of unknown ids must not take the lock from other topics.
-            schemas.state.registered(wanted)?;
-        }
-        let mut schemas = self.schemas.write();
-        let found = Arc::new(schemas.is_loaded.then(|| schemas.state.registered(wanted))??);
-        Some(Arc::clone(schemas.found.entry(wanted.clone()).or_insert(found)))
+        find(&self.schemas, wanted)
     }
 
     fn catch_up(&self) -> CatchUp {
@@ -117,5 +136,59 @@ impl SchemaSource for SchemaCopy {
             runtime.spawn(async move { topic.catch_up().await.map_err(|error| error.to_string()) })
         });
         Box::pin(async move { caught_up?.await.map_err(|error| error.to_string())? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn loaded() -> RwLock<Schemas> {
+        RwLock::new(Schemas { is_loaded: true, ..Schemas::default() })
+    }
+
+    /// Writes a version of a subject, or with `None` deletes it for good.
+    fn write(schemas: &RwLock<Schemas>, subject: &str, version: i32, id: Option<i32>) {
+        let key = json!({"keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1});
+        let value = id.map(|id| {
+            let schema = json!({"type": "fixed", "name": "F", "size": id}).to_string();
+            json!({"subject": subject, "version": version, "id": id, "schema": schema, "deleted": false})
+                .to_string()
+        });
+        schemas.write().replay(Some(key.to_string().as_bytes()), value.as_deref().map(str::as_bytes));
+    }
+
+    #[test]
+    fn checker_outlives_other_registrations() {
+        let schemas = loaded();
+        write(&schemas, "orders", 1, Some(1));
+        let before = find(&schemas, &Wanted::Id(1)).unwrap();
+        write(&schemas, "payments", 1, Some(2));
+        assert!(Arc::ptr_eq(&before, &find(&schemas, &Wanted::Id(1)).unwrap()));
+    }
+
+    #[test]
+    fn found_schema_follows_changes() {
+        let schemas = loaded();
+        let latest = || find(&schemas, &Wanted::Latest("orders".into())).map(|schema| schema.id);
+        let subjects = || find(&schemas, &Wanted::Id(1)).map_or(0, |schema| schema.subjects.len());
+        write(&schemas, "orders", 1, Some(1));
+        assert_eq!((latest(), subjects()), (Some(1), 1));
+        write(&schemas, "orders", 2, Some(2));
+        write(&schemas, "payments", 1, Some(1));
+        assert_eq!((latest(), subjects()), (Some(2), 2));
+        for (subject, version) in [("orders", 1), ("orders", 2), ("payments", 1)] {
+            write(&schemas, subject, version, None);
+        }
+        assert_eq!((latest(), subjects()), (None, 0));
+    }
+
+    #[test]
+    fn no_schema_before_the_topic_is_read() {
+        let schemas = RwLock::default();
+        write(&schemas, "orders", 1, Some(1));
+        assert_eq!(find(&schemas, &Wanted::Id(1)), None);
     }
 }
