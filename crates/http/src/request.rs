@@ -113,7 +113,7 @@ impl HttpRequest<'_> {
         tls: &(impl ClientTls + Sync),
         limit: Duration,
     ) -> io::Result<HttpResponse> {
-        self.exchange(tls.client_tls(), Proxy::None, limit).await
+        self.exchange(tls.client_tls().as_ref(), Proxy::None, limit).await
     }
 
     /// As [`send_protected`](Self::send_protected), for a server outside the cluster: through the [proxy](Proxy::Environment) that the
@@ -128,7 +128,7 @@ impl HttpRequest<'_> {
         limit: Duration,
     ) -> io::Result<HttpResponse> {
         let proxy = if self.has_ticket() { Proxy::None } else { Proxy::Environment };
-        self.exchange(tls.client_tls(), proxy, limit).await
+        self.exchange(tls.client_tls().as_ref(), proxy, limit).await
     }
 
     fn has_ticket(&self) -> bool {

@@ -50,7 +50,7 @@ impl HttpStream {
         tls: &(impl ClientTls + Sync),
         limit: Duration,
     ) -> io::Result<Self> {
-        Self::open(host, path, body, headers, tls.client_tls(), limit).await
+        Self::open(host, path, body, headers, tls.client_tls().as_ref(), limit).await
     }
 
     fn open(

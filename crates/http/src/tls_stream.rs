@@ -16,12 +16,12 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 /// Settings that may have TLS for a client's connections.
 pub trait ClientTls {
     /// None for connections without TLS.
-    fn client_tls(&self) -> Option<&Arc<ClientConfig>>;
+    fn client_tls(&self) -> Option<Arc<ClientConfig>>;
 }
 
 impl ClientTls for Option<Arc<ClientConfig>> {
-    fn client_tls(&self) -> Option<&Arc<ClientConfig>> {
-        self.as_ref()
+    fn client_tls(&self) -> Option<Arc<ClientConfig>> {
+        self.clone()
     }
 }
 

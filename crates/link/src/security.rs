@@ -14,6 +14,7 @@ use ottla_tls::{TlsError, TlsSettings, rustls};
 use ottla_wire::api::sasl_authenticate::SaslAuthenticateRequest;
 use ottla_wire::api::sasl_handshake::SaslHandshakeRequest;
 use ottla_wire::{ErrorCode, Versions};
+use parking_lot::RwLock;
 use rustix::rand::{GetRandomFlags, getrandom};
 use tokio::io::BufReader;
 use tokio::time::Instant;
@@ -58,9 +59,21 @@ pub enum LoginCredentials {
 /// How connections are protected. By default they have neither TLS nor a login.
 #[derive(Clone, Default)]
 pub struct Security {
-    tls: Option<(TlsSettings, Arc<rustls::ClientConfig>)>,
+    /// Clones share it, so that a [renewal](Self::renew) reaches all.
+    tls: Option<Arc<RwLock<Tls>>>,
     login: Option<Login>,
     delegation: Option<Delegation>,
+}
+
+struct Tls {
+    settings: TlsSettings,
+    config: Arc<rustls::ClientConfig>,
+}
+
+impl Tls {
+    fn read(settings: TlsSettings) -> Result<Self, TlsError> {
+        Ok(Self { config: settings.client()?, settings })
+    }
 }
 
 /// A message by which a node, after its own login, gives a connection the rights of a user.
@@ -96,23 +109,23 @@ impl Delegation {
 
 impl fmt::Debug for Security {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let tls = self.tls.as_ref().map(|(settings, _)| settings);
-        f.debug_struct("Security").field("tls", &tls).field("login", &self.login).finish()
+        f.debug_struct("Security").field("tls", &self.tls_settings()).field("login", &self.login).finish()
     }
 }
 
 impl PartialEq for Security {
     fn eq(&self, other: &Self) -> bool {
-        let settings = |security: &Self| security.tls.as_ref().map(|(settings, _)| settings.clone());
-        settings(self) == settings(other) && self.login == other.login && self.delegation == other.delegation
+        self.tls_settings() == other.tls_settings()
+            && self.login == other.login
+            && self.delegation == other.delegation
     }
 }
 
 impl Eq for Security {}
 
 impl ClientTls for Security {
-    fn client_tls(&self) -> Option<&Arc<rustls::ClientConfig>> {
-        self.tls.as_ref().map(|(_, config)| config)
+    fn client_tls(&self) -> Option<Arc<rustls::ClientConfig>> {
+        self.tls.as_ref().map(|tls| Arc::clone(&tls.read().config))
     }
 }
 
@@ -123,8 +136,25 @@ impl Security {
     ///
     /// A store cannot be read.
     pub fn new(tls: Option<TlsSettings>, login: Option<Login>) -> Result<Self, TlsError> {
-        let with_config = |settings: TlsSettings| settings.client().map(|config| (settings, config));
-        Ok(Self { tls: tls.map(with_config).transpose()?, login, delegation: None })
+        let tls = tls.map(Tls::read).transpose()?.map(|tls| Arc::new(RwLock::new(tls)));
+        Ok(Self { tls, login, delegation: None })
+    }
+
+    /// Reads the stores of these settings for new connections, also those of clones. Without TLS it does nothing.
+    ///
+    /// # Errors
+    ///
+    /// A store cannot be read. The old ones stay in use.
+    pub fn renew(&self, settings: TlsSettings) -> Result<(), TlsError> {
+        if let Some(tls) = &self.tls {
+            let renewed = Tls::read(settings)?;
+            *tls.write() = renewed;
+        }
+        Ok(())
+    }
+
+    fn tls_settings(&self) -> Option<TlsSettings> {
+        self.tls.as_ref().map(|tls| tls.read().settings.clone())
     }
 
     /// The same settings for connections that act for a user. They must be those of a node.
@@ -172,11 +202,11 @@ impl Security {
         stream: Box<dyn Transport>,
         host: &str,
     ) -> Result<Box<dyn Transport>, ConnectionError> {
-        let Some((_, config)) = &self.tls else { return Ok(stream) };
+        let Some(config) = self.client_tls() else { return Ok(stream) };
         let failed = |problem: String| ConnectionError::Tls { host: host.to_owned(), problem };
         let name = ServerName::try_from(host.to_owned()).map_err(|error| failed(error.to_string()))?;
         let stream = BufReader::with_capacity(ENCRYPTED_READ_BYTES, stream);
-        let connected = TlsConnector::from(Arc::clone(config)).connect(name, stream).await;
+        let connected = TlsConnector::from(config).connect(name, stream).await;
         let stream = connected.map_err(|error| failed(explain(&error)))?;
         Ok(Box::new(stream))
     }

@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 
 use super::{ConnectionOptions, ConnectionTask, RequestMemory};
-use crate::security::ListenerSecurity;
+use crate::security::{ListenerSecurity, NodeLogins};
 use crate::testing::Rig;
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -134,6 +134,28 @@ async fn tls_without_and_with_a_certificate() {
     };
     let known = Security::new(Some(known), None).unwrap();
     assert_eq!(scene.connect(&known).await.unwrap(), "User:CN=server,OU=Streams,O=Example\\, Inc.,C=DE");
+}
+
+#[tokio::test]
+async fn node_shows_its_renewed_certificate() {
+    let config = |keystore: &str| {
+        let file = format!(
+            "process.roles=broker\nnode.id=2\ncontroller.listener.names=CONTROLLER\n\
+             controller.quorum.bootstrap.servers=localhost:9093\nlisteners=IN://:9092\ninter.broker.listener.name=IN\n\
+             listener.security.protocol.map=IN:SSL,CONTROLLER:SSL\nssl.keystore.type=PEM\nssl.keystore.location={STORES}/{keystore}\n\
+             ssl.truststore.type=PEM\nssl.truststore.location={STORES}/ca.pem"
+        );
+        ServerConfig::from_properties("server.properties", file.as_bytes()).unwrap()
+    };
+    let scene = Scene::new(SecurityProtocol::Ssl, "ssl.client.auth=required\n");
+    let logins = NodeLogins::new(&config("own.pem")).unwrap();
+    let in_use = [logins.brokers.clone(), logins.controllers.clone()];
+    for (keystore, is_trusted) in [("own.pem", false), ("server.pem", true), ("missing.pem", true)] {
+        logins.reload(&config(keystore));
+        for security in &in_use {
+            assert_eq!(scene.connect(security).await.is_ok(), is_trusted, "{keystore}");
+        }
+    }
 }
 
 #[tokio::test]

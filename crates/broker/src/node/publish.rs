@@ -13,7 +13,7 @@ use ottla_wire::Uuid;
 use crate::net::Gates;
 use crate::partitions::{Partition, Partitions};
 use crate::quotas::Quotas;
-use crate::security::{AccessControl, ListenerSecurity};
+use crate::security::{AccessControl, ListenerSecurity, NodeLogins};
 
 /// Applies changes to the partitions.
 pub(super) struct PartitionsPublisher {
@@ -132,18 +132,23 @@ impl MetadataPublisher for QuotasPublisher {
     }
 }
 
-/// Reloads the certificates of listeners when the configuration changes.
+/// Reloads the certificates of listeners, and of connections to other nodes, when the configuration changes.
 pub(super) struct CertificatesPublisher {
     listeners: Vec<Arc<ListenerSecurity>>,
+    logins: NodeLogins,
     config: Arc<DynamicConfig>,
     /// The configuration that was applied last.
     applied: Arc<ServerConfig>,
 }
 
 impl CertificatesPublisher {
-    pub(super) fn new(listeners: Vec<Arc<ListenerSecurity>>, config: Arc<DynamicConfig>) -> Self {
+    pub(super) fn new(
+        listeners: Vec<Arc<ListenerSecurity>>,
+        logins: NodeLogins,
+        config: Arc<DynamicConfig>,
+    ) -> Self {
         let applied = config.current();
-        Self { listeners, config, applied }
+        Self { listeners, logins, config, applied }
     }
 }
 
@@ -152,6 +157,7 @@ impl MetadataPublisher for CertificatesPublisher {
         let config = self.config.current();
         if !Arc::ptr_eq(&self.applied, &config) {
             self.listeners.iter().for_each(|listener| listener.reload(&config));
+            self.logins.reload(&config);
             self.applied = config;
         }
     }

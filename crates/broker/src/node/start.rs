@@ -72,7 +72,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
 
     let logins = NodeLogins::new(&config)?;
     let access = AccessControl::new(&config, &options.clock).map_err(SuperUserError)?;
-    let links = open_links(&options.written, &config, logins).map_err(StartError::Thread)?;
+    let links = open_links(&options.written, &config, logins.clone()).map_err(StartError::Thread)?;
     let (suspects, suspected) = Suspects::new();
     let suspects = Some(suspects).filter(|_| config.keys.quorum.ottla_quick_failover_enable);
     let network = QuorumNetwork { links: Arc::<Links>::clone(&links), suspects: suspects.clone() };
@@ -100,11 +100,12 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
 
     let listeners = sockets.iter().map(BoundListener::of).collect();
     let metrics_address = metrics.as_ref().map(MetricsEndpoint::address);
-    let publishers = publishers(&broker, &coordinators, &securities, &parts.peers);
+    let publishers = publishers(&broker, &coordinators, &securities, &logins, &parts.peers);
     let is_controller =
         |name: &&ListenerName| config.listeners.controller_listener_names.contains(&name.to_string());
     let for_clients = securities.iter().filter(|(name, _)| !is_controller(name));
-    let access = LocalAccess::new(&broker, for_clients.map(|(_, security)| Arc::clone(security)));
+    let access =
+        LocalAccess::new(&broker, logins.brokers, for_clients.map(|(_, security)| Arc::clone(security)));
     let (stop, stopped) = watch::channel(false);
     let prober = Arc::clone(&parts.prober);
     let serving =
@@ -334,10 +335,12 @@ fn publishers(
     broker: &Arc<Broker>,
     coordinators: &Coordinators,
     securities: &Securities,
+    logins: &NodeLogins,
     peers: &Arc<dyn Peers>,
 ) -> Vec<Box<dyn MetadataPublisher>> {
     let config = || Arc::clone(&broker.dynamic_config);
-    let certificates = CertificatesPublisher::new(securities.values().cloned().collect(), config());
+    let certificates =
+        CertificatesPublisher::new(securities.values().cloned().collect(), logins.clone(), config());
     vec![
         Box::new(PartitionsPublisher::new(Arc::clone(&broker.partitions), config())),
         // Coordinators come after the partitions, since they load their logs.

@@ -9,7 +9,7 @@ use ottla_sasl::{Mechanism, ScramCredential, ScramMechanism, Secret};
 use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceType};
 
 use super::delegation::node_principal;
-use super::{Access, ListenerSecurity, NodeLogins, SecurityError};
+use super::{Access, ListenerSecurity};
 use crate::api::Connection;
 use crate::broker::Broker;
 
@@ -18,6 +18,7 @@ use crate::broker::Broker;
 #[derive(Clone)]
 pub struct LocalAccess {
     broker: Weak<Broker>,
+    login: Security,
     /// Those of the listeners for clients.
     listeners: Arc<[Arc<ListenerSecurity>]>,
 }
@@ -61,9 +62,10 @@ impl LocalAccess {
     /// The clients of a node, as long as it runs.
     pub(crate) fn new(
         broker: &Arc<Broker>,
+        login: Security,
         listeners: impl IntoIterator<Item = Arc<ListenerSecurity>>,
     ) -> Self {
-        Self { broker: Arc::downgrade(broker), listeners: listeners.into_iter().collect() }
+        Self { broker: Arc::downgrade(broker), login, listeners: listeners.into_iter().collect() }
     }
 
     /// Whether a user could log in with this password at one of the node's listeners for clients, by PLAIN or SCRAM. SCRAM's hash takes a
@@ -162,15 +164,14 @@ impl LocalAccess {
         account.map_or(Duration::ZERO, |account| broker.quotas.charge_bytes(kind, &account, bytes))
     }
 
-    /// The login with which this node connects to the brokers of its cluster, itself included.
+    /// The login with which this node connects to the brokers of its cluster, itself included. It follows renewed certificates.
     ///
     /// # Errors
     ///
-    /// A key store or trust store cannot be read any more, or the node has stopped.
+    /// The node has stopped.
     pub fn login(&self) -> Result<Security, String> {
-        let broker = self.broker.upgrade().ok_or("the node has stopped")?;
-        let logins = NodeLogins::new(&broker.config);
-        logins.map(|logins| logins.brokers).map_err(|error: SecurityError| error.to_string())
+        self.broker.upgrade().ok_or("the node has stopped")?;
+        Ok(self.login.clone())
     }
 }
 
@@ -210,7 +211,11 @@ mod tests {
         let security = |endpoint: &Endpoint| {
             Arc::new(ListenerSecurity::new(config, endpoint, &rig.broker.metadata).unwrap())
         };
-        let access = LocalAccess::new(&rig.broker, config.listeners.listeners.iter().map(security));
+        let access = LocalAccess::new(
+            &rig.broker,
+            Security::default(),
+            config.listeners.listeners.iter().map(security),
+        );
         assert_eq!(
             [("alice", "pencil"), ("alice", "pen"), ("bob", "pencil")]
                 .map(|(user, word)| access.has_password(user, word)),
@@ -236,7 +241,11 @@ mod tests {
             let security = |endpoint: &Endpoint| {
                 Arc::new(ListenerSecurity::new(config, endpoint, &rig.broker.metadata).unwrap())
             };
-            let access = LocalAccess::new(&rig.broker, config.listeners.broker_listeners().map(security));
+            let access = LocalAccess::new(
+                &rig.broker,
+                Security::default(),
+                config.listeners.broker_listeners().map(security),
+            );
             ["node", "tool", "ann"].map(|user| access.has_password(user, "x"))
         };
         assert_eq!(accepted("SASL_PLAINTEXT"), [false, false, true]);
@@ -268,7 +277,7 @@ mod tests {
     #[test]
     fn topics_need_rules_only_with_an_authorizer() {
         let allows = |rig: &Rig, user: &str, topic: &str| {
-            let access = LocalAccess::new(&rig.broker, []);
+            let access = LocalAccess::new(&rig.broker, Security::default(), []);
             access.allows(
                 &Caller::new(Principal::user(user), HOST),
                 AclOperation::Write,
@@ -306,7 +315,7 @@ mod tests {
     #[test]
     fn bytes_are_charged_to_the_user() {
         let rig = Rig::new();
-        let access = LocalAccess::new(&rig.broker, []);
+        let access = LocalAccess::new(&rig.broker, Security::default(), []);
         let charge = |user: &str| access.charge(&Principal::user(user), QuotaKind::Produce, 100_000);
         assert_eq!(charge("webhook.a"), Duration::ZERO);
         let mut limits = ClientQuotas::new();
@@ -320,7 +329,7 @@ mod tests {
     #[test]
     fn stopped_node_allows_nothing() {
         let rig = Rig::new();
-        let access = LocalAccess::new(&rig.broker, []);
+        let access = LocalAccess::new(&rig.broker, Security::default(), []);
         drop(rig);
         assert!(!access.allows(&Caller::local_anonymous(), AclOperation::Write, ResourceType::Topic, "t"));
         assert_eq!(access.login().err().as_deref(), Some("the node has stopped"));

@@ -1,8 +1,9 @@
 //! TLS and logins of this node's connections to other nodes.
 
-use ottla_config::{Endpoint, ServerConfig};
+use ottla_config::{Endpoint, ListenerName, ServerConfig};
 use ottla_link::{Login, LoginCredentials, Security};
 use ottla_sasl::{Credentials, Mechanism};
+use tracing::warn;
 
 use super::listener::{SecurityError, SecurityProblem, login_module, tls_settings};
 
@@ -23,7 +24,7 @@ impl NodeLogins {
     /// The configuration of a login is incomplete, or a key store or trust store cannot be read.
     pub(crate) fn new(config: &ServerConfig) -> Result<Self, SecurityError> {
         let listeners = &config.listeners;
-        let endpoint = |listener: &ottla_config::ListenerName, protocol| Endpoint {
+        let endpoint = |listener: &ListenerName, protocol| Endpoint {
             listener: listener.clone(),
             security_protocol: protocol,
             host: None,
@@ -35,12 +36,10 @@ impl NodeLogins {
             true => security(config, &brokers, &config.keys.sasl.sasl_mechanism_inter_broker_protocol)?,
             false => Security::default(),
         };
-        let controllers = listeners.controller_listener_names.first();
-        let controllers =
-            controllers.and_then(|name| ottla_config::ListenerName::new(name)).and_then(|name| {
-                let protocol = *listeners.security_protocols.get(&name)?;
-                Some(endpoint(&name, protocol))
-            });
+        let controllers = controller_listener(config).and_then(|name| {
+            let protocol = *listeners.security_protocols.get(&name)?;
+            Some(endpoint(&name, protocol))
+        });
         let mechanism = &config.keys.kraft.sasl_mechanism_controller_protocol;
         let controllers = match controllers {
             Some(endpoint) => security(config, &endpoint, mechanism)?,
@@ -48,6 +47,27 @@ impl NodeLogins {
         };
         Ok(Self { brokers, controllers })
     }
+
+    /// Reads the key stores and trust stores again, as the [listeners](super::ListenerSecurity::reload) do: other nodes that ask
+    /// for a certificate would refuse the old one once it has expired.
+    pub(crate) fn reload(&self, config: &ServerConfig) {
+        let renew = |security: &Security, listener: &ListenerName| {
+            let read = || {
+                Ok::<_, SecurityProblem>(security.renew(tls_settings(&config.for_listener(listener)?.ssl))?)
+            };
+            if let Err(error) = read() {
+                warn!(%listener, %error, "cannot reload certificates for connections to other nodes: the old ones stay in use");
+            }
+        };
+        renew(&self.brokers, &config.listeners.inter_broker_listener);
+        if let Some(listener) = controller_listener(config) {
+            renew(&self.controllers, &listener);
+        }
+    }
+}
+
+fn controller_listener(config: &ServerConfig) -> Option<ListenerName> {
+    ListenerName::new(config.listeners.controller_listener_names.first()?)
 }
 
 fn security(config: &ServerConfig, endpoint: &Endpoint, mechanism: &str) -> Result<Security, SecurityError> {

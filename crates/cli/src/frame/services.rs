@@ -171,7 +171,7 @@ impl Arguments {
 
 /// The trust store and key store of a client's properties, also if its protocol has no TLS.
 pub(crate) fn tls_of(properties: &ClientProperties) -> anyhow::Result<Arc<rustls::ClientConfig>> {
-    config_of(properties)?.security.client_tls().cloned().map_or_else(|| stores(properties, ""), Ok)
+    config_of(properties)?.security.client_tls().map_or_else(|| stores(properties, ""), Ok)
 }
 
 /// Completes the settings of a formatter or reader by the login and the stores of its client, if that has any. The client's registry
