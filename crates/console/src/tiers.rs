@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use ottla_client::admin::{IsolationLevel, LogDir, OffsetSpec, Results};
 use ottla_client::{Admin, ClientError, TopicPartition};
-use ottla_remote::report::TierReport;
+use ottla_tiered::report::TierReport;
 use ottla_wire::KafkaString;
 
 use crate::core::tiers::{PartitionTiers, Tiers};

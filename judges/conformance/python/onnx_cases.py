@@ -1,7 +1,7 @@
 """Trains models, exports them as ONNX, and writes down what their own libraries and ONNX Runtime predict.
 
     pip install -r onnx_requirements.txt
-    python onnx_cases.py crates/onnx/fixtures                      # the committed cases
+    python onnx_cases.py crates/sql/onnx/fixtures                      # the committed cases
     python onnx_cases.py /tmp/cases --all --seed 7 --scale 5 --rows 200
     ONNX_CASES=/tmp/cases cargo test -p ottla-onnx --lib folder
 

@@ -1,6 +1,6 @@
 //! Runs the same bytes through both codecs, for every message and version that both know.
 
-#[path = "../../../crates/wire/tests/generate/mod.rs"]
+#[path = "../../../crates/protocol/wire/tests/generate/mod.rs"]
 mod generate;
 
 use std::io::{BufRead, BufReader, Write};

@@ -78,7 +78,7 @@ pub(super) async fn show(context: &Context, topic: &str) -> Answer {
     };
     Ok(reply(&json!({
         "name": topic,
-        "isInternal": description.is_internal || topic == ottla_remote::METADATA_TOPIC,
+        "isInternal": description.is_internal || topic == ottla_tiered::METADATA_TOPIC,
         "isForDeadLetters": is_for_dead_letters(topic),
         "partitions": partitions.collect::<Vec<_>>(),
         "settings": settings,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::TopicPartition;
-use ottla_remote::report::{Problem, TierReport, TieredPartition};
+use ottla_tiered::report::{Problem, TierReport, TieredPartition};
 
 use super::concern::{Concern, Moment, count, grouped, names};
 
@@ -182,7 +182,7 @@ impl StoreFailure {
             "read" => format!("Reading from {store}"),
             "delete" => format!("Deleting from {store}"),
             "erase" => format!("Erasing records in {store}"),
-            "metadata" => format!("Access to the topic {}", ottla_remote::METADATA_TOPIC),
+            "metadata" => format!("Access to the topic {}", ottla_tiered::METADATA_TOPIC),
             _ => format!("Tiered storage in {store}"),
         };
         format!("{what} has failed since {since}: {}", self.cause())

@@ -97,7 +97,7 @@ fn check_patches(mut batch: BatchMut<'_>) {
 }
 
 pub(super) fn seeds() -> Vec<Vec<u8>> {
-    let kafka = include_str!("../../../../crates/record/testdata/kafka-batches.txt").lines();
+    let kafka = include_str!("../../../../crates/protocol/record/testdata/kafka-batches.txt").lines();
     let hex = kafka.filter(|line| !line.starts_with('#')).filter_map(|line| line.split(' ').nth(2));
     let byte = |hex: &str, at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex digits");
     let kafka = hex.map(|hex| (0..hex.len()).step_by(2).map(|at| byte(hex, at)).collect());

@@ -38,8 +38,8 @@ fn run(input: &[u8]) {
 
 /// The recorded logs with which the connector is tested: each description of a table with its rows.
 const RECORDED: [&str; 2] = [
-    include_str!("../../../../crates/connectors/src/mysql/recorded/mariadb.tsv"),
-    include_str!("../../../../crates/connectors/src/mysql/recorded/mysql.tsv"),
+    include_str!("../../../../crates/connect/connectors/src/mysql/recorded/mariadb.tsv"),
+    include_str!("../../../../crates/connect/connectors/src/mysql/recorded/mysql.tsv"),
 ];
 const KIND: usize = 4;
 const TABLE_MAP: u8 = 19;

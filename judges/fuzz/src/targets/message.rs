@@ -56,7 +56,7 @@ pub(super) fn assert_is_of_tags(error: &EncodeError) {
 
 /// Every message with all fields set, as Kafka wrote it.
 fn seeds() -> Vec<Vec<u8>> {
-    let vectors = include_str!("../../../../crates/wire/tests/fixtures/drawn-vectors.tsv").lines();
+    let vectors = include_str!("../../../../crates/protocol/wire/tests/fixtures/drawn-vectors.tsv").lines();
     let seed = |line: &str| {
         let mut columns = line.split('\t');
         let name = columns.next()?;

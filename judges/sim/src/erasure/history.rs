@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_erasure::{Offsets, Run};
+use ottla_forget::{Offsets, Run};
 use ottla_io::sim::Dice;
 use ottla_log::config::LogConfig;
 use ottla_log::log::{LeaderAppendOptions, Log};

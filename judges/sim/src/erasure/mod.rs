@@ -17,7 +17,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use ottla_erasure::Offsets;
+use ottla_forget::Offsets;
 use ottla_io::Disk as _;
 use ottla_io::sim::{Dice, Names, PlantedBug, SimClock, SimDisk};
 use ottla_log::cleaner::{CleanError, Erasure, remove_deleted_files};

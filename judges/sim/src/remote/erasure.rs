@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use ottla_erasure::{Offsets, Run};
+use ottla_forget::{Offsets, Run};
 use ottla_record::{Decompressor, LeaderEpoch, Offset};
-use ottla_remote::{ErasureView, SegmentState};
+use ottla_tiered::{ErasureView, SegmentState};
 
 use super::Plant;
 use super::truth::{Batch, Content};

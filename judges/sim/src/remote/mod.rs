@@ -1,7 +1,7 @@
 //! Simulator of tiered storage.
 //!
 //! Three nodes keep one partition in real logs on simulated disks. They copy, expire and read its segments with the steps of
-//! [`ottla_remote`], on a store in memory. Nodes are killed, lose power or their disk, lag behind both kinds of metadata, and move the
+//! [`ottla_tiered`], on a store in memory. Nodes are killed, lose power or their disk, lag behind both kinds of metadata, and move the
 //! log between directories. The topic changes its leader and configuration, and is deleted and created anew. A step may sleep for
 //! long, fail, or be dropped at any `await`. The rules:
 //!

@@ -12,7 +12,7 @@ use ottla_log::log::{LogHandle, LogSlice, lock};
 use ottla_log::manager::{CreateLog, LogKind, LogManager, ManagerOptions, RemoveLog, flush_log};
 use ottla_log::paths::TopicPartition;
 use ottla_record::Timestamp;
-use ottla_remote::{Cache, CacheOptions, Catalog};
+use ottla_tiered::{Cache, CacheOptions, Catalog};
 
 use super::world::{Image, TOPIC, text};
 

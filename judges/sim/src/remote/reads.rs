@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_log::log::{FetchIsolation, LogHandle, LogRead, LogSlice, ReadError, ReadOptions, lock};
 use ottla_log::offsets::LogOffsetMetadata;
 use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp};
-use ottla_remote::{Cache, LogView, RemoteRead, RemoteRecords, Segments, Unavailable};
+use ottla_tiered::{Cache, LogView, RemoteRead, RemoteRecords, Segments, Unavailable};
 
 use super::erasure::check_filtered;
 use super::truth::{Batch, Content};

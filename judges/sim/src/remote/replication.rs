@@ -15,8 +15,8 @@ use ottla_record::{
     BatchBuilder, BatchSettings, Compressor, EndTxnMarker, LeaderEpoch, MarkerSettings, NewRecord, Offset,
     ProducerId, Timestamp, TransactionResult,
 };
-use ottla_remote::RemoteSegment;
 use ottla_replica::{Answer, FetchPosition, Follower, FollowerLog, LeaderBounds, Step};
+use ottla_tiered::RemoteSegment;
 use ottla_wire::ErrorCode;
 
 use super::Plant;

@@ -12,7 +12,7 @@ use ottla_log::config::{LogConfig, TierConfig, Tiering};
 use ottla_log::log::{FetchIsolation, lock};
 use ottla_log::manager::flush_log;
 use ottla_record::{Offset, ProducerId, Timestamp};
-use ottla_remote::{
+use ottla_tiered::{
     Cache, Copier, LogView, PartitionId, TierError, Unavailable, erase, expire, sweep_deleted_topic,
 };
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord, Offset, Timestamp};
-use ottla_remote::{Catalog, Format, Layout, PartitionId, RemoteSegment, SegmentState, TierError};
+use ottla_tiered::{Catalog, Format, Layout, PartitionId, RemoteSegment, SegmentState, TierError};
 use ottla_wire::Uuid;
 use ottla_wire::remote::RemoteLogRecord;
 

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
-use ottla_erasure::Offsets;
+use ottla_forget::Offsets;
 use ottla_log::config::Tiering;
 use ottla_log::log::{Log, lock};
 use ottla_record::Timestamp;
-use ottla_remote::{
+use ottla_tiered::{
     Cache, LogParts, Objects, PartitionId, SegmentState, Segments, Tier, TierError, TierSettings,
 };
 use ottla_wire::remote::RemoteLogRecord;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use ottla_log::config::LogConfig;
 use ottla_log::log::Log;
 use ottla_record::{LeaderEpoch, Offset, ProducerId};
-use ottla_remote::{RemoteSegment, SegmentState, Segments};
+use ottla_tiered::{RemoteSegment, SegmentState, Segments};
 
 /// Producers below this id are idempotent, the others transactional.
 pub(super) const FIRST_TRANSACTIONAL: i64 = 3;

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ottla_erasure::Offsets;
+use ottla_forget::Offsets;
 use ottla_io::Clock as _;
 use ottla_io::sim::{Dice, SimClock};
 use ottla_log::config::{LogConfig, TierConfig, Tiering};
@@ -12,7 +12,7 @@ use ottla_log::leader_epoch::EpochEntry;
 use ottla_log::log::{LogHandle, lock};
 use ottla_log::manager::{CloseOptions, delete_old_segments};
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
-use ottla_remote::{
+use ottla_tiered::{
     CacheOptions, CustomField, Format, Layout, PartitionId, RemoteSegment, SegmentState, TierSettings,
     note_copies,
 };

@@ -12,7 +12,7 @@ use jiff::{Timestamp, Zoned};
 use ottla_backup::{Backup, BackupError, Manifest, RunOptions, back_up, verify};
 use ottla_client::Admin;
 use ottla_mirror::{Filter, Settings, count};
-use ottla_objects::StoreSettings;
+use ottla_object_stores::StoreSettings;
 
 use crate::frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use ottla_client::Admin;
-use ottla_objects::{Store, StoreSettings};
-use ottla_remote::{Catalog, Format, Layout, RemoteSegment, SegmentState};
+use ottla_object_stores::{Store, StoreSettings};
+use ottla_tiered::{Catalog, Format, Layout, RemoteSegment, SegmentState};
 
 use super::remote::printable;
 use super::segments::SegmentReader;

@@ -9,7 +9,7 @@ use ottla_client::admin::{
 };
 use ottla_client::{Admin, TopicPartition};
 use ottla_console::{PartitionTiers, Tiers};
-use ottla_remote::{Catalog, METADATA_TOPIC, SegmentState};
+use ottla_tiered::{Catalog, METADATA_TOPIC, SegmentState};
 use ottla_wire::KafkaString;
 
 use super::segments::SegmentReader;
@@ -143,7 +143,7 @@ pub(super) fn printable(text: &str) -> String {
 #[cfg(test)]
 pub(super) mod tests {
     use ottla_record::{Offset, Timestamp};
-    use ottla_remote::{PartitionId, RemoteSegment};
+    use ottla_tiered::{PartitionId, RemoteSegment};
     use ottla_wire::Uuid;
 
     use super::*;

@@ -6,7 +6,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use ottla_client::admin::{DescribeTopicsOptions, IsolationLevel, OffsetSpec, TopicSelector};
 use ottla_client::{Admin, TopicPartition};
 use ottla_record::Offset;
-use ottla_remote::{Catalog, METADATA_TOPIC};
+use ottla_tiered::{Catalog, METADATA_TOPIC};
 use ottla_wire::ErrorCode;
 
 /// The segments as far as the topic was read.

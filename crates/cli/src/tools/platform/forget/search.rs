@@ -10,7 +10,7 @@ use ottla_client::admin::{
 };
 use ottla_client::{Admin, TopicPartition};
 use ottla_console::{RecordFilter, RecordPart, Verdict};
-use ottla_erasure::{Offsets, PartitionId, Run, is_internal};
+use ottla_forget::{Offsets, PartitionId, Run, is_internal};
 use ottla_mirror::{Filter, count, listed};
 use ottla_record::{Batches, Decompressor, LeaderEpoch, Offset, Record};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};

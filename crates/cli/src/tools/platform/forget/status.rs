@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use futures_util::future::join_all;
 use ottla_client::{Admin, CallOptions, Target};
-use ottla_erasure::messages::{ErasureRequest, ErasureResponse, ReplicaReport};
-use ottla_erasure::{Order, PartitionId};
+use ottla_forget::messages::{ErasureRequest, ErasureResponse, ReplicaReport};
+use ottla_forget::{Order, PartitionId};
 use ottla_mirror::{count, listed};
 use ottla_wire::api::metadata::{MetadataRequest, MetadataResponseTopic};
 use ottla_wire::{ErrorCode, Uuid};
@@ -248,7 +248,7 @@ impl Overview {
 
 #[cfg(test)]
 mod tests {
-    use ottla_erasure::messages::{OrderData, PartitionData, Progress, RunData};
+    use ottla_forget::messages::{OrderData, PartitionData, Progress, RunData};
     use ottla_wire::api::metadata::MetadataResponsePartition;
 
     use super::*;

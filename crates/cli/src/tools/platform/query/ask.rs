@@ -6,9 +6,11 @@ use anyhow::Context;
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
 use ottla_client::ClientConfig;
-use ottla_query::{Answer, AnswerColumn, Cell, Engine, Limits, QueryError, Question, Session, Source, Zone};
 use ottla_schema::Json;
 use ottla_service::KafkaLogin;
+use ottla_sql_postgres::{
+    Answer, AnswerColumn, Cell, Engine, Limits, QueryError, Question, Session, Source, Zone,
+};
 use ottla_table_files::{Cell as TableCell, Column, ColumnType};
 
 use super::{FILE, MEMORY, REGISTRY, SQL_SERVER, TIME_ZONE};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ottla_console::{QuestionAnswer, Questions};
 use ottla_http::server::{Listener, Standby};
-use ottla_query::postgres::QueryService;
-use ottla_query::{Cell, Limits, QueryError, Question, Zone};
 use ottla_service::{Caller, ServiceContext};
+use ottla_sql_postgres::postgres::QueryService;
+use ottla_sql_postgres::{Cell, Limits, QueryError, Question, Zone};
 
 use super::{Need, Site};
 use crate::tools::platform::query::table_cell;

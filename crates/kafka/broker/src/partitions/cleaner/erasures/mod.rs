@@ -1,0 +1,323 @@
+//! Applies the orders of `ottla forget` to this node's logs.
+//!
+//! One thread does it, from the first order on, also if the cleaner is turned off. It shares the cleaner's limit of bytes per second.
+//! What is done is kept in memory alone: after a restart the thread reads the batches at the offsets again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::sync::{Arc, Mutex as StdMutex, Weak};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use ottla_forget::messages::Progress;
+use ottla_forget::{Offsets, Orders, PartitionId};
+use ottla_log::cleaner::{CleanError, Erasure, Pace, remove_deleted_files};
+use ottla_log::log::Log;
+use ottla_log::manager::{LogHandle, lock};
+use ottla_log::paths::{PartitionDir, PartitionDirState, TopicPartition, partition_dir_name};
+use parking_lot::Mutex;
+
+use super::super::directory::Directory;
+use super::super::home::Home;
+use super::super::{Partition, PartitionError, Partitions};
+use super::Stop;
+
+/// The pause between two rounds.
+const ROUND_INTERVAL: Duration = Duration::from_millis(200);
+
+/// After so many rounds a replica that has failed is tried again.
+const ROUNDS_AFTER_FAILURE: u64 = 50;
+
+/// The orders, and how far this node has come with them.
+#[derive(Debug, Default)]
+pub(in super::super) struct Erasures {
+    orders: Mutex<Arc<Orders>>,
+    replicas: Mutex<BTreeMap<PartitionId, ReplicaState>>,
+    stop: Arc<Stop>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+/// What the last attempt has left of a partition.
+#[derive(Debug, Clone)]
+struct ReplicaState {
+    /// The log of the attempt; `None` if the node had no replica.
+    log: Option<LogIdentity>,
+    /// The offsets of all orders at that time.
+    wanted: Arc<Offsets>,
+    /// Those that no file of the log has.
+    erased: Arc<Offsets>,
+    /// Why the log has others.
+    obstacle: Option<Progress>,
+    /// Why other directories may have the records.
+    elsewhere: Option<Progress>,
+}
+
+/// A log between two truncations. After one, a follower may copy the records again from a leader that has not erased them yet.
+#[derive(Debug, Clone)]
+struct LogIdentity {
+    handle: Weak<StdMutex<Log>>,
+    truncations: u64,
+}
+
+impl LogIdentity {
+    fn of(handle: &LogHandle) -> Self {
+        Self { handle: Arc::downgrade(handle), truncations: crate::io_pool::lock(handle).truncations() }
+    }
+}
+
+impl PartialEq for LogIdentity {
+    fn eq(&self, other: &Self) -> bool {
+        self.handle.ptr_eq(&other.handle) && self.truncations == other.truncations
+    }
+}
+
+impl Erasures {
+    /// Stops the thread. The next start goes on.
+    pub(in super::super) fn stop(&self) {
+        self.stop.set();
+        let thread = self.thread.lock().take();
+        if thread.is_some_and(|thread| thread.join().is_err()) {
+            tracing::error!("the thread that erases records has panicked");
+        }
+    }
+}
+
+impl Drop for Erasures {
+    fn drop(&mut self) {
+        self.stop.set();
+    }
+}
+
+impl Partitions {
+    /// Takes the orders of the metadata, and starts the thread with the first one.
+    pub(in super::super) fn follow_orders(self: &Arc<Self>, orders: &Arc<Orders>) {
+        if orders.is_empty() {
+            return;
+        }
+        *self.erasures.orders.lock() = Arc::clone(orders);
+        let mut thread = self.erasures.thread.lock();
+        if thread.is_none() {
+            let (partitions, stop) = (Arc::downgrade(self), Arc::clone(&self.erasures.stop));
+            let builder = std::thread::Builder::new().name("ottla-eraser".to_owned());
+            let started = builder.spawn(move || run(&partitions, &stop));
+            *thread = started
+                .inspect_err(|error| tracing::error!(%error, "cannot start the thread that erases records"))
+                .ok();
+        }
+    }
+
+    /// Whether this node's log directories are free of these records. `None` if it has neither a replica nor the remains of one.
+    pub(crate) fn erasure_progress(&self, id: PartitionId, offsets: &Offsets) -> Option<Progress> {
+        let partition = self.topics().by_id(id.topic_id)?.partition(id.partition).cloned();
+        let state = self.erasures.replicas.lock().get(&id).cloned();
+        let not_yet = || Progress::waiting("the log has not been checked yet");
+        let partition = match partition {
+            Ok(partition) => partition,
+            Err(PartitionError::Offline) => return Some(Progress::failed("its log directory is offline")),
+            Err(_) => {
+                return state
+                    .filter(|state| state.log.is_none())
+                    .map_or_else(|| Some(not_yet()), |state| state.elsewhere);
+            }
+        };
+        let log = Some(LogIdentity::of(&partition.home().log));
+        Some(match state.filter(|state| state.log == log) {
+            Some(state) if state.erased.covers(offsets) => state.elsewhere.unwrap_or_else(Progress::done),
+            Some(state) => state.obstacle.unwrap_or_else(not_yet),
+            None => not_yet(),
+        })
+    }
+
+    /// Makes an attempt at each partition that is not done, and at those that have failed if `retries_failed`.
+    fn erase_due(&self, orders: &Orders, retries_failed: bool, pace: &mut Pace<'_>) {
+        let mut attempts = Vec::new();
+        for (id, wanted) in orders.partitions() {
+            let Some(topic) = self.topics().by_id(id.topic_id).cloned() else {
+                self.erasures.replicas.lock().remove(&id);
+                continue;
+            };
+            let replica = topic.partition(id.partition).ok().map(|partition| (partition, partition.home()));
+            let log = replica.as_ref().map(|(_, home)| LogIdentity::of(&home.log));
+            let former = self.erasures.replicas.lock().get(&id).filter(|former| former.log == log).cloned();
+            let rests = |progress: &Progress| progress.has_failed && !retries_failed;
+            if former.as_ref().is_some_and(|former| {
+                Arc::ptr_eq(&former.wanted, wanted)
+                    && former.obstacle.iter().chain(&former.elsewhere).all(rests)
+            }) {
+                continue;
+            }
+            let erased = former.map(|former| former.erased).unwrap_or_default();
+            let mut state =
+                ReplicaState { log, wanted: Arc::clone(wanted), erased, obstacle: None, elsewhere: None };
+            if let Some((partition, home)) = &replica {
+                state.obstacle = self.erase_replica(partition, home, &mut state, pace).err();
+            }
+            let name = TopicPartition { topic: topic.state.name.to_string(), partition: id.partition };
+            attempts.push((id, name, replica.map(|(_, home)| home), state));
+        }
+        if attempts.is_empty() {
+            return;
+        }
+        // A copy that is begun after this listing is made of the erased log.
+        let listings: Vec<_> =
+            self.online_directories().map(|directory| (directory, self.list(directory))).collect();
+        for (id, name, home, mut state) in attempts {
+            state.elsewhere = listings.iter().find_map(|(directory, listing)| {
+                let is_home = home.as_ref().is_some_and(|home| Arc::ptr_eq(&home.directory, directory));
+                let listing = listing.as_ref().map_err(Progress::failed);
+                listing.and_then(|listing| self.remove_remains(directory, listing, &name, is_home)).err()
+            });
+            self.erasures.replicas.lock().insert(id, state);
+        }
+    }
+
+    /// Erases the offsets that the log has reached. Returns why others are left.
+    fn erase_replica(
+        &self,
+        partition: &Partition,
+        home: &Home,
+        state: &mut ReplicaState,
+        pace: &mut Pace<'_>,
+    ) -> Result<(), Progress> {
+        // The offsets must be reached before they are read: until then a follower may get the records from its leader.
+        let open = state.wanted.runs().iter().filter(|run| !state.erased.covers_run(run));
+        let (reached, ahead): (Vec<_>, Vec<_>) = {
+            let log = lock(&home.log);
+            open.copied().partition(|run| log.has_reached(run))
+        };
+        if !reached.is_empty() {
+            let reached = Offsets::from_iter(reached);
+            self.erase_offsets(partition, home, &reached, pace)
+                .unwrap_or_else(|error| Err(obstacle(home, error)))?;
+            state.erased = Arc::new(state.erased.union(&reached));
+        }
+        match ahead.iter().map(|run| run.last).max() {
+            Some(last) => Err(Progress::waiting(format!("it has not replicated offset {last} yet"))),
+            None => Ok(()),
+        }
+    }
+
+    fn erase_offsets(
+        &self,
+        partition: &Partition,
+        home: &Home,
+        offsets: &Offsets,
+        pace: &mut Pace<'_>,
+    ) -> Result<Result<(), Progress>, CleanError> {
+        let (name, directory) = (partition.name(), &home.directory);
+        if let Some(erasure) = Erasure::find(&home.log, offsets, self.now(), pace)? {
+            if !directory.has_room_for(erasure.room_bytes()) {
+                let (path, bytes) = (directory.path().display(), erasure.room_bytes());
+                return Ok(Err(Progress::failed(format!(
+                    "{path} has no room for a new segment of {bytes} bytes"
+                ))));
+            }
+            let is_prepared = erasure.prepare(self.now())?;
+            // The flush may let it rise.
+            partition.update_high_watermark();
+            if !is_prepared {
+                return Ok(Err(Progress::waiting(
+                    "the high watermark has not reached the end of the segment",
+                )));
+            }
+            if !directory.manager().as_mut().is_some_and(|manager| manager.begin_erasure(&name)) {
+                return Ok(Err(Progress::waiting("a cleaning of the log is being stopped")));
+            }
+            let rewritten = erasure.rewrite(self.now(), pace);
+            if let Some(manager) = directory.manager().as_mut() {
+                manager.end_erasure(&name);
+            }
+            let records = rewritten?;
+            tracing::info!(partition = %name, records, "erased records");
+        }
+        remove_deleted_files(&home.log).map(Ok)
+    }
+
+    /// The directories of partitions in a log directory, by partition.
+    fn list(&self, directory: &Directory) -> Result<Listing, String> {
+        let entries = self.disk.list(directory.path());
+        let mut listing = Listing::new();
+        for entry in
+            entries.map_err(|error| format!("cannot list {}: {error}", directory.path().display()))?
+        {
+            if let Some(PartitionDir { partition, state }) = PartitionDir::parse(&entry.name) {
+                listing.entry(partition).or_default().push((state, entry.name));
+            }
+        }
+        Ok(listing)
+    }
+
+    /// Removes the deleted logs of a partition without `file.delete.delay.ms`. Fails if there is another log than the replica's.
+    fn remove_remains(
+        &self,
+        directory: &Directory,
+        listing: &Listing,
+        name: &TopicPartition,
+        is_home: bool,
+    ) -> Result<(), Progress> {
+        // Long names of topics are shortened in the names of these directories.
+        let shortened = |state| Some(PartitionDir::parse(&partition_dir_name(name, state, 0))?.partition);
+        let names =
+            [Some(name.clone()), shortened(PartitionDirState::Delete), shortened(PartitionDirState::Stray)];
+        let names: BTreeSet<_> = names.into_iter().flatten().collect();
+        let mut result = Ok(());
+        for (state, entry) in names.iter().filter_map(|name| listing.get(name)).flatten() {
+            let path = directory.path().join(entry);
+            let shown = path.display();
+            result = result.and(match state {
+                PartitionDirState::Live if is_home => Ok(()),
+                PartitionDirState::Live | PartitionDirState::Future => Err(Progress::waiting(format!(
+                    "the replica moves, and {shown} may have the records until then"
+                ))),
+                PartitionDirState::Stray => Err(Progress::failed(format!(
+                    "{shown} was set aside and may have the records; remove it"
+                ))),
+                PartitionDirState::Delete => {
+                    let removed = self.disk.remove_dir_all(&path).or_else(|error| match error.kind() {
+                        std::io::ErrorKind::NotFound => Ok(()),
+                        _ => Err(error),
+                    });
+                    let synced = removed.and_then(|()| self.disk.sync_dir(directory.path()));
+                    synced.map_err(|error| Progress::failed(format!("cannot remove {shown}: {error}")))
+                }
+            });
+        }
+        result
+    }
+}
+
+type Listing = BTreeMap<TopicPartition, Vec<(PartitionDirState, String)>>;
+
+/// What the status says after an error. A failure of the disk is reported to its directory.
+fn obstacle(home: &Home, error: CleanError) -> Progress {
+    match &error {
+        CleanError::Changed | CleanError::Stopped => {
+            let log = lock(&home.log);
+            return log
+                .poison()
+                .map_or_else(|| Progress::waiting("the log has changed meanwhile"), Progress::failed);
+        }
+        CleanError::Storage(error) => home.directory.report_failure(error),
+        CleanError::DiskFull(_) | CleanError::Uncleanable(_) => {}
+    }
+    let partition = lock(&home.log).partition().clone();
+    tracing::warn!(%partition, %error, "cannot erase records, will retry");
+    Progress::failed(error)
+}
+
+fn run(partitions: &Weak<Partitions>, stop: &Stop) {
+    for round in 0_u64.. {
+        let Some(partitions) = partitions.upgrade().filter(|_| !stop.sleep(Duration::ZERO)) else { return };
+        let mut pace = |bytes| {
+            let delay = partitions.cleaner.throttle.delay(bytes, partitions.clock.monotonic());
+            if stop.sleep(delay) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        let orders = Arc::clone(&partitions.erasures.orders.lock());
+        partitions.erase_due(&orders, round % ROUNDS_AFTER_FAILURE == 0, &mut pace);
+        drop(partitions);
+        stop.sleep(ROUND_INTERVAL);
+    }
+}
+
+#[cfg(test)]
+mod tests;

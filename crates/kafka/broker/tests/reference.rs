@@ -1,0 +1,14 @@
+//! The generated files about metrics match the code; `cargo xtask docs` writes them.
+
+use expect_test::expect_file;
+
+#[test]
+fn reference_page() {
+    expect_file!["../../../../docs/metrics.md"].assert_eq(&ottla_broker::metrics_reference_page());
+}
+
+#[test]
+fn dashboard_and_alerts() {
+    expect_file!["../../../../docs/metrics/grafana.json"].assert_eq(&ottla_broker::metrics_dashboard());
+    expect_file!["../../../../docs/metrics/alerts.yml"].assert_eq(&ottla_broker::metrics_alert_rules());
+}

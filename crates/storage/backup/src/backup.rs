@@ -1,0 +1,272 @@
+//! The objects of a backup.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, stream};
+use ottla_object_stores::{Store, StoreErrorKind, StoreSettings};
+use ottla_record::crc32c;
+
+use crate::BackupError;
+use crate::manifest::{Manifest, Piece, Unreadable};
+
+/// How many manifests are read ahead, and how many objects are deleted at the same time.
+const REQUESTS_AT_ONCE: usize = 8;
+
+/// A place in a store that has a backup, or is to get one. `Display` shows its URL.
+#[derive(Debug, Clone)]
+pub struct Backup {
+    pub(crate) store: Store,
+    pub(crate) prefix: String,
+    url: String,
+}
+
+impl fmt::Display for Backup {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&self.url)
+    }
+}
+
+impl Backup {
+    /// Sends no request yet.
+    ///
+    /// # Errors
+    ///
+    /// The store's credentials cannot be read.
+    pub fn open(settings: &StoreSettings) -> Result<Self, BackupError> {
+        // A backup has the passwords of connectors.
+        let store = Store::open(settings)?.private();
+        Ok(Self { store, prefix: settings.prefix.clone(), url: settings.to_string() })
+    }
+
+    pub(crate) fn manifest_key(&self, run: i64) -> String {
+        format!("{}runs/{run:010}", self.prefix)
+    }
+
+    pub(crate) fn chunk_key(&self, run: i64, token: i64, chunk: i32) -> String {
+        format!("{}{chunk:06}", self.chunk_prefix(run, token))
+    }
+
+    fn chunk_prefix(&self, run: i64, token: i64) -> String {
+        format!("{}data/{run:010}/{token:016x}-", self.prefix)
+    }
+
+    async fn get(&self, key: &str) -> Result<Option<Bytes>, BackupError> {
+        match self.store.get(key).await {
+            Err(error) if error.kind == StoreErrorKind::NotFound => Ok(None),
+            other => Ok(Some(other?)),
+        }
+    }
+
+    /// The keys in `runs` or `data` that belong to runs, each with its run.
+    async fn keys_in(&self, directory: &str) -> Result<Vec<(i64, String)>, BackupError> {
+        let prefix = format!("{}{directory}/", self.prefix);
+        let numbered = |(key, _): (String, u64)| {
+            let number = key.strip_prefix(&prefix)?.split('/').next().filter(|number| number.len() == 10)?;
+            Some((number.parse().ok()?, key))
+        };
+        Ok(self.store.list(&prefix).await?.into_iter().filter_map(numbered).collect())
+    }
+
+    /// The number of the first manifest that is there.
+    pub(crate) async fn first_listed_run(&self) -> Result<Option<i64>, BackupError> {
+        Ok(self.keys_in("runs").await?.first().map(|(run, _)| *run))
+    }
+
+    /// The number of the last run that has ended; 0 if there is none. Its manifest may be lost.
+    pub(crate) async fn last_run_or_zero(&self) -> Result<i64, BackupError> {
+        let noted = self.get(&format!("{}latest", self.prefix)).await?;
+        let noted = noted.and_then(|bytes| str::from_utf8(&bytes).ok()?.trim().parse().ok());
+        let mut last = match noted.filter(|run| (1..i64::from(i32::MAX)).contains(run)) {
+            Some(run) => run,
+            None => self.keys_in("runs").await?.last().map_or(0, |(run, _)| *run),
+        };
+        // A run may have died between its manifest and that note.
+        while self.get(&self.manifest_key(last + 1)).await?.is_some() {
+            last += 1;
+        }
+        Ok(last)
+    }
+
+    /// The numbers of the runs that can be restored, unless they are damaged.
+    ///
+    /// # Errors
+    ///
+    /// There is none, or the store fails.
+    pub async fn runs(&self) -> Result<RangeInclusive<i64>, BackupError> {
+        let last = self.last_run_or_zero().await?;
+        if last == 0 {
+            return Err(BackupError::Refused(format!(
+                "there is no backup in {self}: no run has ended there"
+            )));
+        }
+        match self.manifest(last).await {
+            Ok(manifest) => Ok(manifest.oldest_run()..=last),
+            Err(BackupError::Damaged(_)) => Ok(self.first_listed_run().await?.unwrap_or(last)..=last),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The manifest of a run that has ended.
+    ///
+    /// # Errors
+    ///
+    /// It is missing or damaged, or the store fails.
+    pub async fn manifest(&self, run: i64) -> Result<Manifest, BackupError> {
+        let damaged = |how: &str| {
+            BackupError::Damaged(format!("{self}/runs/{run:010}, the manifest of run {run}, is {how}"))
+        };
+        let bytes = self.get(&self.manifest_key(run)).await?.ok_or_else(|| damaged("missing"))?;
+        match Manifest::from_object(&bytes) {
+            Ok(manifest) if manifest.run == run => Ok(manifest),
+            Ok(manifest) => Err(damaged(&format!("that of run {}", manifest.run))),
+            Err(Unreadable::Damaged(cause)) => Err(damaged(&format!("damaged: {cause}"))),
+            Err(Unreadable::Newer(version)) => Err(BackupError::Refused(format!(
+                "run {run} of {self} has version {version} of the format: use a later release of ottla"
+            ))),
+        }
+    }
+
+    /// The manifests of these runs in order. One that does not continue the one before is an error.
+    pub fn manifests(&self, runs: RangeInclusive<i64>) -> impl Stream<Item = Result<Manifest, BackupError>> {
+        let mut token = None;
+        stream::iter(runs).map(|run| self.manifest(run)).buffered(REQUESTS_AT_ONCE).map(move |manifest| {
+            let before = std::mem::replace(&mut token, manifest.as_ref().ok().map(|manifest| manifest.token));
+            let manifest = manifest?;
+            if manifest.previous_token != 0 && before.is_some_and(|token| token != manifest.previous_token) {
+                let run = manifest.run;
+                return Err(BackupError::Damaged(format!(
+                    "run {run} of {self} does not continue run {}: one of their manifests is from another backup",
+                    run - 1
+                )));
+            }
+            Ok(manifest)
+        })
+    }
+
+    /// The bytes of these pieces of a run, one chunk at a time, with the next one read ahead. Each piece is checked.
+    pub(crate) fn pieces<'a>(
+        &'a self,
+        manifest: &'a Manifest,
+        is_wanted: impl FnMut(&&'a Piece) -> bool,
+    ) -> impl Stream<Item = Result<(&'a Piece, Bytes), BackupError>> + 'a {
+        let wanted: Vec<&Piece> = manifest.pieces.iter().filter(is_wanted).collect();
+        let chunks: Vec<Vec<&Piece>> =
+            wanted.chunk_by(|one, next| one.chunk == next.chunk).map(<[_]>::to_vec).collect();
+        stream::iter(chunks).map(|pieces| self.read(manifest, pieces)).buffered(2).flat_map(stream::iter)
+    }
+
+    /// Reads pieces of one chunk with one request. A failure of that request stands for all of them.
+    async fn read<'a>(
+        &self,
+        manifest: &Manifest,
+        pieces: Vec<&'a Piece>,
+    ) -> Vec<Result<(&'a Piece, Bytes), BackupError>> {
+        let (Some(first), Some(last)) = (pieces.first(), pieces.last()) else { return Vec::new() };
+        let key = self.chunk_key(manifest.run, manifest.token, first.chunk);
+        let damaged = |how: &str, pieces: &[&Piece]| {
+            let (name, run) = (&key[self.prefix.len()..], manifest.run);
+            let what = ottla_mirror::listed(pieces.iter().map(|piece| Described(manifest, piece)));
+            Err(BackupError::Damaged(format!("{self}/{name} of run {run} is {how}, with {what}")))
+        };
+        let start = u64::from(first.position.unsigned_abs());
+        let end = u64::from(last.position.unsigned_abs()) + u64::from(last.size.unsigned_abs());
+        let bytes = match self.store.get_range(&key, start..end).await {
+            Ok(parts) if parts.len() == 1 => parts[0].clone(),
+            Ok(parts) => parts.concat().into(),
+            Err(error) if error.kind == StoreErrorKind::NotFound => return vec![damaged("missing", &pieces)],
+            Err(error) => match self.store.list(&key).await.as_deref() {
+                Ok([(_, size), ..]) if *size < end => return vec![damaged("too short", &pieces)],
+                _ => return vec![Err(error.into())],
+            },
+        };
+        let checked = |piece: &&'a Piece| {
+            let position = piece.position.abs_diff(first.position) as usize;
+            match bytes.get(position..position + piece.size.unsigned_abs() as usize) {
+                Some(found) if i64::from(crc32c(found)) == piece.checksum => {
+                    Ok((*piece, bytes.slice_ref(found)))
+                }
+                _ => damaged("damaged", &[piece]),
+            }
+        };
+        pieces.iter().map(checked).collect()
+    }
+
+    /// Makes a run count. Fails if another process has made a run with this number.
+    pub(crate) async fn commit(&self, manifest: &Manifest) -> Result<(), BackupError> {
+        let key = self.manifest_key(manifest.run);
+        let bytes = manifest
+            .to_object()
+            .map_err(|error| BackupError::Refused(format!("cannot write the manifest: {error}")))?;
+        // Some stores ignore the condition of a write, and the answer to a write may be lost. So only reading decides.
+        if self.get(&key).await?.is_none() {
+            self.store.put_if_absent(&key, bytes.clone()).await?;
+        }
+        if self.get(&key).await? != Some(bytes) {
+            self.discard(manifest.run, manifest.token).await;
+            return Err(self.overtaken(manifest.run));
+        }
+        Ok(self.store.put(&format!("{}latest", self.prefix), format!("{}\n", manifest.run).into()).await?)
+    }
+
+    pub(crate) fn overtaken(&self, run: i64) -> BackupError {
+        BackupError::Refused(format!(
+            "another process has made run {run} of {self} meanwhile, which counts instead of this one; let only one write there"
+        ))
+    }
+
+    /// Deletes the chunks of a run that will not count. If that fails, the run that does count deletes them.
+    pub(crate) async fn discard(&self, run: i64, token: i64) {
+        if let Ok(chunks) = self.store.list(&self.chunk_prefix(run, token)).await {
+            let _ = self.delete(chunks.into_iter().map(|(key, _)| key)).await;
+        }
+    }
+
+    /// Deletes the chunks of other attempts at a run that counts, and the runs that it no longer keeps.
+    ///
+    /// # Errors
+    ///
+    /// The store fails or refuses. The run counts all the same.
+    pub async fn tidy(&self, manifest: &Manifest) -> Result<(), BackupError> {
+        let own = self.chunk_prefix(manifest.run, manifest.token);
+        let directory = format!("{}data/{:010}/", self.prefix, manifest.run);
+        let mut attempts = self.store.list_unfinished(&directory).await?;
+        attempts.extend(self.store.list(&directory).await?.into_iter().map(|(key, _)| key));
+        self.delete(attempts.into_iter().filter(|key| !key.starts_with(&own))).await?;
+        // The newest of the old manifests goes last, so that the next run sees whether this one has come to the end.
+        let oldest = manifest.oldest_run();
+        let last_old = self.manifest_key(oldest - 1);
+        if oldest == 1 || self.get(&last_old).await?.is_none() {
+            return Ok(());
+        }
+        for directory in ["data", "runs"] {
+            let old = self
+                .keys_in(directory)
+                .await?
+                .into_iter()
+                .filter(|(run, key)| *run < oldest && *key != last_old);
+            self.delete(old.map(|(_, key)| key)).await?;
+        }
+        Ok(self.store.delete(&last_old).await?)
+    }
+
+    async fn delete(&self, keys: impl Iterator<Item = String>) -> Result<(), BackupError> {
+        let mut deleted = stream::iter(keys)
+            .map(async |key| self.store.delete(&key).await)
+            .buffer_unordered(REQUESTS_AT_ONCE);
+        while let Some(result) = deleted.next().await {
+            result?;
+        }
+        Ok(())
+    }
+}
+
+/// Looks for its partition only if it is shown.
+struct Described<'a>(&'a Manifest, &'a Piece);
+
+impl fmt::Display for Described<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&self.0.described(self.1))
+    }
+}

@@ -1,0 +1,277 @@
+//! Restores of backups in memory.
+
+use ottla_forget::{Order, Run};
+use ottla_mirror::restore::Append;
+use ottla_record::{BatchSettings, LeaderEpoch, NewRecord, Offset, Timestamp, TransactionResult};
+use ottla_wire::group::offset_commit::{OffsetCommitKey, OffsetCommitValue};
+use ottla_wire::{Message as _, Uuid};
+
+use super::*;
+use crate::manifest::first_series;
+use crate::marker::marker_of;
+use crate::testing::{Recorder, batch, commit, in_transaction, plain, transactional};
+
+impl Receiver for Vec<Append> {
+    async fn append(&mut self, appends: Vec<Append>) -> Result<(), BackupError> {
+        self.extend(appends);
+        Ok(())
+    }
+}
+
+/// Each topic with its batches: the offset of a record, `C` or `A` for a marker, `_` for an empty batch. Then the offsets of groups.
+async fn restored(recorder: &Recorder, moment: Moment) -> Result<String, BackupError> {
+    let plan = Plan::new(&recorder.backup, moment, &Filter::new(None, None).unwrap()).await?;
+    let mut appends: Vec<Append> = Vec::new();
+    let topics: Vec<_> = plan.topics.iter().collect();
+    Sender::new(&recorder.backup, &plan, BTreeSet::new()).send(&topics, &mut appends, &mut |_| {}).await?;
+    appends.sort_by(|one, other| one.topic.cmp(&other.topic));
+    let mut words = Vec::new();
+    for append in appends {
+        words.push(format!("{}:", append.topic));
+        for batch in Batches::new(&append.records).flatten() {
+            batch.verify().unwrap();
+            words.push(match marker_of(&batch).map(|marker| marker.result) {
+                Some(TransactionResult::Commit) => "C".to_owned(),
+                Some(TransactionResult::Abort) => "A".to_owned(),
+                None if batch.records_count == 0 => format!("_{}", batch.base_offset),
+                None => batch.base_offset.to_string(),
+            });
+        }
+    }
+    words.extend(plan.groups.iter().map(|group| format!("{}={}", group.name, group.offsets[0].offset)));
+    Ok(words.join(" "))
+}
+
+async fn check(recorder: &Recorder, moment: Moment, expected: &str) {
+    assert_eq!(restored(recorder, moment).await.unwrap(), expected, "{moment:?}");
+}
+
+/// The group `g` commits an offset of `a`.
+fn group_commit(settings: BatchSettings, offset: i64, time_ms: i64) -> Vec<u8> {
+    let key = OffsetCommitKey { group: "g".into(), topic: "a".into(), partition: 0 }.to_bytes(0).unwrap();
+    let value = OffsetCommitValue { offset, ..OffsetCommitValue::default() }.to_bytes(3).unwrap();
+    let (key, value) = ([&[0, 1], &key[..]].concat(), [&[0, 3], &value[..]].concat());
+    batch(
+        settings,
+        &NewRecord {
+            timestamp: Timestamp(time_ms),
+            key: Some(&key),
+            value: Some(&value),
+            ..NewRecord::default()
+        },
+    )
+}
+
+#[tokio::test]
+async fn order_of_a_later_run_counts_for_earlier_runs() {
+    let mut recorder = Recorder::new(&["a", "b"]);
+    let topic_id = Uuid::from_halves(1, 1);
+    recorder.manifest.topics[0].id = topic_id;
+    let of_epoch = BatchSettings { partition_leader_epoch: LeaderEpoch(2), ..BatchSettings::default() };
+    for topic in ["a", "a", "a", "b", "b"] {
+        recorder.append(topic, batch(of_epoch, &NewRecord::default()));
+    }
+    recorder.end_run(10).await;
+    recorder.end_run(20).await;
+    let offsets = Offsets::from_iter([Run::of_record(Offset(1), LeaderEpoch(2))]);
+    let partitions = BTreeMap::from([(PartitionId { topic_id, partition: 0 }, offsets)]);
+    let order = Order { id: topic_id, principal: "User:ann".to_owned(), time: Timestamp(15), partitions };
+    recorder.backup.add_orders(&[order]).await.unwrap();
+    for moment in [Moment::Latest, Moment::Run(1), Moment::Until(12)] {
+        check(&recorder, moment, "a: 0 _1 2 b: 0 1").await;
+    }
+
+    let (key, _) = recorder.backup.store.list("erasures/").await.unwrap().remove(0);
+    recorder.backup.store.put(&key, "other".into()).await.unwrap();
+    let error = restored(&recorder, Moment::Latest).await.unwrap_err().to_string();
+    assert!(error.contains(&key) && error.contains("would bring erased records back"), "{error}");
+}
+
+#[tokio::test]
+async fn timestamps_decide_only_between_two_runs() {
+    let mut recorder = Recorder::new(&["a"]);
+    [5, 9999].into_iter().for_each(|time| recorder.append("a", plain(time)));
+    recorder.end_run(10).await;
+    [12, 16, 3].into_iter().for_each(|time| recorder.append("a", plain(time)));
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 1 2").await;
+    check(&recorder, Moment::Until(7), "a: 0").await;
+    check(&recorder, Moment::Run(1), "a: 0 1").await;
+    check(&recorder, Moment::Until(20), "a: 0 1 2 3 4").await;
+}
+
+#[tokio::test]
+async fn transaction_counts_everywhere_or_nowhere_with_its_offsets() {
+    // With an epoch for each transaction even a slow marker is found. Without, markers must be nearer than transactions.
+    for (step, spread) in [(1, 400), (0, 2)] {
+        let mut recorder = Recorder::new(&[OFFSETS_TOPIC, "a", "b"]);
+        (0..2).for_each(|_| recorder.append("a", plain(0)));
+        recorder.end_run(10).await;
+        for number in 0..2 {
+            let (epoch, time) = (number * step, 1000 * (i64::from(number) + 1));
+            recorder.append("b", transactional(epoch, 0));
+            recorder
+                .append(OFFSETS_TOPIC, group_commit(in_transaction(epoch), i64::from(number) + 1, time - 5));
+            recorder.append("b", commit(epoch + step, time));
+            recorder.append(OFFSETS_TOPIC, commit(epoch + step, time + spread));
+        }
+        recorder.end_run(5000).await;
+        check(&recorder, Moment::Until(999), "a: 0 1 b: 0").await;
+        check(&recorder, Moment::Until(1000), "a: 0 1 b: 0 C 2 g=1").await;
+        check(&recorder, Moment::Until(1999), "a: 0 1 b: 0 C 2 g=1").await;
+        check(&recorder, Moment::Until(2001), "a: 0 1 b: 0 C 2 C g=2").await;
+    }
+}
+
+#[tokio::test]
+async fn transaction_that_is_decided_after_the_floors_is_aborted() {
+    let mut recorder = Recorder::new(&["a", "b"]);
+    ["a", "b"].into_iter().for_each(|topic| recorder.append(topic, transactional(0, 1)));
+    recorder.append("a", commit(1, 5));
+    recorder.take_floors();
+    recorder.append("b", commit(1, 6));
+    // The run has missed the record of the next one in `b`.
+    recorder.append("a", transactional(1, 7));
+    recorder.append("a", commit(2, 8));
+    recorder.end_run(5).await;
+    check(&recorder, Moment::Latest, "a: 0 C 2 A b: 0 C").await;
+}
+
+#[tokio::test]
+async fn transaction_without_one_of_its_markers_is_committed() {
+    let mut recorder = Recorder::new(&["a", "b"]);
+    ["a", "b"].into_iter().for_each(|topic| recorder.append(topic, transactional(4, 1)));
+    recorder.append("a", commit(5, 5));
+    recorder.end_run(10).await;
+    let plan = Plan::new(&recorder.backup, Moment::Latest, &Filter::new(None, None).unwrap()).await.unwrap();
+    let mut sender = Sender::new(&recorder.backup, &plan, [7].into());
+    let mut appends: Vec<Append> = Vec::new();
+    sender.send(&[&plan.topics[1]], &mut appends, &mut |_| {}).await.unwrap();
+    let batch = Batches::new(&appends[0].records).flatten().next().unwrap();
+    assert!(batch.producer_id.0 > 7 && batch.verify().is_ok(), "the new cluster has a producer 7 of its own");
+    let commits =
+        |producer_epoch| sender.commits(&Transaction { producer_id: batch.producer_id.0, producer_epoch });
+    assert_eq!((commits(4), commits(5)), (true, false));
+}
+
+#[tokio::test]
+async fn group_proves_that_a_record_with_a_late_timestamp_was_there() {
+    let mut recorder = Recorder::new(&[OFFSETS_TOPIC, "a"]);
+    recorder.end_run(10).await;
+    [99, 99].into_iter().for_each(|time| recorder.append("a", plain(time)));
+    recorder.append(OFFSETS_TOPIC, group_commit(BatchSettings::default(), 1, 12));
+    recorder.append(OFFSETS_TOPIC, group_commit(BatchSettings::default(), 2, 18));
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 g=1").await;
+}
+
+#[tokio::test]
+async fn moment_before_an_accident_has_what_it_destroyed() {
+    let mut recorder = Recorder::new(&["a", "b", "c"]);
+    ["a", "a", "b", "b", "c"].into_iter().for_each(|topic| recorder.append(topic, plain(1)));
+    recorder.end_run(10).await;
+    // The records of `a` are deleted, `b` is made anew, and `c` is deleted.
+    recorder.append("a", plain(12));
+    recorder.partition("a").start_offset = 3;
+    recorder.manifest.topics[1].id = Uuid::from_halves(1, 1);
+    *recorder.partition("b") =
+        Partition { series: first_series(2), floor_offset: i64::MAX, ..Partition::default() };
+    recorder.append("b", plain(18));
+    recorder.manifest.topics.pop();
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 1 2 b: 0 1 c: 0").await;
+    check(&recorder, Moment::Latest, "a: b: 0").await;
+}
+
+#[tokio::test]
+async fn end_offset_stays_after_compaction() {
+    let mut recorder = Recorder::new(&["a"]);
+    recorder.append("a", plain(1));
+    recorder.partition("a").end_offset = 5;
+    recorder.end_run(10).await;
+    check(&recorder, Moment::Latest, "a: 0 _4").await;
+}
+
+#[tokio::test]
+async fn damage_stops_only_the_restores_that_need_the_object() {
+    let mut recorder = Recorder::new(&["a"]);
+    for time in [10, 20, 30] {
+        recorder.append("a", plain(time));
+        recorder.end_run(time).await;
+    }
+    recorder.backup.store.delete(&recorder.backup.chunk_key(2, 2, 0)).await.unwrap();
+    assert!(matches!(restored(&recorder, Moment::Latest).await, Err(BackupError::Damaged(_))));
+    check(&recorder, Moment::Run(1), "a: 0").await;
+}
+
+#[tokio::test]
+async fn query_whose_next_records_are_gone_goes_back_to_the_run_before() {
+    let mut recorder = Recorder::new(&["a", "q-repartition"]);
+    ["a", "q-repartition"].into_iter().for_each(|topic| recorder.append(topic, plain(1)));
+    recorder.end_run(10).await;
+    recorder.append("a", plain(12));
+    let purged = Partition {
+        series: first_series(2),
+        first_offset: 5,
+        start_offset: 5,
+        end_offset: 5,
+        ..Partition::default()
+    };
+    *recorder.partition("q-repartition") = purged;
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 q-repartition: 0").await;
+    let plan = async |topics| {
+        Plan::new(&recorder.backup, Moment::Until(15), &Filter::new(topics, None).unwrap()).await.unwrap()
+    };
+    assert!(plan(None).await.warnings[0].starts_with("this is run 1"));
+    assert_eq!(plan(Some("a")).await.time_ms, 15);
+}
+
+async fn warnings(recorder: &Recorder, moment: Moment) -> String {
+    let plan = Plan::new(&recorder.backup, moment, &Filter::new(None, None).unwrap()).await.unwrap();
+    plan.warnings.join("\n")
+}
+
+#[tokio::test]
+async fn records_deleted_before_a_full_run_are_restored_or_named() {
+    let mut recorder = Recorder::new(&["a"]);
+    (0..3).for_each(|_| recorder.append("a", plain(1)));
+    recorder.end_run(10).await;
+    *recorder.partition("a") = Partition {
+        series: first_series(2),
+        first_offset: 2,
+        start_offset: 2,
+        end_offset: 2,
+        floor_offset: i64::MAX,
+        ..Partition::default()
+    };
+    [1, 16].into_iter().for_each(|time| recorder.append("a", plain(time)));
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 1 2").await;
+    assert_eq!(warnings(&recorder, Moment::Until(15)).await, "");
+    check(&recorder, Moment::Until(17), "a: 2 3").await;
+    assert!(
+        warnings(&recorder, Moment::Until(17)).await.ends_with("--run 1 has them: offsets 0 to 1 of a-0")
+    );
+}
+
+#[tokio::test]
+async fn replay_into_a_new_topic_does_not_pass_for_the_old_one() {
+    let mut recorder = Recorder::new(&["a"]);
+    (0..2).for_each(|_| recorder.append("a", plain(1)));
+    recorder.end_run(10).await;
+    recorder.manifest.topics[0].id = Uuid::from_halves(1, 1);
+    *recorder.partition("a") =
+        Partition { series: first_series(2), floor_offset: i64::MAX, ..Partition::default() };
+    recorder.append("a", plain(1));
+    recorder.end_run(20).await;
+    check(&recorder, Moment::Until(15), "a: 0 1").await;
+    assert!(warnings(&recorder, Moment::Until(15)).await.ends_with("This restores the old a"));
+}
+
+#[test]
+fn topics_of_connect_are_known_by_their_words() {
+    assert!(["connect-configs", "my_connect_configs", "connect-eu-config"].into_iter().all(has_definitions));
+    assert!(["connect-offsets", "my_connect_offsets", "Connect.Offset"].into_iter().all(has_positions));
+    assert!(!has_definitions("connection-configs") && !has_positions("offsets"));
+}
