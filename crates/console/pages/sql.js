@@ -213,12 +213,11 @@ customElements.define("sql-page", SqlPage);
 
 function noEngine() {
   if (!session.hasNode) {
-    const remedy = "For any other cluster, use the command ottla query of a build with the feature full.";
+    const remedy = "For any other cluster, use the command ottla query.";
     return concern({ isUrgent: false, text: "Only the console of a node answers questions.", remedy });
   }
-  const text = "Questions need ottla.query.listener, and a build of Ottla with the feature full.";
-  const remedy = "Released binaries have that feature. To build it from the sources:";
-  return concern({ isUrgent: false, text, remedy }, commandLine("cargo build --release --features full"));
+  const remedy = "Set ottla.query.listener, such as to postgresql://localhost:5433, and restart the node.";
+  return concern({ isUrgent: false, text: "This node answers no queries.", remedy });
 }
 
 /**

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use ottla_service::Caller;
 
-/// An engine for questions. Only builds with the feature `full` have one.
+/// An engine for questions.
 pub trait Questions: Send + Sync + 'static {
     /// Answers one statement with the rights of `caller`, in at most `rows_max` rows. The error is a text for the user. Dropping the
     /// future cancels the question.

@@ -257,7 +257,7 @@ impl Listener {
             node.must_run()?;
             Ok(execute(self.psql("select 1"), "", PATIENCE)?.status == Some(0))
         })
-        .context("the node answers no question; it needs the feature full")
+        .context("the node answers no query")
     }
 
     fn ask(self, Question { statement, answer }: &Question) -> anyhow::Result<()> {

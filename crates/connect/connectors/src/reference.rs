@@ -22,7 +22,6 @@ const SHORT_NAMES: &[(BuiltIn, &str)] = &[
     (postgres::BUILT_IN, "debezium-postgres"),
     (mysql::MYSQL, "debezium-mysql"),
     (mysql::MARIADB, "debezium-mariadb"),
-    #[cfg(feature = "mongodb")]
     (crate::mongodb::SOURCE, "debezium-mongodb"),
     (jdbc::DEBEZIUM, "jdbc"),
     (qdrant::BUILT_IN, "qdrant"),
@@ -73,13 +72,11 @@ const CHAPTERS: &[Chapter] = &[
         java: mysql::keys::JAVA,
         ..chapter("Changes of MySQL and MariaDB", "[MySQL and MariaDB to topics](connect-mysql.md). They also have the keys of [all databases](#changes-of-all-databases).", &[mysql::MYSQL, mysql::MARIADB])
     },
-    #[cfg(feature = "mongodb")]
     Chapter {
         ignored: &[crate::mongodb::source::keys::WITHOUT_EFFECT],
         java: crate::mongodb::source::keys::JAVA,
         ..chapter("Changes of MongoDB", "[MongoDB to topics](connect-mongodb.md). Of the keys of [all databases](#changes-of-all-databases) it has `topic.prefix`, `topic.delimiter`, `topic.heartbeat.*`, `heartbeat.interval.ms`, `snapshot.include.collection.list`, `tombstones.on.delete`, `skipped.operations`, `extended.headers.enabled` and `schema.name.adjustment.mode`, and those without effect or for Java.", &[crate::mongodb::SOURCE])
     },
-    #[cfg(feature = "mongodb")]
     Chapter { java: crate::mongodb::sink::keys::JAVA, ..chapter("MongoDB sink", "[Topics to collections](connect-mongodb.md#topics-to-collections). `topic.override.TOPIC.KEY` sets a key other than `connection.uri` for one topic. Other classes than those listed need Java.", &[crate::mongodb::SINK]) },
     Chapter { java: jdbc::source::keys::JAVA, ..chapter("JDBC source", "[Tables to topics by queries](connect-queries.md).", &[jdbc::SOURCE]) },
     Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "[Topics to tables](connect-sinks.md#topics-to-postgresql-mysql-and-mariadb), with Debezium's keys. [`pgvector`](connect-vectors.md#pgvector) is this class, too.", &[jdbc::DEBEZIUM]) },
@@ -90,20 +87,15 @@ const CHAPTERS: &[Chapter] = &[
     chapter("Webhooks", "[Signed requests](webhooks-out.md) to the servers of others.", &[webhook::BUILT_IN]),
     chapter("Redis", "[Topics to Redis](connect-sinks.md#redis).", &[redis::BUILT_IN]),
     chapter("Qdrant", "[Topics to points](connect-vectors.md#qdrant).", &[qdrant::BUILT_IN]),
-    #[cfg(feature = "cloud")]
     chapter("PubSub source", "[A subscription of Google Pub/Sub to a topic](connect-cloud.md#pubsub-to-a-topic).", &[crate::pubsub::SOURCE]),
-    #[cfg(feature = "cloud")]
     chapter("PubSub sink", "[Topics to Google Pub/Sub](connect-cloud.md#topics-to-pubsub).", &[crate::pubsub::SINK]),
-    #[cfg(feature = "cloud")]
     chapter("Salesforce rows", "[Objects of Salesforce to topics](connect-cloud.md#salesforce-objects-to-topics), as whole rows.", &[crate::salesforce::ROWS]),
-    #[cfg(feature = "cloud")]
     chapter("Salesforce events", "[Change events and platform events](connect-cloud.md#salesforce-events-to-a-topic), with Confluent's keys. Logins with a password, and `http.proxy`, need Confluent's class in Java.", &[crate::salesforce::CHANGE_EVENTS, crate::salesforce::PLATFORM_EVENTS]),
     chapter("Object stores", "[Topics to files](connect-objects.md) in S3, Google Cloud Storage and Azure Blob Storage. Other formats, partitioners and codecs need Java, as do proxies, tags, canned ACLs, Hive, and files for keys and headers.", &[objects::S3, objects::GCS, objects::AZURE]),
     Chapter { ignored: &[clickhouse::keys::WITHOUT_EFFECT], java: clickhouse::keys::JAVA, ..chapter("ClickHouse", "[Topics to tables](connect-warehouses.md#clickhouse).", &[clickhouse::BUILT_IN]) },
     Chapter { ignored: &[snowflake::keys::WITHOUT_EFFECT], java: snowflake::keys::JAVA, ..chapter("Snowflake", "[Topics to tables](connect-warehouses.md#snowflake).", &[snowflake::BUILT_IN]) },
     Chapter { ignored: &[bigquery::keys::WITHOUT_EFFECT], java: bigquery::keys::JAVA, ..chapter("BigQuery", "[Topics to tables](connect-warehouses.md#bigquery).", &[bigquery::BUILT_IN]) },
     Chapter { ignored: &[redshift::keys::WITHOUT_EFFECT], java: redshift::keys::JAVA, ..chapter("Redshift", "[Topics to tables](connect-warehouses.md#redshift).", &[redshift::BUILT_IN]) },
-    #[cfg(feature = "iceberg")]
     Chapter {
         ignored: &[crate::iceberg::keys::WITHOUT_EFFECT],
         java: crate::iceberg::keys::JAVA,

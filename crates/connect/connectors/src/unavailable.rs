@@ -45,7 +45,6 @@ impl Placeholder {
         }
     }
 
-    #[cfg(feature = "warehouses")]
     pub(crate) fn text(&self) -> &str {
         &self.text
     }

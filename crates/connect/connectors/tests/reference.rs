@@ -1,6 +1,5 @@
 //! Tests of the tables of keys, and of the page that `cargo xtask docs` writes from them.
 
-#![cfg(all(feature = "http", feature = "jdbc", feature = "objects", feature = "redis"))]
 
 use std::collections::BTreeSet;
 use std::fs;

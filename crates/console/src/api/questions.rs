@@ -11,8 +11,7 @@ use crate::server::lines::respond;
 /// The rows of an answer. The page saves them all as CSV.
 const ROWS_MAX: usize = 10_000;
 
-const NO_ENGINE: &str = "questions need the console of a node that has ottla.query.listener and is built with the feature full: \
-                         released binaries have that feature, and cargo build --release --features full makes one";
+const NO_ENGINE: &str = "queries need the console of a node that has ottla.query.listener";
 
 /// `{"sql": "select * from orders limit 10"}`. The response has the [`lines_of`] the answer, or one with an error.
 ///

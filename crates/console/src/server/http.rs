@@ -501,7 +501,7 @@ mod tests {
     async fn console_without_an_engine_names_the_feature() {
         let (status, answer) =
             ask(&console(SignIn::None), "POST", "/api/questions", r#"{"sql":"select"}"#).await;
-        assert!(status == 404 && answer.contains("feature full"), "{answer}");
+        assert!(status == 404 && answer.contains("ottla.query.listener"), "{answer}");
     }
 
     #[test]

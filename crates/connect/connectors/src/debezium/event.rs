@@ -108,7 +108,6 @@ impl EventWriter {
     }
 
     /// For a connector whose offsets have another partition.
-    #[cfg(feature = "mongodb")]
     pub(crate) fn in_partition(self, partition: SourceOffset) -> Self {
         Self { partition: Arc::new(partition), ..self }
     }

@@ -28,7 +28,6 @@ impl Patterns {
     }
 
     /// One expression for the whole list, for a server that filters by itself; none if the list is empty.
-    #[cfg(feature = "mongodb")]
     pub(crate) fn joined(&self) -> Option<String> {
         let all: Vec<_> = self.expressions.iter().map(Regex::as_str).collect();
         (!all.is_empty()).then(|| all.join("|"))

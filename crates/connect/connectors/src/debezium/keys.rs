@@ -168,7 +168,6 @@ pub(crate) const fn with_common<const OWN: usize, const ALL: usize>(
 }
 
 /// One of [`KEYS`], for a connector that has only some of them.
-#[cfg(feature = "mongodb")]
 pub(crate) const fn common(name: &str) -> ConfigKey {
     let mut at = 0;
     while !KEYS[at].name.eq_ignore_ascii_case(name) {

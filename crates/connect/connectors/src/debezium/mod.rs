@@ -4,7 +4,6 @@
 pub(crate) mod batch;
 pub(crate) mod chunk_size;
 pub(crate) mod clock;
-#[cfg(feature = "jdbc")]
 pub(crate) mod envelope;
 mod event;
 pub(crate) mod filter;

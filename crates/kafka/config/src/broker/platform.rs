@@ -90,7 +90,7 @@ section! {
         /// Bytes of a Kafka topic that an MQTT client which was away reads at most. It goes on at the end if there are more.
         mqtt_offline_bytes: i64 = Key::long("ottla.mqtt.offline.bytes", 256 << 20).at_least(1 << 20).internal(),
         /// Address for questions over any topic in PostgreSQL's protocol, as `HOST:PORT`, or with TLS as
-        /// `postgresql+tls://HOST:PORT`. Empty or not set: none. Only builds with the feature `full` have it.
+        /// `postgresql+tls://HOST:PORT`. Empty or not set: none.
         query_listener: Option<String> = Key::optional(Type::String, "ottla.query.listener").internal(),
         /// Memory in bytes for the groups, sorts and joins of all questions. Beyond it they use temporary files.
         query_memory: i64 = Key::long("ottla.query.memory", 512 << 20).at_least(16 << 20).internal(),

@@ -25,11 +25,10 @@ pub(super) struct UsualPort {
 }
 
 /// The services, in the order of the start page. Each has the port that its clients expect.
-pub(super) const SERVICES: [UsualPort; 7 + cfg!(feature = "full") as usize] = [
+pub(super) const SERVICES: [UsualPort; 8] = [
     UsualPort { name: "console", title: "Console", port: 8080 },
     UsualPort { name: "registry", title: "Registry", port: 8081 },
     UsualPort { name: "sql", title: "SQL", port: 8088 },
-    #[cfg(feature = "full")]
     UsualPort { name: "query", title: "Questions", port: 5433 },
     UsualPort { name: "connect", title: "Connect", port: 8083 },
     UsualPort { name: "rest", title: "REST", port: 8082 },

@@ -1,9 +1,7 @@
 //! `query`: asks a question over any topic, in this process.
 
-#[cfg(feature = "full")]
 mod ask;
 
-#[cfg(feature = "full")]
 pub(crate) use self::ask::table_cell;
 use crate::frame::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Operand, OptionSpec, Run, Syntax, TIMEOUT, Tool};
 use crate::tools::daily::table_output::{FORMAT, OUTPUT};
@@ -39,17 +37,8 @@ pub(crate) const TOOL: Tool = Tool {
             ("ottla query 'show tables'", "The topics, streams and tables."),
         ],
     },
-    #[cfg(feature = "full")]
     run: Run::Async(|arguments, console| Box::pin(ask::run(arguments, console))),
-    #[cfg(not(feature = "full"))]
-    run: Run::Plain(|_, _| {
-        Err(anyhow::anyhow!("{MISSING}; ottla sql groups and sorts a stream in any build").into())
-    }),
 };
-
-/// Why a build answers no questions.
-#[cfg(not(feature = "full"))]
-pub(crate) const MISSING: &str = "this build lacks the feature full; released binaries have it, and cargo build --release --features full makes one";
 
 const FILE: OptionSpec = OptionSpec::value("file", "FILE", "Read the question from this file.").short('f');
 const TIME_ZONE: OptionSpec = OptionSpec::value(

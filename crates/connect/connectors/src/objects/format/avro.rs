@@ -100,7 +100,6 @@ impl Blocks {
     }
 
     /// The whole file.
-    #[cfg(feature = "iceberg")]
     pub(crate) fn into_bytes(mut self) -> Result<Vec<u8>, String> {
         self.end_block().map(|()| self.bytes)
     }

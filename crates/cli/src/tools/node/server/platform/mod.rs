@@ -8,7 +8,6 @@ mod connect;
 mod console;
 mod host_node;
 mod mqtt;
-#[cfg(feature = "full")]
 mod query;
 mod registry;
 mod rest;
@@ -91,10 +90,7 @@ const SERVICES: [Service; 8] = [
         address: |keys| &keys.query_listener,
         schemes: POSTGRES,
         admission: Admission::FirstListener,
-        #[cfg(feature = "full")]
         open: query::open,
-        #[cfg(not(feature = "full"))]
-        open: |_, _, _| Err(crate::tools::platform::query::MISSING.to_owned()),
     },
     Service {
         name: "mqtt",
