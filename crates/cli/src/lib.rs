@@ -10,14 +10,14 @@
 //!
 //! Start with [`run`].
 
-mod config_units;
-mod frame;
-mod java;
-mod membership;
+mod completion;
+mod completion_names;
+mod dispatch;
+mod man;
 mod open_files;
-mod random;
-mod schemas;
-mod times;
+mod reference;
 mod tools;
 
-pub use frame::{Console, Terminals, reference_page, run};
+pub use dispatch::run;
+pub use ottla_cli_frame::{Console, Terminals};
+pub use reference::reference_page;

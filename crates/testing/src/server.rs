@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use ottla_broker::{Node, NodeOptions, StartError};
+use ottla_broker_server::{Node, NodeOptions, StartError};
 use ottla_client::admin::{CreateTopicsOptions, GroupFilter, NewTopic, TransactionFilter};
 use ottla_client::{Admin, ClientError, ConfigError};
 use ottla_config::{ConfigErrors, ServerConfig, UnreadableFile, Written};

@@ -11,6 +11,7 @@ mod request;
 mod retry_after;
 #[cfg(feature = "server")]
 pub mod server;
+pub mod socket;
 mod stream;
 mod tls_stream;
 

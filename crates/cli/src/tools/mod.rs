@@ -1,15 +1,15 @@
 //! All tools, one file or folder each. To add a tool, add it to the table here.
 //!
-//! A tool is a constant with its names and help texts, a [`Syntax`](crate::frame::Syntax) with its options, and a
-//! function in [`Run::Plain`](crate::frame::Run) or `Run::Async`. The function prints to the console that it gets,
-//! flushes before it waits, and returns a [`Stop`](crate::frame::Stop) if it fails.
+//! A tool is a constant with its names and help texts, a [`Syntax`](ottla_cli_frame::Syntax) with its options, and a
+//! function in [`Run::Plain`](ottla_cli_frame::Run) or `Run::Async`. The function prints to the console that it gets,
+//! flushes before it waits, and returns a [`Stop`](ottla_cli_frame::Stop) if it fails.
 
 mod daily;
-pub(crate) mod kafka;
 mod node;
 mod platform;
 
-use crate::frame::Tool;
+use ottla_cli_frame::Tool;
+use ottla_cli_kafka as kafka;
 
 /// All tools, in the order of the help.
 pub(crate) const TOOLS: &[Tool] = &[

@@ -14,12 +14,14 @@ mod hash_map;
 mod header;
 pub mod json;
 pub mod logical;
+mod name_uuid;
 mod recent;
 mod record;
 mod schema;
 mod text;
 pub mod topics;
 mod value;
+pub mod vector;
 
 pub use bytes::Bytes;
 pub use bytestring::ByteString;
@@ -28,6 +30,7 @@ pub use decimal::Decimal;
 pub use error::{DataError, java_class};
 pub use hash_map::{copied_capacity, sort_as_hash_map, sort_as_hash_map_of, with_distinct_keys};
 pub use header::{header_text, parse_header};
+pub use name_uuid::name_uuid;
 pub use recent::Recent;
 pub use record::{
     Header, Headers, Record, SchemaAndValue, SinkRecord, SourceOffset, SourceRecord, TimestampType,

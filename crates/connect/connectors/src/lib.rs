@@ -1,43 +1,21 @@
-//! Connectors that run in the node, without Java. Each has a folder, behind a feature of its name.
+//! The list of the connectors that run in the node, without Java, and the two that need no crate of their own.
 //!
-//! What they decide is pure: bytes, events and the time go in, records and requests come out. Sockets live in a thin shell beside it.
+//! What a connector decides is pure: bytes, events and the time go in, records and requests come out. Sockets live in a thin shell beside it.
 
-pub mod bigquery;
-pub mod clickhouse;
-mod cloud;
-pub mod databases;
-pub mod debezium;
-pub mod elasticsearch;
 pub mod file;
-pub mod http;
-pub mod iceberg;
-pub mod jdbc;
-pub mod mongodb;
-pub mod mysql;
-mod name_uuid;
-pub mod objects;
-pub mod postgres;
-mod progress;
-pub mod pubsub;
-pub mod qdrant;
 pub mod redis;
-pub mod redshift;
 mod reference;
-pub mod salesforce;
-pub mod snowflake;
-mod tables;
-mod unavailable;
-mod vector;
-pub mod webhook;
 
 use ottla_connect_core::{BuiltIn, RetainedLog};
+use ottla_connectors_databases::{jdbc, mysql, postgres};
+use ottla_connectors_http::{elasticsearch, http, pubsub, qdrant, salesforce, webhook};
+use ottla_connectors_mongodb as mongodb;
+use ottla_connectors_warehouses::{bigquery, clickhouse, iceberg, objects, redshift, snowflake};
 
 pub use reference::reference_page;
 
 /// Databases that keep their log until a connector has read it.
-pub const RETAINED_LOGS: &[RetainedLog] = &[
-    postgres::RETAINED_LOG,
-];
+pub const RETAINED_LOGS: &[RetainedLog] = &[postgres::RETAINED_LOG];
 
 /// All connectors, in the order in which they are listed.
 pub const CONNECTORS: &[BuiltIn] = &[

@@ -1,11 +1,12 @@
 //! The reference page of all settings, `docs/connect-settings.md`.
 
 use ottla_connect_core::{BuiltIn, COMMON_KEYS, ConfigKey, DefaultValue, SINK_KEYS, SOURCE_KEYS, Validator};
+use ottla_connectors_databases::{jdbc, mysql, postgres};
+use ottla_connectors_http::{elasticsearch, http, qdrant, webhook};
+use ottla_connectors_warehouses::{bigquery, clickhouse, objects, redshift, snowflake};
+use ottla_debezium as debezium;
 
-use crate::{
-    CONNECTORS, bigquery, clickhouse, debezium, elasticsearch, file, http, jdbc, mysql, objects, postgres,
-    qdrant, redis, redshift, snowflake, webhook,
-};
+use crate::{CONNECTORS, file, redis};
 
 const INTRODUCTION: &str = "# Settings of connectors
 
@@ -22,7 +23,7 @@ const SHORT_NAMES: &[(BuiltIn, &str)] = &[
     (postgres::BUILT_IN, "debezium-postgres"),
     (mysql::MYSQL, "debezium-mysql"),
     (mysql::MARIADB, "debezium-mariadb"),
-    (crate::mongodb::SOURCE, "debezium-mongodb"),
+    (ottla_connectors_mongodb::SOURCE, "debezium-mongodb"),
     (jdbc::DEBEZIUM, "jdbc"),
     (qdrant::BUILT_IN, "qdrant"),
     (clickhouse::BUILT_IN, "clickhouse"),
@@ -73,11 +74,11 @@ const CHAPTERS: &[Chapter] = &[
         ..chapter("Changes of MySQL and MariaDB", "[MySQL and MariaDB to topics](connect-mysql.md). They also have the keys of [all databases](#changes-of-all-databases).", &[mysql::MYSQL, mysql::MARIADB])
     },
     Chapter {
-        ignored: &[crate::mongodb::source::keys::WITHOUT_EFFECT],
-        java: crate::mongodb::source::keys::JAVA,
-        ..chapter("Changes of MongoDB", "[MongoDB to topics](connect-mongodb.md). Of the keys of [all databases](#changes-of-all-databases) it has `topic.prefix`, `topic.delimiter`, `topic.heartbeat.*`, `heartbeat.interval.ms`, `snapshot.include.collection.list`, `tombstones.on.delete`, `skipped.operations`, `extended.headers.enabled` and `schema.name.adjustment.mode`, and those without effect or for Java.", &[crate::mongodb::SOURCE])
+        ignored: &[ottla_connectors_mongodb::source::keys::WITHOUT_EFFECT],
+        java: ottla_connectors_mongodb::source::keys::JAVA,
+        ..chapter("Changes of MongoDB", "[MongoDB to topics](connect-mongodb.md). Of the keys of [all databases](#changes-of-all-databases) it has `topic.prefix`, `topic.delimiter`, `topic.heartbeat.*`, `heartbeat.interval.ms`, `snapshot.include.collection.list`, `tombstones.on.delete`, `skipped.operations`, `extended.headers.enabled` and `schema.name.adjustment.mode`, and those without effect or for Java.", &[ottla_connectors_mongodb::SOURCE])
     },
-    Chapter { java: crate::mongodb::sink::keys::JAVA, ..chapter("MongoDB sink", "[Topics to collections](connect-mongodb.md#topics-to-collections). `topic.override.TOPIC.KEY` sets a key other than `connection.uri` for one topic. Other classes than those listed need Java.", &[crate::mongodb::SINK]) },
+    Chapter { java: ottla_connectors_mongodb::sink::keys::JAVA, ..chapter("MongoDB sink", "[Topics to collections](connect-mongodb.md#topics-to-collections). `topic.override.TOPIC.KEY` sets a key other than `connection.uri` for one topic. Other classes than those listed need Java.", &[ottla_connectors_mongodb::SINK]) },
     Chapter { java: jdbc::source::keys::JAVA, ..chapter("JDBC source", "[Tables to topics by queries](connect-queries.md).", &[jdbc::SOURCE]) },
     Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "[Topics to tables](connect-sinks.md#topics-to-postgresql-mysql-and-mariadb), with Debezium's keys. [`pgvector`](connect-vectors.md#pgvector) is this class, too.", &[jdbc::DEBEZIUM]) },
     Chapter { java: jdbc::keys::CONFLUENT_JAVA, ..chapter("JDBC sink of Confluent", "The same sink with Confluent's keys.", &[jdbc::CONFLUENT]) },
@@ -87,19 +88,19 @@ const CHAPTERS: &[Chapter] = &[
     chapter("Webhooks", "[Signed requests](webhooks-out.md) to the servers of others.", &[webhook::BUILT_IN]),
     chapter("Redis", "[Topics to Redis](connect-sinks.md#redis).", &[redis::BUILT_IN]),
     chapter("Qdrant", "[Topics to points](connect-vectors.md#qdrant).", &[qdrant::BUILT_IN]),
-    chapter("PubSub source", "[A subscription of Google Pub/Sub to a topic](connect-cloud.md#pubsub-to-a-topic).", &[crate::pubsub::SOURCE]),
-    chapter("PubSub sink", "[Topics to Google Pub/Sub](connect-cloud.md#topics-to-pubsub).", &[crate::pubsub::SINK]),
-    chapter("Salesforce rows", "[Objects of Salesforce to topics](connect-cloud.md#salesforce-objects-to-topics), as whole rows.", &[crate::salesforce::ROWS]),
-    chapter("Salesforce events", "[Change events and platform events](connect-cloud.md#salesforce-events-to-a-topic), with Confluent's keys. Logins with a password, and `http.proxy`, need Confluent's class in Java.", &[crate::salesforce::CHANGE_EVENTS, crate::salesforce::PLATFORM_EVENTS]),
+    chapter("PubSub source", "[A subscription of Google Pub/Sub to a topic](connect-cloud.md#pubsub-to-a-topic).", &[ottla_connectors_http::pubsub::SOURCE]),
+    chapter("PubSub sink", "[Topics to Google Pub/Sub](connect-cloud.md#topics-to-pubsub).", &[ottla_connectors_http::pubsub::SINK]),
+    chapter("Salesforce rows", "[Objects of Salesforce to topics](connect-cloud.md#salesforce-objects-to-topics), as whole rows.", &[ottla_connectors_http::salesforce::ROWS]),
+    chapter("Salesforce events", "[Change events and platform events](connect-cloud.md#salesforce-events-to-a-topic), with Confluent's keys. Logins with a password, and `http.proxy`, need Confluent's class in Java.", &[ottla_connectors_http::salesforce::CHANGE_EVENTS, ottla_connectors_http::salesforce::PLATFORM_EVENTS]),
     chapter("Object stores", "[Topics to files](connect-objects.md) in S3, Google Cloud Storage and Azure Blob Storage. Other formats, partitioners and codecs need Java, as do proxies, tags, canned ACLs, Hive, and files for keys and headers.", &[objects::S3, objects::GCS, objects::AZURE]),
     Chapter { ignored: &[clickhouse::keys::WITHOUT_EFFECT], java: clickhouse::keys::JAVA, ..chapter("ClickHouse", "[Topics to tables](connect-warehouses.md#clickhouse).", &[clickhouse::BUILT_IN]) },
     Chapter { ignored: &[snowflake::keys::WITHOUT_EFFECT], java: snowflake::keys::JAVA, ..chapter("Snowflake", "[Topics to tables](connect-warehouses.md#snowflake).", &[snowflake::BUILT_IN]) },
     Chapter { ignored: &[bigquery::keys::WITHOUT_EFFECT], java: bigquery::keys::JAVA, ..chapter("BigQuery", "[Topics to tables](connect-warehouses.md#bigquery).", &[bigquery::BUILT_IN]) },
     Chapter { ignored: &[redshift::keys::WITHOUT_EFFECT], java: redshift::keys::JAVA, ..chapter("Redshift", "[Topics to tables](connect-warehouses.md#redshift).", &[redshift::BUILT_IN]) },
     Chapter {
-        ignored: &[crate::iceberg::keys::WITHOUT_EFFECT],
-        java: crate::iceberg::keys::JAVA,
-        ..chapter("Apache Iceberg", "[Topics to tables](connect-iceberg.md) of a REST catalog. A key in the table counts before a `*` below it.", &[crate::iceberg::BUILT_IN])
+        ignored: &[ottla_connectors_warehouses::iceberg::keys::WITHOUT_EFFECT],
+        java: ottla_connectors_warehouses::iceberg::keys::JAVA,
+        ..chapter("Apache Iceberg", "[Topics to tables](connect-iceberg.md) of a REST catalog. A key in the table counts before a `*` below it.", &[ottla_connectors_warehouses::iceberg::BUILT_IN])
     },
     chapter("Files", "Lines of a file of the node to a topic, and records to lines.", &[file::SOURCE, file::SINK]),
 ];

@@ -1,6 +1,5 @@
 //! Tests of the tables of keys, and of the page that `cargo xtask docs` writes from them.
 
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -8,10 +7,10 @@ use std::path::Path;
 use expect_test::expect_file;
 use fancy_regex::Regex;
 use ottla_connect_core::{BuiltIn, COMMON_KEYS, ConfigKey, SINK_KEYS, SOURCE_KEYS};
-use ottla_connectors::{
-    CONNECTORS, elasticsearch, file, http, jdbc, mysql, objects, postgres, qdrant, redis, reference_page,
-    webhook,
-};
+use ottla_connectors::{CONNECTORS, file, redis, reference_page};
+use ottla_connectors_databases::{jdbc, mysql, postgres};
+use ottla_connectors_http::{elasticsearch, http, qdrant, webhook};
+use ottla_connectors_warehouses::objects;
 
 #[test]
 fn page_is_up_to_date() {
@@ -56,26 +55,26 @@ fn source(path: &Path) -> String {
 #[test]
 fn code_reads_only_declared_keys() {
     let readers: &[(&str, &[BuiltIn])] = &[
-        ("debezium/settings.rs", &[postgres::BUILT_IN]),
-        ("debezium/settings.rs", &[mysql::MYSQL]),
-        ("postgres/settings.rs", &[postgres::BUILT_IN]),
-        ("mysql/settings.rs", &[mysql::MYSQL]),
-        ("jdbc/settings.rs", &[jdbc::DEBEZIUM, jdbc::CONFLUENT]),
-        ("jdbc/source", &[jdbc::SOURCE]),
-        ("elasticsearch", &[elasticsearch::ELASTICSEARCH, elasticsearch::OPENSEARCH]),
-        ("http", &[http::BUILT_IN]),
-        ("webhook", &[webhook::BUILT_IN]),
-        ("qdrant", &[qdrant::BUILT_IN]),
-        ("redis", &[redis::BUILT_IN]),
-        ("objects", &[objects::S3, objects::GCS, objects::AZURE]),
-        ("file", &[file::SOURCE, file::SINK]),
+        ("debezium/src/settings.rs", &[postgres::BUILT_IN]),
+        ("debezium/src/settings.rs", &[mysql::MYSQL]),
+        ("connectors-databases/src/postgres/settings.rs", &[postgres::BUILT_IN]),
+        ("connectors-databases/src/mysql/settings.rs", &[mysql::MYSQL]),
+        ("connectors-databases/src/jdbc/settings.rs", &[jdbc::DEBEZIUM, jdbc::CONFLUENT]),
+        ("connectors-databases/src/jdbc/source", &[jdbc::SOURCE]),
+        ("connectors-http/src/elasticsearch", &[elasticsearch::ELASTICSEARCH, elasticsearch::OPENSEARCH]),
+        ("connectors-http/src/http", &[http::BUILT_IN]),
+        ("connectors-http/src/webhook", &[webhook::BUILT_IN]),
+        ("connectors-http/src/qdrant", &[qdrant::BUILT_IN]),
+        ("connectors/src/redis", &[redis::BUILT_IN]),
+        ("connectors-warehouses/src/objects", &[objects::S3, objects::GCS, objects::AZURE]),
+        ("connectors/src/file", &[file::SOURCE, file::SINK]),
     ];
     let methods = "raw|text|optional|list|optional_string|string|required|parse|number|is_true|choice";
     let call =
         Regex::new(&format!(r#"\b(?:keys|values)\s*\.(?:{methods})(?:::<\w+>)?\(\s*"([^"]+)""#)).unwrap();
     let mut count = 0;
     for (path, connectors) in readers {
-        let source = source(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(path));
+        let source = source(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path));
         for found in call.captures_iter(source.as_str()) {
             let name = found.unwrap().get(1).unwrap().as_str();
             let mut keys = connectors.iter().flat_map(|connector| connector.class.keys);

@@ -14,14 +14,14 @@ use crate::broker::Broker;
 use crate::coordinator::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 
 /// Creates missing topics.
-pub(crate) struct TopicCreator {
-    pub(crate) metadata: Arc<MetadataCache>,
-    pub(crate) config: Arc<DynamicConfig>,
-    pub(crate) controller: ControllerHandle,
+pub struct TopicCreator {
+    pub metadata: Arc<MetadataCache>,
+    pub config: Arc<DynamicConfig>,
+    pub controller: ControllerHandle,
 }
 
 impl TopicCreator {
-    pub(crate) fn of(broker: &Broker) -> Self {
+    pub fn of(broker: &Broker) -> Self {
         Self {
             metadata: Arc::clone(&broker.metadata),
             config: Arc::clone(&broker.dynamic_config),
@@ -31,7 +31,7 @@ impl TopicCreator {
 
     /// Creates the missing topics among these, if their names are valid, and waits until they exist. Failures only go
     /// to the log, and the caller does not find those topics afterwards.
-    pub(crate) async fn create_missing(&self, names: &[KafkaString]) {
+    pub async fn create_missing(&self, names: &[KafkaString]) {
         let missing: Vec<CreatableTopic> = {
             let image = self.metadata.peek();
             let config = self.config.peek();

@@ -19,11 +19,11 @@ use crate::coordinator::group::GroupCoordinators;
 use crate::coordinator::share::ShareCoordinators;
 use crate::coordinator::transaction::{MarkerWriter, Membership, TransactionCoordinators};
 use crate::fetch_sessions::FetchSessions;
+use crate::gates::Gates;
 use crate::health::Health;
 use crate::loggers::Loggers;
 use crate::metrics::{IdleShare, RequestMetrics, ServiceMetrics};
 use crate::mirror::Mirrors;
-use crate::net::Gates;
 use crate::partitions::Partitions;
 use crate::quotas::Quotas;
 use crate::security::AccessControl;
@@ -31,75 +31,75 @@ use crate::share::SharePartitionManager;
 use crate::telemetry::Telemetry;
 
 /// The state that all connections of a node share.
-pub(crate) struct Broker {
+pub struct Broker {
     /// Id of the cluster.
-    pub(crate) cluster_id: KafkaString,
+    pub cluster_id: KafkaString,
     /// The configuration that the node was started with.
-    pub(crate) config: Arc<ServerConfig>,
+    pub config: Arc<ServerConfig>,
     /// The current configuration, with dynamic values.
-    pub(crate) dynamic_config: Arc<DynamicConfig>,
+    pub dynamic_config: Arc<DynamicConfig>,
     /// Wall-clock time and monotonic time.
-    pub(crate) clock: Arc<dyn Clock>,
+    pub clock: Arc<dyn Clock>,
     /// The metadata of the cluster.
-    pub(crate) metadata: Arc<MetadataCache>,
+    pub metadata: Arc<MetadataCache>,
     /// Client of the controller, which changes the metadata.
-    pub(crate) controller: ControllerHandle,
+    pub controller: ControllerHandle,
     /// Ids for new producers.
-    pub(crate) producer_ids: Arc<ProducerIds>,
+    pub producer_ids: Arc<ProducerIds>,
     /// The partitions of which this node has a replica.
-    pub(crate) partitions: Arc<Partitions>,
+    pub partitions: Arc<Partitions>,
     /// The group coordinators of this node.
-    pub(crate) groups: Arc<GroupCoordinators>,
+    pub groups: Arc<GroupCoordinators>,
     /// The transaction coordinators of this node.
-    pub(crate) transactions: Arc<TransactionCoordinators>,
+    pub transactions: Arc<TransactionCoordinators>,
     /// The share coordinators of this node.
-    pub(crate) share_states: Arc<ShareCoordinators>,
+    pub share_states: Arc<ShareCoordinators>,
     /// The share partitions that this node leads, and the sessions of their members.
-    pub(crate) shares: Arc<SharePartitionManager>,
+    pub shares: Arc<SharePartitionManager>,
     /// Asks transaction coordinators whether a partition is part of a transaction.
-    pub(crate) membership: Arc<dyn Membership>,
+    pub membership: Arc<dyn Membership>,
     /// Writes the markers that end transactions.
-    pub(crate) markers: Arc<MarkerWriter>,
+    pub markers: Arc<MarkerWriter>,
     /// Incremental fetch sessions (KIP-227).
-    pub(crate) fetch_sessions: FetchSessions,
+    pub fetch_sessions: FetchSessions,
     /// Metrics of requests.
-    pub(crate) requests: RequestMetrics,
+    pub requests: RequestMetrics,
     /// Metrics that clients push.
-    pub(crate) telemetry: Telemetry,
+    pub telemetry: Telemetry,
     /// Metrics of connectors and other services that run in the process.
-    pub(crate) services: ServiceMetrics,
+    pub services: ServiceMetrics,
     /// The schemas for the contracts of topics.
-    pub(crate) contracts: Contracts,
+    pub contracts: Contracts,
     /// Mirrors of other clusters.
-    pub(crate) mirrors: Mirrors,
+    pub mirrors: Mirrors,
     /// Measures how busy the IO threads are.
-    pub(crate) idle_share: IdleShare,
+    pub idle_share: IdleShare,
     /// Limits the log lines that clients cause.
-    pub(crate) client_log_limiter: ClientLogLimiter,
+    pub client_log_limiter: ClientLogLimiter,
     /// The loggers of the process.
-    pub(crate) loggers: Arc<Loggers>,
+    pub loggers: Arc<Loggers>,
     /// Takes reports of brokers that may have failed; none if only their sessions count.
-    pub(crate) suspects: Option<Suspects>,
+    pub suspects: Option<Suspects>,
     /// Silent brokers and stalled disks, as this broker observes them.
-    pub(crate) health: Arc<Health>,
+    pub health: Arc<Health>,
     /// Limits on connections.
-    pub(crate) gates: Arc<Gates>,
+    pub gates: Arc<Gates>,
     /// Client quotas.
-    pub(crate) quotas: Arc<Quotas>,
+    pub quotas: Arc<Quotas>,
     /// The authorizer; none if all clients may do everything.
-    pub(crate) access: Option<Arc<AccessControl>>,
+    pub access: Option<Arc<AccessControl>>,
     /// Signs the tickets by which the services of this node name their callers to other services. Random for each start.
-    pub(crate) ticket_key: [u8; 16],
+    pub ticket_key: [u8; 16],
 }
 
 impl Broker {
     /// Wall-clock time.
-    pub(crate) fn now(&self) -> Timestamp {
+    pub fn now(&self) -> Timestamp {
         Timestamp(self.clock.now_ms())
     }
 
     /// Whether request versions in development are enabled.
-    pub(crate) fn unstable_api_versions(&self) -> bool {
+    pub fn unstable_api_versions(&self) -> bool {
         self.config.keys.general.unstable_api_versions_enable
     }
 }

@@ -16,7 +16,7 @@ const DAMAGE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Limits the log lines that clients cause. All times are monotonic.
 #[derive(Debug, Default)]
-pub(crate) struct ClientLogLimiter {
+pub struct ClientLogLimiter {
     lines: Mutex<Lines>,
     /// When damage was last logged, by topic and partition.
     damage_logged: Mutex<HashMap<(Uuid, i32), Duration>>,
@@ -32,7 +32,7 @@ struct Lines {
 
 impl ClientLogLimiter {
     /// Returns `None` if the line must be omitted, otherwise how many were omitted since the last one.
-    pub(crate) fn next_line(&self, now: Duration) -> Option<u64> {
+    pub fn next_line(&self, now: Duration) -> Option<u64> {
         let mut lines = self.lines.lock();
         if now.saturating_sub(lines.minute_start) >= MINUTE {
             (lines.minute_start, lines.written) = (now, 0);
@@ -46,13 +46,13 @@ impl ClientLogLimiter {
     }
 
     /// Number of lines in the current minute.
-    #[cfg(test)]
-    pub(crate) fn lines(&self) -> u32 {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn lines(&self) -> u32 {
         self.lines.lock().written
     }
 
     /// Whether to log damage in a partition. Each fetch of the damaged records finds it again.
-    pub(crate) fn is_new_damage(&self, topic_id: Uuid, partition: i32, now: Duration) -> bool {
+    pub fn is_new_damage(&self, topic_id: Uuid, partition: i32, now: Duration) -> bool {
         let mut damage_logged = self.damage_logged.lock();
         let last = damage_logged.get(&(topic_id, partition));
         let is_new = last.is_none_or(|last| now.saturating_sub(*last) >= DAMAGE_INTERVAL);

@@ -69,6 +69,22 @@ const RENAMED: &[(&str, &str)] = &[
     ("ottla_broker.storage", "ottla_quorum.storage"),
 ];
 
+/// Loggers, and the crates or modules under other names that have their code. Users' settings outlive a move of code.
+const MODULES: &[(&str, &str)] = &[
+    ("ottla_broker", "ottla_broker_server"),
+    ("ottla_broker.net", "ottla_broker.gates"),
+    ("ottla_cli.frame", "ottla_cli_frame"),
+    ("ottla_cli.tools.kafka", "ottla_cli_kafka"),
+    ("ottla_connectors", "ottla_connectors_databases"),
+    ("ottla_connectors", "ottla_connectors_http"),
+    ("ottla_connectors", "ottla_connectors_warehouses"),
+    ("ottla_connectors.debezium", "ottla_debezium"),
+    ("ottla_connectors.mongodb", "ottla_connectors_mongodb"),
+    ("ottla_query", "ottla_sql_postgres"),
+    ("ottla_remote", "ottla_tiered"),
+    ("ottla_sql", "ottla_sql_server"),
+];
+
 /// Kafka's log levels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(missing_docs, reason = "the names say it")]
@@ -85,11 +101,11 @@ pub enum LogLevel {
 
 impl LogLevel {
     /// The levels that a client may set, in Kafka's order.
-    pub(crate) const SETTABLE: [Self; 6] =
+    pub const SETTABLE: [Self; 6] =
         [Self::Debug, Self::Error, Self::Fatal, Self::Info, Self::Trace, Self::Warn];
 
     /// Its name in Kafka.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Off => "OFF",
             Self::Fatal => "FATAL",
@@ -130,18 +146,18 @@ impl Loggers {
     }
 
     /// All loggers with their effective levels.
-    pub(crate) fn levels(&self) -> Vec<(&str, LogLevel)> {
+    pub fn levels(&self) -> Vec<(&str, LogLevel)> {
         let levels = self.levels.lock();
         self.names.iter().map(|name| (name.as_str(), level_of(name, &levels))).collect()
     }
 
     /// Whether a logger has this name.
-    pub(crate) fn has(&self, name: &str) -> bool {
+    pub fn has(&self, name: &str) -> bool {
         self.names.contains(name)
     }
 
     /// Sets levels, or removes them where the change has none. All changes take effect at once.
-    pub(crate) fn set(&self, changes: &[(&str, Option<LogLevel>)]) {
+    pub fn set(&self, changes: &[(&str, Option<LogLevel>)]) {
         let mut levels = self.levels.lock();
         for (name, level) in changes {
             match level {
@@ -149,11 +165,28 @@ impl Loggers {
                 None => drop(levels.remove(&current_name(name))),
             }
         }
-        let mut applied = levels.clone();
-        applied.entry(QUORUM.to_owned()).or_insert_with(|| level_of(QUORUM, &levels));
         // Under the lock, so that the last change is applied last.
-        (self.apply)(&applied);
+        (self.apply)(&by_module(&levels));
     }
+}
+
+/// The levels under the names of the modules that log.
+fn by_module(levels: &LogLevels) -> LogLevels {
+    let mut modules = levels.clone();
+    modules.entry(QUORUM.to_owned()).or_insert_with(|| level_of(QUORUM, levels));
+    for (logger, module) in MODULES {
+        // The filter of the log takes the longest name with which a module's name begins.
+        let inherited = levels.iter().rfind(|(name, _)| logger.starts_with(*name));
+        modules
+            .entry((*module).to_owned())
+            .or_insert_with(|| inherited.map_or(levels[ROOT], |(_, level)| *level));
+        for (name, level) in levels {
+            if let Some(below) = name.strip_prefix(logger).filter(|below| below.starts_with('.')) {
+                modules.entry(format!("{module}{below}")).or_insert(*level);
+            }
+        }
+    }
+    modules
 }
 
 fn level_of(name: &str, levels: &LogLevels) -> LogLevel {
@@ -220,16 +253,33 @@ mod tests {
 
     #[test]
     fn every_module_that_logs_has_a_logger() {
-        for krate in ["broker", "log"] {
-            let prefix = format!("ottla_{krate}.");
-            let named = NAMES.iter().filter_map(|name| name.strip_prefix(&prefix)).map(str::to_owned);
-            assert_eq!(named.collect::<BTreeSet<_>>(), modules_that_log(krate), "{krate}");
+        let named = |prefix: &str| -> BTreeSet<String> {
+            let all = NAMES.iter().chain(MODULES.iter().map(|(_, module)| module));
+            all.filter_map(|name| name.strip_prefix(prefix)).map(str::to_owned).collect()
+        };
+        assert_eq!(named("ottla_broker."), &modules_that_log("broker") | &modules_that_log("broker-server"));
+        assert_eq!(named("ottla_log."), modules_that_log("../storage/log"));
+        for krate in ["../cli", "controller", "group", "quorum", "raft", "replica", "txn"] {
+            let has_logger = named("ottla_").contains(krate.trim_start_matches("../"));
+            assert!(!modules_that_log(krate).is_empty() && has_logger, "{krate}");
         }
-        for krate in ["cli", "controller", "group", "quorum", "raft", "replica", "txn"] {
-            assert!(
-                !modules_that_log(krate).is_empty() && NAMES.contains(&&*format!("ottla_{krate}")),
-                "{krate}"
-            );
+    }
+
+    #[test]
+    fn levels_reach_code_in_other_crates() {
+        use LogLevel::{Debug, Info, Trace, Warn};
+        let levels =
+            [(ROOT, Info), ("ottla_broker.net", Trace), ("ottla_sql", Debug), ("ottla_remote", Warn)];
+        let modules = by_module(&levels.map(|(name, level)| (name.to_owned(), level)).into());
+        for (module, level) in [
+            ("ottla_broker_server", Info),
+            ("ottla_broker_server.net", Trace),
+            ("ottla_broker.gates", Trace),
+            ("ottla_sql_server", Debug),
+            ("ottla_sql_postgres", Info),
+            ("ottla_tiered", Warn),
+        ] {
+            assert_eq!(modules[module], level, "{module}");
         }
     }
 

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 const WAIT_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
 /// The quotas, and how much of them clients have used.
-pub(crate) struct Quotas {
+pub struct Quotas {
     /// Whether any quota is set. If not, nothing is counted.
     are_set: AtomicBool,
     limits: ArcSwap<ClientQuotas>,
@@ -29,7 +29,7 @@ pub(crate) struct Quotas {
 
 /// The client that is charged for a request, and the thread time that the request has taken.
 #[derive(Debug)]
-pub(crate) struct Account {
+pub struct Account {
     user: Arc<Principal>,
     client_id: KafkaString,
     /// Nanoseconds of thread time until the last [`pause`](Quotas::pause).
@@ -44,7 +44,7 @@ pub(crate) struct Account {
 
 impl Quotas {
     /// Starts without quotas.
-    pub(crate) fn new(config: &ServerConfig, clock: &Arc<dyn Clock>) -> Self {
+    pub fn new(config: &ServerConfig, clock: &Arc<dyn Clock>) -> Self {
         let quota = &config.keys.quota;
         let windows = Windows {
             length: Duration::from_secs(quota.quota_window_size_seconds.unsigned_abs().into()),
@@ -60,14 +60,14 @@ impl Quotas {
     }
 
     /// Replaces the quotas.
-    pub(crate) fn set_limits(&self, limits: Arc<ClientQuotas>) {
+    pub fn set_limits(&self, limits: Arc<ClientQuotas>) {
         let are_set = QuotaKind::ALL.into_iter().any(|kind| limits.has(kind));
         self.limits.store(limits);
         self.are_set.store(are_set, Ordering::Release);
     }
 
     /// An account for a request that a thread starts to work on; none while there are no quotas.
-    pub(crate) fn open_account(
+    pub fn open_account(
         &self,
         user: impl FnOnce() -> Arc<Principal>,
         client_id: Option<&KafkaString>,
@@ -85,19 +85,19 @@ impl Quotas {
     }
 
     /// Starts to count thread time for the request again.
-    pub(crate) fn resume(&self, account: &Account) {
+    pub fn resume(&self, account: &Account) {
         account.resumed_at.store(self.nanoseconds(), Ordering::Relaxed);
     }
 
     /// Stops counting thread time for the request.
-    pub(crate) fn pause(&self, account: &Account) {
+    pub fn pause(&self, account: &Account) {
         let now = self.nanoseconds();
         let resumed_at = account.resumed_at.swap(now, Ordering::Relaxed);
         account.spent.fetch_add(now.saturating_sub(resumed_at), Ordering::Relaxed);
     }
 
     /// Charges the bytes of a produce request. Returns the client's throttle time for them.
-    pub(crate) fn charge_produce(&self, account: &Account, bytes: usize) -> Duration {
+    pub fn charge_produce(&self, account: &Account, bytes: usize) -> Duration {
         *account.produce_wait.get_or_init(|| self.charge(QuotaKind::Produce, account, bytes as f64))
     }
 
@@ -107,7 +107,7 @@ impl Quotas {
     }
 
     /// The most bytes that a client may fetch at once. More would exceed its quota even over all windows together.
-    pub(crate) fn fetch_bytes_max(&self, account: &Account) -> i32 {
+    pub fn fetch_bytes_max(&self, account: &Account) -> i32 {
         let quota = self.limits.load().find(QuotaKind::Fetch, account.user.name(), &account.client_id);
         let windows = f64::from(self.windows.count.saturating_sub(1)) * self.windows.length.as_secs_f64();
         // The cast limits the result to the range of the type.
@@ -116,7 +116,7 @@ impl Quotas {
 
     /// Charges the bytes and the thread time of a fetch. Returns the client's throttle time. If it is throttled it gets no
     /// records, and the bytes do not count.
-    pub(crate) fn charge_fetch(&self, account: &Account, bytes: usize) -> Duration {
+    pub fn charge_fetch(&self, account: &Account, bytes: usize) -> Duration {
         let for_time = self.charge_time(account);
         let for_bytes = self.charge(QuotaKind::Fetch, account, bytes as f64);
         let wait = for_time.max(for_bytes);
@@ -133,7 +133,7 @@ impl Quotas {
 
     /// The client's throttle time after the response, unless it was decided before. The time of a request without a response is
     /// free.
-    pub(crate) fn settle(&self, account: &Account, is_answered: bool) -> Duration {
+    pub fn settle(&self, account: &Account, is_answered: bool) -> Duration {
         *account.wait.get_or_init(|| {
             let for_time = if is_answered { self.charge_time(account) } else { Duration::ZERO };
             for_time.max(account.produce_wait.get().copied().unwrap_or_default())
@@ -141,7 +141,7 @@ impl Quotas {
     }
 
     /// Charges the time that it took to write the response.
-    pub(crate) fn charge_writing(&self, account: &Account, time: Duration) {
+    pub fn charge_writing(&self, account: &Account, time: Duration) {
         self.charge(QuotaKind::Request, account, percent(time));
     }
 

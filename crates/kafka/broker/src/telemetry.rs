@@ -13,9 +13,9 @@ type Configurations = BTreeMap<KafkaString, BTreeMap<KafkaString, KafkaString>>;
 
 /// Metrics that clients push to this node.
 #[derive(Debug)]
-pub(crate) struct Telemetry {
+pub struct Telemetry {
     /// Whether this node exports metrics. If not, it does not ask clients for theirs.
-    pub(crate) is_exported: bool,
+    pub is_exported: bool,
     state: Mutex<State>,
 }
 
@@ -27,14 +27,14 @@ struct State {
 }
 
 impl Telemetry {
-    pub(crate) fn new(config: &ServerConfig) -> Self {
+    pub fn new(config: &ServerConfig) -> Self {
         let listeners = [&config.keys.metrics.ottla_metrics_listener, &config.keys.platform.console_listener];
         let is_exported = listeners.into_iter().flatten().any(|address| !address.is_empty());
         Self { is_exported, state: Mutex::default() }
     }
 
     /// Runs `work` on the clients' metrics, with the subscriptions of this image.
-    pub(crate) fn with<T>(&self, image: &MetadataImage, work: impl FnOnce(&mut ClientTelemetry) -> T) -> T {
+    pub fn with<T>(&self, image: &MetadataImage, work: impl FnOnce(&mut ClientTelemetry) -> T) -> T {
         let mut state = self.state.lock();
         let resources = image.configs().resources();
         let configured: Vec<_> = resources

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use ottla_config::{ServerConfig, Written};
 use ottla_controller::image::{MetadataLoader, Provenance};
@@ -28,9 +28,8 @@ use ottla_wire::metadata::MetadataRecord;
 use ottla_wire::metadata::partition::PartitionRecord;
 use ottla_wire::metadata::register_broker::{BrokerEndpoint, RegisterBrokerRecord};
 use ottla_wire::metadata::topic::TopicRecord;
-use ottla_wire::{KafkaString, Message, Uuid};
+use ottla_wire::{KafkaString, Uuid};
 
-use crate::api::{self, Connection, Piece, Reply, RequestContext, Started};
 use crate::auto_create::TopicCreator;
 use crate::broker::Broker;
 use crate::client_log_limiter::ClientLogLimiter;
@@ -40,53 +39,54 @@ use crate::coordinator::transaction::{
     MarkerWriter, Membership, TransactionActionRunner, TransactionCoordinatorOptions, TransactionCoordinators,
 };
 use crate::fetch_sessions::FetchSessions;
+use crate::gates::Gates;
 use crate::internode::{AskError, Asked, Hurry, Line, Peer, Peers, RemoteBrokers};
 use crate::metrics::{IdleShare, RequestMetrics, ServiceMetrics};
 use crate::mirror::Mirrors;
-use crate::net::Gates;
 use crate::partitions::{
     Append, Assignment, DirectoryLosses, DirectoryToOpen, OpenPartitions, Partition, Partitions,
     TopicSettings,
 };
 use crate::quotas::Quotas;
+use crate::request::{Connection, RequestContext};
 use crate::security::AccessControl;
 use crate::share::{SharePartitionManager, ShareStates};
 use crate::telemetry::Telemetry;
 
-pub(crate) const NOW: Timestamp = Timestamp(1_700_000_000_000);
-pub(crate) const NODE: i32 = 1;
-pub(crate) const TOPIC: &str = "topic";
-pub(crate) const TOPIC_ID: Uuid = Uuid::from_halves(1, 0x70);
+pub const NOW: Timestamp = Timestamp(1_700_000_000_000);
+pub const NODE: i32 = 1;
+pub const TOPIC: &str = "topic";
+pub const TOPIC_ID: Uuid = Uuid::from_halves(1, 0x70);
 
 const CONFIG: &str = "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
     listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n\
     controller.quorum.bootstrap.servers=localhost:9093\nlog.dirs=/data/a,/data/b\n";
 
-pub(crate) fn directory_id(index: usize) -> Uuid {
+pub fn directory_id(index: usize) -> Uuid {
     Uuid::from_halves(0xd1, index as u64 + 1)
 }
 
 /// A node without sockets.
-pub(crate) struct Rig {
-    pub(crate) disk: SimDisk,
-    pub(crate) clock: SimClock,
-    pub(crate) broker: Arc<Broker>,
-    pub(crate) losses: DirectoryLosses,
+pub struct Rig {
+    pub disk: SimDisk,
+    pub clock: SimClock,
+    pub broker: Arc<Broker>,
+    pub losses: DirectoryLosses,
 }
 
 impl Rig {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::with_config("")
     }
 
-    pub(crate) fn with_config(more: &str) -> Self {
+    pub fn with_config(more: &str) -> Self {
         let clock = SimClock::new(NOW.0);
         let disk = SimDisk::new(7, &clock);
         Self::on(disk, clock, more)
     }
 
     /// A node on this disk, which may have data.
-    pub(crate) fn on(disk: SimDisk, clock: SimClock, more: &str) -> Self {
+    pub fn on(disk: SimDisk, clock: SimClock, more: &str) -> Self {
         let file = format!("{CONFIG}{more}");
         let config = ServerConfig::from_properties("server.properties", file.as_bytes());
         let config = Arc::new(config.expect("a valid configuration"));
@@ -191,20 +191,20 @@ impl Rig {
     }
 
     /// Restarts the node after a power loss.
-    pub(crate) fn restarted(self) -> Self {
+    pub fn restarted(self) -> Self {
         Self::on(self.disk.crash(3), self.clock, "")
     }
 
-    pub(crate) fn partitions(&self) -> &Arc<Partitions> {
+    pub fn partitions(&self) -> &Arc<Partitions> {
         &self.broker.partitions
     }
 
     /// Creates a topic that this node leads, with the node's default settings.
-    pub(crate) fn create_topic(&self, partitions: usize) {
+    pub fn create_topic(&self, partitions: usize) {
         self.create_topic_with(partitions, |_| {});
     }
 
-    pub(crate) fn create_topic_with(&self, partitions: usize, change: impl FnOnce(&mut TopicSettings)) {
+    pub fn create_topic_with(&self, partitions: usize, change: impl FnOnce(&mut TopicSettings)) {
         let mut settings = TopicSettings::new(&self.broker.config.topic_defaults, &self.broker.config);
         change(&mut settings);
         let assignments = vec![assignment(0); partitions];
@@ -212,26 +212,26 @@ impl Rig {
     }
 
     /// Creates a topic of one partition with a follower that never catches up.
-    pub(crate) fn create_replicated_topic(&self) {
+    pub fn create_replicated_topic(&self) {
         let settings = TopicSettings::new(&self.broker.config.topic_defaults, &self.broker.config);
         let two = Assignment { replicas: vec![NODE, 2], isr: vec![NODE, 2], ..assignment(0) };
         self.partitions().set_topic(&KafkaString::from_static(TOPIC), TOPIC_ID, &settings, &[two]);
     }
 
-    pub(crate) fn partition(&self, index: i32) -> Arc<Partition> {
+    pub fn partition(&self, index: i32) -> Arc<Partition> {
         self.partitions().partition(TOPIC, index).expect("a partition")
     }
 
     /// Appends this many records as a client.
-    pub(crate) fn append(&self, index: i32, records: usize) {
+    pub fn append(&self, index: i32, records: usize) {
         self.append_batch(index, &batch(records));
     }
 
-    pub(crate) fn append_batch(&self, index: i32, batch: &[u8]) {
+    pub fn append_batch(&self, index: i32, batch: &[u8]) {
         self.append_as(index, batch, AppendOrigin::Client);
     }
 
-    pub(crate) fn append_as(&self, index: i32, batch: &[u8], origin: AppendOrigin) {
+    pub fn append_as(&self, index: i32, batch: &[u8], origin: AppendOrigin) {
         let header = BatchHeader::parse(batch).expect("a batch");
         let producer = TransactionalProducer { id: header.producer_id, epoch: header.producer_epoch };
         let verification = match header.attributes.is_transactional() {
@@ -246,7 +246,7 @@ impl Rig {
     }
 
     /// Appends the marker that ends a transaction.
-    pub(crate) fn append_marker(&self, index: i32, mut marker: Vec<u8>) {
+    pub fn append_marker(&self, index: i32, mut marker: Vec<u8>) {
         let partition = self.partition(index);
         let options = LeaderAppendOptions {
             leader_epoch: LeaderEpoch(0),
@@ -261,26 +261,13 @@ impl Rig {
         });
     }
 
-    pub(crate) fn context(&self, api_key: ApiKey, api_version: i16) -> RequestContext {
+    pub fn context(&self, api_key: ApiKey, api_version: i16) -> RequestContext {
         context(&self.broker, api_key, api_version)
-    }
-
-    /// Starts a request. Its response is there at once or comes later.
-    pub(crate) fn start<M: Message>(&self, api_key: ApiKey, version: i16, request: &M) -> Started {
-        let body = BytesMut::from(&request.to_bytes(version).expect("a valid request")[..]);
-        api::start(&self.broker, self.context(api_key, version), body).expect("a well-formed request")
-    }
-
-    /// Sends a request and waits for the response.
-    pub(crate) async fn ask<M: Message>(&self, api_key: ApiKey, version: i16, request: &M) -> ResponseBody {
-        match self.start(api_key, version, request) {
-            Started::Done(reply) => decoded(reply, api_key, version),
-            Started::Waiting(reply) | Started::Alone(reply) => decoded(reply.await, api_key, version),
-        }
     }
 }
 
-fn context(broker: &Broker, api_key: ApiKey, api_version: i16) -> RequestContext {
+/// The context of a request on a new connection.
+pub fn context(broker: &Broker, api_key: ApiKey, api_version: i16) -> RequestContext {
     let endpoint = broker.config.listeners.broker_listeners().next().expect("a listener");
     RequestContext {
         api_key,
@@ -296,76 +283,8 @@ fn context(broker: &Broker, api_key: ApiKey, api_version: i16) -> RequestContext
     }
 }
 
-/// Sends a request at its newest version and waits for the response.
-pub(crate) async fn answer(broker: &Arc<Broker>, request: RequestBody) -> ResponseBody {
-    answer_hurried(broker, request, std::future::pending()).await
-}
-
-/// The same on a connection that gets another request when `hurry` ends.
-pub(crate) async fn answer_hurried(
-    broker: &Arc<Broker>,
-    request: RequestBody,
-    hurry: impl Future<Output = ()>,
-) -> ResponseBody {
-    let api_key = request.api_key();
-    let version = api_key.api().expect("an API with versions").served_versions(false).last;
-    let mut body = BytesMut::new();
-    request.encode(version, &mut body).expect("a valid request");
-    let context = context(broker, api_key, version);
-    let connection = Arc::clone(&context.connection);
-    let reply = match api::start(broker, context, body).expect("a well-formed request") {
-        Started::Done(reply) => reply,
-        Started::Waiting(mut reply) | Started::Alone(mut reply) => tokio::select! {
-            biased;
-            reply = &mut reply => reply,
-            () = hurry => {
-                connection.has_next_request.store(true, std::sync::atomic::Ordering::Relaxed);
-                reply.await
-            }
-        },
-    };
-    decoded(reply, api_key, version)
-}
-
-/// Decodes the response in a reply.
-pub(crate) fn decoded(reply: Reply, api_key: ApiKey, version: i16) -> ResponseBody {
-    match reply {
-        Reply::Message(body) => {
-            let mut bytes = BytesMut::new();
-            body.encode(version, &mut bytes).expect("a response that fits its version");
-            ResponseBody::decode(api_key, version, bytes.freeze()).expect("a well-formed response")
-        }
-        Reply::Pieces(pieces) => {
-            let bytes = concatenated(&pieces);
-            let header = if api_key.response_header_version(version) > 0 { 5 } else { 4 };
-            assert_eq!(bytes[..4], 42_i32.to_be_bytes());
-            ResponseBody::decode(api_key, version, bytes.slice(header..)).expect("a well-formed response")
-        }
-        other => panic!("no message: {other:?}"),
-    }
-}
-
-/// Concatenates the pieces of a reply.
-pub(crate) fn concatenated(pieces: &[Piece]) -> Bytes {
-    let mut bytes = Vec::new();
-    for piece in pieces {
-        match piece {
-            Piece::Bytes(piece) => bytes.extend_from_slice(piece),
-            Piece::File(piece) => {
-                let start = bytes.len();
-                bytes.resize(start + piece.len, 0);
-                piece
-                    .file
-                    .read_exact_at(&mut bytes[start..], piece.position)
-                    .expect("the file is long enough");
-            }
-        }
-    }
-    bytes.into()
-}
-
 /// A partition with this node as its only replica.
-pub(crate) fn assignment(leader_epoch: i32) -> Assignment {
+pub fn assignment(leader_epoch: i32) -> Assignment {
     Assignment {
         replicas: vec![NODE],
         isr: vec![NODE],
@@ -379,7 +298,7 @@ pub(crate) fn assignment(leader_epoch: i32) -> Assignment {
 }
 
 /// The metadata record of a partition with this node as its only replica, without a directory.
-pub(crate) fn partition_record(topic_id: Uuid, partition_id: i32) -> PartitionRecord {
+pub fn partition_record(topic_id: Uuid, partition_id: i32) -> PartitionRecord {
     PartitionRecord {
         partition_id,
         topic_id,
@@ -392,12 +311,12 @@ pub(crate) fn partition_record(topic_id: Uuid, partition_id: i32) -> PartitionRe
 }
 
 /// A batch with this many records, as a client sends it.
-pub(crate) fn batch(records: usize) -> Bytes {
+pub fn batch(records: usize) -> Bytes {
     batch_of(records, BatchSettings::default())
 }
 
 /// A batch of an idempotent producer.
-pub(crate) fn idempotent_batch(records: usize, producer_epoch: i16, base_sequence: i32) -> Bytes {
+pub fn idempotent_batch(records: usize, producer_epoch: i16, base_sequence: i32) -> Bytes {
     batch_of(
         records,
         BatchSettings {
@@ -409,11 +328,11 @@ pub(crate) fn idempotent_batch(records: usize, producer_epoch: i16, base_sequenc
     )
 }
 
-pub(crate) fn batch_of(records: usize, settings: BatchSettings) -> Bytes {
+pub fn batch_of(records: usize, settings: BatchSettings) -> Bytes {
     batch_at(records, NOW, settings)
 }
 
-pub(crate) fn batch_at(records: usize, timestamp: Timestamp, settings: BatchSettings) -> Bytes {
+pub fn batch_at(records: usize, timestamp: Timestamp, settings: BatchSettings) -> Bytes {
     let mut builder = BatchBuilder::new(BatchSettings {
         base_offset: Offset(0),
         compression: Compression::NONE,
@@ -428,7 +347,7 @@ pub(crate) fn batch_at(records: usize, timestamp: Timestamp, settings: BatchSett
 
 impl Rig {
     /// Creates a topic whose only partition is led by broker 2 at `other:9192`.
-    pub(crate) fn lead_elsewhere(&self) {
+    pub fn lead_elsewhere(&self) {
         let broker = RegisterBrokerRecord {
             broker_id: 2,
             broker_epoch: 1,

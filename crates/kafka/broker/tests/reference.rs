@@ -3,12 +3,12 @@
 use expect_test::expect_file;
 
 #[test]
-fn reference_page() {
+fn page_is_up_to_date() {
     expect_file!["../../../../docs/metrics.md"].assert_eq(&ottla_broker::metrics_reference_page());
 }
 
 #[test]
-fn dashboard_and_alerts() {
+fn dashboard_and_alerts_are_up_to_date() {
     expect_file!["../../../../docs/metrics/grafana.json"].assert_eq(&ottla_broker::metrics_dashboard());
     expect_file!["../../../../docs/metrics/alerts.yml"].assert_eq(&ottla_broker::metrics_alert_rules());
 }

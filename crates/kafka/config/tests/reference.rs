@@ -28,16 +28,18 @@ fn sources(dir: &Path, text: &mut String) {
 /// Every key of a node is either used under the name of its field or declared without effect.
 #[test]
 fn keys_are_used_or_declared_without_effect() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut node = String::new();
-    for krate in ["broker", "quorum", "controller", "group", "share", "txn", "log", "cli"] {
+    let of_kafka = ["broker", "broker-server", "quorum", "controller", "group", "share", "txn"];
+    let of_kafka = of_kafka.map(|name| format!("kafka/{name}"));
+    for krate in of_kafka.iter().map(String::as_str).chain(["storage/log", "cli", "cli-frame", "cli-kafka"]) {
         sources(&crates.join(krate).join("src"), &mut node);
     }
     let mut resolved = String::new();
-    sources(&crates.join("config/src/server"), &mut resolved);
+    sources(&crates.join("kafka/config/src/server"), &mut resolved);
     // The controller reads these keys from the metadata, by their names.
     let mut named = String::new();
-    sources(&crates.join("residency/src"), &mut named);
+    sources(&crates.join("operations/residency/src"), &mut named);
     let words = |text: &str| -> BTreeSet<String> {
         text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').map(str::to_owned).collect()
     };

@@ -10,7 +10,6 @@
 
 mod append_error;
 mod java;
-mod now;
 mod record;
 mod reply;
 mod timers;
@@ -19,7 +18,7 @@ mod writes;
 
 pub use append_error::append_error;
 pub use java::{partition_for, string_hash};
-pub use now::Now;
+pub use ottla_record::Now;
 pub use record::CoordinatorRecord;
 pub use reply::{Reply, Token};
 pub use timers::Timers;

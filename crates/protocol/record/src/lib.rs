@@ -23,6 +23,7 @@ mod golden;
 mod header;
 mod ids;
 mod legacy;
+mod now;
 mod patch;
 mod record;
 mod records;
@@ -49,6 +50,7 @@ pub use header::{
     NO_PRODUCER_EPOCH, NO_SEQUENCE, PREFIX_SIZE,
 };
 pub use ids::{LeaderEpoch, Offset, ProducerId, Timestamp};
+pub use now::Now;
 pub use patch::BatchMut;
 pub use record::{Header, Headers, HeadersIter, Record};
 pub use records::Records;

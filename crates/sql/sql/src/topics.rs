@@ -17,7 +17,7 @@ const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 const CREATION_POLL: Duration = Duration::from_millis(10);
 
 /// Creates a topic unless it exists.
-pub(crate) async fn create_topic(admin: &Admin, topic: NewTopic) -> Result<(), ClientError> {
+pub async fn create_topic(admin: &Admin, topic: NewTopic) -> Result<(), ClientError> {
     let name = topic.name.clone();
     let created = admin.create_topics(&[topic], CreateTopicsOptions::default()).await;
     let result =
@@ -35,7 +35,7 @@ pub(crate) async fn create_topic(admin: &Admin, topic: NewTopic) -> Result<(), C
 }
 
 /// The offset that `spec` asks for, for each partition. The latest one is the last stable offset.
-pub(crate) async fn list_offsets(
+pub async fn list_offsets(
     admin: &Admin,
     partitions: &[TopicPartition],
     spec: OffsetSpec,
@@ -44,7 +44,7 @@ pub(crate) async fn list_offsets(
 }
 
 /// The offset that `spec` asks for, for each partition. With `ReadUncommitted`, the latest one is the high watermark.
-pub(crate) async fn list_offsets_with(
+pub async fn list_offsets_with(
     admin: &Admin,
     partitions: &[TopicPartition],
     spec: OffsetSpec,
@@ -59,7 +59,7 @@ pub(crate) async fn list_offsets_with(
 }
 
 /// The offset of each partition's first record with this timestamp or a later one, or else its offset in `ends`.
-pub(crate) async fn offsets_since(
+pub async fn offsets_since(
     admin: &Admin,
     ends: &BTreeMap<TopicPartition, Offset>,
     time: i64,
@@ -73,7 +73,7 @@ pub(crate) async fn offsets_since(
 }
 
 /// Whether a partition has all offsets before `end`. A consumer cannot tell, since it hides markers and aborted records.
-pub(crate) async fn has_all_offsets(
+pub async fn has_all_offsets(
     admin: &Admin,
     partition: &TopicPartition,
     end: Offset,
@@ -103,12 +103,12 @@ async fn describe(admin: &Admin, topic: &str) -> Result<TopicDescription, Client
 }
 
 /// The id of a topic. It changes if the topic is deleted and created again.
-pub(crate) async fn topic_id(admin: &Admin, topic: &str) -> Result<[u8; 16], ClientError> {
+pub async fn topic_id(admin: &Admin, topic: &str) -> Result<[u8; 16], ClientError> {
     Ok(describe(admin, topic).await?.id.0)
 }
 
 /// The partitions of a topic.
-pub(crate) async fn partitions_of(admin: &Admin, topic: &str) -> Result<Vec<TopicPartition>, ClientError> {
+pub async fn partitions_of(admin: &Admin, topic: &str) -> Result<Vec<TopicPartition>, ClientError> {
     let described = describe(admin, topic).await?;
     Ok(described.partitions.iter().map(|partition| TopicPartition::new(topic, partition.index)).collect())
 }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
-use ottla_sql::testing::{InputRecord, LocalQuery, Times};
+use ottla_sql_server::testing::{InputRecord, LocalQuery, Times};
 
 use super::scratch_dir::ScratchDir;
 use crate::spread::Spread;

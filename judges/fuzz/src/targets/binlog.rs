@@ -1,9 +1,9 @@
 //! The binary log of MySQL and MariaDB: events, rows, JSON documents, and the statements that describe tables.
 
 use bytes::Bytes;
-use ottla_connectors::mysql::binlog::json::{Document, JsonFormat};
-use ottla_connectors::mysql::binlog::{Decoder, Event, TableMap};
-use ottla_connectors::mysql::{Definition, GtidSet, Product};
+use ottla_connectors_databases::mysql::binlog::json::{Document, JsonFormat};
+use ottla_connectors_databases::mysql::binlog::{Decoder, Event, TableMap};
+use ottla_connectors_databases::mysql::{Definition, GtidSet, Product};
 
 use crate::Target;
 
@@ -38,8 +38,8 @@ fn run(input: &[u8]) {
 
 /// The recorded logs with which the connector is tested: each description of a table with its rows.
 const RECORDED: [&str; 2] = [
-    include_str!("../../../../crates/connect/connectors/src/mysql/recorded/mariadb.tsv"),
-    include_str!("../../../../crates/connect/connectors/src/mysql/recorded/mysql.tsv"),
+    include_str!("../../../../crates/connect/connectors-databases/src/mysql/recorded/mariadb.tsv"),
+    include_str!("../../../../crates/connect/connectors-databases/src/mysql/recorded/mysql.tsv"),
 ];
 const KIND: usize = 4;
 const TABLE_MAP: u8 = 19;

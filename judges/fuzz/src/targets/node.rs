@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
-use ottla_broker::{Node, NodeOptions};
+use ottla_broker_server::{Node, NodeOptions};
 use ottla_config::{ServerConfig, Written};
 use ottla_io::sim::{SimClock, SimDisk};
 use ottla_io::{Clock, Disk, SystemClock};

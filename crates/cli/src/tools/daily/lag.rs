@@ -4,6 +4,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Service, Stop,
+    Syntax, TIMEOUT, Tool, most_similar, write_columns,
+};
+use ottla_cli_kafka::consumer_groups::{GroupRows, OffsetRow, consumer_groups, offsets_of};
 use ottla_client::admin::{DescribeClusterOptions, GroupListing, Results};
 use ottla_client::{Admin, ClientError, Target};
 use ottla_connect::rest::Rest;
@@ -11,11 +16,6 @@ use ottla_console::EmptyTails;
 use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic};
 use ottla_wire::{ErrorCode, KafkaString};
 
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Service, Stop,
-    Syntax, TIMEOUT, Tool, most_similar, write_columns,
-};
-use crate::tools::kafka::consumer_groups::{GroupRows, OffsetRow, consumer_groups, offsets_of};
 use crate::tools::node::disk::size;
 use crate::tools::platform::connector::retained_logs;
 

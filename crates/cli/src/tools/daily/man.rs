@@ -4,8 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context;
+use ottla_cli_frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool};
 
-use crate::frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool, man_pages};
+use crate::man::man_pages;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "man",

@@ -15,12 +15,11 @@ use std::io::{self, Write};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp as Time;
+use ottla_cli_frame::most_similar;
+use ottla_cli_kafka::console_producer::{LineHeader, LineRecord};
 use ottla_client::consumer::ConsumerRecord;
 use ottla_record::Timestamp;
 use serde_json::{Map, Value, json};
-
-use crate::frame::most_similar;
-use crate::tools::kafka::console_producer::{LineHeader, LineRecord};
 
 const KEY: &str = "key";
 const VALUE: &str = "value";

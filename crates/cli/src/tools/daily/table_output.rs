@@ -4,9 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Stop};
 use ottla_table_files::{Cell, Column, Format, TableWriter};
-
-use crate::frame::{Arguments, Console, OptionSpec, Stop};
 
 pub(crate) const OUTPUT: OptionSpec = OptionSpec::value(
     "output",

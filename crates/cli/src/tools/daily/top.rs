@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
+use ottla_cli_frame::times::parse_duration;
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, OptionSpec, Run, Stop, StopSignals, Syntax,
+    TIMEOUT, Tool, write_columns,
+};
+use ottla_cli_kafka::consumer_groups::consumer_groups;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, TopicPartition};
 use ottla_console::{ClusterObserver, ClusterSummary};
 use ottla_wire::KafkaString;
 
 use super::lag::{GROUP_COLUMNS, group_cells, lags_of};
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, OptionSpec, Run, Stop, StopSignals, Syntax,
-    TIMEOUT, Tool, write_columns,
-};
-use crate::times::parse_duration;
-use crate::tools::kafka::consumer_groups::consumer_groups;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "top",

@@ -1,10 +1,9 @@
 //! Looks up topics by name, for tools that must not create one because of a typing error.
 
+use ottla_cli_frame::{Arguments, BOOTSTRAP_SERVER, Stop, most_similar};
 use ottla_client::admin::{DescribeTopicsOptions, TopicSelector};
 use ottla_client::{Admin, TopicPartition};
 use ottla_wire::ErrorCode;
-
-use crate::frame::{Arguments, BOOTSTRAP_SERVER, Stop, most_similar};
 
 /// Fails unless the topic exists. The error suggests a similar name and how to create the topic.
 pub(crate) async fn ensure_exists(admin: &Admin, topic: &str, arguments: &Arguments) -> Result<(), Stop> {

@@ -7,6 +7,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
+use ottla_cli_frame::{
+    Arguments, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool, tls_of,
+};
 use ottla_client::ClientConfig;
 use ottla_http::ResourceUrl;
 use ottla_service::ServiceClient;
@@ -16,9 +19,6 @@ use tokio::runtime::Builder;
 
 use super::server::{self, LOG_FORMAT, LOG_LEVEL};
 use super::start::{self, Guest, run_alone};
-use crate::frame::{
-    Arguments, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool, tls_of,
-};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "demo",

@@ -8,11 +8,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 use ottla_config::Written;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
-
-use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "server-stop",

@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use ottla_broker::{BindError, StartError};
+use ottla_broker_server::{BindError, StartError};
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, StopSignals, Syntax, Tool};
 use ottla_registry::server::{Listener, Server as Registry, ServerConfig, Storage, TopicConfig};
 use ottla_testing::{StartTestServerError, TestServer, TestServerBuilder};
 use rustix::process::{Pid, getppid};
 
-use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, StopSignals, Syntax, Tool};
 use crate::open_files::allow_all_open_files;
 
 pub(crate) const TOOL: Tool = Tool {

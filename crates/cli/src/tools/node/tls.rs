@@ -9,12 +9,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool, read_text};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, date_time_ymd,
 };
-
-use crate::frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool, read_text};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "tls",

@@ -10,15 +10,15 @@ use futures_util::StreamExt as _;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use ottla_backup::{Backup, BackupError, Manifest, RunOptions, back_up, verify};
+use ottla_cli_frame::times::parse_age;
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
+    TIMEOUT, Tool, admin_client_with, write_columns,
+};
 use ottla_client::Admin;
 use ottla_mirror::{Filter, Settings, count};
 use ottla_object_stores::StoreSettings;
 
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
-    TIMEOUT, Tool, admin_client_with, write_columns,
-};
-use crate::times::parse_age;
 use crate::tools::node::disk::size;
 
 pub(super) const TOPICS: OptionSpec =

@@ -1,14 +1,14 @@
 //! `console`: serves the console for any Kafka cluster, as a process of its own.
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, StopSignals,
+    Syntax, Tool,
+};
 use ottla_console::server::{ClusterConfig, Listener, Masks, Roles, ServerConfig, ServicePorts, SignIn};
 use tokio::runtime::Builder;
 
 use super::console_clusters::{port, read_clusters};
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, StopSignals,
-    Syntax, Tool,
-};
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 
 pub(crate) const TOOL: Tool = Tool {

@@ -1,9 +1,8 @@
 //! Further clusters of a console. Each has a file with the properties of a Kafka client, and the addresses of its services.
 
 use anyhow::{Context, bail, ensure};
+use ottla_cli_frame::{ClientProperties, Service, load_properties};
 use ottla_console::server::{ClusterConfig, OtherCluster, ServicePort, ServicePorts};
-
-use crate::frame::{ClientProperties, Service, load_properties};
 
 /// Keys of the file that only the console reads. They go before those of all tools.
 const CONNECT: &str = "ottla.console.connect";

@@ -1,13 +1,13 @@
 //! `mcp`: serves an assistant on standard input and output, for any Kafka cluster.
 
 use anyhow::Context;
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool,
+};
 use ottla_console::server::{
     ClusterConfig, Masks, Roles, ServerConfig, ServicePort, ServicePorts, SignIn, serve_mcp,
 };
 
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool,
-};
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 
 pub(crate) const TOOL: Tool = Tool {

@@ -1,9 +1,8 @@
 //! `model`: fetches an embedding model into a folder, for SQL servers without a network.
 
 use anyhow::Context as _;
-use ottla_sql::server::fetch_model;
-
-use crate::frame::{Arguments, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool};
+use ottla_cli_frame::{Arguments, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool};
+use ottla_sql_server::server::fetch_model;
 
 const REVISION: OptionSpec =
     OptionSpec::value("revision", "REVISION", "A branch, a tag or a commit; by default main.");

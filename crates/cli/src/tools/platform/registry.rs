@@ -2,10 +2,10 @@
 //! `schema-registry-start`.
 
 use anyhow::Context;
+use ottla_cli_frame::{Arguments, Console, Run, Stop, Syntax, Tool};
 use ottla_registry::server::ServerConfig;
 
 use super::standalone;
-use crate::frame::{Arguments, Console, Run, Stop, Syntax, Tool};
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL};
 
 pub(crate) const TOOL: Tool = Tool {

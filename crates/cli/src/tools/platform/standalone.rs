@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::Context;
+use ottla_cli_frame::{Arguments, Console, Stop, StopSignals, Tool};
 use ottla_http::server::{ALLOW_HOSTS, Listener, Server};
 use ottla_java::Properties;
 use tokio::runtime::Builder;
 
-use crate::frame::{Arguments, Console, Stop, StopSignals, Tool};
 use crate::tools::node::server::LogOptions;
 
 /// Opens `HOST:PORT`.

@@ -113,17 +113,6 @@ pub const WORKER_SHA256: &str = "34123c2695f51fb7bf8af1be08eb1b4960fb33ffa14300b
 /// The connectors that come with the worker.
 pub const FILE_CONNECTORS: [&str; 2] = ["FileStreamSource", "FileStreamSink"];
 
-/// What helps if this is a sink for object stores, which a build from source has only with a feature.
-pub fn needs_feature(class: &str) -> Option<String> {
-    let simple = class.rsplit('.').next().unwrap_or(class);
-    let short = simple.strip_suffix("Connector").unwrap_or(simple);
-    ["S3Sink", "GcsSink", "AzureBlobStorageSink"].contains(&short).then(|| {
-        format!(
-            "connector.class={class} is not in this build: take a released binary, or build with --features objects"
-        )
-    })
-}
-
 /// The connectors, in the order in which they are listed.
 pub const CONNECTORS: &[Connector] = &[
     Connector {

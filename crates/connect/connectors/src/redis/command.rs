@@ -3,9 +3,9 @@
 use ottla_connect_data::json::{JsonConverter, JsonOptions};
 use ottla_connect_data::logical::Logical;
 use ottla_connect_data::{Bytes, DataError, Schema, SchemaAndValue, SinkRecord, Value, java_text};
+use ottla_debezium::unavailable::{Placeholder, has_new_key};
 
 use super::resp::Command;
-use crate::unavailable::{Placeholder, has_new_key};
 
 /// The header with the lifetime of a record's key in seconds.
 const LIFETIME: &str = "redis.key.ttl";

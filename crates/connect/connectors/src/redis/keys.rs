@@ -2,8 +2,7 @@
 
 use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
 use ottla_connect_data::topics::Settings;
-
-use crate::unavailable::PLACEHOLDER;
+use ottla_debezium::unavailable::PLACEHOLDER;
 
 /// The connector as the runtime knows it.
 pub(super) const CLASS: ConnectorClass = ConnectorClass {

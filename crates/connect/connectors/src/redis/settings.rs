@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use ottla_connect_core::{KeyValues, TaskError};
 use ottla_connect_data::topics::Settings;
+use ottla_debezium::unavailable::Placeholder;
 use ottla_tls::TlsSettings;
 use ottla_tls::rustls::ClientConfig;
 
 use super::address::{Address, Verification};
 use super::command::{Rules, Structure};
 use super::keys::KEYS;
-use crate::unavailable::Placeholder;
 
 /// What a task needs to write to Redis.
 pub(super) struct RedisSettings {

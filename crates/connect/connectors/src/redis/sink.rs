@@ -4,16 +4,16 @@ use std::io;
 use std::time::Duration;
 
 use bytestring::ByteString;
+use ottla_connect_core::Progress;
 use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::SinkRecord;
+use ottla_debezium::unavailable::FULL_IDENTITY;
 use serde_json::json;
 
 use super::connection::Connection;
 use super::judge::{Replies, of_transaction, refused};
 use super::resp::{Command, Reply};
 use super::settings::RedisSettings;
-use crate::progress::Progress;
-use crate::unavailable::FULL_IDENTITY;
 
 /// How the keys of the offsets begin.
 const OFFSETS: &str = "com.redis.kafka.connect.sink.offset.";

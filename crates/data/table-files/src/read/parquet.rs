@@ -6,7 +6,7 @@ use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 use ottla_schema::{Comments, Json};
-use parquet::basic::{Compression, ConvertedType, LogicalType, TimeUnit};
+use parquet::basic::{Compression, ConvertedType, LogicalType, TimeType, TimeUnit, TimestampType};
 use parquet::data_type::Decimal;
 use parquet::errors::ParquetError;
 use parquet::file::reader::{FileReader, SerializedFileReader};
@@ -76,7 +76,8 @@ fn object(row: &Row, group: Option<&Type>, options: &ReadOptions) -> Result<Json
 /// The library's values lack some logical types, such as nanoseconds and UUIDs. So the field's type goes along.
 fn value(field: &Field, of: Option<&Type>, options: &ReadOptions) -> Result<Json, String> {
     let logical = of.and_then(|of| of.get_basic_info().logical_type_ref());
-    let is_local = matches!(logical, Some(LogicalType::Timestamp { is_adjusted_to_u_t_c: false, .. }));
+    let is_local =
+        matches!(logical, Some(LogicalType::Timestamp(TimestampType { is_adjusted_to_u_t_c: false, .. })));
     let moment = |since: SignedDuration| match is_local {
         true => EPOCH.at(0, 0, 0, 0).checked_add(since).ok().map(Cell::DateTime),
         false => Timestamp::from_duration(since).ok().map(Cell::Timestamp),
@@ -84,8 +85,12 @@ fn value(field: &Field, of: Option<&Type>, options: &ReadOptions) -> Result<Json
     let cell = match (field, logical) {
         (Field::Null, _) => Some(Cell::Null),
         (Field::Bool(value), _) => Some(Cell::Boolean(*value)),
-        (Field::Long(count), Some(LogicalType::Timestamp { unit, .. })) => moment(duration(*count, unit)),
-        (Field::Long(count), Some(LogicalType::Time { unit, .. })) => time_of_day(duration(*count, unit)),
+        (Field::Long(count), Some(LogicalType::Timestamp(TimestampType { unit, .. }))) => {
+            moment(duration(*count, unit))
+        }
+        (Field::Long(count), Some(LogicalType::Time(TimeType { unit, .. }))) => {
+            time_of_day(duration(*count, unit))
+        }
         (Field::TimestampMillis(count), _) => moment(SignedDuration::from_millis(*count)),
         (Field::TimestampMicros(count), _) => moment(SignedDuration::from_micros(*count)),
         (Field::TimeMillis(count), _) => time_of_day(SignedDuration::from_millis((*count).into())),

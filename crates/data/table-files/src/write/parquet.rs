@@ -111,15 +111,15 @@ fn field(name: &str, column_type: ColumnType) -> Result<Type, ParquetError> {
             let (precision, scale) = (i32::from(precision), i32::from(scale));
             let builder = builder(Physical::FIXED_LEN_BYTE_ARRAY).with_length(16);
             let builder = builder.with_precision(precision).with_scale(scale);
-            return builder.with_logical_type(Some(LogicalType::Decimal { scale, precision })).build();
+            return builder.with_logical_type(Some(LogicalType::decimal(scale, precision))).build();
         }
         ColumnType::Text => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
         ColumnType::Bytes => (Physical::BYTE_ARRAY, None),
         ColumnType::Date => (Physical::INT32, Some(LogicalType::Date)),
-        ColumnType::Time => (Physical::INT64, Some(LogicalType::Time { is_adjusted_to_u_t_c: false, unit })),
+        ColumnType::Time => (Physical::INT64, Some(LogicalType::time(false, unit))),
         ColumnType::Timestamp | ColumnType::DateTime => {
             let is_adjusted_to_u_t_c = column_type == ColumnType::Timestamp;
-            (Physical::INT64, Some(LogicalType::Timestamp { is_adjusted_to_u_t_c, unit }))
+            (Physical::INT64, Some(LogicalType::timestamp(is_adjusted_to_u_t_c, unit)))
         }
         ColumnType::Json => (Physical::BYTE_ARRAY, Some(LogicalType::Json)),
     };

@@ -5,7 +5,7 @@ use ottla_record::Timestamp;
 use parking_lot::Mutex;
 
 use super::Finding;
-use crate::api::RequestContext;
+use crate::request::RequestContext;
 
 /// The most entries of a topic. The one that was longest without a record makes room.
 const BREACHES_MAX: usize = 50;
@@ -14,11 +14,11 @@ const TEXT_MAX: usize = 500;
 
 /// The latest last.
 #[derive(Debug, Default)]
-pub(crate) struct Breaches(Mutex<Vec<Breach>>);
+pub struct Breaches(Mutex<Vec<Breach>>);
 
 impl Breaches {
     /// Notes the findings of a batch. Those with the same client and cause are counted together.
-    pub(crate) fn add<'a>(
+    pub fn add<'a>(
         &self,
         request: &RequestContext,
         findings: impl Iterator<Item = &'a Finding>,
@@ -51,7 +51,7 @@ impl Breaches {
         }
     }
 
-    pub(crate) fn all(&self) -> Vec<Breach> {
+    pub fn all(&self) -> Vec<Breach> {
         self.0.lock().clone()
     }
 }

@@ -15,19 +15,19 @@ const GUID_HEADER_BYTES: usize = 17;
 
 /// A record that breaks the contract.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Finding {
+pub struct Finding {
     /// Its number in the batch.
-    pub(crate) index: u32,
-    pub(crate) cause: String,
+    pub index: u32,
+    pub cause: String,
     /// Whether it makes the batch fail.
-    pub(crate) is_refused: bool,
+    pub is_refused: bool,
     /// Whether a schema that the node has yet to read could make it valid.
     may_be_stale: bool,
 }
 
 /// What becomes of a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Append,
     /// Its refused [findings](Inspection::findings) say why.
     Refuse,
@@ -65,27 +65,23 @@ struct Part<'a> {
 }
 
 /// The inspection of one batch.
-pub(crate) struct Inspection<'a> {
+pub struct Inspection<'a> {
     contracts: &'a Contracts,
     topic: &'a str,
     freshness: &'a Freshness,
     key: Option<Part<'a>>,
     value: Option<Part<'a>>,
     /// The first findings that refuse, and the first that only warn.
-    pub(crate) findings: Vec<Finding>,
+    pub findings: Vec<Finding>,
     /// The number of records with a finding of each kind.
-    pub(crate) refused: usize,
-    pub(crate) warned: usize,
+    pub refused: usize,
+    pub warned: usize,
     /// Known once all records are inspected.
-    pub(crate) verdict: Verdict,
+    pub verdict: Verdict,
 }
 
 impl<'a> Inspection<'a> {
-    pub(crate) fn new(
-        contracts: &'a Contracts,
-        contract: &'a TopicContract,
-        freshness: &'a Freshness,
-    ) -> Self {
+    pub fn new(contracts: &'a Contracts, contract: &'a TopicContract, freshness: &'a Freshness) -> Self {
         let part = |rules| Part { rules, last: None, has_subject: false, passing: Passing::Nothing };
         Self {
             contracts,

@@ -7,8 +7,6 @@ mod breaches;
 mod inspection;
 mod refused_batches;
 mod rules;
-#[cfg(test)]
-mod tests;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -18,9 +16,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 pub(crate) use self::breaches::Breaches;
-pub(crate) use self::inspection::{Finding, Inspection, Verdict};
+pub use self::inspection::{Finding, Inspection, Verdict};
 pub(crate) use self::refused_batches::RefusedBatches;
-pub(crate) use self::rules::TopicContract;
+pub use self::rules::TopicContract;
 
 /// How long a request waits for the schemas. Clients wait 30 s for its response.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,11 +27,11 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 const WARNING_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// After a wait in vain, requests do not wait for this long. Nor do those that only warn after any wait.
-const PAUSE: Duration = Duration::from_secs(5);
+pub const PAUSE: Duration = Duration::from_secs(5);
 
 /// What a request knows of the node's copy of the registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Freshness {
+pub enum Freshness {
     /// It may be behind.
     Unknown,
     /// It has caught up since the request came.
@@ -44,14 +42,14 @@ pub(crate) enum Freshness {
 
 /// The schemas of a node.
 #[derive(Default)]
-pub(crate) struct Contracts {
+pub struct Contracts {
     source: OnceLock<Arc<dyn SchemaSource>>,
     /// The end and result of the last wait of a request that only warns, and of one that may refuse.
     last_waits: Mutex<[Option<(Instant, Freshness)>; 2]>,
 }
 
 impl Contracts {
-    pub(crate) fn set_source(&self, source: Arc<dyn SchemaSource>) {
+    pub fn set_source(&self, source: Arc<dyn SchemaSource>) {
         let _ = self.source.set(source);
     }
 
@@ -62,7 +60,7 @@ impl Contracts {
     }
 
     /// Waits until the copy has all schemas that were registered before.
-    pub(crate) async fn catch_up(&self, may_refuse: bool) -> Freshness {
+    pub async fn catch_up(&self, may_refuse: bool) -> Freshness {
         let Some(source) = self.source.get() else {
             return Freshness::Unreadable("this node does not read schemas, or not yet".to_owned());
         };

@@ -15,7 +15,7 @@ const REFUSALS_MAX: usize = 64;
 
 /// The batches that a contract has lately refused in a partition, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct RefusedBatches(Mutex<VecDeque<Refusal>>);
+pub struct RefusedBatches(Mutex<VecDeque<Refusal>>);
 
 #[derive(Debug)]
 struct Refusal {
@@ -26,7 +26,7 @@ struct Refusal {
 
 impl RefusedBatches {
     /// Notes a refused batch of a producer that the log does not know.
-    pub(crate) fn add(&self, batch: &BatchHeader, time: Timestamp) {
+    pub fn add(&self, batch: &BatchHeader, time: Timestamp) {
         let producer = (batch.producer_id, batch.producer_epoch);
         let mut refusals = self.0.lock();
         refusals.retain(|refusal| refusal.producer != producer);
@@ -37,7 +37,7 @@ impl RefusedBatches {
     }
 
     /// Whether an earlier batch of the same producer was refused.
-    pub(crate) fn has_one_before(&self, batch: &BatchHeader, now: Timestamp) -> bool {
+    pub fn has_one_before(&self, batch: &BatchHeader, now: Timestamp) -> bool {
         let mut refusals = self.0.lock();
         refusals.retain(|refusal| now.0 - refusal.time.0 < REMEMBERED_MS);
         let producer = (batch.producer_id, batch.producer_epoch);

@@ -36,7 +36,7 @@ pub(super) struct PartRules {
 
 /// The contract of a topic.
 #[derive(Debug, Clone)]
-pub(crate) struct TopicContract {
+pub struct TopicContract {
     pub(super) topic: String,
     pub(super) key: Option<PartRules>,
     pub(super) value: Option<PartRules>,
@@ -44,7 +44,7 @@ pub(crate) struct TopicContract {
 
 impl TopicContract {
     /// `None` if the topic checks nothing.
-    pub(crate) fn new(topic: &str, config: &TopicConfig) -> Option<Self> {
+    pub fn new(topic: &str, config: &TopicConfig) -> Option<Self> {
         let part = |name, header: &'static [u8], needs_id: bool, contract: &str, strategy: &str| {
             let contract = match contract {
                 "warn" => Some(Mode::Warn),

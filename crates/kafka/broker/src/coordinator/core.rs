@@ -12,7 +12,7 @@ use super::WeakShard;
 use crate::partitions::Partitions;
 
 /// A state machine that keeps its state in one partition of an internal topic.
-pub(crate) trait Core: Sized + Send + 'static {
+pub trait Core: Sized + Send + 'static {
     /// The records that it writes.
     type Record: CoordinatorRecord + Send + 'static;
     /// Its responses to requests.
@@ -70,7 +70,7 @@ pub(crate) trait Core: Sized + Send + 'static {
 
 /// A change of the metadata.
 #[derive(Debug, Clone)]
-pub(crate) struct MetadataChange {
+pub struct MetadataChange {
     pub(crate) image: Arc<MetadataImage>,
     /// The partitions of this node, which have its configuration.
     pub(crate) node: Arc<Partitions>,
@@ -79,7 +79,7 @@ pub(crate) struct MetadataChange {
 }
 
 /// What the task does after an event of the core.
-pub(crate) struct Effects<C: Core> {
+pub struct Effects<C: Core> {
     /// Replies to send now.
     pub(crate) replies: Vec<Reply<C::Response>>,
     /// Batches to append, in this order, before the next event.
@@ -90,7 +90,7 @@ pub(crate) struct Effects<C: Core> {
 
 /// Position of a record, and the producer of its transaction.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Origin {
+pub struct Origin {
     /// Offset of the record.
     pub(crate) offset: Offset,
     /// [`ProducerId::NONE`] outside transactions.

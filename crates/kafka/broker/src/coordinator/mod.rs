@@ -9,20 +9,20 @@
 mod append;
 mod core;
 mod gather;
-pub(crate) mod group;
+pub mod group;
 mod handle;
 mod loader;
 mod loads;
 mod shard;
 mod shards;
-pub(crate) mod share;
+pub mod share;
 mod stall;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod threads;
-pub(crate) mod transaction;
+pub mod transaction;
 
 pub(crate) use self::core::{ActionRunner, Core, Effects, MetadataChange, Origin};
 pub(crate) use self::gather::Linger;
@@ -30,8 +30,8 @@ pub(crate) use self::handle::WeakShard;
 pub(crate) use self::shards::{CoordinatorOptions, Coordinators};
 
 /// The topic with the state of groups and their committed offsets.
-pub(crate) const CONSUMER_OFFSETS: &str = "__consumer_offsets";
+pub const CONSUMER_OFFSETS: &str = "__consumer_offsets";
 /// The topic with the state of transactions.
-pub(crate) const TRANSACTION_STATE: &str = "__transaction_state";
+pub const TRANSACTION_STATE: &str = "__transaction_state";
 /// The topic with the state of share partitions.
-pub(crate) const SHARE_GROUP_STATE: &str = "__share_group_state";
+pub const SHARE_GROUP_STATE: &str = "__share_group_state";

@@ -59,7 +59,7 @@ pub(crate) struct CoordinatorOptions<C: Core> {
 }
 
 /// The coordinators of one internal topic: one for each partition that this node leads.
-pub(crate) struct Coordinators<C: Core> {
+pub struct Coordinators<C: Core> {
     options: CoordinatorOptions<C>,
     shards: RwLock<BTreeMap<i32, ShardHandle<C>>>,
     /// Number of partitions that ids are distributed over: as many as the topic had when this node first saw it, or will have.
@@ -101,17 +101,17 @@ impl<C: Core> Coordinators<C> {
     }
 
     /// The partition for the state of this group or transactional id.
-    pub(crate) fn partition_of(&self, id: &str) -> i32 {
+    pub fn partition_of(&self, id: &str) -> i32 {
         partition_for(id, self.partition_count.load(Ordering::Acquire))
     }
 
     /// A partition of the topic, if this node has a replica.
-    pub(crate) fn partition(&self, index: i32) -> Option<Arc<Partition>> {
+    pub fn partition(&self, index: i32) -> Option<Arc<Partition>> {
         self.options.partitions.partition(self.options.topic, index).ok()
     }
 
     /// Like [`partition_of`](Self::partition_of), but creates the topic if it does not exist.
-    pub(crate) async fn created_partition_of(&self, broker: &Arc<Broker>, id: &str) -> i32 {
+    pub async fn created_partition_of(&self, broker: &Arc<Broker>, id: &str) -> i32 {
         let is_missing = broker.metadata.peek().topics().topic_by_name(self.options.topic).is_none();
         if is_missing {
             // Of several requests at once, the first creates the topic and the others then find it.
@@ -131,7 +131,7 @@ impl<C: Core> Coordinators<C> {
     /// # Errors
     ///
     /// `NOT_COORDINATOR` if this node does not coordinate the id, `COORDINATOR_LOAD_IN_PROGRESS` while the partition loads.
-    pub(crate) async fn call(
+    pub async fn call(
         &self,
         id: &str,
         handler: impl FnOnce(&mut C, Now, Token) -> C::Outcome + Send + 'static,
@@ -144,7 +144,7 @@ impl<C: Core> Coordinators<C> {
     /// # Errors
     ///
     /// As [`call`](Self::call).
-    pub(crate) async fn call_partition(
+    pub async fn call_partition(
         &self,
         partition: i32,
         handler: impl FnOnce(&mut C, Now, Token) -> C::Outcome + Send + 'static,
@@ -157,7 +157,7 @@ impl<C: Core> Coordinators<C> {
     /// # Errors
     ///
     /// As [`call`](Self::call).
-    pub(crate) async fn call_verified(
+    pub async fn call_verified(
         &self,
         partition: i32,
         guard: Option<VerificationGuard>,
@@ -172,7 +172,7 @@ impl<C: Core> Coordinators<C> {
     /// # Errors
     ///
     /// As [`call`](Self::call).
-    pub(crate) async fn call_gathered(
+    pub async fn call_gathered(
         &self,
         id: &str,
         handler: impl FnOnce(&mut C, Now, Token) -> C::Outcome + Send + 'static,
@@ -191,7 +191,7 @@ impl<C: Core> Coordinators<C> {
     }
 
     /// Waits until a partition is loaded, if this node coordinates it.
-    pub(crate) async fn loaded(&self, partition: i32) {
+    pub async fn loaded(&self, partition: i32) {
         let shard = self.shards.read().get(&partition).cloned();
         if let Some(shard) = shard {
             shard.loaded().await;
@@ -199,7 +199,7 @@ impl<C: Core> Coordinators<C> {
     }
 
     /// The partitions that this node coordinates.
-    pub(crate) fn coordinated(&self) -> Vec<i32> {
+    pub fn coordinated(&self) -> Vec<i32> {
         self.shards.read().keys().copied().collect()
     }
 
@@ -285,7 +285,7 @@ impl<C: Core> Coordinators<C> {
     }
 
     /// Stops the coordinator of a partition. Returns whether there was one.
-    pub(crate) fn resign(&self, partition: i32) -> bool {
+    pub fn resign(&self, partition: i32) -> bool {
         let shard = self.shards.write().remove(&partition);
         if let Some(shard) = &shard {
             shard.resign();
@@ -294,7 +294,7 @@ impl<C: Core> Coordinators<C> {
     }
 
     /// Stops all coordinators, which respond to waiting requests, and then the threads.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         let shards = std::mem::take(&mut *self.shards.write());
         shards.values().for_each(ShardHandle::resign);
         self.threads.join();

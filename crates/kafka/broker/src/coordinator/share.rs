@@ -26,7 +26,7 @@ use crate::partitions::Partitions;
 
 /// The share coordinators of this node.
 #[derive(Debug)]
-pub(crate) struct ShareCoordinators(Coordinators<ShareCoordinator>);
+pub struct ShareCoordinators(Coordinators<ShareCoordinator>);
 
 impl Deref for ShareCoordinators {
     type Target = Coordinators<ShareCoordinator>;
@@ -38,11 +38,7 @@ impl Deref for ShareCoordinators {
 
 impl ShareCoordinators {
     /// Coordinators start when the metadata makes this node a leader.
-    pub(crate) fn new(
-        config: &Arc<ServerConfig>,
-        partitions: Arc<Partitions>,
-        clock: Arc<dyn Clock>,
-    ) -> Arc<Self> {
+    pub fn new(config: &Arc<ServerConfig>, partitions: Arc<Partitions>, clock: Arc<dyn Clock>) -> Arc<Self> {
         let keys = &config.keys.share_coordinator;
         let core_config = ShareCoordinatorConfig::from(&config.keys);
         let node = Arc::clone(&partitions);
@@ -69,7 +65,7 @@ impl ShareCoordinators {
     }
 
     /// Responds to a request about a share partition. `exists` says whether the partition exists.
-    pub(crate) async fn answer(&self, partition: StatePartition, exists: bool, request: Request) -> Response {
+    pub async fn answer(&self, partition: StatePartition, exists: bool, request: Request) -> Response {
         let failed = request.refused(partition.partition, ErrorCode::None);
         let key = partition.coordinator_key();
         let response =
@@ -165,7 +161,7 @@ impl From<StateOutcome> for Effects<ShareCoordinator> {
 }
 
 /// Applies changes of the metadata to the coordinators.
-pub(crate) struct SharePublisher(pub(crate) Arc<ShareCoordinators>);
+pub struct SharePublisher(pub Arc<ShareCoordinators>);
 
 impl MetadataPublisher for SharePublisher {
     fn apply(&mut self, delta: &MetadataDelta) {

@@ -10,15 +10,15 @@ use ottla_wire::metadata::register_broker::BrokerEndpoint;
 use crate::testing::{NODE, NOW, Rig, partition_record};
 
 /// A node with metadata from the test.
-pub(crate) struct MetadataScene {
-    pub(crate) rig: Rig,
+pub struct MetadataScene {
+    pub rig: Rig,
     loader: MetadataLoader,
     next_offset: i64,
 }
 
 impl MetadataScene {
     /// A registered node without topics.
-    pub(crate) fn new(config: &str) -> Self {
+    pub fn new(config: &str) -> Self {
         Self::on(Rig::with_config(config))
     }
 
@@ -43,7 +43,7 @@ impl MetadataScene {
     }
 
     /// Replays and publishes records as the metadata thread does. Returns the changes.
-    pub(crate) fn apply(&mut self, records: Vec<MetadataRecord>) -> MetadataDelta {
+    pub fn apply(&mut self, records: Vec<MetadataRecord>) -> MetadataDelta {
         for record in records {
             let provenance =
                 Provenance { offset: Offset(self.next_offset), epoch: LeaderEpoch(1), timestamp: NOW };
@@ -59,14 +59,14 @@ impl MetadataScene {
         delta
     }
 
-    pub(crate) fn create(&mut self, name: &'static str, id: Uuid, partitions: i32) -> MetadataDelta {
+    pub fn create(&mut self, name: &'static str, id: Uuid, partitions: i32) -> MetadataDelta {
         let topic = TopicRecord { name: name.into(), topic_id: id, ..TopicRecord::default() };
         let partitions = (0..partitions).map(|index| partition_record(id, index).into());
         self.apply(std::iter::once(topic.into()).chain(partitions).collect())
     }
 
     /// Starts a new leader epoch for all partitions of a topic.
-    pub(crate) fn next_epoch(&mut self, topic_id: Uuid, partitions: i32) -> MetadataDelta {
+    pub fn next_epoch(&mut self, topic_id: Uuid, partitions: i32) -> MetadataDelta {
         let change = |partition_id| {
             PartitionChangeRecord { partition_id, topic_id, leader: NODE, ..PartitionChangeRecord::default() }
                 .into()

@@ -27,7 +27,7 @@ pub(crate) type SessionHandle = Arc<Mutex<Session>>;
 
 /// The fetch sessions of a node, at most `max.incremental.fetch.session.cache.slots`.
 #[derive(Debug)]
-pub(crate) struct FetchSessions {
+pub struct FetchSessions {
     shards: [Mutex<Shard>; SHARDS],
     next_shard: AtomicU64,
     random: RandomState,
@@ -76,7 +76,7 @@ impl Shard {
 
 impl FetchSessions {
     /// An empty cache for at most `slots` sessions; 0 disables sessions.
-    pub(crate) fn new(slots: usize) -> Self {
+    pub fn new(slots: usize) -> Self {
         let slots_of = |shard: usize| slots / SHARDS + usize::from(shard < slots % SHARDS);
         let shard = |index| Mutex::new(Shard { sessions: HashMap::new(), slots: slots_of(index) });
         Self {
@@ -88,7 +88,7 @@ impl FetchSessions {
     }
 
     /// Number of sessions: Kafka's `NumIncrementalFetchSessions`.
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.shards.iter().map(|shard| shard.lock().sessions.len()).sum()
     }
 
@@ -106,7 +106,7 @@ impl FetchSessions {
 
     /// Whether the id is in the range of a shard of Kafka's. With an id beyond the last shard the whole request fails,
     /// instead of getting `FETCH_SESSION_ID_NOT_FOUND`.
-    pub(crate) const fn is_valid_id(id: i32) -> bool {
+    pub const fn is_valid_id(id: i32) -> bool {
         let ids_of_shard = i32::MAX / SHARDS as i32;
         let shard = id / ids_of_shard;
         0 <= shard && shard < SHARDS as i32
@@ -128,7 +128,7 @@ impl FetchSessions {
 
     /// Keeps one session for the connection of a follower: `new`, or none when the connection ends. A follower that has lost a
     /// response or a connection cannot always name its old session.
-    pub(crate) fn replace_of_follower(&self, of_connection: &AtomicI32, new: Option<i32>) {
+    pub fn replace_of_follower(&self, of_connection: &AtomicI32, new: Option<i32>) {
         let new = new.unwrap_or(NO_SESSION);
         let old = of_connection.swap(new, Ordering::Relaxed);
         if old != NO_SESSION && old != new {
@@ -149,7 +149,7 @@ impl FetchSessions {
     }
 
     /// Removes expired sessions at intervals.
-    pub(crate) async fn expire_forever(&self, clock: &dyn Clock) {
+    pub async fn expire_forever(&self, clock: &dyn Clock) {
         loop {
             tokio::time::sleep(EXPIRY_INTERVAL).await;
             self.expire(clock.monotonic());

@@ -15,19 +15,19 @@ use crate::partitions::{Partition, SessionChanges};
 
 /// The session fields of a request.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct FetchHeader {
+pub struct FetchHeader {
     /// The session, 0 for none.
-    pub(crate) session_id: i32,
+    pub session_id: i32,
     /// The request's number in the session: 0 creates a session, -1 closes it.
-    pub(crate) session_epoch: i32,
+    pub session_epoch: i32,
     /// Whether the request names topics by id.
-    pub(crate) uses_topic_ids: bool,
+    pub uses_topic_ids: bool,
     /// Whether the request comes from a follower.
-    pub(crate) is_from_follower: bool,
+    pub is_from_follower: bool,
     /// How often a session reads all partitions, not only those that have changed.
-    pub(crate) read_all_interval: ReadAllInterval,
+    pub read_all_interval: ReadAllInterval,
     /// Now, in monotonic time.
-    pub(crate) now: Duration,
+    pub now: Duration,
 }
 
 /// The session id of requests and responses without a session.
@@ -35,7 +35,7 @@ pub(super) const NO_SESSION: i32 = 0;
 
 /// How a request relates to sessions.
 #[derive(Debug)]
-pub(crate) enum FetchContext {
+pub enum FetchContext {
     /// It has no session.
     Sessionless,
     /// It creates a session.
@@ -55,7 +55,7 @@ pub(crate) enum FetchContext {
 
 impl FetchContext {
     /// The changes of the session's partitions, if it follows them.
-    pub(crate) fn changes(&self) -> Option<&Arc<SessionChanges>> {
+    pub fn changes(&self) -> Option<&Arc<SessionChanges>> {
         match self {
             Self::Incremental { changes, .. } => changes.as_ref(),
             Self::Sessionless | Self::Full(_) => None,
@@ -63,12 +63,12 @@ impl FetchContext {
     }
 
     /// Whether the session has other partitions than those to read, for which the request may wait.
-    pub(crate) fn has_others(&self) -> bool {
+    pub fn has_others(&self) -> bool {
         matches!(self, Self::Incremental { has_others: true, .. })
     }
 
     /// Watches the partitions that the request is about to read.
-    pub(crate) fn watch<'a>(&self, partitions: impl Iterator<Item = (&'a PartitionKey, &'a Arc<Partition>)>) {
+    pub fn watch<'a>(&self, partitions: impl Iterator<Item = (&'a PartitionKey, &'a Arc<Partition>)>) {
         if let Self::Incremental { session, changes: Some(_), .. } = self {
             let mut session = session.lock();
             partitions.for_each(|(key, partition)| session.watch(key, partition));
@@ -76,7 +76,7 @@ impl FetchContext {
     }
 
     /// Takes the partitions that have changed since the request began.
-    pub(crate) fn take_changed(&self) -> Vec<WantedPartition> {
+    pub fn take_changed(&self) -> Vec<WantedPartition> {
         let Self::Incremental { session, epoch, .. } = self else { return Vec::new() };
         let session = session.lock();
         // If a later request has continued the session, the changes are for that one.
@@ -90,7 +90,7 @@ impl FetchSessions {
     /// # Errors
     ///
     /// If the session does not exist, or the request has the wrong session epoch.
-    pub(crate) fn begin(
+    pub fn begin(
         &self,
         header: FetchHeader,
         wanted: Vec<WantedPartition>,
@@ -150,7 +150,7 @@ impl FetchSessions {
     /// # Errors
     ///
     /// If another request has continued the session meanwhile; with the session's id.
-    pub(crate) fn end<T>(
+    pub fn end<T>(
         &self,
         context: &FetchContext,
         partitions: &mut Vec<(WantedPartition, T)>,
@@ -177,7 +177,7 @@ impl FetchSessions {
     /// # Errors
     ///
     /// If another request has continued the session meanwhile; with the session's id.
-    pub(crate) fn end_throttled(&self, context: &FetchContext) -> Result<i32, (ErrorCode, i32)> {
+    pub fn end_throttled(&self, context: &FetchContext) -> Result<i32, (ErrorCode, i32)> {
         match context {
             FetchContext::Sessionless | FetchContext::Full(_) => Ok(NO_SESSION),
             FetchContext::Incremental { session, epoch, .. } => {

@@ -14,6 +14,6 @@ mod session;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use cache::FetchSessions;
-pub(crate) use context::{FetchContext, FetchHeader};
-pub(crate) use session::{PartitionKey, PartitionSummary, ReadAllInterval, TopicKey, WantedPartition};
+pub use cache::FetchSessions;
+pub use context::{FetchContext, FetchHeader};
+pub use session::{PartitionKey, PartitionSummary, ReadAllInterval, TopicKey, WantedPartition};

@@ -12,7 +12,7 @@ use crate::partitions::{Partition, SessionChanges, WatchedPartition};
 
 /// How a request names a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum TopicKey {
+pub enum TopicKey {
     /// By its name, up to version 12.
     Name(KafkaString),
     /// By its id, from version 13 on.
@@ -21,45 +21,45 @@ pub(crate) enum TopicKey {
 
 /// How a request names a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct PartitionKey {
+pub struct PartitionKey {
     /// The topic.
-    pub(crate) topic: TopicKey,
+    pub topic: TopicKey,
     /// The partition's number.
-    pub(crate) index: i32,
+    pub index: i32,
 }
 
 /// A partition that a client wants to read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct WantedPartition {
+pub struct WantedPartition {
     /// Topic and number.
-    pub(crate) key: PartitionKey,
+    pub key: PartitionKey,
     /// The offset to read from.
-    pub(crate) fetch_offset: Offset,
+    pub fetch_offset: Offset,
     /// Maximum bytes to return for this partition.
-    pub(crate) bytes_max: i32,
+    pub bytes_max: i32,
     /// The leader epoch that the client knows.
-    pub(crate) current_leader_epoch: Option<LeaderEpoch>,
+    pub current_leader_epoch: Option<LeaderEpoch>,
     /// The epoch of the client's last record.
-    pub(crate) last_fetched_epoch: Option<LeaderEpoch>,
+    pub last_fetched_epoch: Option<LeaderEpoch>,
     /// The follower's log start offset.
-    pub(crate) log_start_offset: Offset,
+    pub log_start_offset: Offset,
 }
 
 /// The parts of a partition's response that decide whether it must be sent to the session's client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PartitionSummary {
+pub struct PartitionSummary {
     /// Whether there are records.
-    pub(crate) has_records: bool,
+    pub has_records: bool,
     /// Whether reading failed.
-    pub(crate) has_error: bool,
+    pub has_error: bool,
     /// Whether the logs of follower and leader diverge.
-    pub(crate) is_diverging: bool,
+    pub is_diverging: bool,
     /// The high watermark.
-    pub(crate) high_watermark: i64,
+    pub high_watermark: i64,
     /// The log start offset.
-    pub(crate) log_start_offset: i64,
+    pub log_start_offset: i64,
     /// Whether the client has all records, so that it need not read again before the partition changes.
-    pub(crate) is_at_end: bool,
+    pub is_at_end: bool,
 }
 
 /// A partition in a session: what the client wants, and the offsets that were last sent to it.
@@ -107,7 +107,7 @@ pub(super) const PARTITIONS_MAX: usize = 200_000;
 /// Its partitions are read in order. A partition that returned records moves to the end, so that in the long run each
 /// partition gets its share of the response's bytes.
 #[derive(Debug)]
-pub(crate) struct Session {
+pub struct Session {
     pub(super) id: i32,
     /// The epoch that the next request must have.
     pub(super) epoch: i32,
@@ -137,11 +137,11 @@ struct Unread {
 
 /// How often a session reads all its partitions.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ReadAllInterval {
+pub struct ReadAllInterval {
     /// For a small session.
-    pub(crate) min: Duration,
+    pub min: Duration,
     /// For a large one.
-    pub(crate) max: Duration,
+    pub max: Duration,
 }
 
 /// A session reads no more partitions at rest than one in this time, if the interval allows that.

@@ -32,7 +32,7 @@ const TICKS_MIN: u32 = 3;
 
 /// What this broker observes.
 #[derive(Debug, Default)]
-pub(crate) struct Health {
+pub struct Health {
     peers: Mutex<WatchedPeers>,
     observation: Mutex<Observation>,
     unanswered: watch::Sender<BTreeSet<i32>>,
@@ -44,12 +44,12 @@ impl Health {
     }
 
     /// The brokers that do not answer. Requests to them should fail, and go to the next leader, rather than wait for their timeout.
-    pub(crate) fn unanswered(&self) -> watch::Receiver<BTreeSet<i32>> {
+    pub fn unanswered(&self) -> watch::Receiver<BTreeSet<i32>> {
         self.unanswered.subscribe()
     }
 
     /// Answers another broker's probe.
-    pub(crate) fn answer(&self, prober: i32) -> HealthReport {
+    pub fn answer(&self, prober: i32) -> HealthReport {
         self.peers.lock().handle_heard(prober);
         HealthReport { observations: vec![self.observation()] }
     }
@@ -71,7 +71,7 @@ impl Health {
 }
 
 /// Probes and reports until it is dropped. `prober` should give up after a few seconds: a connection recovers from a cut only slowly.
-pub(crate) async fn watch_health(broker: Arc<Broker>, prober: Arc<dyn Peers>) {
+pub async fn watch_health(broker: Arc<Broker>, prober: Arc<dyn Peers>) {
     let (keys, node_id) = (&broker.config.keys.quorum, broker.config.node_id);
     let timeout_ms = keys.ottla_slow_node_timeout_ms.unsigned_abs();
     if !keys.ottla_quick_failover_enable || timeout_ms == 0 || !broker.config.process_roles.broker {

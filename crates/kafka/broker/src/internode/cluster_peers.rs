@@ -26,21 +26,21 @@ const FETCH_VERSION_MIN: i16 = 13;
 
 /// The nodes of the cluster.
 #[derive(Clone)]
-pub(crate) struct ClusterPeers {
-    pub(crate) links: Arc<Links>,
-    pub(crate) metadata: Arc<MetadataCache>,
-    pub(crate) controller: ControllerHandle,
+pub struct ClusterPeers {
+    pub links: Arc<Links>,
+    pub metadata: Arc<MetadataCache>,
+    pub controller: ControllerHandle,
     /// `inter.broker.listener.name`.
-    pub(crate) listener: String,
+    pub listener: String,
     /// `replica.socket.timeout.ms`.
-    pub(crate) timeout: Duration,
+    pub timeout: Duration,
     /// The brokers that do not answer probes.
-    pub(crate) unanswered: watch::Receiver<BTreeSet<i32>>,
+    pub unanswered: watch::Receiver<BTreeSet<i32>>,
 }
 
 impl ClusterPeers {
     /// The same nodes for probes, which go on while a broker is silent.
-    pub(crate) fn for_probes(&self) -> Self {
+    pub fn for_probes(&self) -> Self {
         Self { timeout: PROBE_MAX, unanswered: watch::channel(BTreeSet::new()).1, ..self.clone() }
     }
 

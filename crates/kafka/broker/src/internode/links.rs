@@ -63,7 +63,7 @@ pub(crate) struct Outgoing {
 }
 
 /// The connections to other nodes. They close when this is dropped.
-pub(crate) struct Links {
+pub struct Links {
     runtime: Handle,
     connections: Arc<Connections>,
     /// The response timeouts: for requests of the quorum, and for all others.
@@ -90,7 +90,7 @@ impl Links {
     /// # Errors
     ///
     /// If the thread or its event queue cannot be created.
-    pub(crate) fn start(
+    pub fn start(
         node_id: i32,
         socket: SocketOptions,
         logins: NodeLogins,

@@ -14,13 +14,13 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use ottla_wire::api::{RequestBody, ResponseBody};
 
-pub(crate) use cluster_peers::ClusterPeers;
-pub(crate) use links::Links;
-pub(crate) use transactions::RemoteBrokers;
+pub use cluster_peers::ClusterPeers;
+pub use links::Links;
+pub use transactions::RemoteBrokers;
 
 /// The node that a request is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Peer {
+pub enum Peer {
     /// A broker, at its inter-broker listener.
     Broker(i32),
     /// The active controller.
@@ -47,7 +47,7 @@ pub(crate) const PROBES_CHANNEL: u32 = u32::MAX - 3;
 
 /// Why a request has no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum AskError {
+pub enum AskError {
     /// The node is unreachable or unknown, or closed the connection.
     #[error("{0}")]
     Unreachable(String),
@@ -57,14 +57,14 @@ pub(crate) enum AskError {
 }
 
 /// A pending response.
-pub(crate) type Asked = Pin<Box<dyn Future<Output = Result<ResponseBody, AskError>> + Send>>;
+pub type Asked = Pin<Box<dyn Future<Output = Result<ResponseBody, AskError>> + Send>>;
 
 /// Sends requests to other nodes.
 ///
 /// Each `channel` of a peer is a connection of its own, so that a request that waits does not block those of other
 /// kinds. Each channel responds in the order of its requests. Requests use the newest version that both sides
 /// support, and so do the responses.
-pub(crate) trait Peers: Send + Sync {
+pub trait Peers: Send + Sync {
     /// Sends a request. Fails without a response within `replica.socket.timeout.ms`. If the future is dropped, the
     /// response is lost, but the request may still take effect.
     fn ask(&self, peer: Peer, channel: u32, request: RequestBody) -> Asked;
@@ -74,7 +74,7 @@ pub(crate) trait Peers: Send + Sync {
 }
 
 /// Sends requests to one broker, one at a time, within the task of the caller.
-pub(crate) trait Line: Send {
+pub trait Line: Send {
     /// Sends a request. Fails without a response within `replica.socket.timeout.ms`. If `hurry` ends first, asks the broker
     /// not to wait for records any longer.
     fn ask<'a>(
@@ -85,4 +85,4 @@ pub(crate) trait Line: Send {
 }
 
 /// Ends when a request should no longer wait.
-pub(crate) type Hurry<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;
+pub type Hurry<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;

@@ -89,14 +89,14 @@ impl<Q: Combinable, A> BrokerQueue<Q, A> {
 type ByBroker<Q, A> = Mutex<BTreeMap<i32, Arc<BrokerQueue<Q, A>>>>;
 
 /// The requests of transactions to other brokers.
-pub(crate) struct RemoteBrokers {
+pub struct RemoteBrokers {
     peers: Arc<dyn Peers>,
     markers: ByBroker<WritableTxnMarker, WritableTxnMarkerResult>,
     transactions: ByBroker<AddPartitionsToTxnTransaction, AddPartitionsToTxnResult>,
 }
 
 impl RemoteBrokers {
-    pub(crate) fn new(peers: Arc<dyn Peers>) -> Self {
+    pub fn new(peers: Arc<dyn Peers>) -> Self {
         Self { peers, markers: Mutex::default(), transactions: Mutex::default() }
     }
 

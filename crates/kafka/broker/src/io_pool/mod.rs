@@ -12,6 +12,7 @@
 mod disk;
 mod naps;
 mod roster;
+mod signal;
 #[cfg(test)]
 mod tests;
 mod worker;
@@ -22,7 +23,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 pub(crate) use disk::WatchedDisk;
-pub(crate) use naps::Naps;
+pub use naps::Naps;
+pub use signal::signalled;
 use worker::Shared;
 pub(crate) use worker::announce_wait;
 
@@ -34,7 +36,7 @@ const LOCK_WAIT_MAX: Duration = Duration::from_micros(50);
 
 /// A handle to a pool. The threads end when the last handle is dropped.
 #[derive(Debug, Clone)]
-pub(crate) struct IoPool(Arc<Owner>);
+pub struct IoPool(Arc<Owner>);
 
 #[derive(Debug)]
 struct Owner(Arc<Shared>);
@@ -51,7 +53,7 @@ impl IoPool {
     /// # Errors
     ///
     /// If the operating system gives no thread or no event queue.
-    pub(crate) fn start(threads: usize) -> io::Result<Self> {
+    pub fn start(threads: usize) -> io::Result<Self> {
         Ok(Self(Arc::new(Owner(Shared::start(threads)?))))
     }
 
@@ -60,13 +62,13 @@ impl IoPool {
     /// # Errors
     ///
     /// As [`Self::start`].
-    pub(crate) fn start_all(threads: usize) -> io::Result<Vec<Self>> {
+    pub fn start_all(threads: usize) -> io::Result<Vec<Self>> {
         let pools = threads.div_ceil(POOL_THREADS_MAX);
         (0..pools).map(|index| Self::start(threads / pools + usize::from(index < threads % pools))).collect()
     }
 
     /// Runs a task to its end. It may block, and may use tokio's sockets and timers.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let pool = self.clone();
         self.0.0.spawn(async move {
             task.await;
@@ -75,19 +77,19 @@ impl IoPool {
     }
 
     /// Decides when the pool naps.
-    pub(crate) fn naps(&self) -> &Arc<Naps> {
+    pub fn naps(&self) -> &Arc<Naps> {
         self.0.0.naps()
     }
 
     /// Measures how busy the pool is, without keeping it alive.
-    pub(crate) fn gauge(&self) -> PoolGauge {
+    pub fn gauge(&self) -> PoolGauge {
         PoolGauge(Arc::clone(&self.0.0))
     }
 }
 
 /// Measures how busy a pool is.
 #[derive(Debug)]
-pub(crate) struct PoolGauge(Arc<Shared>);
+pub struct PoolGauge(Arc<Shared>);
 
 impl PoolGauge {
     /// The most threads that work at once, and for how long they have worked since the start.

@@ -21,7 +21,7 @@ const NAPS_LEFT_MAX: u32 = 20;
 
 /// Decides when the thread that asks for the events of a pool naps before it waits for them.
 #[derive(Debug, Default)]
-pub(crate) struct Naps {
+pub struct Naps {
     /// Number of wake-ups.
     wake: AtomicU32,
     /// Whether a connection has sent several requests since the last wake-up.
@@ -51,7 +51,7 @@ impl Naps {
     }
 
     /// Notes a request. `last_wake` belongs to its connection: the wake-up in which its last request came.
-    pub(crate) fn note_request(&self, last_wake: &mut u32) {
+    pub fn note_request(&self, last_wake: &mut u32) {
         let wake = self.wake.load(Ordering::Relaxed);
         if std::mem::replace(last_wake, wake) == wake {
             self.is_pipelined.store(true, Ordering::Relaxed);

@@ -28,7 +28,7 @@ pub struct EndpointError {
 
 /// An open endpoint.
 #[derive(Debug)]
-pub(crate) struct MetricsEndpoint(Listener);
+pub struct MetricsEndpoint(Listener);
 
 impl MetricsEndpoint {
     /// Opens the endpoint of `ottla.metrics.listener`, unless that is missing or empty.
@@ -36,7 +36,7 @@ impl MetricsEndpoint {
     /// # Errors
     ///
     /// If the operating system refuses.
-    pub(crate) fn bind(config: &ServerConfig) -> Result<Option<Self>, EndpointError> {
+    pub fn bind(config: &ServerConfig) -> Result<Option<Self>, EndpointError> {
         let address = config.keys.metrics.ottla_metrics_listener.as_deref();
         let Some(address) = address.filter(|address| !address.is_empty()) else { return Ok(None) };
         let connections = ConnectionOptions { keepalive: true, ..ConnectionOptions::default() };
@@ -48,12 +48,12 @@ impl MetricsEndpoint {
     }
 
     /// The address on which it listens.
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         self.0.address()
     }
 
     /// Serves until `stop` is true.
-    pub(crate) async fn serve(self, broker: Arc<Broker>, stop: watch::Receiver<bool>) -> io::Result<()> {
+    pub async fn serve(self, broker: Arc<Broker>, stop: watch::Receiver<bool>) -> io::Result<()> {
         let routes = Router::new().route("/metrics", get(metrics)).with_state(broker);
         self.0.answer(routes, stop).await
     }

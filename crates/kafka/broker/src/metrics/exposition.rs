@@ -10,7 +10,7 @@ pub(crate) type Labels = Vec<(&'static str, String)>;
 
 /// A text format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Format {
+pub enum Format {
     /// Prometheus' text format 0.0.4, which every scraper reads.
     Text,
     /// OpenMetrics 1.0: the type of a counter is declared for its name without `_total`, and the text ends with `# EOF`.

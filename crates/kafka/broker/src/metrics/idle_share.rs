@@ -12,7 +12,7 @@ const WINDOW: Duration = Duration::from_secs(60);
 /// Computes how much of the last minute or two threads were idle. It costs the threads nothing, since it is computed when metrics
 /// are read.
 #[derive(Debug, Default)]
-pub(crate) struct IdleShare {
+pub struct IdleShare {
     pools: Mutex<Vec<PoolGauge>>,
     /// The last two samples that are at least a window apart.
     samples: Mutex<[Sample; 2]>,
@@ -26,7 +26,7 @@ struct Sample {
 }
 
 impl IdleShare {
-    pub(crate) fn add_pool(&self, pool: PoolGauge) {
+    pub fn add_pool(&self, pool: PoolGauge) {
         self.pools.lock().push(pool);
     }
 

@@ -2,13 +2,13 @@
 
 /// A metric, as the table declares it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Metric {
+pub struct Metric {
     /// As it is exported, without the endings that formats add: `_total` and `_count`.
-    pub(crate) name: &'static str,
-    pub(crate) kind: Kind,
+    pub name: &'static str,
+    pub kind: Kind,
     pub(crate) unit: Unit,
     /// All labels that its values may have.
-    pub(crate) labels: &'static [&'static str],
+    pub labels: &'static [&'static str],
     /// What is counted or measured, without a full stop.
     pub(crate) help: &'static str,
     /// How to interpret it, in whole sentences; empty where the help says all.
@@ -20,7 +20,7 @@ pub(crate) struct Metric {
 
 /// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// It only grows; `_total` is added to its name.
     Counter,
     /// It goes up and down.
@@ -88,9 +88,9 @@ pub(crate) enum Severity {
 
 /// Metrics of one part of a node.
 #[derive(Debug)]
-pub(crate) struct Family {
+pub struct Family {
     pub(crate) title: &'static str,
-    pub(crate) metrics: &'static [&'static Metric],
+    pub metrics: &'static [&'static Metric],
 }
 
 impl Metric {
@@ -128,7 +128,7 @@ impl Metric {
     }
 
     /// The name of its values; the count of a summary has another one.
-    pub(crate) fn exported(&self) -> String {
+    pub fn exported(&self) -> String {
         match self.kind {
             Kind::Counter => format!("{}_total", self.name),
             Kind::Gauge | Kind::Summary => self.name.to_owned(),
@@ -139,9 +139,9 @@ impl Metric {
 /// Declares metrics as constants, and the family that holds them all.
 macro_rules! family {
     ($title:literal: $($metric:ident = $value:expr;)+) => {
-        $(pub(crate) const $metric: Metric = $value;)+
+        $(pub const $metric: Metric = $value;)+
 
-        pub(in crate::metrics) const FAMILY: Family = Family { title: $title, metrics: &[$(&$metric),+] };
+        pub const FAMILY: Family = Family { title: $title, metrics: &[$(&$metric),+] };
     };
 }
 

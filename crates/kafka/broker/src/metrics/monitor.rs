@@ -22,7 +22,7 @@ pub struct Monitor(Weak<Broker>);
 
 impl Monitor {
     /// Watches a node.
-    pub(crate) fn new(broker: &Arc<Broker>) -> Self {
+    pub fn new(broker: &Arc<Broker>) -> Self {
         Self(Arc::downgrade(broker))
     }
 
@@ -32,7 +32,7 @@ impl Monitor {
         self.0.upgrade().map_or_else(Vec::new, |broker| numbers(&broker))
     }
 
-    pub(crate) fn broker(&self) -> Option<Arc<Broker>> {
+    pub fn broker(&self) -> Option<Arc<Broker>> {
         self.0.upgrade()
     }
 

@@ -11,7 +11,6 @@ use super::histogram::{QUANTILES, RecentHistogram};
 use super::metric::Metric;
 use super::per_thread::PerThread;
 use super::table::requests as table;
-use crate::api::{SERVED, served_index};
 
 /// More versions than any API has.
 const VERSIONS: usize = 32;
@@ -32,45 +31,45 @@ const TIMES: [&Metric; 7] = [
 
 /// Requests that are counted together. Like Kafka, it counts the fetches of followers and of consumers separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RequestType {
+pub struct RequestType {
     pub(crate) api_key: ApiKey,
-    pub(crate) is_from_follower: bool,
+    pub is_from_follower: bool,
 }
 
 /// The times of a request's steps, since the node's start.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct RequestTimes {
+pub struct RequestTimes {
     /// Its last byte was read.
-    pub(crate) read: Duration,
+    pub read: Duration,
     /// Work on it began.
-    pub(crate) begun: Duration,
+    pub begun: Duration,
     /// How long threads worked on it.
-    pub(crate) worked: Duration,
+    pub worked: Duration,
     /// Its response was ready.
-    pub(crate) answered: Duration,
+    pub answered: Duration,
     /// The client's throttle time after the response.
-    pub(crate) throttled: Duration,
+    pub throttled: Duration,
     /// The first byte of its response was offered to the socket.
-    pub(crate) sending: Duration,
+    pub sending: Duration,
     /// The socket had taken its response, or its client had disconnected.
-    pub(crate) ended: Duration,
+    pub ended: Duration,
 }
 
 /// A request that is done, or whose client has disconnected.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct HandledRequest {
-    pub(crate) of: RequestType,
-    pub(crate) version: i16,
+pub struct HandledRequest {
+    pub of: RequestType,
+    pub version: i16,
     /// Its size.
-    pub(crate) bytes: usize,
-    pub(crate) times: RequestTimes,
+    pub bytes: usize,
+    pub times: RequestTimes,
     /// How many parts of its response have no error.
-    pub(crate) successes: u64,
+    pub successes: u64,
 }
 
 /// Metrics of all requests to a node. Each IO thread has its own, which are added up when they are read.
 #[derive(Debug, Default)]
-pub(crate) struct RequestMetrics {
+pub struct RequestMetrics {
     threads: PerThread<Mutex<ThreadMetrics>>,
 }
 
@@ -83,7 +82,7 @@ struct ThreadMetrics {
     counted: MetricsByType,
 }
 
-/// In the order of [`SERVED`], followed by the fetches of followers. Most APIs are never used, so each entry is created on first
+/// The fetches of followers, then the APIs by their keys. Most APIs are never used, so each entry is created on first
 /// use.
 #[derive(Debug, Default)]
 struct MetricsByType(Vec<Option<Box<TypeMetrics>>>);
@@ -122,12 +121,12 @@ impl From<ApiKey> for RequestType {
 
 impl RequestMetrics {
     /// Starts without requests.
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::default()
     }
 
     /// Counts the errors of a response. Returns the number of its parts without an error, which [`Self::ended`] counts.
-    pub(crate) fn answered(&self, of: RequestType, body: &ResponseBody) -> u64 {
+    pub fn answered(&self, of: RequestType, body: &ResponseBody) -> u64 {
         let mut successes = 0;
         body.visit_error_codes(&mut |code| match code {
             0 => successes += 1,
@@ -138,21 +137,19 @@ impl RequestMetrics {
 
     #[cold]
     fn fail(&self, of: RequestType, code: ErrorCode) {
-        if let Some(metrics) = self.threads.own().lock().counted.of(of) {
-            metrics.add_errors(code, 1);
-        }
+        self.threads.own().lock().counted.of(of).add_errors(code, 1);
     }
 
     /// Counts the errors of a fetch, whose response is no [`ResponseBody`].
-    pub(crate) fn fetched(&self, is_from_follower: bool, codes: impl Iterator<Item = ErrorCode>) {
+    pub fn fetched(&self, is_from_follower: bool, codes: impl Iterator<Item = ErrorCode>) {
         let of = RequestType { api_key: ApiKey::Fetch, is_from_follower };
         let mut own = self.threads.own().lock();
-        let Some(metrics) = own.counted.of(of) else { return };
+        let metrics = own.counted.of(of);
         codes.for_each(|code| metrics.add_errors(code, 1));
     }
 
     /// Counts requests and their times.
-    pub(crate) fn ended(&self, requests: impl IntoIterator<Item = HandledRequest>) {
+    pub fn ended(&self, requests: impl IntoIterator<Item = HandledRequest>) {
         let mut own = self.threads.own().lock();
         for request in requests {
             own.recent.push(request);
@@ -166,7 +163,7 @@ impl RequestMetrics {
     /// requests. Fetches count with their local time, since they wait for records on purpose.
     pub(super) fn median_and_99_ms(&self, key: ApiKey, now: Duration) -> Option<[f64; 2]> {
         let all = self.of_all_threads();
-        let [total, _, local, ..] = &all.0.get(served_index(key)?)?.as_ref()?.times;
+        let [total, _, local, ..] = &all.0.get(key as usize + 1)?.as_ref()?.times;
         let quantiles = if key == ApiKey::Fetch { local } else { total }.quantiles(now);
         let of = |wanted: &str| {
             let place = QUANTILES.iter().position(|(name, _)| *name == wanted)?;
@@ -211,23 +208,19 @@ impl RequestMetrics {
 impl ThreadMetrics {
     fn count_recent(&mut self) {
         for request in self.recent.drain(..) {
-            if let Some(metrics) = self.counted.of(request.of) {
-                metrics.add(&request);
-            }
+            self.counted.of(request.of).add(&request);
         }
     }
 }
 
 impl MetricsByType {
-    /// The metrics of a type; none if this node does not serve it.
-    fn of(&mut self, of: RequestType) -> Option<&mut TypeMetrics> {
-        let index = if of.is_from_follower { SERVED.len() } else { served_index(of.api_key)? };
-        Some(self.at(index))
+    fn of(&mut self, of: RequestType) -> &mut TypeMetrics {
+        self.at(if of.is_from_follower { 0 } else { of.api_key as usize + 1 })
     }
 
     fn at(&mut self, index: usize) -> &mut TypeMetrics {
         if self.0.len() <= index {
-            self.0.resize_with(SERVED.len() + 1, || None);
+            self.0.resize_with(index + 1, || None);
         }
         self.0[index].get_or_insert_default()
     }
@@ -242,10 +235,13 @@ impl MetricsByType {
 
     /// The metrics by Kafka's names of requests: all fetches together, and those of consumers and of followers.
     fn into_named(mut self) -> Vec<(&'static str, Box<TypeMetrics>)> {
-        let mut of_followers = self.0.get_mut(SERVED.len()).and_then(Option::take);
+        // Fetch has its names even if only followers have fetched.
+        self.0.resize_with(self.0.len().max(ApiKey::Fetch as usize + 2), || None);
+        let mut of_followers = self.0.remove(0);
         let mut named = Vec::new();
-        for (key, of_clients) in SERVED.iter().zip(self.0) {
-            if *key != ApiKey::Fetch {
+        for (number, of_clients) in (0..).zip(self.0) {
+            let Some(key) = ApiKey::from_number(number) else { continue };
+            if key != ApiKey::Fetch {
                 named.push((key.name(), of_clients));
                 continue;
             }

@@ -16,7 +16,7 @@ pub type ReadSamples = Box<dyn Fn() -> Vec<Sample> + Send + Sync>;
 
 /// Where the values come from.
 #[derive(Default)]
-pub(crate) struct ServiceMetrics(Mutex<Vec<ReadSamples>>);
+pub struct ServiceMetrics(Mutex<Vec<ReadSamples>>);
 
 impl fmt::Debug for ServiceMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -26,7 +26,7 @@ impl fmt::Debug for ServiceMetrics {
 
 impl ServiceMetrics {
     /// Shows these values, too, from now on.
-    pub(crate) fn read_from(&self, samples: ReadSamples) {
+    pub fn read_from(&self, samples: ReadSamples) {
         self.0.lock().push(samples);
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::exposition::{Exposition, Labels};
 use super::table::connections as table;
-use crate::net::{Gates, ListenerNumbers};
+use crate::gates::{Gates, ListenerNumbers};
 
 /// Writes the metrics of connections. `now` is the time since the node's start.
 pub(super) fn encode(out: &mut Exposition, gates: &Gates, now: Duration) {

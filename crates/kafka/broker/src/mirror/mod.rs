@@ -5,14 +5,12 @@
 
 mod erasures;
 mod offsets;
-mod records;
+pub mod records;
 mod requests;
 mod restore;
 mod source;
 mod status;
 mod survey;
-#[cfg(test)]
-pub(crate) mod tests;
 mod topics;
 
 use std::collections::BTreeMap;
@@ -28,27 +26,26 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 
-pub(crate) use requests::{handle, is_for_controller};
-pub(crate) use restore::append_restored;
+use crate::broker::Broker;
+pub use requests::{handle, is_for_controller};
+pub use restore::append_restored;
 use source::Source;
 pub(crate) use status::status;
 use status::{LinkState, Work};
 
-use crate::broker::Broker;
-
 /// How long a mirror waits before it reads its key stores again, if that has failed.
-const SETUP_BACKOFF: Duration = Duration::from_secs(5);
+pub const SETUP_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The mirrors of a broker.
 #[derive(Default)]
-pub(crate) struct Mirrors {
+pub struct Mirrors {
     /// The newest image that the partitions have applied, as far as it concerns mirrors.
-    image: watch::Sender<Arc<MetadataImage>>,
-    states: Mutex<BTreeMap<String, Arc<LinkState>>>,
+    pub image: watch::Sender<Arc<MetadataImage>>,
+    pub states: Mutex<BTreeMap<String, Arc<LinkState>>>,
 }
 
 /// Passes the metadata to the thread of the mirrors, which ends with it.
-pub(crate) struct MirrorPublisher {
+pub struct MirrorPublisher {
     broker: Arc<Broker>,
     /// Whether the metadata have reached this start of the broker. Older ones may have a mirror that was promoted since.
     is_current: bool,
@@ -56,7 +53,7 @@ pub(crate) struct MirrorPublisher {
 }
 
 impl MirrorPublisher {
-    pub(crate) fn new(broker: &Arc<Broker>) -> Self {
+    pub fn new(broker: &Arc<Broker>) -> Self {
         Self { broker: Arc::clone(broker), is_current: false, thread: None }
     }
 
@@ -117,7 +114,7 @@ impl Drop for MirrorPublisher {
 }
 
 /// Keeps a task running for each mirror, and replaces it when the settings change.
-async fn run_links(broker: &Arc<Broker>) {
+pub async fn run_links(broker: &Arc<Broker>) {
     let mut images = broker.mirrors.image.subscribe();
     let mut tasks: BTreeMap<String, (Settings, AbortHandle)> = BTreeMap::new();
     loop {
@@ -152,7 +149,7 @@ async fn run_links(broker: &Arc<Broker>) {
 }
 
 /// What the parts of one mirror share.
-struct LinkTask {
+pub struct LinkTask {
     broker: Arc<Broker>,
     name: String,
     settings: Settings,

@@ -19,12 +19,12 @@ const SEARCHED_OFFSETS: i64 = 100_000;
 const READ_BYTES: u32 = 1 << 20;
 
 /// Whether the controller decides a request.
-pub(crate) fn is_for_controller(request: &MirrorRequest) -> bool {
+pub fn is_for_controller(request: &MirrorRequest) -> bool {
     !matches!(Action::from_id(request.action), Some(Action::Status | Action::Survey | Action::FindCommits))
 }
 
 /// Answers a request that is not for the controller.
-pub(crate) async fn handle(broker: &Arc<Broker>, request: MirrorRequest) -> MirrorResponse {
+pub async fn handle(broker: &Arc<Broker>, request: MirrorRequest) -> MirrorResponse {
     if request.action == Action::Survey as i8 {
         let survey = Box::pin(survey::survey(broker, &request.name, &request.settings())).await;
         return survey.unwrap_or_else(|error| MirrorResponse::error(ErrorCode::InvalidRequest, error));

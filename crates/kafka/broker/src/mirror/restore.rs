@@ -26,7 +26,7 @@ struct Appended {
 }
 
 /// Answers when all in-sync replicas have the batches, so that the next request can continue at any leader.
-pub(crate) async fn append_restored(broker: &Arc<Broker>, request: AppendRequest) -> AppendResponse {
+pub async fn append_restored(broker: &Arc<Broker>, request: AppendRequest) -> AppendResponse {
     let (broker, count) = (Arc::clone(broker), request.appends.len());
     let all =
         move || request.appends.iter().map(|one| append(&broker, &request.mirror, one)).collect::<Vec<_>>();

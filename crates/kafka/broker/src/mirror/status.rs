@@ -32,7 +32,7 @@ pub(super) enum Work {
 }
 
 /// What the task of a mirror has done.
-pub(super) struct LinkState {
+pub struct LinkState {
     name: String,
     clock: Arc<dyn Clock>,
     /// The wall-clock time at which the monotonic clock began.

@@ -33,7 +33,7 @@ impl Partitions {
     /// an empty image, call [`Partitions::set_strays_aside`].
     ///
     /// Blocks for as long as the disk takes.
-    pub(crate) fn apply(self: &Arc<Self>, delta: &MetadataDelta) {
+    pub fn apply(self: &Arc<Self>, delta: &MetadataDelta) {
         if !delta.changed_brokers().is_empty() {
             self.replication.follow_brokers(&delta.image);
         }
@@ -81,8 +81,8 @@ impl Partitions {
     /// Creates or updates a topic: partitions, leaders and settings.
     ///
     /// `assignments` are those of all partitions, from 0 on. Blocks for as long as the disk takes.
-    #[cfg(test)]
-    pub(crate) fn set_topic(
+    #[cfg(any(test, feature = "testing"))]
+    pub fn set_topic(
         self: &Arc<Self>,
         name: &KafkaString,
         id: Uuid,
@@ -140,7 +140,7 @@ impl Partitions {
     }
 
     /// Deletes topics. Requests fail from now on, and the files are deleted later.
-    pub(crate) fn remove_topics(&self, ids: &[Uuid]) {
+    pub fn remove_topics(&self, ids: &[Uuid]) {
         let topics = self.take_topics(ids);
         let partitions: Vec<_> = topics.iter().flat_map(|topic| topic.partitions().cloned()).collect();
         self.delete(&partitions);
@@ -178,7 +178,7 @@ impl Partitions {
     }
 
     /// Applies a changed configuration of the node, also to topics that inherit it.
-    pub(crate) fn configure(self: &Arc<Self>, config: Arc<ServerConfig>, image: &MetadataImage) {
+    pub fn configure(self: &Arc<Self>, config: Arc<ServerConfig>, image: &MetadataImage) {
         let default_config = Arc::new(log_config(&config.topic_defaults, &config));
         for directory in &self.directories {
             if let Some(manager) = directory.manager().as_mut() {
@@ -379,7 +379,7 @@ impl Partitions {
 }
 
 /// The log configurations of topics with overrides or a mirror, which opening the log directories needs.
-pub(crate) fn log_configs(image: &MetadataImage, config: &ServerConfig) -> BTreeMap<String, Arc<LogConfig>> {
+pub fn log_configs(image: &MetadataImage, config: &ServerConfig) -> BTreeMap<String, Arc<LogConfig>> {
     let topics = image.topics().iter().filter(|topic| {
         image.configs().values(&ConfigResource::topic(topic.name.clone())).is_some()
             || image.mirrors().of_topic(&topic.name, topic.id).is_some()

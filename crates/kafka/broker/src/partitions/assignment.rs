@@ -8,24 +8,24 @@ use super::eligibility::Candidates;
 
 /// The state of one partition in the metadata.
 #[derive(Debug, Clone)]
-pub(crate) struct Assignment {
+pub struct Assignment {
     /// Brokers that have a replica.
-    pub(crate) replicas: Vec<i32>,
+    pub replicas: Vec<i32>,
     /// The in-sync replicas.
-    pub(crate) isr: Vec<i32>,
+    pub isr: Vec<i32>,
     /// The leader; -1 for none.
-    pub(crate) leader: i32,
+    pub leader: i32,
     /// The leader's epoch.
-    pub(crate) leader_epoch: LeaderEpoch,
+    pub leader_epoch: LeaderEpoch,
     /// The partition epoch, which grows with every change.
-    pub(crate) partition_epoch: i32,
+    pub partition_epoch: i32,
     /// Whether the leader was elected uncleanly and has not reported its recovery yet.
-    pub(crate) is_recovering: bool,
+    pub is_recovering: bool,
     /// The log directory of this node's replica, if one is assigned. [`Uuid::MIGRATING_DIRECTORY`] means that the
     /// metadata never named one, though the replica may have been there for long.
-    pub(crate) directory: Option<Uuid>,
+    pub directory: Option<Uuid>,
     /// Which replicas could lead.
-    pub(crate) candidates: Candidates,
+    pub candidates: Candidates,
 }
 
 impl Assignment {

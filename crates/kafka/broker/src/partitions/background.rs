@@ -28,15 +28,15 @@ use super::event::Event;
 
 /// Log directories that have failed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Losses {
+pub struct Losses {
     /// Their ids.
-    pub(crate) offline: Vec<Uuid>,
+    pub offline: Vec<Uuid>,
     /// Whether all have failed, so that the node must stop.
-    pub(crate) none_left: bool,
+    pub none_left: bool,
 }
 
 /// Reports failures of log directories.
-pub(crate) type DirectoryLosses = watch::Receiver<Losses>;
+pub type DirectoryLosses = watch::Receiver<Losses>;
 
 /// Interval of the tasks that check for due flushes, free space, and files to remove.
 const TICK: Duration = Duration::from_secs(1);
@@ -177,8 +177,8 @@ impl Schedule {
 
 impl Partitions {
     /// Runs all tasks once.
-    #[cfg(test)]
-    pub(crate) fn run_all_tasks(&self) {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn run_all_tasks(&self) {
         let tasks = [
             Task::Retention,
             Task::Flush,
@@ -194,8 +194,8 @@ impl Partitions {
     }
 
     /// Runs the tasks that are due every second.
-    #[cfg(test)]
-    pub(crate) fn run_tick(&self) {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn run_tick(&self) {
         [Task::Flush, Task::Anchor, Task::MeasureRoom, Task::RemoveFiles]
             .into_iter()
             .for_each(|task| self.run_task(task));
@@ -360,7 +360,7 @@ impl Partitions {
     /// long as the disk takes.
     ///
     /// Directories that fail are left as after a crash, and each failure is logged.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         self.stop_fetchers();
         self.cleaner.stop();
         self.erasures.stop();

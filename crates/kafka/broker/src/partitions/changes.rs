@@ -15,7 +15,7 @@ use super::waiters::Progress;
 
 /// The partitions of a session that have changed since it last took them.
 #[derive(Debug)]
-pub(crate) struct SessionChanges {
+pub struct SessionChanges {
     /// A follower waits for appended bytes, a consumer for those below the high watermark.
     is_of_follower: bool,
     state: Mutex<Changes>,
@@ -74,7 +74,7 @@ impl SessionChanges {
     }
 
     /// Ready once there are this many new bytes since the last [`SessionChanges::take`], or a partition has moved.
-    pub(crate) fn poll_bytes(&self, context: &Context<'_>, missing: i64) -> Poll<()> {
+    pub fn poll_bytes(&self, context: &Context<'_>, missing: i64) -> Poll<()> {
         let mut state = self.state.lock();
         if state.has_moved || state.bytes >= missing {
             return Poll::Ready(());

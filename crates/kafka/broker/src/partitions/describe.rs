@@ -9,30 +9,30 @@ use super::directory::Directory;
 
 /// One log of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LogDescription {
+pub struct LogDescription {
     /// Its partition.
-    pub(crate) partition: TopicPartition,
+    pub partition: TopicPartition,
     /// Its size in bytes.
-    pub(crate) size: u64,
+    pub size: u64,
     /// How many records a copy is behind the log that it will replace, or the log behind the high watermark. -1 if the
     /// partition is not in use.
-    pub(crate) offset_lag: i64,
+    pub offset_lag: i64,
     /// Whether it is the copy of a log that is moving here from another directory.
-    pub(crate) is_future: bool,
+    pub is_future: bool,
 }
 
 /// The description of a log directory.
 #[derive(Debug)]
-pub(crate) struct DirectoryDescription {
+pub struct DirectoryDescription {
     /// The space of its volume; `None` if it is unknown.
-    pub(crate) space: Option<DiskSpace>,
+    pub space: Option<DiskSpace>,
     /// Its logs.
-    pub(crate) logs: Vec<LogDescription>,
+    pub logs: Vec<LogDescription>,
 }
 
 impl Partitions {
     /// Describes a log directory; `None` if it is offline. Blocks while its set of logs is being changed.
-    pub(crate) fn describe(&self, directory: &Directory) -> Option<DirectoryDescription> {
+    pub fn describe(&self, directory: &Directory) -> Option<DirectoryDescription> {
         if !directory.is_online() {
             return None;
         }

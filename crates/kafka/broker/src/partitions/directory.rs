@@ -22,7 +22,7 @@ use crate::io_pool::announce_wait;
 
 /// A log directory. After a failure it is offline until the node is restarted. The others stay online.
 #[derive(Debug)]
-pub(crate) struct Directory {
+pub struct Directory {
     index: usize,
     path: PathBuf,
     id: Uuid,
@@ -82,7 +82,7 @@ impl Directory {
     }
 
     /// Its path, as configured.
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
@@ -92,22 +92,22 @@ impl Directory {
     }
 
     /// Its absolute path, which clients see and send.
-    pub(crate) fn absolute_path(&self) -> PathBuf {
+    pub fn absolute_path(&self) -> PathBuf {
         std::path::absolute(&self.path).unwrap_or_else(|_| self.path.clone())
     }
 
     /// Its id, from its `meta.properties`.
-    pub(crate) fn id(&self) -> Uuid {
+    pub fn id(&self) -> Uuid {
         self.id
     }
 
     /// Whether it works.
-    pub(crate) fn is_online(&self) -> bool {
+    pub fn is_online(&self) -> bool {
         self.online.load(Ordering::Acquire)
     }
 
     /// Whether it gets no new replicas (KIP-1066).
-    pub(crate) fn is_cordoned(&self) -> bool {
+    pub fn is_cordoned(&self) -> bool {
         self.cordoned.load(Ordering::Acquire)
     }
 

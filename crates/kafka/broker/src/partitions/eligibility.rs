@@ -39,18 +39,18 @@ pub(super) enum IneligibleReason {
 
 /// Which replicas could lead a partition according to the metadata, from the view of this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Candidates {
+pub struct Candidates {
     /// The other in-sync replicas whose log directories work.
-    pub(super) others: Vec<i32>,
+    pub others: Vec<i32>,
     /// The replicas without a working log directory.
-    pub(super) lost: Vec<i32>,
+    pub lost: Vec<i32>,
     /// Whether this replica is in sync.
-    pub(super) is_in_sync: bool,
+    pub is_in_sync: bool,
     /// Whether no broker leads, and this replica is in the ISR or an eligible leader replica (KIP-966).
-    pub(super) is_awaited: bool,
+    pub is_awaited: bool,
     /// Whether no broker leads and only this replica should have all acknowledged records, while others that are not
     /// being removed may have some of them.
-    pub(super) is_last_holder: bool,
+    pub is_last_holder: bool,
 }
 
 impl Candidates {
@@ -118,7 +118,7 @@ impl Partition {
     }
 
     /// The log directory to report to the controller.
-    pub(crate) fn directory_to_tell(&self) -> Uuid {
+    pub fn directory_to_tell(&self) -> Uuid {
         match self.eligibility.lock().ineligible {
             Some(_) => Uuid::LOST_DIRECTORY,
             None => self.directory().id(),

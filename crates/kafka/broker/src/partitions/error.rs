@@ -11,7 +11,7 @@ use crate::remote::RemoteFailure;
 
 /// Why a request to a partition fails, at least on this node or now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PartitionError {
+pub enum PartitionError {
     /// There is no topic with this name, or no partition with this number.
     #[error("this broker does not know the topic or partition")]
     UnknownTopicOrPartition,
@@ -49,7 +49,7 @@ impl From<UnusableFetch> for PartitionError {
 
 impl PartitionError {
     /// Kafka's code for it.
-    pub(crate) const fn code(self) -> ErrorCode {
+    pub const fn code(self) -> ErrorCode {
         match self {
             Self::UnknownTopicOrPartition => ErrorCode::UnknownTopicOrPartition,
             Self::UnknownTopicId => ErrorCode::UnknownTopicId,
@@ -64,7 +64,7 @@ impl PartitionError {
 
 /// Why an append fails.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AppendFailure {
+pub enum AppendFailure {
     /// The partition cannot be appended to.
     #[error(transparent)]
     Partition(#[from] PartitionError),
@@ -97,7 +97,7 @@ pub(crate) enum AppendFailure {
 
 impl AppendFailure {
     /// Kafka's code for it.
-    pub(crate) fn code(&self) -> ErrorCode {
+    pub fn code(&self) -> ErrorCode {
         match self {
             Self::Partition(error) => error.code(),
             // Producers retry after this error, so they can move to a mirror before its promotion.
@@ -140,7 +140,7 @@ fn producer_error_code(error: &ProducerStateError) -> ErrorCode {
 
 /// Why a read fails.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ReadFailure {
+pub enum ReadFailure {
     /// The partition cannot be read.
     #[error(transparent)]
     Partition(#[from] PartitionError),
@@ -165,7 +165,7 @@ pub(crate) enum ReadFailure {
 
 impl ReadFailure {
     /// Kafka's code for it.
-    pub(crate) fn code(&self) -> ErrorCode {
+    pub fn code(&self) -> ErrorCode {
         match self {
             Self::Partition(error) => error.code(),
             Self::Log(ReadError::Storage(StorageError::Segment(SegmentError::Batch(_)))) => {
@@ -187,7 +187,7 @@ impl From<StorageError> for ReadFailure {
 
 /// Why deleting records fails.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DeleteFailure {
+pub enum DeleteFailure {
     /// The partition cannot be changed.
     #[error(transparent)]
     Partition(#[from] PartitionError),
@@ -204,7 +204,7 @@ pub(crate) enum DeleteFailure {
 
 impl DeleteFailure {
     /// Kafka's code for it.
-    pub(crate) fn code(&self) -> ErrorCode {
+    pub fn code(&self) -> ErrorCode {
         match self {
             Self::Partition(error) => error.code(),
             Self::Policy => ErrorCode::PolicyViolation,

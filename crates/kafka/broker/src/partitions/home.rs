@@ -46,17 +46,17 @@ impl Partition {
     }
 
     /// Its log directory.
-    pub(crate) fn directory(&self) -> Arc<Directory> {
+    pub fn directory(&self) -> Arc<Directory> {
         Arc::clone(&self.home.0.load().directory)
     }
 
     /// Whether its log directory works.
-    pub(crate) fn is_online(&self) -> bool {
+    pub fn is_online(&self) -> bool {
         self.home.0.load().directory.is_online()
     }
 
     /// Calls `work` with the locked log.
-    pub(crate) fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> T {
+    pub fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> T {
         self.with_log_in(self.home.load(), |log, _| work(log))
     }
 
@@ -81,7 +81,7 @@ impl Partition {
     /// Flushes the log, and makes records visible that had to wait for that. Concurrent callers share one sync.
     ///
     /// Blocks for as long as the disk takes.
-    pub(crate) fn flush(&self, up_to: Offset, now: Timestamp) -> Result<(), StorageError> {
+    pub fn flush(&self, up_to: Offset, now: Timestamp) -> Result<(), StorageError> {
         let _one_at_a_time = self.flushing.lock();
         while self.with_log(|log| log.recovery_point()) < up_to {
             let home = self.home();

@@ -18,7 +18,7 @@ pub struct LocalLogs(Weak<Broker>);
 
 impl LocalLogs {
     /// The logs of a node, as long as it runs.
-    pub(crate) fn new(broker: &Arc<Broker>) -> Self {
+    pub fn new(broker: &Arc<Broker>) -> Self {
         Self(Arc::downgrade(broker))
     }
 

@@ -7,16 +7,16 @@ use crate::metrics::{Metric, PerThread};
 
 /// A counter.
 #[derive(Debug, Default)]
-pub(crate) struct Counter(AtomicU64);
+pub struct Counter(AtomicU64);
 
 impl Counter {
     /// Adds to it.
-    pub(crate) fn add(&self, count: u64) {
+    pub fn add(&self, count: u64) {
         self.0.fetch_add(count, Ordering::Relaxed);
     }
 
     /// The current value.
-    pub(crate) fn value(&self) -> u64 {
+    pub fn value(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -29,8 +29,8 @@ macro_rules! counters {
     ) => {
         $(#[$of_struct])+
         #[derive(Debug, Default)]
-        pub(crate) struct $name {
-            $($(#[$doc])+ pub(crate) $field: Counter,)+
+        pub struct $name {
+            $($(#[$doc])+ pub $field: Counter,)+
             $($more: $type,)?
         }
 
@@ -89,7 +89,7 @@ counters! {
 
 impl TopicMetrics {
     /// The counters of producers to which the current thread adds.
-    pub(crate) fn produced(&self) -> &ProduceCounters {
+    pub fn produced(&self) -> &ProduceCounters {
         self.produced.own()
     }
 

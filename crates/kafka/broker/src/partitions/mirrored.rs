@@ -26,7 +26,7 @@ use super::waiters::Progress;
 
 /// The part of a topic's settings that its mirror decides.
 #[derive(Debug, Clone)]
-pub(crate) struct MirrorSettings {
+pub struct MirrorSettings {
     /// How far the topic has come.
     pub(crate) phase: Phase,
     /// The accepted cuts, by partition.
@@ -58,7 +58,7 @@ impl CopiedLog for MirroredLog<'_> {
 
 /// Why batches of the source are not appended.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum MirrorFailure {
+pub enum MirrorFailure {
     /// The leader or its log refuses them.
     #[error(transparent)]
     Append(#[from] AppendFailure),
@@ -145,7 +145,7 @@ impl Partition {
 
     /// Appends batches of the source. If `start` is above the log's end, the log is emptied first and goes on there. Returns the number of
     /// bytes. Blocks for as long as the disk takes.
-    pub(crate) fn append_mirrored(
+    pub fn append_mirrored(
         &self,
         epoch: LeaderEpoch,
         start: Offset,
@@ -178,7 +178,7 @@ impl Partition {
     }
 
     /// Ends the open transactions with markers in the leader's own epoch. Blocks for as long as the disk takes.
-    pub(crate) fn end_mirrored_transactions(
+    pub fn end_mirrored_transactions(
         &self,
         commits: impl Fn(&Transaction) -> bool,
         now: Timestamp,

@@ -16,10 +16,10 @@ mod cleaner;
 mod deferred;
 mod describe;
 mod directory;
-mod eligibility;
+pub mod eligibility;
 mod error;
 mod event;
-mod fetchers;
+pub mod fetchers;
 mod flush_times;
 mod follow;
 mod home;
@@ -29,7 +29,7 @@ mod mirrored;
 mod moves;
 mod open;
 mod partition;
-mod quota;
+pub mod quota;
 mod read;
 mod replication;
 mod role;
@@ -38,6 +38,8 @@ mod safe;
 mod settings;
 mod stalls;
 mod strays;
+#[cfg(feature = "testing")]
+mod testing;
 #[cfg(test)]
 mod tests;
 mod tiered;
@@ -56,50 +58,51 @@ use ottla_record::Timestamp;
 use ottla_wire::Uuid;
 use parking_lot::Mutex;
 
-pub(crate) use apply::log_configs;
-#[cfg(test)]
-pub(crate) use assignment::Assignment;
+pub use apply::log_configs;
+#[cfg(any(test, feature = "testing"))]
+pub use assignment::Assignment;
 use background::Background;
-pub(crate) use background::DirectoryLosses;
-pub(crate) use changes::{SessionChanges, WatchedPartition};
+pub use background::DirectoryLosses;
+pub use changes::SessionChanges;
+pub(crate) use changes::WatchedPartition;
 pub(crate) use cleaner::CleanerNumbers;
 use cleaner::{Erasures, LogCleaner};
-pub(crate) use directory::Directory;
-pub(crate) use error::{AppendFailure, PartitionError, ReadFailure};
+pub use directory::Directory;
+pub use error::{AppendFailure, PartitionError, ReadFailure};
 use fetchers::Fetchers;
 pub(crate) use flush_times::FlushTimes;
 pub use local_logs::LocalLogs;
 pub(crate) use metrics::TopicMetrics;
 pub(crate) use mirrored::MirroredLog;
 use moves::Moves;
-pub(crate) use moves::Relocations;
+pub use moves::Relocations;
 pub use open::OpenError;
-pub(crate) use open::{DirectoryToOpen, OpenPartitions, Opened};
-pub(crate) use partition::{Append, Partition, TimestampAnswer};
-pub(crate) use read::{FollowerFetch, Found, PartitionRead, Read, Reader};
+pub use open::{DirectoryToOpen, OpenPartitions, Opened};
+pub use partition::{Append, Partition, TimestampAnswer};
+pub use read::{FollowerFetch, Found, PartitionRead, Read, Reader};
 use replication::Replication;
 pub(crate) use replication::ReplicationMetrics;
-pub(crate) use room::is_ample;
-#[cfg(test)]
-pub(crate) use settings::TopicSettings;
-pub(crate) use topic::{Topic, TopicState, TopicTable, Topics};
-pub(crate) use waiters::{Progress, Registration, Wanted, wait_for};
+pub use room::is_ample;
+#[cfg(any(test, feature = "testing"))]
+pub use settings::TopicSettings;
+pub(crate) use topic::TopicTable;
+pub use topic::{Topic, TopicState, Topics};
+pub use waiters::{Progress, Registration, Wanted, wait_for};
 
 use crate::metrics::Metric;
 
 /// Topics that only the node itself writes to.
-pub(crate) const INTERNAL_TOPICS: [&str; 3] =
-    ["__consumer_offsets", "__transaction_state", "__share_group_state"];
+pub const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
 /// The partitions of which this node has a replica.
-pub(crate) struct Partitions {
+pub struct Partitions {
     node_id: i32,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     config: ArcSwap<ServerConfig>,
     directories: Vec<Arc<Directory>>,
     topics: TopicTable,
-    replication: Arc<Replication>,
+    pub replication: Arc<Replication>,
     fetchers: Fetchers,
     /// The epoch of the broker's registration, which a clean shutdown writes to its files.
     broker_epoch: AtomicI64,
@@ -124,12 +127,12 @@ impl std::fmt::Debug for Partitions {
 
 impl Partitions {
     /// The id of this node.
-    pub(crate) fn node_id(&self) -> i32 {
+    pub fn node_id(&self) -> i32 {
         self.node_id
     }
 
     /// The topics and their partitions.
-    pub(crate) fn topics(&self) -> arc_swap::Guard<Arc<Topics>> {
+    pub fn topics(&self) -> arc_swap::Guard<Arc<Topics>> {
         self.topics.load()
     }
 
@@ -138,14 +141,14 @@ impl Partitions {
     /// # Errors
     ///
     /// If it does not exist, this node has no replica, or its log directory has failed.
-    pub(crate) fn partition(&self, topic: &str, index: i32) -> Result<Arc<Partition>, PartitionError> {
+    pub fn partition(&self, topic: &str, index: i32) -> Result<Arc<Partition>, PartitionError> {
         let topics = self.topics();
         let topic = topics.by_name(topic).ok_or(PartitionError::UnknownTopicOrPartition)?;
         topic.partition(index).cloned()
     }
 
     /// The log directories, in the order of `log.dirs`.
-    pub(crate) fn directories(&self) -> &[Arc<Directory>] {
+    pub fn directories(&self) -> &[Arc<Directory>] {
         &self.directories
     }
 
@@ -156,12 +159,12 @@ impl Partitions {
     }
 
     /// The node's current configuration.
-    pub(crate) fn config(&self) -> arc_swap::Guard<Arc<ServerConfig>> {
+    pub fn config(&self) -> arc_swap::Guard<Arc<ServerConfig>> {
         self.config.load()
     }
 
     /// Sets the epoch of the broker's registration, which a clean shutdown writes to its files.
-    pub(crate) fn set_broker_epoch(&self, epoch: i64) {
+    pub fn set_broker_epoch(&self, epoch: i64) {
         self.broker_epoch.store(epoch, Ordering::Release);
     }
 
@@ -171,12 +174,12 @@ impl Partitions {
     }
 
     /// Replication metrics since the node started.
-    pub(crate) fn replication_metrics(&self) -> &ReplicationMetrics {
+    pub fn replication_metrics(&self) -> &ReplicationMetrics {
         &self.replication.metrics
     }
 
     /// New log directories of replicas, to be sent to the controller.
-    pub(crate) fn relocations(&self) -> Arc<Relocations> {
+    pub fn relocations(&self) -> Arc<Relocations> {
         Arc::clone(&self.moves.relocations)
     }
 
@@ -191,7 +194,7 @@ impl Partitions {
     }
 
     /// Whether a replica is moving to the log directory with this id.
-    pub(crate) fn is_moving_to(&self, partition: &Partition, directory: Uuid) -> bool {
+    pub fn is_moving_to(&self, partition: &Partition, directory: Uuid) -> bool {
         self.moves.target(partition).is_some_and(|target| target.id() == directory)
     }
 

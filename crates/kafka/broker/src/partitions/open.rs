@@ -32,40 +32,40 @@ use crate::io_pool::WatchedDisk;
 
 /// A log directory to open.
 #[derive(Debug, Clone)]
-pub(crate) struct DirectoryToOpen {
+pub struct DirectoryToOpen {
     /// Its path, as configured.
-    pub(crate) path: PathBuf,
+    pub path: PathBuf,
     /// Its id, from its `meta.properties`; `None` if that cannot be read.
-    pub(crate) id: Option<Uuid>,
+    pub id: Option<Uuid>,
 }
 
 /// Parameters of [`Partitions::open`].
-pub(crate) struct OpenPartitions<'a> {
+pub struct OpenPartitions<'a> {
     /// The id of this node.
-    pub(crate) node_id: i32,
+    pub node_id: i32,
     /// The disk.
-    pub(crate) disk: Arc<dyn Disk>,
+    pub disk: Arc<dyn Disk>,
     /// The clock.
-    pub(crate) clock: Arc<dyn Clock>,
+    pub clock: Arc<dyn Clock>,
     /// The node's configuration with dynamic values.
-    pub(crate) config: Arc<ServerConfig>,
+    pub config: Arc<ServerConfig>,
     /// The log directories, in the order of `log.dirs`.
-    pub(crate) directories: Vec<DirectoryToOpen>,
+    pub directories: Vec<DirectoryToOpen>,
     /// Log configurations of topics with overrides.
-    pub(crate) topics: BTreeMap<String, Arc<LogConfig>>,
+    pub topics: BTreeMap<String, Arc<LogConfig>>,
     /// Called after each loaded log.
-    pub(crate) progress: &'a (dyn Fn(&LoadProgress<'_>) + Sync),
+    pub progress: &'a (dyn Fn(&LoadProgress<'_>) + Sync),
 }
 
 /// The opened log directories.
 #[derive(Debug)]
-pub(crate) struct Opened {
+pub struct Opened {
     /// The partitions. Requests find none of them before the metadata are applied.
-    pub(crate) partitions: Arc<Partitions>,
+    pub partitions: Arc<Partitions>,
     /// A summary of each directory that could be opened.
-    pub(crate) summaries: Vec<(PathBuf, ManagerSummary)>,
+    pub summaries: Vec<(PathBuf, ManagerSummary)>,
     /// Reports directories that fail from now on.
-    pub(crate) losses: DirectoryLosses,
+    pub losses: DirectoryLosses,
 }
 
 /// Why the log directories of a node cannot be opened.
@@ -90,7 +90,7 @@ impl Partitions {
     /// # Errors
     ///
     /// If a directory is in use or its contents are invalid, or if none works.
-    pub(crate) fn open(open: OpenPartitions<'_>) -> Result<Opened, OpenError> {
+    pub fn open(open: OpenPartitions<'_>) -> Result<Opened, OpenError> {
         let results = open_all(&open);
         let (events, receiver) = mpsc::channel();
         let mut directories = Vec::with_capacity(results.len());

@@ -48,7 +48,7 @@ const GAP_EXPLAINED_MS: i64 = 2000;
 /// One lock guards its log and is held briefly. Values that requests check first are atomics, which change under the
 /// same lock.
 #[derive(Debug)]
-pub(crate) struct Partition {
+pub struct Partition {
     topic: Arc<TopicState>,
     index: i32,
     pub(super) home: HomeCell,
@@ -84,34 +84,34 @@ pub(crate) struct Partition {
     /// See [`Partition::explain_gap`].
     explains_gaps_until: AtomicI64,
     /// Stays empty without a contract.
-    pub(crate) refused_batches: RefusedBatches,
+    pub refused_batches: RefusedBatches,
     /// What clients write and read.
-    pub(crate) traffic: Traffic,
+    pub traffic: Traffic,
     /// Held during a flush. Callers that waited for it often find their records flushed.
     pub(super) flushing: Mutex<()>,
 }
 
 /// Options of an append as the leader.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Append {
+pub struct Append {
     /// The source of the records: a client or a coordinator.
-    pub(crate) origin: AppendOrigin,
+    pub origin: AppendOrigin,
     /// Whether all in-sync replicas must get the batch (`acks=all`), so that `min.insync.replicas` applies.
-    pub(crate) needs_all_replicas: bool,
+    pub needs_all_replicas: bool,
     /// The leader epoch that the caller expects; `None` accepts any.
-    pub(crate) leader_epoch: Option<LeaderEpoch>,
+    pub leader_epoch: Option<LeaderEpoch>,
     /// The result of [`Partition::start_verification`], once the coordinator has confirmed the transaction.
-    pub(crate) verification: Option<VerificationGuard>,
+    pub verification: Option<VerificationGuard>,
     /// For a marker, the version of its transaction protocol.
-    pub(crate) transaction_version: Option<i16>,
+    pub transaction_version: Option<i16>,
     /// The current time.
-    pub(crate) now: Timestamp,
+    pub now: Timestamp,
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 impl Append {
     /// An append with `acks=all` and this origin.
-    pub(crate) fn as_client(origin: AppendOrigin, now: Timestamp) -> Self {
+    pub fn as_client(origin: AppendOrigin, now: Timestamp) -> Self {
         Self {
             origin,
             needs_all_replicas: true,
@@ -160,12 +160,12 @@ impl Partition {
     }
 
     /// The topic.
-    pub(crate) fn topic(&self) -> &Arc<TopicState> {
+    pub fn topic(&self) -> &Arc<TopicState> {
         &self.topic
     }
 
     /// The number within the topic.
-    pub(crate) fn index(&self) -> i32 {
+    pub fn index(&self) -> i32 {
         self.index
     }
 
@@ -180,7 +180,7 @@ impl Partition {
     }
 
     /// The requests that wait for this partition.
-    pub(crate) fn waiters(&self) -> &Waiters {
+    pub fn waiters(&self) -> &Waiters {
         &self.waiters
     }
 
@@ -190,7 +190,7 @@ impl Partition {
     }
 
     /// The epoch in which this node leads, if it does.
-    pub(crate) fn leader_epoch(&self) -> Option<LeaderEpoch> {
+    pub fn leader_epoch(&self) -> Option<LeaderEpoch> {
         Some(LeaderEpoch(self.leader_epoch.load(Ordering::Acquire))).filter(|epoch| epoch.is_some())
     }
 
@@ -249,10 +249,7 @@ impl Partition {
     }
 
     /// Checks the request's leader epoch, and that this node leads.
-    pub(crate) fn check_client_epoch(
-        &self,
-        known: Option<LeaderEpoch>,
-    ) -> Result<LeaderEpoch, PartitionError> {
+    pub fn check_client_epoch(&self, known: Option<LeaderEpoch>) -> Result<LeaderEpoch, PartitionError> {
         self.check_epoch(known)
     }
 
@@ -279,7 +276,7 @@ impl Partition {
     }
 
     /// Whether no other replica is in sync.
-    pub(crate) fn is_alone_in_sync(&self) -> bool {
+    pub fn is_alone_in_sync(&self) -> bool {
         self.in_sync.load(Ordering::Acquire) <= 1
     }
 
@@ -298,7 +295,7 @@ impl Partition {
     ///
     /// If the result says that the log must be flushed, the caller must call [`Partition::flush`] on a thread that may
     /// block, before it responds. Consumers do not see the records until then.
-    pub(crate) fn append(
+    pub fn append(
         &self,
         records: &mut [u8],
         append: &Append,
@@ -313,7 +310,7 @@ impl Partition {
 
     /// Appends like [`Partition::append`], but wakes no request: the caller passes the progress to
     /// [`Partition::announce`] once it has appended all batches, so that a follower's fetch finds them together.
-    pub(crate) fn append_unannounced(
+    pub fn append_unannounced(
         &self,
         records: &mut [u8],
         append: &Append,
@@ -361,7 +358,7 @@ impl Partition {
     /// The failure that a producer should get. A gap in sequences just after a passing refusal is probably the refused batch, which the
     /// producer will repeat, so the later batch gets a passing error, too. At OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka would raise its
     /// epoch and send all unacknowledged batches again, also those that a former leader has stored.
-    pub(crate) fn explain_gap(&self, failure: AppendFailure) -> AppendFailure {
+    pub fn explain_gap(&self, failure: AppendFailure) -> AppendFailure {
         let now = self.replication.now().0;
         match failure.code() {
             ErrorCode::NotLeaderOrFollower | ErrorCode::NotEnoughReplicas | ErrorCode::KafkaStorageError => {
@@ -381,7 +378,7 @@ impl Partition {
     }
 
     /// Wakes the requests that waited for this progress.
-    pub(crate) fn announce(&self, progress: &Progress) {
+    pub fn announce(&self, progress: &Progress) {
         self.waiters.advance(progress);
     }
 
@@ -417,7 +414,7 @@ impl Partition {
     }
 
     /// Appends the marker that ends a transaction.
-    pub(crate) fn append_marker(
+    pub fn append_marker(
         &self,
         end: &TransactionEnd,
         leader_epoch: Option<LeaderEpoch>,
@@ -448,7 +445,7 @@ impl Partition {
 
     /// Notes that the coordinator is about to verify a producer's transaction, before its first batch is appended.
     /// `None` if this log already knows the transaction, so that there is nothing to verify.
-    pub(crate) fn start_verification(
+    pub fn start_verification(
         &self,
         producer: TransactionalProducer,
         base_sequence: i32,
@@ -468,18 +465,18 @@ impl Partition {
     }
 
     /// Whether the coordinator must verify transactions (`transaction.partition.verification.enable`).
-    pub(crate) fn verifies_transactions(&self) -> bool {
+    pub fn verifies_transactions(&self) -> bool {
         self.topic.settings().verifies_transactions
     }
 
     /// The log start offset.
-    pub(crate) fn log_start_offset(&self) -> Offset {
+    pub fn log_start_offset(&self) -> Offset {
         self.with_log(|log| log.log_start_offset())
     }
 
     /// The offset for a timestamp, limited to what the reader may see. `isolation` is `None` if the reader is not a
     /// consumer.
-    pub(crate) fn offset_for_timestamp(
+    pub fn offset_for_timestamp(
         &self,
         query: TimestampQuery,
         isolation: Option<FetchIsolation>,
@@ -537,7 +534,7 @@ impl Partition {
     }
 
     /// The end offset of this epoch, or of the newest known one before it.
-    pub(crate) fn end_offset_for_epoch(
+    pub fn end_offset_for_epoch(
         &self,
         epoch: LeaderEpoch,
         current_leader_epoch: Option<LeaderEpoch>,
@@ -547,7 +544,7 @@ impl Partition {
     }
 
     /// Deletes the records below an offset, or below the high watermark for -1. Returns the new log start offset.
-    pub(crate) fn delete_records_below(&self, offset: i64) -> Result<Offset, DeleteFailure> {
+    pub fn delete_records_below(&self, offset: i64) -> Result<Offset, DeleteFailure> {
         const HIGH_WATERMARK: i64 = -1;
         self.check_leader()?;
         let policy = self.topic.settings().log.cleanup_policy;
@@ -566,7 +563,7 @@ impl Partition {
     }
 
     /// The active producers in the log, on leaders and followers.
-    pub(crate) fn producers(&self) -> Result<Vec<ProducerStateEntry>, PartitionError> {
+    pub fn producers(&self) -> Result<Vec<ProducerStateEntry>, PartitionError> {
         if !self.is_online() {
             self.check_leader()?;
         }
@@ -576,7 +573,7 @@ impl Partition {
 
 /// The result of a query by timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TimestampAnswer {
+pub enum TimestampAnswer {
     /// The offset.
     Found(TimestampAndOffset),
     /// No record matches.

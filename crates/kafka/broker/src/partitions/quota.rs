@@ -14,7 +14,7 @@ use super::Partition;
 
 /// The partitions of a topic whose replicas on one node are throttled.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) enum ThrottledPartitions {
+pub enum ThrottledPartitions {
     /// None of them.
     #[default]
     None,
@@ -52,11 +52,11 @@ impl ThrottledPartitions {
 
 /// The throttled replicas of a topic on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct ThrottledReplicas {
+pub struct ThrottledReplicas {
     /// Replicas that it sends to followers.
-    pub(crate) as_leader: ThrottledPartitions,
+    pub as_leader: ThrottledPartitions,
     /// Replicas that it copies from leaders.
-    pub(crate) as_follower: ThrottledPartitions,
+    pub as_follower: ThrottledPartitions,
 }
 
 impl ThrottledReplicas {
@@ -96,7 +96,7 @@ impl ReplicationQuota {
 
 /// Both replication quotas of a node.
 #[derive(Debug)]
-pub(crate) struct ReplicationQuotas {
+pub struct ReplicationQuotas {
     /// For records sent to followers.
     pub(crate) leader: ReplicationQuota,
     /// For records copied from leaders.
@@ -118,7 +118,7 @@ impl ReplicationQuotas {
     }
 
     /// Applies changed rates.
-    pub(super) fn configure(&self, config: &ServerConfig) {
+    pub fn configure(&self, config: &ServerConfig) {
         let throttle = &config.throttle;
         self.leader.rate_max.store(throttle.leader_replication_throttled_rate, Ordering::Relaxed);
         self.follower.rate_max.store(throttle.follower_replication_throttled_rate, Ordering::Relaxed);
@@ -127,7 +127,7 @@ impl ReplicationQuotas {
 
 impl Partition {
     /// Whether a follower gets no records now: the quota is exceeded, and its replica is throttled and not in sync.
-    pub(crate) fn is_held_back_from(&self, follower: i32) -> bool {
+    pub fn is_held_back_from(&self, follower: i32) -> bool {
         let settings = self.topic().settings();
         settings.throttled_replicas.as_leader.contains(self.index())
             && self.replication.quotas.leader.is_exceeded(self.replication.elapsed())
@@ -135,7 +135,7 @@ impl Partition {
     }
 
     /// Counts bytes of records sent to a follower.
-    pub(crate) fn count_sent(&self, bytes: u64) {
+    pub fn count_sent(&self, bytes: u64) {
         if self.topic().settings().throttled_replicas.as_leader.contains(self.index()) {
             self.replication.quotas.leader.add(bytes, self.replication.elapsed());
         }

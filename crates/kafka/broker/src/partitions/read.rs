@@ -13,7 +13,7 @@ use crate::remote::{Arrival, RemoteFailure};
 
 /// The kind of reader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reader {
+pub enum Reader {
     /// A client or a part of this node that must read from the leader.
     OfLeader,
     /// A client that may read from any replica (KIP-392).
@@ -24,34 +24,34 @@ pub(crate) enum Reader {
 
 /// The state of a follower in its fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct FollowerFetch {
+pub struct FollowerFetch {
     /// The id of the follower.
-    pub(crate) broker: i32,
+    pub broker: i32,
     /// Its broker epoch; -1 if the request has none.
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
     /// Its log start offset.
-    pub(crate) log_start_offset: Offset,
+    pub log_start_offset: Offset,
     /// Whether this is the first read for the request. Only that one updates the follower's position.
-    pub(crate) is_first_look: bool,
+    pub is_first_look: bool,
 }
 
 /// Parameters of a read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Read {
+pub struct Read {
     /// The kind of reader.
-    pub(crate) reader: Reader,
+    pub reader: Reader,
     /// First offset to read.
-    pub(crate) offset: Offset,
+    pub offset: Offset,
     /// Limit in bytes.
-    pub(crate) bytes_max: u32,
+    pub bytes_max: u32,
     /// Whether to return the whole first batch even if it is larger.
-    pub(crate) min_one_message: bool,
+    pub min_one_message: bool,
     /// Which records are visible to the reader.
-    pub(crate) isolation: FetchIsolation,
+    pub isolation: FetchIsolation,
     /// The leader epoch in the request, if it has one.
-    pub(crate) current_leader_epoch: Option<LeaderEpoch>,
+    pub current_leader_epoch: Option<LeaderEpoch>,
     /// The epoch of the reader's last record, if the request has it.
-    pub(crate) last_fetched_epoch: Option<LeaderEpoch>,
+    pub last_fetched_epoch: Option<LeaderEpoch>,
 }
 
 impl Read {
@@ -63,22 +63,22 @@ impl Read {
 
 /// The result of a read.
 #[derive(Debug)]
-pub(crate) struct PartitionRead {
+pub struct PartitionRead {
     /// The high watermark.
-    pub(crate) high_watermark: Offset,
+    pub high_watermark: Offset,
     /// The last stable offset: below it there are no open transactions.
-    pub(crate) last_stable_offset: Offset,
+    pub last_stable_offset: Offset,
     /// The log start offset.
-    pub(crate) log_start_offset: Offset,
+    pub log_start_offset: Offset,
     /// The log end offset before the read.
-    pub(crate) log_end_offset: Offset,
+    pub log_end_offset: Offset,
     /// The records, or where the logs diverge.
-    pub(crate) found: Found,
+    pub found: Found,
 }
 
 /// Records, or why there are none.
 #[derive(Debug)]
-pub(crate) enum Found {
+pub enum Found {
     /// Records, if there are any.
     Records {
         /// The records.
@@ -95,7 +95,7 @@ pub(crate) enum Found {
 
 impl Partition {
     /// Reads from an offset on. A read by a follower also updates its position.
-    pub(crate) fn read(&self, read: &Read) -> Result<PartitionRead, ReadFailure> {
+    pub fn read(&self, read: &Read) -> Result<PartitionRead, ReadFailure> {
         let result = self.read_unreported(read);
         if let Err(ReadFailure::Log(ReadError::Storage(error))) = &result
             && error.disk().is_some()

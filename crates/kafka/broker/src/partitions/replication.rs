@@ -30,9 +30,9 @@ impl Brokers for LiveBrokers {
 
 /// Replication metrics since the node started, as in Kafka's `ReplicaManager` and `BrokerTopicMetrics`.
 #[derive(Debug, Default)]
-pub(crate) struct ReplicationMetrics {
+pub struct ReplicationMetrics {
     /// Additions to the ISR.
-    pub(crate) expands: Counter,
+    pub expands: Counter,
     /// Changes that removed followers from the ISR.
     pub(crate) shrinks: Counter,
     /// Proposals that the controller refused, or answered too late.
@@ -40,11 +40,11 @@ pub(crate) struct ReplicationMetrics {
     /// Bytes copied from other brokers.
     pub(crate) bytes_in: Counter,
     /// Bytes sent to followers.
-    pub(crate) bytes_out: Counter,
+    pub bytes_out: Counter,
 }
 
 /// State that all partitions share.
-pub(crate) struct Replication {
+pub struct Replication {
     pub(super) node_id: i32,
     clock: Arc<dyn Clock>,
     brokers: ArcSwap<LiveBrokers>,
@@ -53,7 +53,7 @@ pub(crate) struct Replication {
     /// Notified of each new proposal in `isr_updates`.
     pub(super) has_updates: Notify,
     /// The replication quotas.
-    pub(crate) quotas: ReplicationQuotas,
+    pub quotas: ReplicationQuotas,
     /// The remote tier, if the node has a store.
     pub(super) remote: OnceLock<Arc<RemoteTier>>,
     /// The metrics.
@@ -120,8 +120,8 @@ impl Replication {
         self.brokers.store(Arc::new(LiveBrokers(serving.collect())));
     }
 
-    #[cfg(test)]
-    pub(super) fn set_brokers(&self, serving: &[(i32, i64)]) {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn set_brokers(&self, serving: &[(i32, i64)]) {
         let broker = |&(id, epoch): &(i32, i64)| (id, ServingBroker { epoch, is_stopping: false });
         self.brokers.store(Arc::new(LiveBrokers(serving.iter().map(broker).collect())));
     }

@@ -257,7 +257,7 @@ impl Partition {
     }
 
     /// The state of an append that waits for all in-sync replicas.
-    pub(crate) fn acknowledgement(&self, wait: &Wait) -> Acknowledgement {
+    pub fn acknowledgement(&self, wait: &Wait) -> Acknowledgement {
         // The high watermark of the log may be lower than the replicated offset until the log is flushed.
         let is_visible = self.high_watermark() >= wait.offset;
         match &*self.role.lock() {
@@ -272,7 +272,7 @@ impl Partition {
     }
 
     /// Calls `look` with the leader's state; `None` if this node does not lead.
-    pub(crate) fn with_leader<T>(&self, look: impl FnOnce(&Leader) -> T) -> Option<T> {
+    pub fn with_leader<T>(&self, look: impl FnOnce(&Leader) -> T) -> Option<T> {
         match &*self.role.lock() {
             Role::Leads(leader) => Some(look(leader)),
             Role::Idle | Role::Follows(_) => None,
@@ -280,19 +280,19 @@ impl Partition {
     }
 
     /// Whether a replica is in the ISR that the controller has committed.
-    pub(crate) fn is_in_sync(&self, broker: i32) -> bool {
+    pub fn is_in_sync(&self, broker: i32) -> bool {
         self.with_leader(|leader| leader.isr().committed().contains(&broker)).unwrap_or(false)
     }
 
     /// The lowest log start offset of all replicas on serving brokers.
-    pub(crate) fn low_watermark(&self) -> Option<Offset> {
+    pub fn low_watermark(&self) -> Option<Offset> {
         let log_start = self.log_start_offset();
         let brokers = self.replication.brokers();
         self.with_leader(|leader| leader.low_watermark(log_start, &**brokers))
     }
 
     /// The broker that this node copies from, and its leader epoch.
-    pub(super) fn source(&self) -> Option<(i32, LeaderEpoch)> {
+    pub fn source(&self) -> Option<(i32, LeaderEpoch)> {
         match &*self.role.lock() {
             Role::Follows(leader) => Some((*leader, LeaderEpoch(self.known_epoch.load(Ordering::Acquire)))),
             Role::Idle | Role::Leads(_) => None,

@@ -139,7 +139,7 @@ fn reserve_of(space: DiskSpace) -> u64 {
 }
 
 /// Whether clients have at least as much space as the reserve.
-pub(crate) fn is_ample(space: DiskSpace) -> bool {
+pub fn is_ample(space: DiskSpace) -> bool {
     space.usable / 2 >= reserve_of(space)
 }
 

@@ -16,24 +16,24 @@ use crate::contracts::TopicContract;
 
 /// Settings of a topic's partitions.
 #[derive(Debug, Clone)]
-pub(crate) struct TopicSettings {
+pub struct TopicSettings {
     /// The configuration of their logs.
-    pub(crate) log: Arc<LogConfig>,
+    pub log: Arc<LogConfig>,
     /// In-sync replicas that `acks=all` needs.
-    pub(crate) min_insync_replicas: u32,
+    pub min_insync_replicas: u32,
     /// Whether the coordinator must verify a transaction before its first batch is appended.
-    pub(crate) verifies_transactions: bool,
+    pub verifies_transactions: bool,
     /// Replicas that count towards the replication quotas.
-    pub(crate) throttled_replicas: ThrottledReplicas,
+    pub throttled_replicas: ThrottledReplicas,
     /// What its mirror decides, if it follows another cluster.
-    pub(crate) mirror: Option<MirrorSettings>,
+    pub mirror: Option<MirrorSettings>,
     /// What it demands of the records of producers, if anything.
-    pub(crate) contract: Option<Arc<TopicContract>>,
+    pub contract: Option<Arc<TopicContract>>,
 }
 
 impl TopicSettings {
     /// The settings of a topic with this configuration on this node.
-    pub(crate) fn new(topic: &TopicConfig, node: &ServerConfig) -> Self {
+    pub fn new(topic: &TopicConfig, node: &ServerConfig) -> Self {
         Self {
             log: Arc::new(log_config(topic, node)),
             min_insync_replicas: topic.min_insync_replicas.unsigned_abs(),

@@ -19,7 +19,7 @@ enum Unclaimed {
 
 impl Partitions {
     /// Renames or deletes logs that no partition uses. Call it at start, once all metadata are applied.
-    pub(crate) fn set_strays_aside(&self) {
+    pub fn set_strays_aside(&self) {
         self.remove_stray_copies();
         for directory in self.online_directories() {
             let unclaimed: Vec<_> = {

@@ -16,7 +16,7 @@ impl Partitions {
     }
 
     /// Sets it, before the first request.
-    pub(crate) fn set_remote(&self, remote: Arc<RemoteTier>) {
+    pub fn set_remote(&self, remote: Arc<RemoteTier>) {
         self.replication.remote.get_or_init(|| remote);
     }
 
@@ -35,7 +35,7 @@ impl Partitions {
 
 impl Partition {
     /// Its name in the metadata of remote segments.
-    pub(crate) fn remote_id(&self) -> PartitionId {
+    pub fn remote_id(&self) -> PartitionId {
         PartitionId { topic: self.topic().id, index: self.index() }
     }
 

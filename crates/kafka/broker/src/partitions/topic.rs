@@ -17,15 +17,15 @@ use crate::contracts::Breaches;
 
 /// State that the partitions of a topic share.
 #[derive(Debug)]
-pub(crate) struct TopicState {
+pub struct TopicState {
     /// Its name.
-    pub(crate) name: KafkaString,
+    pub name: KafkaString,
     /// Its id.
-    pub(crate) id: Uuid,
+    pub id: Uuid,
     settings: ArcSwap<TopicSettings>,
     /// Its counters.
-    pub(crate) metrics: TopicMetrics,
-    pub(crate) breaches: Breaches,
+    pub metrics: TopicMetrics,
+    pub breaches: Breaches,
 }
 
 impl TopicState {
@@ -35,7 +35,7 @@ impl TopicState {
     }
 
     /// The settings of its partitions.
-    pub(crate) fn settings(&self) -> Guard<Arc<TopicSettings>> {
+    pub fn settings(&self) -> Guard<Arc<TopicSettings>> {
         self.settings.load()
     }
 
@@ -57,9 +57,9 @@ pub(crate) enum Replica {
 
 /// A topic with its partitions.
 #[derive(Debug)]
-pub(crate) struct Topic {
+pub struct Topic {
     /// State that the partitions share.
-    pub(crate) state: Arc<TopicState>,
+    pub state: Arc<TopicState>,
     /// The partitions, by number.
     pub(crate) replicas: Vec<Replica>,
 }
@@ -70,7 +70,7 @@ impl Topic {
     /// # Errors
     ///
     /// If it does not exist, this node has no replica, or its log directory has failed.
-    pub(crate) fn partition(&self, index: i32) -> Result<&Arc<Partition>, PartitionError> {
+    pub fn partition(&self, index: i32) -> Result<&Arc<Partition>, PartitionError> {
         let replica = usize::try_from(index).ok().and_then(|index| self.replicas.get(index));
         match replica {
             Some(Replica::Here(partition)) if partition.is_online() => Ok(partition),
@@ -91,7 +91,7 @@ impl Topic {
     }
 
     /// The partitions of which this node has a replica, in any state.
-    pub(crate) fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
+    pub fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
         self.replicas.iter().filter_map(|replica| match replica {
             Replica::Here(partition) => Some(partition),
             Replica::Offline | Replica::Elsewhere => None,
@@ -101,24 +101,24 @@ impl Topic {
 
 /// All topics, by name and by id.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Topics {
+pub struct Topics {
     by_name: ShardedMap<KafkaString, Arc<Topic>>,
     by_id: ShardedMap<Uuid, Arc<Topic>>,
 }
 
 impl Topics {
     /// The topic with this name.
-    pub(crate) fn by_name(&self, name: &str) -> Option<&Arc<Topic>> {
+    pub fn by_name(&self, name: &str) -> Option<&Arc<Topic>> {
         self.by_name.get(name)
     }
 
     /// The topic with this id.
-    pub(crate) fn by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
+    pub fn by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.by_id.get(&id)
     }
 
     /// All topics, in no order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Topic>> {
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.by_id.values()
     }
 

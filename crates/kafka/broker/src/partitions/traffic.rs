@@ -12,7 +12,7 @@ const WINDOW_MS: i64 = 5 * 60 * 1000;
 
 /// The traffic of one partition at its leader.
 #[derive(Debug, Default)]
-pub(crate) struct Traffic {
+pub struct Traffic {
     /// Bytes since the last measurement: written, and read.
     counted: [AtomicU64; 2],
     average: Mutex<Option<Average>>,
@@ -30,7 +30,7 @@ impl Traffic {
         self.counted[0].fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(crate) fn count_out(&self, bytes: u64) {
+    pub fn count_out(&self, bytes: u64) {
         self.counted[1].fetch_add(bytes, Ordering::Relaxed);
     }
 
@@ -67,7 +67,7 @@ impl Partitions {
     }
 
     /// The traffic of the partitions that this node has led long enough.
-    pub(crate) fn traffic(&self) -> TrafficReport {
+    pub fn traffic(&self) -> TrafficReport {
         let mut topics = Vec::new();
         for topic in self.topics().iter() {
             let led = topic.partitions().filter(|partition| partition.is_leader());

@@ -20,7 +20,7 @@ use super::changes::{Watch, Watches};
 
 /// What a request waits for at one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub enum Wanted {
     /// More bytes for consumers than when the high watermark was `seen`. Each move of the high watermark counts with
     /// the bytes that it made visible.
     Bytes {
@@ -40,7 +40,7 @@ pub(crate) enum Wanted {
 
 /// The progress of a partition by one event.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Progress {
+pub struct Progress {
     /// The new high watermark.
     pub(super) high_watermark: Offset,
     /// Bytes that have become visible to consumers.
@@ -131,7 +131,7 @@ impl Entry {
 /// The requests that wait for one partition. Each connection has a limit of requests in flight, and so their number is
 /// limited too.
 #[derive(Debug, Default)]
-pub(crate) struct Waiters {
+pub struct Waiters {
     /// Number of entries, which appends read without the lock.
     count: AtomicUsize,
     /// Number of entries for the low watermark, which few requests wait for.
@@ -227,15 +227,15 @@ impl Waiters {
         self.watches.note_move();
     }
 
-    #[cfg(test)]
-    pub(crate) fn len(&self) -> usize {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn len(&self) -> usize {
         self.count.load(Ordering::SeqCst)
     }
 }
 
 /// The entries of a request at its partitions. Dropping it removes them.
 #[derive(Debug)]
-pub(crate) struct Registration {
+pub struct Registration {
     key: u64,
     waiter: Arc<Waiter>,
     partitions: Vec<Arc<Partition>>,
@@ -246,12 +246,12 @@ static NEXT_KEY: AtomicU64 = AtomicU64::new(0);
 
 impl Registration {
     /// A request that waits for this many bytes.
-    pub(crate) fn for_bytes(missing: i64) -> Self {
+    pub fn for_bytes(missing: i64) -> Self {
         Self::new(missing)
     }
 
     /// A request that waits for the high or low watermarks of this many partitions.
-    pub(crate) fn for_high_watermarks(partitions: usize) -> Self {
+    pub fn for_high_watermarks(partitions: usize) -> Self {
         Self::new(i64::try_from(partitions).unwrap_or(i64::MAX))
     }
 
@@ -262,7 +262,7 @@ impl Registration {
 
     /// Adds a partition to wait for. If what the request wants has arrived meanwhile, the request wakes at once and
     /// reads again.
-    pub(crate) fn add(&mut self, partition: &Arc<Partition>, wanted: Wanted) {
+    pub fn add(&mut self, partition: &Arc<Partition>, wanted: Wanted) {
         let entry = Entry { wanted, waiter: Arc::clone(&self.waiter) };
         partition.waiters().insert(self.key, entry);
         self.partitions.push(Arc::clone(partition));
@@ -285,7 +285,7 @@ impl Registration {
     }
 
     /// Waits until nothing is missing, or a partition has changed.
-    pub(crate) async fn done(&self) {
+    pub async fn done(&self) {
         self.waiter.done().await;
     }
 }
@@ -299,27 +299,27 @@ impl Drop for Registration {
 }
 
 /// The condition for the response to an append with `acks=all`.
-pub(crate) fn wait_for(appended: &AppendInfo) -> Wait {
+pub fn wait_for(appended: &AppendInfo) -> Wait {
     let leader_epoch = appended.last_leader_epoch.unwrap_or(LeaderEpoch::NONE);
     Wait { leader_epoch, offset: appended.last_offset + 1 }
 }
 
 impl Partition {
     /// The high watermark: all records below it are replicated.
-    pub(crate) fn high_watermark(&self) -> Offset {
+    pub fn high_watermark(&self) -> Offset {
         Offset(self.high_watermark.load(Ordering::SeqCst))
     }
 
     /// Whether all in-sync replicas have the appended records. This fast check may return false too often;
     /// [`Partition::acknowledgement`] is exact.
-    pub(crate) fn has_replicated(&self, wait: &Wait) -> bool {
+    pub fn has_replicated(&self, wait: &Wait) -> bool {
         // The order matters: if the epoch still matches afterwards, it did when the high watermark was read.
         self.high_watermark() >= wait.offset && self.leader_epoch() == Some(wait.leader_epoch)
     }
 
     /// Waits until all in-sync replicas have the appended records. Returns [`Acknowledgement::Pending`] after the
     /// timeout.
-    pub(crate) async fn wait_for(self: &Arc<Self>, wait: Wait, timeout: Duration) -> Acknowledgement {
+    pub async fn wait_for(self: &Arc<Self>, wait: Wait, timeout: Duration) -> Acknowledgement {
         let settled = async {
             loop {
                 let acknowledgement = self.acknowledgement(&wait);
@@ -336,7 +336,7 @@ impl Partition {
 
     /// Waits until no replica on a serving broker has records below an offset, and returns the low watermark. `None` if
     /// this node no longer leads.
-    pub(crate) async fn wait_for_low_watermark(self: &Arc<Self>, offset: Offset) -> Option<Offset> {
+    pub async fn wait_for_low_watermark(self: &Arc<Self>, offset: Offset) -> Option<Offset> {
         loop {
             let low_watermark = self.low_watermark()?;
             if low_watermark >= offset {

@@ -84,7 +84,7 @@ pub(super) async fn run(tier: PartitionTier) {
 }
 
 /// Whether the remote tier of a partition, and this broker's cache, are free of the records of one order.
-pub(crate) fn erasure_progress(
+pub fn erasure_progress(
     partitions: &Partitions,
     image: &MetadataImage,
     id: ottla_forget::PartitionId,

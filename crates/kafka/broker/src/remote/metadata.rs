@@ -128,7 +128,7 @@ impl Worker {
     }
 
     /// Follows the creation and deletion of the topic. Creates it if it is `needed`.
-    pub(super) async fn watch_metadata_topic(&self, is_needed: bool) {
+    pub async fn watch_metadata_topic(&self, is_needed: bool) {
         let (state, image) = (&self.remote.metadata, self.broker.metadata.image());
         let (topic, count) = (image.topics().topic_by_name(METADATA_TOPIC), state.partitions.len());
         let id = topic.filter(|topic| topic.partitions.len() == count).map(|topic| topic.id);
@@ -200,7 +200,7 @@ impl Worker {
     }
 
     /// Reads the partitions that a broker leads, until it leads none. -1 stands for the partitions without a leader.
-    pub(super) async fn read_from(&self, leader: i32) {
+    pub async fn read_from(&self, leader: i32) {
         let state = &self.remote.metadata;
         while let Some(topic) = self.metadata_topic() {
             let led: Vec<i32> = topic
@@ -327,7 +327,7 @@ impl Worker {
     }
 
     /// Waits until all records about a partition are read that exist now.
-    pub(super) async fn read_to_end(&self, partition: PartitionId) -> Result<(), TierError> {
+    pub async fn read_to_end(&self, partition: PartitionId) -> Result<(), TierError> {
         let index = self.remote.metadata.place_of(partition);
         self.read_up_to(index, patiently(async || self.offset(index, -1).await).await?).await
     }

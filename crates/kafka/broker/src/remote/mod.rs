@@ -11,10 +11,8 @@ mod read;
 mod report;
 mod settings;
 mod store;
-mod tasks;
-#[cfg(test)]
-pub(crate) mod tests;
-mod tier;
+pub mod tasks;
+pub mod tier;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -33,14 +31,14 @@ use ottla_wire::KafkaString;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 
-pub(crate) use self::erasure::erasure_progress;
+pub use self::erasure::erasure_progress;
 use self::metadata::MetadataState;
-pub(crate) use self::problems::Action;
+pub use self::problems::Action;
 use self::problems::Problems;
-pub(crate) use self::read::{Arrival, RemoteFailure};
-pub(crate) use self::report::report;
+pub use self::read::{Arrival, RemoteFailure};
+pub use self::report::report;
 pub use self::settings::RemoteError;
-pub(crate) use self::settings::RemoteSettings;
+pub use self::settings::RemoteSettings;
 use crate::broker::Broker;
 use crate::internode::Peers;
 use crate::io_pool::WatchedDisk;
@@ -72,9 +70,9 @@ pub(crate) struct TopicCounts {
 }
 
 /// The remote tier of a broker: what its requests and its thread share.
-pub(crate) struct RemoteTier {
+pub struct RemoteTier {
     settings: RemoteSettings,
-    store: Store,
+    pub store: Store,
     cache: Arc<Cache>,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
@@ -93,7 +91,7 @@ pub(crate) struct RemoteTier {
 
 impl RemoteTier {
     /// Opens the cache. The store is not asked yet.
-    pub(crate) fn open(
+    pub fn open(
         settings: RemoteSettings,
         partitions: &Partitions,
         disk: &Arc<dyn Disk>,
@@ -163,14 +161,14 @@ impl RemoteTier {
 }
 
 /// Starts the thread once the partitions have applied the metadata. The thread ends with it.
-pub(crate) struct RemotePublisher {
+pub struct RemotePublisher {
     broker: Arc<Broker>,
     peers: Arc<dyn Peers>,
     thread: Option<(oneshot::Sender<Infallible>, JoinHandle<()>)>,
 }
 
 impl RemotePublisher {
-    pub(crate) fn new(broker: &Arc<Broker>, peers: &Arc<dyn Peers>) -> Self {
+    pub fn new(broker: &Arc<Broker>, peers: &Arc<dyn Peers>) -> Self {
         Self { broker: Arc::clone(broker), peers: Arc::clone(peers), thread: None }
     }
 

@@ -16,7 +16,7 @@ const LOG_INTERVAL_MS: i64 = 60_000;
 
 /// What can fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Action {
+pub enum Action {
     Copy,
     Read,
     Delete,

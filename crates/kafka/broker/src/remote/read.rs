@@ -15,10 +15,10 @@ use crate::partitions::Partition;
 
 /// Ends when a download has ended since a read began.
 #[derive(Debug, Clone)]
-pub(crate) struct Arrival(watch::Receiver<u64>);
+pub struct Arrival(watch::Receiver<u64>);
 
 impl Arrival {
-    pub(crate) async fn done(mut self) {
+    pub async fn done(mut self) {
         if self.0.changed().await.is_err() {
             std::future::pending().await
         }
@@ -27,7 +27,7 @@ impl Arrival {
 
 /// Why remote records cannot be read now. Clients try again after each of these.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RemoteFailure {
+pub enum RemoteFailure {
     #[error("the records are being fetched from the store")]
     Pending(Arrival),
     #[error("this broker has not read the metadata of remote segments yet")]
@@ -37,7 +37,7 @@ pub(crate) enum RemoteFailure {
 }
 
 impl RemoteFailure {
-    pub(crate) fn code(&self) -> ErrorCode {
+    pub fn code(&self) -> ErrorCode {
         match self {
             Self::Pending(_) | Self::NotReady => ErrorCode::ReplicaNotAvailable,
             Self::Failed(_) => ErrorCode::KafkaStorageError,
@@ -47,7 +47,7 @@ impl RemoteFailure {
 
 impl RemoteTier {
     /// The remote segments of a partition; `None` until the metadata topic is read.
-    pub(crate) fn segments(&self, partition: &Partition) -> Option<Arc<Segments>> {
+    pub fn segments(&self, partition: &Partition) -> Option<Arc<Segments>> {
         self.metadata.segments(partition.remote_id())
     }
 

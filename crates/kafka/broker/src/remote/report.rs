@@ -14,7 +14,7 @@ use crate::partitions::{Partition, Partitions};
 const PROBLEMS_MAX: usize = 100;
 
 /// The report about the partitions that are wanted; `None` if the broker has no store and needs none. Waits for the locks of their logs.
-pub(crate) fn report(partitions: &Partitions, is_wanted: impl Fn(&str, i32) -> bool) -> Option<TierReport> {
+pub fn report(partitions: &Partitions, is_wanted: impl Fn(&str, i32) -> bool) -> Option<TierReport> {
     if let Some(remote) = partitions.remote() {
         return Some(remote.report(partitions, is_wanted));
     }
@@ -70,7 +70,7 @@ impl RemoteTier {
             .collect()
     }
 
-    pub(crate) fn problems(&self) -> Vec<Problem> {
+    pub fn problems(&self) -> Vec<Problem> {
         self.problems.current()
     }
 

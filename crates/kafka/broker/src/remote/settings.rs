@@ -39,22 +39,22 @@ pub struct RemoteError(pub(super) String);
 
 /// The settings that only a restart changes.
 #[derive(Debug, Clone)]
-pub(crate) struct RemoteSettings {
-    pub(super) store: StoreSettings,
-    pub(super) tier: TierSettings,
-    pub(super) metadata: RemoteLogMetadataConfig,
+pub struct RemoteSettings {
+    pub store: StoreSettings,
+    pub tier: TierSettings,
+    pub metadata: RemoteLogMetadataConfig,
     /// Whether the metadata topic gets as many replicas as there are brokers, at most three.
-    pub(super) adapts_replicas: bool,
-    pub(super) cache_dir: Option<PathBuf>,
-    pub(super) cache_bytes: Option<u64>,
-    pub(super) cache_retention_ms: Option<i64>,
-    pub(super) ahead_bytes_max: u32,
-    pub(super) upload_bytes_per_second: Option<i64>,
+    pub adapts_replicas: bool,
+    pub cache_dir: Option<PathBuf>,
+    pub cache_bytes: Option<u64>,
+    pub cache_retention_ms: Option<i64>,
+    pub ahead_bytes_max: u32,
+    pub upload_bytes_per_second: Option<i64>,
 }
 
 impl RemoteSettings {
     /// The settings of a node; `None` if it has no tiered storage.
-    pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, RemoteError> {
+    pub fn of(config: &ServerConfig) -> Result<Option<Self>, RemoteError> {
         let is_on = config.keys.remote_log.remote_log_storage_system_enable && config.process_roles.broker;
         is_on.then(|| Self::parse(config, &|name| std::env::var(name).ok())).transpose().map_err(RemoteError)
     }

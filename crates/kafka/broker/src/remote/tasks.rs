@@ -48,9 +48,9 @@ const PARTS_MAX: usize = 6;
 const KEPT_DOWNLOADS: i32 = 2;
 
 /// What the tasks of the thread share.
-pub(super) struct Worker {
+pub struct Worker {
     pub(super) broker: Arc<Broker>,
-    pub(super) remote: Arc<RemoteTier>,
+    pub remote: Arc<RemoteTier>,
     pub(super) peers: Arc<dyn Peers>,
     pub(super) parts: Arc<Semaphore>,
     pub(super) copy_pace: Pace,
@@ -103,7 +103,7 @@ impl<K: Ord> Running<K> {
 }
 
 impl Worker {
-    pub(super) fn new(broker: Arc<Broker>, remote: Arc<RemoteTier>, peers: Arc<dyn Peers>) -> Rc<Self> {
+    pub fn new(broker: Arc<Broker>, remote: Arc<RemoteTier>, peers: Arc<dyn Peers>) -> Rc<Self> {
         Rc::new(Self {
             seen: RefCell::default(),
             broker,
@@ -364,7 +364,7 @@ async fn delete(tier: PartitionTier, is_topic_deleted: bool) {
     }
 }
 
-pub(super) async fn run_downloads(worker: &Rc<Worker>) {
+pub async fn run_downloads(worker: &Rc<Worker>) {
     /// Frees its slot even if the download panics.
     struct Slot(Rc<Cell<i32>>, Rc<Worker>);
     impl Drop for Slot {

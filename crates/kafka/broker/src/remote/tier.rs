@@ -20,13 +20,13 @@ use super::store::{Requests, blocking};
 use super::tasks::Worker;
 use crate::partitions::Partition;
 
-pub(super) struct PartitionTier {
+pub struct PartitionTier {
     pub(super) requests: Requests,
     id: PartitionId,
 }
 
 impl PartitionTier {
-    pub(super) fn new(worker: &Rc<Worker>, action: Action, topic: KafkaString, id: PartitionId) -> Self {
+    pub fn new(worker: &Rc<Worker>, action: Action, topic: KafkaString, id: PartitionId) -> Self {
         Self {
             requests: Requests {
                 worker: Rc::clone(worker),

@@ -14,10 +14,10 @@ use tracing::info;
 use crate::client_log_limiter::ClientLogLimiter;
 
 /// The only supported authorizer, by the name of Kafka's class.
-pub(crate) const AUTHORIZER_CLASS: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub const AUTHORIZER_CLASS: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// Authorizes requests by the current ACLs.
-pub(crate) struct AccessControl {
+pub struct AccessControl {
     authorizer: ArcSwap<Authorizer>,
     /// Limits the log lines about denied requests, which a client may repeat without end.
     log_limiter: ClientLogLimiter,
@@ -30,10 +30,7 @@ impl AccessControl {
     /// # Errors
     ///
     /// `super.users` has a malformed principal.
-    pub(crate) fn new(
-        config: &ServerConfig,
-        clock: &Arc<dyn Clock>,
-    ) -> Result<Option<Self>, MalformedPrincipal> {
+    pub fn new(config: &ServerConfig, clock: &Arc<dyn Clock>) -> Result<Option<Self>, MalformedPrincipal> {
         if config.keys.general.authorizer_class_name.is_empty() {
             return Ok(None);
         }
@@ -49,12 +46,12 @@ impl AccessControl {
     }
 
     /// Whether the ACLs are loaded. Until then, only super users are authorized.
-    pub(crate) fn has_rules(&self) -> bool {
+    pub fn has_rules(&self) -> bool {
         self.authorizer.load().rules().is_some()
     }
 
     /// Replaces the ACLs.
-    pub(crate) fn set_rules(&self, rules: AccessRules) {
+    pub fn set_rules(&self, rules: AccessRules) {
         let authorizer = self.authorizer.load().with_rules(Arc::new(rules));
         self.authorizer.store(Arc::new(authorizer));
     }
@@ -127,7 +124,7 @@ fn service_resources(keys: &PlatformConfig) -> Vec<ServiceResource> {
 
 /// The permissions of one client.
 #[derive(Clone)]
-pub(crate) struct Access {
+pub struct Access {
     control: Arc<AccessControl>,
     authorizer: Arc<Authorizer>,
     principal: Arc<Principal>,
@@ -146,7 +143,7 @@ impl Access {
     }
 
     /// Whether the client may do this. Logs a denial.
-    pub(crate) fn allows(&self, operation: AclOperation, resource: ResourceType, name: &str) -> bool {
+    pub fn allows(&self, operation: AclOperation, resource: ResourceType, name: &str) -> bool {
         let allows = self.hides_nothing(operation, resource, name);
         let control = &self.control;
         if !allows && let Some(left_out) = control.log_limiter.next_line(control.clock.monotonic()) {
@@ -157,35 +154,35 @@ impl Access {
     }
 
     /// The same without a log line, for lists that silently omit what the client may not see.
-    pub(crate) fn hides_nothing(&self, operation: AclOperation, resource: ResourceType, name: &str) -> bool {
+    pub fn hides_nothing(&self, operation: AclOperation, resource: ResourceType, name: &str) -> bool {
         self.authorizer.allows(&self.principal, self.host, operation, resource, name)
             || self.grants().any(|grant| grant.covers(resource, name))
     }
 
-    pub(crate) fn topic(&self, operation: AclOperation, name: &str) -> bool {
+    pub fn topic(&self, operation: AclOperation, name: &str) -> bool {
         self.allows(operation, ResourceType::Topic, name)
     }
 
-    pub(crate) fn group(&self, operation: AclOperation, id: &str) -> bool {
+    pub fn group(&self, operation: AclOperation, id: &str) -> bool {
         self.allows(operation, ResourceType::Group, id)
     }
 
-    pub(crate) fn transaction(&self, operation: AclOperation, id: &str) -> bool {
+    pub fn transaction(&self, operation: AclOperation, id: &str) -> bool {
         self.allows(operation, ResourceType::TransactionalId, id)
     }
 
-    pub(crate) fn cluster(&self, operation: AclOperation) -> bool {
+    pub fn cluster(&self, operation: AclOperation) -> bool {
         self.allows(operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
     }
 
     /// Whether the client may do this to at least one topic.
-    pub(crate) fn any_topic(&self, operation: AclOperation) -> bool {
+    pub fn any_topic(&self, operation: AclOperation) -> bool {
         self.authorizer.allows_any(&self.principal, self.host, operation, ResourceType::Topic)
             || self.grants().any(|grant| grant.resource_type == ResourceType::Topic)
     }
 
     /// The authorized operations on a resource, as Kafka's bit field.
-    pub(crate) fn operations(&self, resource: ResourceType, name: &str) -> i32 {
+    pub fn operations(&self, resource: ResourceType, name: &str) -> i32 {
         self.authorizer.authorized_operations(&self.principal, self.host, resource, name).bits()
     }
 }

@@ -12,11 +12,11 @@ use ottla_wire::ErrorCode;
 use ottla_wire::api::sasl_authenticate::SaslAuthenticateResponse;
 
 use super::{ListenerSecurity, LocalAccess};
-use crate::api::Connection;
 use crate::broker::Broker;
+use crate::request::Connection;
 
 /// Answers a message of a node's service, and replaces the connection if it now acts for a user. None for other messages.
-pub(crate) fn answer_service(
+pub fn answer_service(
     broker: &Broker,
     connection: &mut Arc<Connection>,
     listener: Option<&ListenerSecurity>,

@@ -45,20 +45,20 @@ impl SecurityError {
 }
 
 /// Security settings of a listener.
-pub(crate) struct ListenerSecurity {
+pub struct ListenerSecurity {
     pub(super) endpoint: Endpoint,
     /// None without TLS.
     tls: Option<ArcSwap<rustls::ServerConfig>>,
     /// None without SASL.
-    pub(crate) sasl: Option<Arc<SaslOptions>>,
+    pub sasl: Option<Arc<SaslOptions>>,
     /// The credentials that logins are checked against.
-    pub(crate) credentials: Arc<dyn CredentialStore + Send + Sync>,
+    pub credentials: Arc<dyn CredentialStore + Send + Sync>,
     /// The user as which nodes log in, if this is the inter-broker listener.
     pub(super) node_user: Option<Secret>,
     /// Maximum size of a request before the client has logged in.
-    pub(crate) receive_bytes_max: i32,
+    pub receive_bytes_max: i32,
     /// How long the response to a failed login is delayed.
-    pub(crate) failure_delay: Duration,
+    pub failure_delay: Duration,
     rules: PrincipalRules,
 }
 
@@ -68,7 +68,7 @@ impl ListenerSecurity {
     /// # Errors
     ///
     /// The configuration is incomplete, or a key store or trust store cannot be read.
-    pub(crate) fn new(
+    pub fn new(
         config: &ServerConfig,
         endpoint: &Endpoint,
         metadata: &Arc<MetadataCache>,
@@ -132,13 +132,13 @@ impl ListenerSecurity {
     }
 
     /// The current TLS configuration, if the listener uses TLS.
-    pub(crate) fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
+    pub fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
         self.tls.as_ref().map(ArcSwap::load_full)
     }
 
     /// Reads the key store and trust store again, after a change of their configuration or files. Open connections stay as they
     /// are. If the new stores cannot be read, the old ones stay in use.
-    pub(crate) fn reload(&self, config: &ServerConfig) {
+    pub fn reload(&self, config: &ServerConfig) {
         let Some(current) = &self.tls else { return };
         match tls(config, &self.endpoint) {
             Ok(tls) => current.store(tls),
@@ -149,7 +149,7 @@ impl ListenerSecurity {
     }
 
     /// Whether the listener uses neither TLS nor SASL.
-    pub(crate) fn is_plain(&self) -> bool {
+    pub fn is_plain(&self) -> bool {
         self.tls.is_none() && self.sasl.is_none()
     }
 
@@ -158,7 +158,7 @@ impl ListenerSecurity {
     /// # Errors
     ///
     /// No rule of `ssl.principal.mapping.rules` matches.
-    pub(crate) fn principal(&self, certificate: Option<&CertificateDer<'_>>) -> Result<Principal, String> {
+    pub fn principal(&self, certificate: Option<&CertificateDer<'_>>) -> Result<Principal, String> {
         let Some(certificate) = certificate else { return Ok(Principal::anonymous()) };
         let name = distinguished_name(certificate)
             .ok_or("the client's certificate has no readable distinguished name")?;
@@ -172,7 +172,7 @@ fn tls(config: &ServerConfig, endpoint: &Endpoint) -> Result<Arc<rustls::ServerC
 }
 
 /// The settings of TLS for the ports of the probes, which count as the listener `PROBES`.
-pub(crate) fn probes_tls(config: &ServerConfig) -> Result<Arc<rustls::ServerConfig>, SecurityError> {
+pub fn probes_tls(config: &ServerConfig) -> Result<Arc<rustls::ServerConfig>, SecurityError> {
     let listener = ottla_config::ListenerName::new("PROBES").expect("the name is not blank");
     let security_protocol = SecurityProtocol::Ssl;
     let endpoint = Endpoint { listener, security_protocol, host: None, port: 0 };

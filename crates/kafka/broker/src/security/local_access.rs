@@ -10,8 +10,8 @@ use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceType};
 
 use super::delegation::node_principal;
 use super::{Access, ListenerSecurity};
-use crate::api::Connection;
 use crate::broker::Broker;
+use crate::request::Connection;
 
 /// Answers what a node knows about clients, without network: whether a password is right, whether a client may do something, and
 /// whether it is over its quota. Once the node has stopped, nothing is allowed.
@@ -26,7 +26,7 @@ pub struct LocalAccess {
 /// Whether a request comes from the gateway of a node, which all its callers share. It has no quota, since the gateway has
 /// [charged](LocalAccess::charge) the caller's. As for followers, `CLUSTER_ACTION` is the proof that the client is a node. Without an
 /// authorizer it is the nodes' own user, or a listener that knows no users.
-pub(crate) fn is_gateway(
+pub fn is_gateway(
     broker: &Broker,
     connection: &Connection,
     listener: Option<&ListenerSecurity>,
@@ -60,7 +60,7 @@ impl LocalAccess {
     pub const TICKET_KEY_REQUEST: &[u8] = b"\0ottla.ticket-key\0";
 
     /// The clients of a node, as long as it runs.
-    pub(crate) fn new(
+    pub fn new(
         broker: &Arc<Broker>,
         login: Security,
         listeners: impl IntoIterator<Item = Arc<ListenerSecurity>>,

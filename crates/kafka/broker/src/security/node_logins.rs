@@ -9,11 +9,11 @@ use super::listener::{SecurityError, SecurityProblem, login_module, tls_settings
 
 /// Security settings of connections to other nodes.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct NodeLogins {
+pub struct NodeLogins {
     /// For brokers: those of `inter.broker.listener.name`.
-    pub(crate) brokers: Security,
+    pub brokers: Security,
     /// For controllers: those of the first name in `controller.listener.names`.
-    pub(crate) controllers: Security,
+    pub controllers: Security,
 }
 
 impl NodeLogins {
@@ -22,7 +22,7 @@ impl NodeLogins {
     /// # Errors
     ///
     /// The configuration of a login is incomplete, or a key store or trust store cannot be read.
-    pub(crate) fn new(config: &ServerConfig) -> Result<Self, SecurityError> {
+    pub fn new(config: &ServerConfig) -> Result<Self, SecurityError> {
         let listeners = &config.listeners;
         let endpoint = |listener: &ListenerName, protocol| Endpoint {
             listener: listener.clone(),
@@ -50,7 +50,7 @@ impl NodeLogins {
 
     /// Reads the key stores and trust stores again, as the [listeners](super::ListenerSecurity::reload) do: other nodes that ask
     /// for a certificate would refuse the old one once it has expired.
-    pub(crate) fn reload(&self, config: &ServerConfig) {
+    pub fn reload(&self, config: &ServerConfig) {
         let renew = |security: &Security, listener: &ListenerName| {
             let read = || {
                 Ok::<_, SecurityProblem>(security.renew(tls_settings(&config.for_listener(listener)?.ssl))?)

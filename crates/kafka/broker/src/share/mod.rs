@@ -6,11 +6,9 @@
 
 mod dead_letters;
 mod partition;
-mod read;
+pub mod read;
 mod settings;
 mod states;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -31,9 +29,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 pub(crate) use dead_letters::{DeadLetterCounts, DeadLetterWriter};
-pub(crate) use partition::{FetchLimits, LedSharePartition};
+pub use partition::{FetchLimits, LedSharePartition};
 pub(crate) use settings::ShareSettings;
-pub(crate) use states::{ShareStates, states_of};
+pub use states::{ShareStates, states_of};
 
 use crate::partitions::Partitions;
 
@@ -45,7 +43,7 @@ type LedSharePartitions = BTreeMap<(TopicIdPartition, KafkaString), Arc<LedShare
 
 /// The result of a fetch from a share partition.
 #[derive(Debug)]
-pub(crate) enum Fetched {
+pub enum Fetched {
     /// Batches, and the offsets of the records in them that the member has acquired.
     Records { records: Bytes, acquired: Vec<AcquiredRecords> },
     /// No available records. The fetch is worth repeating once the partition's change counter is no longer `change`, or the high
@@ -54,18 +52,18 @@ pub(crate) enum Fetched {
 }
 
 /// The share partitions and share sessions of this node.
-pub(crate) struct SharePartitionManager {
+pub struct SharePartitionManager {
     node: Arc<Partitions>,
     metadata: Arc<MetadataCache>,
     clock: Arc<dyn Clock>,
-    pub(crate) states: Arc<ShareStates>,
-    pub(crate) dead_letters: Arc<DeadLetterWriter>,
+    pub states: Arc<ShareStates>,
+    pub dead_letters: Arc<DeadLetterWriter>,
     partitions: Mutex<LedSharePartitions>,
     /// Those of groups without sessions, while they have dead letters or delays. Locked after `partitions`.
     retired: Mutex<LedSharePartitions>,
     /// Cached settings of groups, with the metadata offset that they are from.
     settings: Mutex<(Offset, BTreeMap<KafkaString, ShareSettings>)>,
-    pub(crate) sessions: Mutex<ShareSessions>,
+    pub sessions: Mutex<ShareSessions>,
     next_connection: AtomicU64,
 }
 
@@ -77,7 +75,7 @@ impl fmt::Debug for SharePartitionManager {
 }
 
 impl SharePartitionManager {
-    pub(crate) fn new(
+    pub fn new(
         node: Arc<Partitions>,
         metadata: Arc<MetadataCache>,
         clock: Arc<dyn Clock>,
@@ -100,7 +98,7 @@ impl SharePartitionManager {
     }
 
     /// The settings of a group.
-    pub(crate) fn settings(&self, group: &KafkaString) -> ShareSettings {
+    pub fn settings(&self, group: &KafkaString) -> ShareSettings {
         let image = self.metadata.peek();
         let version = image.provenance.offset;
         let mut cached = self.settings.lock();
@@ -120,7 +118,7 @@ impl SharePartitionManager {
     ///
     /// # Errors
     /// The partition does not exist, or this node does not lead it.
-    pub(crate) fn open(
+    pub fn open(
         &self,
         group: &KafkaString,
         topic_partition: TopicIdPartition,
@@ -152,7 +150,7 @@ impl SharePartitionManager {
     }
 
     /// The share partition of a group, if it is open.
-    pub(crate) fn find(
+    pub fn find(
         &self,
         group: &KafkaString,
         topic_partition: TopicIdPartition,
@@ -161,7 +159,7 @@ impl SharePartitionManager {
     }
 
     /// Closes the session of a member and releases the records that it holds.
-    pub(crate) fn close_session(&self, session: &SessionKey) {
+    pub fn close_session(&self, session: &SessionKey) {
         let closed = self.sessions.lock().close(session);
         self.release(session, closed.unwrap_or_default());
     }
@@ -200,7 +198,7 @@ impl SharePartitionManager {
     }
 
     /// For each group, how many records wait for dead letters that cannot be written.
-    pub(crate) fn dead_letters_blocked(&self) -> BTreeMap<KafkaString, i64> {
+    pub fn dead_letters_blocked(&self) -> BTreeMap<KafkaString, i64> {
         let mut blocked = BTreeMap::new();
         for partition in self.all() {
             *blocked.entry(partition.group().clone()).or_default() += partition.dead_letters_blocked();
@@ -209,7 +207,7 @@ impl SharePartitionManager {
     }
 
     /// A guard for a new connection, which closes the connection's sessions when it is dropped.
-    pub(crate) fn connection(self: &Arc<Self>) -> ShareConnection {
+    pub fn connection(self: &Arc<Self>) -> ShareConnection {
         let id = ConnectionId(self.next_connection.fetch_add(1, Ordering::Relaxed));
         ShareConnection { id, manager: Arc::downgrade(self) }
     }
@@ -228,7 +226,7 @@ impl SharePartitionManager {
     }
 
     /// Closes all share partitions. Their waiting requests fail.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         let mut partitions = std::mem::take(&mut *self.partitions.lock());
         partitions.append(&mut self.retired.lock());
         partitions.values().for_each(|partition| partition.close(ErrorCode::NotLeaderOrFollower));
@@ -245,8 +243,8 @@ fn state_partition(group: &KafkaString, topic_partition: TopicIdPartition) -> St
 
 /// Closes the share sessions of a connection when it is dropped.
 #[derive(Debug)]
-pub(crate) struct ShareConnection {
-    pub(crate) id: ConnectionId,
+pub struct ShareConnection {
+    pub id: ConnectionId,
     manager: Weak<SharePartitionManager>,
 }
 
@@ -260,19 +258,19 @@ impl Drop for ShareConnection {
 
 /// A fetch that waits for an available record in any of its partitions.
 #[derive(Debug, Default)]
-pub(crate) struct FetchWait {
+pub struct FetchWait {
     woken: Arc<Notify>,
     partitions: Vec<Arc<LedSharePartition>>,
 }
 
 impl FetchWait {
     /// Also waits for this partition. `seen` is its change counter when the fetch found nothing.
-    pub(crate) fn add(&mut self, partition: &Arc<LedSharePartition>, seen: u64) {
+    pub fn add(&mut self, partition: &Arc<LedSharePartition>, seen: u64) {
         partition.add_fetch(&self.woken, seen);
         self.partitions.push(Arc::clone(partition));
     }
 
-    pub(crate) async fn done(&self) {
+    pub async fn done(&self) {
         self.woken.notified().await;
     }
 }
@@ -286,7 +284,7 @@ impl Drop for FetchWait {
 }
 
 /// Closes share partitions when the metadata gives them another leader, and gives them the changed settings of their groups.
-pub(crate) struct SharePartitionPublisher(pub(crate) Arc<SharePartitionManager>);
+pub struct SharePartitionPublisher(pub Arc<SharePartitionManager>);
 
 impl MetadataPublisher for SharePartitionPublisher {
     fn apply(&mut self, delta: &MetadataDelta) {

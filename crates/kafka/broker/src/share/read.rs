@@ -13,13 +13,13 @@ pub(super) const READ_BYTES_MAX: u32 = 1 << 20;
 const MARKER_BYTES_MAX: usize = 1 << 10;
 
 /// Records of the log, and the description of their batches for the core.
-pub(super) struct ReadRecords {
-    pub(super) bytes: Vec<u8>,
+pub struct ReadRecords {
+    pub bytes: Vec<u8>,
     pub(super) batches: Vec<FetchedBatch>,
 }
 
 /// Reads the records from the file; none if the read found none.
-pub(super) fn read_records(read: PartitionRead) -> Result<Option<ReadRecords>, ErrorCode> {
+pub fn read_records(read: PartitionRead) -> Result<Option<ReadRecords>, ErrorCode> {
     let Found::Records { read, .. } = read.found else { return Ok(None) };
     let Some(slice) = read.slice.filter(|slice| slice.len > 0) else { return Ok(None) };
     let mut records = vec![0; slice.len as usize];

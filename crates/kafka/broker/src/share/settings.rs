@@ -9,8 +9,8 @@ use ottla_share::{RetryDelay, ShareLimits};
 
 /// Settings of a share group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ShareSettings {
-    pub(crate) limits: ShareLimits,
+pub struct ShareSettings {
+    pub limits: ShareLimits,
     /// `share.isolation.level`
     pub(crate) isolation: FetchIsolation,
     start: Start,

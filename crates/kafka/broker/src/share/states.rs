@@ -25,12 +25,12 @@ const ATTEMPTS_MAX: u32 = 6;
 const BACKOFF: Duration = Duration::from_millis(50);
 
 /// Sends requests to all share coordinators of the cluster, local and remote.
-pub(crate) struct ShareStates {
-    pub(crate) node_id: i32,
-    pub(crate) metadata: Arc<MetadataCache>,
-    pub(crate) local: Arc<ShareCoordinators>,
-    pub(crate) peers: Arc<dyn Peers>,
-    pub(crate) topics: TopicCreator,
+pub struct ShareStates {
+    pub node_id: i32,
+    pub metadata: Arc<MetadataCache>,
+    pub local: Arc<ShareCoordinators>,
+    pub peers: Arc<dyn Peers>,
+    pub topics: TopicCreator,
 }
 
 impl fmt::Debug for ShareStates {
@@ -41,7 +41,7 @@ impl fmt::Debug for ShareStates {
 
 impl ShareStates {
     /// Sends a request to the coordinator of a share partition, with retries.
-    pub(crate) async fn ask(&self, partition: &StatePartition, request: &Request) -> Response {
+    pub async fn ask(&self, partition: &StatePartition, request: &Request) -> Response {
         let mut backoff = BACKOFF;
         for _ in 1..ATTEMPTS_MAX {
             let response = self.ask_once(partition, request).await;
@@ -86,12 +86,12 @@ impl ShareStates {
         topic.partitions.get(&index).map(|partition| partition.leader).filter(|leader| *leader >= 0)
     }
 
-    pub(crate) fn has_partition(&self, partition: &StatePartition) -> bool {
+    pub fn has_partition(&self, partition: &StatePartition) -> bool {
         self.metadata.peek().topics().partition(partition.topic_id, partition.partition).is_some()
     }
 
     /// Sends any other request to a broker; none if there is no response.
-    pub(crate) async fn ask_broker(&self, broker: i32, request: RequestBody) -> Option<ResponseBody> {
+    pub async fn ask_broker(&self, broker: i32, request: RequestBody) -> Option<ResponseBody> {
         self.peers.ask(Peer::Broker(broker), SHARE_STATES_CHANNEL, request).await.ok()
     }
 
@@ -99,7 +99,7 @@ impl ShareStates {
     ///
     /// # Errors
     /// The first error of a partition.
-    pub(crate) async fn initialize(&self, partitions: &SharePartitions) -> Result<(), ErrorCode> {
+    pub async fn initialize(&self, partitions: &SharePartitions) -> Result<(), ErrorCode> {
         let initial = InitialState { state_epoch: partitions.epoch, start_offset: -1 };
         let requests = states_of(partitions).map(|partition| async move {
             self.ask(&partition, &Request::Initialize(initial)).await.error()
@@ -110,7 +110,7 @@ impl ShareStates {
 }
 
 /// The share partitions of a group.
-pub(crate) fn states_of(partitions: &SharePartitions) -> impl Iterator<Item = StatePartition> {
+pub fn states_of(partitions: &SharePartitions) -> impl Iterator<Item = StatePartition> {
     let group = &partitions.group;
     partitions.partitions.iter().flat_map(move |(&topic_id, partitions)| {
         partitions.iter().map(move |&partition| StatePartition {

@@ -6,7 +6,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use ottla_coordinator::Now;
+use ottla_record::Now;
 use ottla_record::Timestamp;
 use ottla_sasl::{Mechanism, OauthMessage, PlainMessage, ScramExchange, ScramFirstMessage, ScramMechanism};
 use ottla_wire::api::sasl_authenticate::SaslAuthenticateResponse;

@@ -192,7 +192,7 @@ pub(crate) fn compile(expression: &Expr, scope: &Scope) -> Result<Compiled> {
 }
 
 /// The value of an expression that is the same for all rows, as a value of this type; `None` if there is none.
-pub(crate) fn constant(expression: &Expr, to: &SqlType) -> Option<Value> {
+pub fn constant(expression: &Expr, to: &SqlType) -> Option<Value> {
     if expression.calls(|name| {
         ["RANDOM", "UUID", "NOW", "UNIX_TIMESTAMP", "UNIX_DATE", predictions::PREDICT].contains(&name)
     }) {

@@ -11,9 +11,10 @@ mod scope;
 mod tests;
 
 pub(crate) use self::coercion::fitted;
-pub(crate) use self::compile::{Compiled, compile, condition, constant, no_signature, slot_of};
+pub use self::compile::constant;
+pub(crate) use self::compile::{Compiled, compile, condition, no_signature, slot_of};
 pub(crate) use self::lambdas::NAMES as LAMBDA_FUNCTIONS;
-pub(crate) use self::models::{ModelCall, ModelTask, model_request};
-pub(crate) use self::scope::{
-    Cells, PSEUDO_COLUMNS, Scope, ScopeColumn, Slot, WINDOW_COLUMNS, is_pseudo_column,
-};
+pub(crate) use self::models::model_request;
+pub use self::models::{ModelCall, ModelTask};
+pub use self::scope::{Cells, is_pseudo_column};
+pub(crate) use self::scope::{PSEUDO_COLUMNS, Scope, ScopeColumn, Slot, WINDOW_COLUMNS};

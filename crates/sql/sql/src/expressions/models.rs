@@ -11,7 +11,7 @@ const LABELS: &str = "ARRAY['refund', 'praise']";
 
 /// What a model does with a text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ModelTask {
+pub enum ModelTask {
     Complete,
     /// An answer of this type, a `STRUCT`.
     Extract(SqlType),
@@ -22,11 +22,11 @@ pub(crate) enum ModelTask {
 
 /// A column of requests to a model: each is a `STRUCT` of the model's name and a text, which the answer replaces.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ModelCall {
+pub struct ModelCall {
     pub(crate) column: usize,
-    pub(crate) task: ModelTask,
+    pub task: ModelTask,
     /// The name of the model; `None` if it comes from the records.
-    pub(crate) model: Option<String>,
+    pub model: Option<String>,
 }
 
 /// The task of the function with this name; `None` if it calls no model.

@@ -46,7 +46,7 @@ pub(crate) const WINDOW_COLUMNS: [(&str, SqlType, Slot); 2] =
     [("WINDOWSTART", SqlType::Bigint, Slot::WindowStart), ("WINDOWEND", SqlType::Bigint, Slot::WindowEnd)];
 
 /// Whether a pseudo column has this name.
-pub(crate) fn is_pseudo_column(name: &str) -> bool {
+pub fn is_pseudo_column(name: &str) -> bool {
     PSEUDO_COLUMNS.iter().chain(&WINDOW_COLUMNS).any(|(other, ..)| *other == name)
 }
 
@@ -114,19 +114,19 @@ impl Scope {
 
 /// The values of a row, for expressions.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Cells<'a> {
-    pub(crate) key: &'a [Value],
-    pub(crate) value: &'a [Value],
-    pub(crate) window: Option<(i64, i64)>,
-    pub(crate) time: i64,
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
-    pub(crate) locals: &'a [Value],
+pub struct Cells<'a> {
+    pub key: &'a [Value],
+    pub value: &'a [Value],
+    pub window: Option<(i64, i64)>,
+    pub time: i64,
+    pub partition: i32,
+    pub offset: i64,
+    pub locals: &'a [Value],
 }
 
 impl Cells<'_> {
     /// A row without columns, for expressions that need none.
-    pub(crate) const EMPTY: Cells<'static> =
+    pub const EMPTY: Cells<'static> =
         Cells { key: &[], value: &[], window: None, time: 0, partition: 0, offset: 0, locals: &[] };
 
     /// The value of a column. A null key has no values: all its columns are null.

@@ -98,7 +98,7 @@ impl Shape {
 
 /// What the records so far have in common.
 #[derive(Debug)]
-pub(crate) struct Guess {
+pub struct Guess {
     key_format: Format,
     value_format: Format,
     key: Shape,
@@ -106,14 +106,14 @@ pub(crate) struct Guess {
     /// The members of the value whose text was the key in all records; `None` before the first record.
     copies_of_key: Option<Vec<String>>,
     /// The number of records whose value is an object.
-    pub(crate) records: usize,
+    pub records: usize,
 }
 
 /// The columns of a topic. No name occurs twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Guessed {
-    pub(crate) key: Vec<Column>,
-    pub(crate) value: Vec<Column>,
+pub struct Guessed {
+    pub key: Vec<Column>,
+    pub value: Vec<Column>,
 }
 
 fn parse(text: &str) -> Option<Json> {
@@ -121,7 +121,7 @@ fn parse(text: &str) -> Option<Json> {
 }
 
 impl Guess {
-    pub(crate) const fn new(key_format: Format, value_format: Format) -> Self {
+    pub const fn new(key_format: Format, value_format: Format) -> Self {
         Self {
             key_format,
             value_format,
@@ -133,7 +133,7 @@ impl Guess {
     }
 
     /// Adds a record, unless its value is no object.
-    pub(crate) fn add(&mut self, key: Option<&[u8]>, value: &[u8]) {
+    pub fn add(&mut self, key: Option<&[u8]>, value: &[u8]) {
         let text = match self.value_format {
             Format::Debezium => debezium::row_of(value).ok().flatten(),
             _ => std::str::from_utf8(value).ok(),
@@ -159,7 +159,7 @@ impl Guess {
     }
 
     /// The columns. Without `needs_key`, there is no key column for a key that the value has, too.
-    pub(crate) fn columns(&self, needs_key: bool) -> Guessed {
+    pub fn columns(&self, needs_key: bool) -> Guessed {
         let mut value = self.value.columns();
         let is_copy = |column: &&Column| {
             self.copies_of_key.iter().flatten().any(|name| name.eq_ignore_ascii_case(&column.name))

@@ -169,7 +169,7 @@ pub(super) fn encode(values: &[Value], columns: &[Column], is_wrapped: bool) -> 
 }
 
 /// Converts a value to JSON text.
-pub(crate) fn json_text(value: &Value, sql_type: &SqlType) -> String {
+pub fn json_text(value: &Value, sql_type: &SqlType) -> String {
     let mut text = String::new();
     write(&mut text, value, sql_type);
     text

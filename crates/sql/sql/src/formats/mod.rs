@@ -8,7 +8,7 @@ mod json;
 mod kafka;
 mod members;
 mod registered;
-pub(crate) mod schema;
+pub mod schema;
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use ottla_schema::{DataType, SchemaType};
 use crate::types::{SqlType, Value};
 
 pub(crate) use self::debezium::IS_READ_ONLY as DEBEZIUM_IS_READ_ONLY;
-pub(crate) use self::guess::{Guess, Guessed};
-pub(crate) use self::json::json_text;
-pub(crate) use self::registered::{RecordSchema, WriterSchema};
+pub use self::guess::{Guess, Guessed};
+pub use self::json::json_text;
+pub use self::registered::{RecordSchema, WriterSchema};
 pub(crate) use self::schema::{Nulls, SchemaOptions};
 
 /// A column of a key or value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Column {
-    pub(crate) name: String,
-    pub(crate) sql_type: SqlType,
+pub struct Column {
+    pub name: String,
+    pub sql_type: SqlType,
 }
 
 impl Column {
@@ -43,7 +43,7 @@ impl Column {
 
 /// The format of keys or values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Format {
+pub enum Format {
     Json,
     /// Text with this character between the columns.
     Delimited(char),
@@ -64,7 +64,7 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Json => "JSON",
             Self::Delimited(_) => "DELIMITED",
@@ -89,12 +89,12 @@ impl Format {
     }
 
     /// Whether its schemas are in the registry.
-    pub(crate) const fn is_registered(self) -> bool {
+    pub const fn is_registered(self) -> bool {
         matches!(self, Self::Avro | Self::Protobuf | Self::JsonSr)
     }
 
     /// Whether a single column can be written without a record around it.
-    pub(crate) const fn can_unwrap(self) -> bool {
+    pub const fn can_unwrap(self) -> bool {
         !matches!(self, Self::Protobuf | Self::ProtobufNosr | Self::Debezium)
     }
 
@@ -112,25 +112,25 @@ impl Format {
 /// The bytes do not match the columns, or the format does not support a value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct FormatError(pub(crate) String);
+pub struct FormatError(pub String);
 
 /// The format and columns of a topic's keys or values.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Layout {
-    pub(crate) format: Format,
-    pub(crate) columns: Vec<Column>,
+pub struct Layout {
+    pub format: Format,
+    pub columns: Vec<Column>,
     /// Whether a single column is a field of a record, like several columns.
-    pub(crate) is_wrapped: bool,
-    pub(crate) options: SchemaOptions,
+    pub is_wrapped: bool,
+    pub options: SchemaOptions,
     /// The schema to write records with. It is set before the first record is written.
-    pub(crate) writer: Option<Arc<RecordSchema>>,
+    pub writer: Option<Arc<RecordSchema>>,
     /// The columns that the reader does not need. In JSON and DELIMITED, their texts are checked but read as null.
-    pub(crate) unused: Vec<bool>,
+    pub unused: Vec<bool>,
 }
 
 impl Layout {
     /// The layout of a key. A single column has no record around it if the format allows this.
-    pub(crate) fn key(format: Format, columns: Vec<Column>) -> Self {
+    pub fn key(format: Format, columns: Vec<Column>) -> Self {
         let is_wrapped = columns.len() > 1 || !format.can_unwrap();
         Self {
             format,
@@ -156,7 +156,7 @@ impl Layout {
     }
 
     /// Decodes the values of the columns; `None` for null. The bytes were written with `schema`, if they have one.
-    pub(crate) fn decode(
+    pub fn decode(
         &self,
         bytes: Option<&[u8]>,
         schema: Option<&WriterSchema>,
@@ -178,7 +178,7 @@ impl Layout {
     }
 
     /// Encodes values of the columns. Returns `None` if the format represents them by null.
-    pub(crate) fn encode(&self, values: &[Value]) -> Result<Option<Vec<u8>>, FormatError> {
+    pub fn encode(&self, values: &[Value]) -> Result<Option<Vec<u8>>, FormatError> {
         match self.format {
             Format::Debezium => Err(FormatError(DEBEZIUM_IS_READ_ONLY.to_owned())),
             _ if self.columns.is_empty() => Ok(None),

@@ -13,22 +13,22 @@ use crate::types::{SqlType, Value};
 
 /// A schema to write records with.
 #[derive(Debug)]
-pub(crate) struct RecordSchema {
+pub struct RecordSchema {
     /// Its id in the registry; `None` for `PROTOBUF_NOSR`.
-    pub(crate) id: Option<i32>,
-    pub(crate) schema: Arc<Schema>,
+    pub id: Option<i32>,
+    pub schema: Arc<Schema>,
 }
 
 impl RecordSchema {
     /// Derives a schema without an id from the columns of a layout. `name` is the default name of its record.
-    pub(crate) fn of_columns(layout: &Layout, name: &str) -> Result<Self, FormatError> {
+    pub fn of_columns(layout: &Layout, name: &str) -> Result<Self, FormatError> {
         let schema_type = layout.format.schema_type().unwrap_or_default();
         let schema = schema::read(schema_type, &schema::text_of(layout, name)?)?;
         Ok(Self { id: None, schema: Arc::new(schema) })
     }
 
     /// Whether the schema has exactly the columns of a layout as its fields, in any order, and with their types.
-    pub(crate) fn fits(&self, layout: &Layout) -> bool {
+    pub fn fits(&self, layout: &Layout) -> bool {
         let Ok(data_type) = self.schema.data_type(layout.options.name.as_deref()) else { return false };
         let written = match &layout.columns[..] {
             [column] if !layout.is_wrapped => column.sql_type.clone(),
@@ -75,7 +75,7 @@ impl PartialEq for RecordSchema {
 impl Eq for RecordSchema {}
 
 /// The schema that a record was written with, or why it is not available.
-pub(crate) type WriterSchema = Result<Arc<Schema>, FormatError>;
+pub type WriterSchema = Result<Arc<Schema>, FormatError>;
 
 pub(super) fn decode(
     bytes: &[u8],

@@ -11,15 +11,16 @@ mod tests;
 use crate::types::{SqlType, Value};
 
 pub(crate) use self::page::page;
+pub use self::scalar::numbers_of;
 pub(crate) use self::scalar::{
-    DISTANCE, TimeField, UNITS, metric_of, milliseconds_of, numbers_of, system_zone, vector_type,
+    DISTANCE, TimeField, UNITS, metric_of, milliseconds_of, system_zone, vector_type,
 };
 pub(crate) use self::signatures::{Match, common_type, find};
 
 /// Why an expression has no value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Fault(pub(crate) String);
+pub struct Fault(pub(crate) String);
 
 impl Fault {
     pub(crate) fn new(message: impl Into<String>) -> Self {
@@ -29,15 +30,15 @@ impl Fault {
 
 /// A scalar function.
 #[derive(Debug)]
-pub(crate) struct Function {
+pub struct Function {
     /// In upper case.
-    pub(crate) name: &'static str,
-    pub(crate) help: &'static str,
+    pub name: &'static str,
+    pub help: &'static str,
     /// Types of the parameters and the result: `(VARCHAR, INT) VARCHAR`. `T` is any type, `N` any numeric type, `D` any `DECIMAL`, and
     /// `WHOLE` the same with scale 0.
-    pub(crate) signatures: &'static [&'static str],
+    pub signatures: &'static [&'static str],
     /// Expressions with their values as JSON.
-    pub(crate) examples: &'static [(&'static str, &'static str)],
+    pub examples: &'static [(&'static str, &'static str)],
     pub(crate) call: Call,
 }
 
@@ -57,17 +58,17 @@ pub(crate) type Step = fn(Value, &[Value]) -> Result<Value, Fault>;
 
 /// An aggregate function. Its state is a value, so that it can be stored.
 #[derive(Debug)]
-pub(crate) struct Aggregate {
+pub struct Aggregate {
     /// In upper case.
-    pub(crate) name: &'static str,
-    pub(crate) help: &'static str,
-    pub(crate) signatures: &'static [&'static str],
+    pub name: &'static str,
+    pub help: &'static str,
+    pub signatures: &'static [&'static str],
     /// Calls over `X`, the values of `X` in some rows, and the result as JSON. For more columns, rows are structs.
-    pub(crate) examples: &'static [(&'static str, &'static str, &'static str)],
+    pub examples: &'static [(&'static str, &'static str, &'static str)],
     /// The initial state, given the type of the result.
     pub(crate) start: fn(&SqlType) -> Value,
     /// Adds a row.
-    pub(crate) add: Step,
+    pub add: Step,
     /// Removes a row that was added. Only functions with this can be used on tables.
     pub(crate) undo: Option<Step>,
     /// Merges two states, the earlier one first, when sessions are merged.
@@ -78,40 +79,40 @@ pub(crate) struct Aggregate {
 
 /// A table function: it returns several rows for one.
 #[derive(Debug)]
-pub(crate) struct TableFunction {
+pub struct TableFunction {
     /// In upper case.
-    pub(crate) name: &'static str,
-    pub(crate) help: &'static str,
-    pub(crate) signatures: &'static [&'static str],
+    pub name: &'static str,
+    pub help: &'static str,
+    pub signatures: &'static [&'static str],
     /// Calls with the values of all rows as a JSON array.
-    pub(crate) examples: &'static [(&'static str, &'static str)],
+    pub examples: &'static [(&'static str, &'static str)],
     /// The value of each row.
     pub(crate) rows: fn(&[Value]) -> Result<Vec<Value>, Fault>,
 }
 
 /// The function of this name.
-pub(crate) fn function(name: &str) -> Option<&'static Function> {
+pub fn function(name: &str) -> Option<&'static Function> {
     functions().find(|function| function.name == name)
 }
 
 /// The aggregate of this name.
-pub(crate) fn aggregate(name: &str) -> Option<&'static Aggregate> {
+pub fn aggregate(name: &str) -> Option<&'static Aggregate> {
     aggregates().find(|aggregate| aggregate.name == name)
 }
 
 /// The table function of this name.
-pub(crate) fn table_function(name: &str) -> Option<&'static TableFunction> {
+pub fn table_function(name: &str) -> Option<&'static TableFunction> {
     table_functions().find(|function| function.name == name)
 }
 
-pub(crate) fn functions() -> impl Iterator<Item = &'static Function> {
+pub fn functions() -> impl Iterator<Item = &'static Function> {
     scalar::ALL.iter().copied().flatten()
 }
 
-pub(crate) fn aggregates() -> impl Iterator<Item = &'static Aggregate> {
+pub fn aggregates() -> impl Iterator<Item = &'static Aggregate> {
     aggregate::ALL.iter().copied()
 }
 
-pub(crate) fn table_functions() -> impl Iterator<Item = &'static TableFunction> {
+pub fn table_functions() -> impl Iterator<Item = &'static TableFunction> {
     table::ALL.iter().copied()
 }

@@ -41,7 +41,7 @@ pub(crate) type Outcomes = BTreeMap<i32, BTreeMap<String, Outcome>>;
 
 /// The audit topic.
 #[derive(Debug)]
-pub(crate) struct AuditTopic {
+pub struct AuditTopic {
     login: KafkaLogin,
     service: String,
     replicas: Option<i16>,
@@ -61,7 +61,7 @@ fn partition() -> TopicPartition {
 }
 
 impl AuditTopic {
-    pub(crate) fn new(login: KafkaLogin, service: String, replicas: Option<i16>, admin: Admin) -> Self {
+    pub fn new(login: KafkaLogin, service: String, replicas: Option<i16>, admin: Admin) -> Self {
         Self {
             login,
             service,

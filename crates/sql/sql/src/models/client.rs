@@ -38,7 +38,7 @@ const PULL_QUERY: &str = "PULL";
 
 /// All models of a process.
 #[derive(Debug)]
-pub(crate) struct Models {
+pub struct Models {
     config: ModelConfig,
     keys: Keys,
     audit: Arc<AuditTopic>,
@@ -66,7 +66,7 @@ struct Group {
 
 impl Models {
     /// Must be called within the runtime that is to ask the models.
-    pub(crate) fn new(config: ModelConfig, keys: Keys, audit: AuditTopic, store: ModelStore) -> Self {
+    pub fn new(config: ModelConfig, keys: Keys, audit: AuditTopic, store: ModelStore) -> Self {
         Self {
             capacity_of_others: Capacity::new(config.rate, config.concurrency),
             config,
@@ -82,20 +82,20 @@ impl Models {
     }
 
     /// Creates the audit topic unless it exists, and returns its name.
-    pub(crate) async fn create_audit_topic(&self) -> Result<&'static str, String> {
+    pub async fn create_audit_topic(&self) -> Result<&'static str, String> {
         self.audit.open().await.map(|_| super::audit::TOPIC)
     }
 
     /// Lets queries ask. Before that, a server that has just started could ask for a query that a later statement has ended, or a model
     /// that a later one has replaced.
-    pub(crate) fn open(&self) {
+    pub fn open(&self) {
         self.is_open.send_replace(true);
         self.created.lock().values().filter_map(|server| server.local.as_ref()).for_each(LocalModel::load);
     }
 
     /// Loads the local model that a new statement creates, and adds its revision and fingerprint to the statement's text, so that all
     /// servers use the same files. The caller keeps the result until the statement has run, or else the model is loaded again.
-    pub(crate) async fn pin(
+    pub async fn pin(
         &self,
         statement: &Statement,
         text: &mut String,
@@ -122,7 +122,7 @@ impl Models {
 
     /// Refuses a new definition of a model that the calls of a query could not use, or that would mix the vectors of a local model with
     /// others. Vendors' models may be replaced, since their names do not tell whether the weights differ.
-    pub(crate) fn check_replacement(
+    pub fn check_replacement(
         &self,
         new: &Definition,
         query: &str,
@@ -148,7 +148,7 @@ impl Models {
     }
 
     /// Adds a model, or replaces the one with its name.
-    pub(crate) fn create(&self, definition: Arc<Definition>) {
+    pub fn create(&self, definition: Arc<Definition>) {
         let limits = Limits { usual: self.config.load_timeout, first: self.config.load_timeout };
         let capacity = Capacity::new(self.config.rate, self.config.concurrency);
         let name = definition.name.clone();
@@ -162,16 +162,16 @@ impl Models {
     }
 
     /// Waits for [`open`](Self::open).
-    pub(crate) async fn until_statements_have_run(&self) {
+    pub async fn until_statements_have_run(&self) {
         let _ = self.is_open.subscribe().wait_for(|is_open| *is_open).await;
     }
 
-    pub(crate) fn remove(&self, name: &str) {
+    pub fn remove(&self, name: &str) {
         self.created.lock().remove(name);
     }
 
     /// Asks paused models again, since a person says that the cause is gone.
-    pub(crate) fn resume(&self) {
+    pub fn resume(&self) {
         let (created, others) = (self.created.lock(), self.others.lock());
         created.values().chain(others.values()).for_each(|server| server.resume());
         self.resumed.notify_waiters();
@@ -184,18 +184,18 @@ impl Models {
     }
 
     /// Whether a call uses a created model with this name.
-    pub(crate) fn uses(&self, call: &ModelCall, name: &str) -> bool {
+    pub fn uses(&self, call: &ModelCall, name: &str) -> bool {
         let called = call.model.as_deref().and_then(|called| self.created(called));
         called.is_some_and(|server| server.definition.name == name)
     }
 
     /// Refuses a new model with a key if the server allows no references to keys.
-    pub(crate) fn check_key(&self, definition: &Definition) -> Result<(), &'static str> {
+    pub fn check_key(&self, definition: &Definition) -> Result<(), &'static str> {
         definition.key.as_ref().map_or(Ok(()), |_| self.keys.check_allowed())
     }
 
     /// Checks a call of a new statement. An error says what is missing.
-    pub(crate) fn check(&self, call: &ModelCall) -> Result<(), String> {
+    pub fn check(&self, call: &ModelCall) -> Result<(), String> {
         let server = call.model.as_deref().and_then(|name| self.created(name));
         match (server, &call.model, &self.config.url) {
             (Some(server), ..) => apis::check(&server.definition, &call.task),
@@ -230,12 +230,12 @@ impl Models {
     }
 
     /// The most time that rows take that are answered together.
-    pub(crate) fn duration_max(&self) -> Duration {
+    pub fn duration_max(&self) -> Duration {
         ROWS_LIMIT + 2 * self.config.load_timeout.max(self.config.timeout)
     }
 
     /// Fills in the answers of rows. Returns them in order, each with the error if its text cannot be answered.
-    pub(crate) async fn answer(
+    pub async fn answer(
         self: &Arc<Self>,
         asker: &Arc<Asker>,
         recent: &Arc<Recent>,
@@ -278,12 +278,7 @@ impl Models {
 
     /// The vector of one text, for a pull query. It blocks the thread for up to `limit`, so no task of the models' runtime may call it.
     /// The caller checks the user's right to the model. A local model answers before the rows of streams.
-    pub(crate) fn vector_of(
-        self: &Arc<Self>,
-        model: &str,
-        text: &str,
-        limit: Duration,
-    ) -> Result<Vec<f64>, String> {
+    pub fn vector_of(self: &Arc<Self>, model: &str, text: &str, limit: Duration) -> Result<Vec<f64>, String> {
         let server = self.server(model, true).map_err(|unanswered| unanswered.why)?;
         apis::check(&server.definition, &ModelTask::Embed)?;
         let hash = apis::request(&server.definition, &ModelTask::Embed, &[text]).as_ref().map(hash_of);
@@ -398,7 +393,7 @@ impl Models {
     }
 
     /// Why the models of a query get no requests at the moment.
-    pub(crate) fn obstacle(&self, calls: &[ModelCall]) -> Option<String> {
+    pub fn obstacle(&self, calls: &[ModelCall]) -> Option<String> {
         let of_call = |call: &ModelCall| {
             let name = call.model.as_deref()?;
             let why = self.server(name, true).ok()?.obstacle()?;
@@ -408,7 +403,7 @@ impl Models {
     }
 
     /// Waits until it makes sense to ask again.
-    pub(crate) async fn until_open(&self, unanswered: &Unanswered) {
+    pub async fn until_open(&self, unanswered: &Unanswered) {
         if unanswered.is_of_statement {
             let _ = tokio::time::timeout_at(unanswered.until.into(), self.resumed.notified()).await;
             return;
@@ -424,7 +419,7 @@ impl Models {
     }
 
     /// The state of a created model, and the tokens that it has used today.
-    pub(crate) async fn state(self: &Arc<Self>, name: &str) -> (Option<String>, Option<u64>) {
+    pub async fn state(self: &Arc<Self>, name: &str) -> (Option<String>, Option<u64>) {
         let server = self.created(name);
         let obstacle = server.as_ref().and_then(|server| server.obstacle());
         // If it has failed some time ago, the next look may find it loaded.
@@ -438,24 +433,20 @@ impl Models {
     }
 
     /// What the user of a created model should know, though it answers.
-    pub(crate) fn warning(&self, name: &str) -> Option<String> {
+    pub fn warning(&self, name: &str) -> Option<String> {
         self.created(name)?.local.as_ref()?.warning()
     }
 
     /// The answers that a query has in the audit topic, for each partition from a [position](Self::position) on. Later positions are
     /// behind all of them.
-    pub(crate) async fn find_answers(
-        &self,
-        query: &str,
-        from: BTreeMap<i32, i64>,
-    ) -> Result<Outcomes, String> {
+    pub async fn find_answers(&self, query: &str, from: BTreeMap<i32, i64>) -> Result<Outcomes, String> {
         let (audit, query) = (Arc::clone(&self.audit), query.to_owned());
         let found = self.runtime.spawn(async move { Box::pin(audit.outcomes(&query, &from)).await });
         found.await.map_err(|error| error.to_string())?
     }
 
     /// The position in the audit topic from which on all later answers are.
-    pub(crate) fn position(&self) -> i64 {
+    pub fn position(&self) -> i64 {
         self.audit.position()
     }
 }

@@ -20,7 +20,7 @@ pub struct ModelConfig {
     /// The maximum number of requests per second.
     pub rate: u32,
     /// What the audit topic keeps.
-    pub(crate) audit: Audit,
+    pub audit: Audit,
 }
 
 impl Default for ModelConfig {

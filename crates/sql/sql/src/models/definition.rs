@@ -9,7 +9,7 @@ use crate::parser::{Result, StatementError};
 
 /// The API of a model's server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Provider {
+pub enum Provider {
     /// OpenAI's API, which Ollama, vLLM and many others have, too.
     OpenAi,
     Anthropic,
@@ -21,7 +21,7 @@ pub(crate) enum Provider {
 impl Provider {
     const ALL: [Self; 4] = [Self::OpenAi, Self::Anthropic, Self::Google, Self::Local];
 
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::OpenAi => "openai",
             Self::Anthropic => "anthropic",
@@ -43,7 +43,7 @@ impl Provider {
 
 /// What the audit topic keeps of the questions and answers of a model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Audit {
+pub enum Audit {
     /// Questions and answers.
     #[default]
     Full,
@@ -63,21 +63,21 @@ impl Audit {
     }
 
     /// Reads what all models may have.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         [Self::Full, Self::Hashes].into_iter().find(|audit| audit.name().eq_ignore_ascii_case(text))
     }
 }
 
 /// A model.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Definition {
+pub struct Definition {
     /// Its name in statements.
-    pub(crate) name: String,
-    pub(crate) provider: Provider,
+    pub name: String,
+    pub provider: Provider,
     /// Its name at the provider, or the folder of a local one.
-    pub(crate) model: String,
+    pub model: String,
     /// Without a slash at the end.
-    pub(crate) url: String,
+    pub url: String,
     pub(crate) key: Option<KeyReference>,
     /// The instructions, which the provider keeps apart from the text of a row.
     pub(crate) system: Option<String>,
@@ -108,7 +108,7 @@ impl Definition {
     }
 
     /// Equal for two models exactly if their vectors can be compared. The same files are the same local model, wherever they are.
-    pub(crate) fn vector_space(&self) -> String {
+    pub fn vector_space(&self) -> String {
         let model = self.fingerprint.as_ref().unwrap_or(&self.model);
         let model =
             model.strip_prefix("models/").filter(|_| self.provider == Provider::Google).unwrap_or(model);
@@ -121,7 +121,7 @@ impl Definition {
     }
 
     /// Reads the properties of a statement.
-    pub(crate) fn read(name: &Name, properties: &Properties) -> Result<Self> {
+    pub fn read(name: &Name, properties: &Properties) -> Result<Self> {
         let text = |wanted: &str| {
             let property = properties.iter().find(|(name, _)| name.text == wanted);
             property.map(|(name, value)| text_of(name, value)).transpose()
@@ -245,7 +245,7 @@ impl Definition {
     }
 
     /// The properties with their values, as the statement would have them.
-    pub(crate) fn properties(&self) -> Vec<(&'static str, String)> {
+    pub fn properties(&self) -> Vec<(&'static str, String)> {
         let optional = [
             ("URL", Some(self.url.clone()).filter(|url| !url.is_empty())),
             ("REVISION", self.revision.clone()),

@@ -36,7 +36,7 @@ impl KeyReference {
 
 /// Finds the keys that references stand for.
 #[derive(Debug)]
-pub(crate) struct Keys {
+pub struct Keys {
     /// `None` if no references are allowed.
     providers: Option<ConfigProviders>,
     /// Whether a provider is called `directory`, which reads whole files.
@@ -45,14 +45,14 @@ pub(crate) struct Keys {
 
 /// Who can send statements to the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Callers {
+pub enum Callers {
     ThisMachine,
     Network,
 }
 
 impl Callers {
     /// The callers of a server that listens on `HOST:PORT`.
-    pub(crate) fn of(listener: &str) -> Self {
+    pub fn of(listener: &str) -> Self {
         let addresses: Vec<_> = listener.to_socket_addrs().into_iter().flatten().collect();
         let is_loopback = addresses.iter().all(|address| address.ip().to_canonical().is_loopback());
         if is_loopback && !addresses.is_empty() { Self::ThisMachine } else { Self::Network }
@@ -62,7 +62,7 @@ impl Callers {
 impl Keys {
     /// `providers` has the keys `config.providers…` of the server. Without them, callers on this machine may name all files and
     /// variables that the server can read, and others none: a statement could have any of them sent to its `URL`.
-    pub(crate) fn new(providers: &BTreeMap<String, String>, callers: Callers) -> Result<Self, ConfigError> {
+    pub fn new(providers: &BTreeMap<String, String>, callers: Callers) -> Result<Self, ConfigError> {
         if providers.is_empty() && callers == Callers::Network {
             return Ok(Self { providers: None, has_directory: false });
         }

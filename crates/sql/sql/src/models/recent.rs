@@ -7,14 +7,14 @@ use super::record::Outcome;
 
 /// The latest answers of a query, shared by its runners.
 #[derive(Debug, Default)]
-pub(crate) struct Recent {
+pub struct Recent {
     /// By partition and hash, each with whether a row has used it since the last commit.
     outcomes: Mutex<std::collections::BTreeMap<(i32, String), (Outcome, bool)>>,
 }
 
 impl Recent {
     /// Adds answers that the audit topic has.
-    pub(crate) fn load(&self, found: Outcomes) {
+    pub fn load(&self, found: Outcomes) {
         let mut outcomes = self.outcomes.lock();
         for (partition, found) in found {
             for (hash, outcome) in found {
@@ -37,7 +37,7 @@ impl Recent {
     }
 
     /// The rows that have used answers are committed.
-    pub(crate) fn committed(&self, partition: i32) {
+    pub fn committed(&self, partition: i32) {
         self.outcomes.lock().retain(|(known, _), (_, is_used)| *known != partition || !*is_used);
     }
 }

@@ -9,18 +9,18 @@ use crate::types::Value;
 
 /// The row that asks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Asker {
+pub struct Asker {
     /// `ksql.service.id`
-    pub(crate) service: String,
-    pub(crate) query: String,
+    pub service: String,
+    pub query: String,
     /// The topic of the row; `None` if the query reads several.
-    pub(crate) topic: Option<String>,
-    pub(crate) partition: i32,
+    pub topic: Option<String>,
+    pub partition: i32,
 }
 
 /// The final answer to a question.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Answer(Value),
     /// Why the text cannot be answered. Its row becomes a dead letter.
     Fault(String),

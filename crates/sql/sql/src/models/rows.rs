@@ -7,7 +7,7 @@ use crate::operators::Row;
 use crate::types::Value;
 
 /// How many rows are answered and committed together. Embeddings cost one request for all of them.
-pub(crate) fn rows_at_once(calls: &[ModelCall]) -> usize {
+pub fn rows_at_once(calls: &[ModelCall]) -> usize {
     let is_embedding = |call: &ModelCall| call.task == ModelTask::Embed;
     if calls.iter().all(is_embedding) { super::apis::TEXTS_MAX } else { 16 }
 }

@@ -114,7 +114,7 @@ impl Client {
 /// Why texts have no answer yet. Their rows wait.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the model {model} does not answer: {why}")]
-pub(crate) struct Unanswered {
+pub struct Unanswered {
     pub(crate) model: String,
     pub(crate) why: String,
     /// When to ask again, unless a person acts earlier.

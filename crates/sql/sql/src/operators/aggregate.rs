@@ -11,39 +11,34 @@ const CLOSED_SESSIONS_PASSED: usize = 8;
 
 /// An aggregate function, with the range of its arguments in the columns of the rows.
 #[derive(Debug, Clone)]
-pub(crate) struct Column {
-    pub(crate) function: &'static functions::Aggregate,
-    pub(crate) arguments: std::ops::Range<usize>,
+pub struct Column {
+    pub function: &'static functions::Aggregate,
+    pub arguments: std::ops::Range<usize>,
     /// Whether each value counts once.
-    pub(crate) is_distinct: bool,
+    pub is_distinct: bool,
     pub(crate) result: SqlType,
     /// The call in SQL.
     pub(crate) text: String,
 }
 
 impl Column {
-    pub(crate) fn start(columns: &[Self]) -> Vec<Value> {
+    pub fn start(columns: &[Self]) -> Vec<Value> {
         columns.iter().map(|column| (column.function.start)(&column.result)).collect()
     }
 
-    pub(crate) fn finish(columns: &[Self], states: &[Value]) -> Vec<Value> {
+    pub fn finish(columns: &[Self], states: &[Value]) -> Vec<Value> {
         columns.iter().zip(states).map(|(column, state)| (column.function.finish)(state)).collect()
     }
 
     /// Adds or removes the arguments of a row, by a step of the function.
-    pub(crate) fn step(
-        &self,
-        step: functions::Step,
-        state: &mut Value,
-        arguments: &[Value],
-    ) -> Result<(), Failure> {
+    pub fn step(&self, step: functions::Step, state: &mut Value, arguments: &[Value]) -> Result<(), Failure> {
         *state =
             step(std::mem::replace(state, Value::Null), arguments).map_err(|fault| self.failure(&fault))?;
         Ok(())
     }
 
     /// Adds the state of later rows.
-    pub(crate) fn merge(&self, state: &mut Value, later: Value) -> Result<(), Failure> {
+    pub fn merge(&self, state: &mut Value, later: Value) -> Result<(), Failure> {
         *state = (self.function.merge)(std::mem::replace(state, Value::Null), later)
             .map_err(|fault| self.failure(&fault))?;
         Ok(())

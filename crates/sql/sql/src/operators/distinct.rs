@@ -12,7 +12,7 @@ const VALUE_BYTES_MAX: usize = 64;
 const HASH_TAG: u8 = 0xfe;
 
 /// Appends bytes that are equal if the values are.
-pub(crate) fn identity(out: &mut Vec<u8>, values: &[Value]) {
+pub fn identity(out: &mut Vec<u8>, values: &[Value]) {
     for value in values {
         match value {
             // Turns -0 into 0.

@@ -22,9 +22,10 @@ mod window;
 
 use std::fmt;
 
-pub(crate) use self::aggregate::{Aggregate, Column as AggregateColumn};
+pub(crate) use self::aggregate::Aggregate;
+pub use self::aggregate::Column as AggregateColumn;
 pub(crate) use self::as_of_join::AsOfJoin;
-pub(crate) use self::distinct::identity;
+pub use self::distinct::identity;
 pub(crate) use self::filter::Filter;
 pub(crate) use self::flat_map::{FlatMap, TableCall};
 pub(crate) use self::foreign_key_join::{Answers, Subscribe, Subscriptions};
@@ -49,11 +50,11 @@ use crate::types::Value;
 
 /// The key of a row.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(crate) struct Key {
+pub struct Key {
     /// The values of the key columns; none if the record had no key.
-    pub(crate) values: Vec<Value>,
+    pub values: Vec<Value>,
     /// Start and end of the row's window.
-    pub(crate) window: Option<(i64, i64)>,
+    pub window: Option<(i64, i64)>,
 }
 
 impl Key {
@@ -63,7 +64,7 @@ impl Key {
     }
 
     /// The key in a store. No key is a prefix of one with other values.
-    pub(crate) fn bytes(&self) -> Vec<u8> {
+    pub fn bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(32);
         self.write(&mut bytes);
         bytes
@@ -92,17 +93,17 @@ impl Key {
 
 /// A row of a stream, or a change of a table.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Row {
-    pub(crate) key: Key,
+pub struct Row {
+    pub key: Key,
     /// The old value of the key in a table; `None` in a stream.
-    pub(crate) old: Option<Vec<Value>>,
+    pub old: Option<Vec<Value>>,
     /// `None` for a null record in a stream and for a deletion in a table.
-    pub(crate) new: Option<Vec<Value>>,
+    pub new: Option<Vec<Value>>,
     /// The timestamp in milliseconds.
-    pub(crate) time: i64,
+    pub time: i64,
     /// The partition of the record that caused the row.
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
+    pub partition: i32,
+    pub offset: i64,
 }
 
 impl Row {
@@ -122,44 +123,44 @@ impl Row {
 
 /// An error in one row; the query goes on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Problem {
-    pub(crate) message: String,
+pub struct Problem {
+    pub message: String,
     /// Whether the row was skipped since its window had closed.
-    pub(crate) is_late: bool,
+    pub is_late: bool,
 }
 
 impl Problem {
-    pub(crate) const fn new(message: String) -> Self {
+    pub const fn new(message: String) -> Self {
         Self { message, is_late: false }
     }
 }
 
 /// Limits to the stream time of an operator whose rows come through several channels, of which some may be far ahead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Progress {
+pub struct Progress {
     /// The time of the channel that has brought the row. It decides whether the row is late.
-    pub(crate) of_channel: i64,
+    pub of_channel: i64,
     /// The time that all channels have reached. No window closes by a later one.
-    pub(crate) closed: i64,
+    pub closed: i64,
 }
 
 impl Progress {
     /// For rows that arrive in the order in which they were written: stream time alone decides.
-    pub(crate) const IN_ORDER: Self = Self { of_channel: i64::MAX, closed: i64::MAX };
+    pub const IN_ORDER: Self = Self { of_channel: i64::MAX, closed: i64::MAX };
 }
 
 /// The state and output of an operator.
-pub(crate) struct Context<'a> {
-    pub(crate) state: &'a mut dyn State,
+pub struct Context<'a> {
+    pub state: &'a mut dyn State,
     /// Whether a later operator uses the old values of rows.
-    pub(crate) keeps_old: bool,
+    pub keeps_old: bool,
     /// The highest time that this operator has seen on this partition.
-    pub(crate) stream_time: &'a mut i64,
-    pub(crate) progress: Progress,
-    pub(crate) out: &'a mut Vec<Row>,
+    pub stream_time: &'a mut i64,
+    pub progress: Progress,
+    pub out: &'a mut Vec<Row>,
     /// The buffer of [`find`](Self::find).
-    pub(crate) key: &'a mut Vec<u8>,
-    pub(crate) problems: &'a mut Vec<Problem>,
+    pub key: &'a mut Vec<u8>,
+    pub problems: &'a mut Vec<Problem>,
 }
 
 impl Context<'_> {
@@ -195,19 +196,19 @@ impl Context<'_> {
 
 /// Numbers of rows that have waited for a table, with `sent <= released <= arrived`.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct RowCounts {
-    pub(crate) arrived: i64,
-    pub(crate) released: i64,
-    pub(crate) sent: i64,
+pub struct RowCounts {
+    pub arrived: i64,
+    pub released: i64,
+    pub sent: i64,
 }
 
 /// An error that stops the query.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Failure(pub(crate) String);
+pub struct Failure(pub String);
 
 /// A step of a query. It keeps its state in the context, not in itself.
-pub(crate) trait Operator: fmt::Debug + Send + Sync {
+pub trait Operator: fmt::Debug + Send + Sync {
     /// Handles a row from one of its inputs.
     fn on_row(&self, context: &mut Context<'_>, input: usize, row: Row) -> Result<(), Failure>;
 

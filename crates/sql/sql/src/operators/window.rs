@@ -9,7 +9,7 @@ const DAY_MS: i64 = 86_400_000;
 
 /// The windows of an aggregate, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Windows {
+pub struct Windows {
     /// The size, or the gap of sessions.
     pub(crate) size: i64,
     /// `None` for sessions.
@@ -45,7 +45,7 @@ impl Windows {
     }
 
     /// The tumbling or hopping windows that contain a time, earliest first.
-    pub(crate) fn of(&self, time: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
+    pub fn of(&self, time: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
         let (size, advance) = (self.size, self.advance.unwrap_or(self.size));
         let first = time.saturating_sub(size).saturating_add(advance).max(0).div_euclid(advance) * advance;
         (0..)

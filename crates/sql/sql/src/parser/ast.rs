@@ -8,7 +8,7 @@ use crate::types::SqlType;
 
 /// A statement.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Statement {
+pub enum Statement {
     CreateSource(CreateSource),
     CreateAs(CreateAs),
     CreateType {
@@ -71,7 +71,7 @@ pub(crate) enum Statement {
 
 /// A statement that Kafka Connect runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ConnectorStatement {
+pub enum ConnectorStatement {
     Create {
         kind: ConnectorKind,
         name: String,
@@ -91,14 +91,14 @@ pub(crate) enum ConnectorStatement {
 
 /// A source connector writes to topics, and a sink connector reads them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ConnectorKind {
+pub enum ConnectorKind {
     Source,
     Sink,
 }
 
 impl ConnectorKind {
     /// The name in Connect's REST API.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Source => "source",
             Self::Sink => "sink",
@@ -108,24 +108,24 @@ impl ConnectorKind {
 
 /// `ALTER STREAM | TABLE … ADD COLUMN …`
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Alter {
-    pub(crate) kind: SourceKind,
-    pub(crate) name: Name,
+pub struct Alter {
+    pub kind: SourceKind,
+    pub name: Name,
     pub(crate) columns: Vec<(Name, SqlType)>,
 }
 
 /// `ASSERT`: fails unless its condition holds within `timeout`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Assert {
+pub struct Assert {
     /// `false` for `NOT EXISTS`.
-    pub(crate) exists: bool,
-    pub(crate) what: Asserted,
-    pub(crate) timeout: Duration,
+    pub exists: bool,
+    pub what: Asserted,
+    pub timeout: Duration,
 }
 
 /// What `ASSERT` checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Asserted {
+pub enum Asserted {
     Topic {
         name: String,
         properties: Properties,
@@ -141,23 +141,23 @@ pub(crate) enum Asserted {
 
 /// `PRINT`: shows the records of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Print {
-    pub(crate) topic: String,
-    pub(crate) from_beginning: bool,
-    pub(crate) interval: u64,
-    pub(crate) limit: Option<u64>,
+pub struct Print {
+    pub topic: String,
+    pub from_beginning: bool,
+    pub interval: u64,
+    pub limit: Option<u64>,
 }
 
 /// What `EXPLAIN` describes.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Explained {
+pub enum Explained {
     QueryId(String),
     Statement(Box<Statement>),
 }
 
 /// What `SHOW` lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Listing {
+pub enum Listing {
     Streams,
     Tables,
     Topics { all: bool },
@@ -171,21 +171,21 @@ pub(crate) enum Listing {
 
 /// A name with its position in the text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Name {
-    pub(crate) text: String,
-    pub(crate) at: usize,
+pub struct Name {
+    pub text: String,
+    pub at: usize,
 }
 
 /// A stream has events, a table the latest value of each key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SourceKind {
+pub enum SourceKind {
     Stream,
     Table,
 }
 
 impl SourceKind {
     /// The keyword.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Stream => "STREAM",
             Self::Table => "TABLE",
@@ -195,7 +195,7 @@ impl SourceKind {
 
 /// What `CREATE` does if the name exists already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum IfTaken {
+pub enum IfTaken {
     Refuse,
     /// `IF NOT EXISTS`
     Keep,
@@ -205,15 +205,15 @@ pub(crate) enum IfTaken {
 
 /// A column of a `CREATE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ColumnDefinition {
-    pub(crate) name: Name,
+pub struct ColumnDefinition {
+    pub name: Name,
     pub(crate) sql_type: SqlType,
-    pub(crate) role: ColumnRole,
+    pub role: ColumnRole,
 }
 
 /// The part of a record that holds a column.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ColumnRole {
+pub enum ColumnRole {
     Value,
     /// `KEY`
     Key,
@@ -224,11 +224,11 @@ pub(crate) enum ColumnRole {
 }
 
 /// `WITH (NAME=value, …)`, with names in upper case.
-pub(crate) type Properties = Vec<(Name, PropertyValue)>;
+pub type Properties = Vec<(Name, PropertyValue)>;
 
 /// A value of a `WITH` clause.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum PropertyValue {
+pub enum PropertyValue {
     Text(String),
     Number(i64),
     Boolean(bool),
@@ -246,39 +246,39 @@ impl fmt::Display for PropertyValue {
 
 /// `CREATE STREAM | TABLE … (columns) WITH (…)`
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CreateSource {
-    pub(crate) kind: SourceKind,
-    pub(crate) name: Name,
-    pub(crate) if_taken: IfTaken,
+pub struct CreateSource {
+    pub kind: SourceKind,
+    pub name: Name,
+    pub if_taken: IfTaken,
     /// `SOURCE`: read-only.
-    pub(crate) is_source: bool,
-    pub(crate) columns: Vec<ColumnDefinition>,
-    pub(crate) properties: Properties,
+    pub is_source: bool,
+    pub columns: Vec<ColumnDefinition>,
+    pub properties: Properties,
 }
 
 /// `CREATE STREAM | TABLE | MATERIALIZED VIEW … AS SELECT …`
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct CreateAs {
+pub struct CreateAs {
     /// `None` for `MATERIALIZED VIEW`, whose query decides.
-    pub(crate) kind: Option<SourceKind>,
-    pub(crate) name: Name,
-    pub(crate) if_taken: IfTaken,
-    pub(crate) properties: Properties,
-    pub(crate) query: Query,
+    pub kind: Option<SourceKind>,
+    pub name: Name,
+    pub if_taken: IfTaken,
+    pub properties: Properties,
+    pub query: Query,
 }
 
 /// `CREATE MODEL … WITH (…)`
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CreateModel {
-    pub(crate) name: Name,
-    pub(crate) if_taken: IfTaken,
-    pub(crate) properties: Properties,
+pub struct CreateModel {
+    pub name: Name,
+    pub if_taken: IfTaken,
+    pub properties: Properties,
 }
 
 /// `INSERT INTO … VALUES (…)`
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct InsertValues {
-    pub(crate) target: Name,
+pub struct InsertValues {
+    pub target: Name,
     /// Empty for all columns in their order.
     pub(crate) columns: Vec<Name>,
     pub(crate) values: Vec<Expr>,
@@ -286,31 +286,31 @@ pub(crate) struct InsertValues {
 
 /// `SELECT …`
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Query {
+pub struct Query {
     pub(crate) at: usize,
     pub(crate) is_distinct: bool,
-    pub(crate) select: Vec<SelectItem>,
-    pub(crate) from: Relation,
-    pub(crate) joins: Vec<Join>,
+    pub select: Vec<SelectItem>,
+    pub from: Relation,
+    pub joins: Vec<Join>,
     pub(crate) window: Option<Window>,
     pub(crate) filter: Option<Expr>,
     pub(crate) group_by: Vec<Expr>,
     /// `None` without the clause; empty for `PARTITION BY NULL`.
-    pub(crate) partition_by: Option<Vec<Expr>>,
-    pub(crate) having: Option<Expr>,
+    pub partition_by: Option<Vec<Expr>>,
+    pub having: Option<Expr>,
     pub(crate) order_by: Vec<OrderKey>,
-    pub(crate) emit: Emit,
+    pub emit: Emit,
     pub(crate) limit: Option<u64>,
 }
 
 impl Query {
     /// The streams and tables that it reads.
-    pub(crate) fn sources(&self) -> Vec<&Name> {
+    pub fn sources(&self) -> Vec<&Name> {
         [&self.from.name].into_iter().chain(self.joins.iter().map(|join| &join.right.name)).collect()
     }
 
     /// The expressions of all clauses.
-    pub(crate) fn expressions_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+    pub fn expressions_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
         let selected = self.select.iter_mut().filter_map(|item| match item {
             SelectItem::All { .. } => None,
             SelectItem::Fields(expression) | SelectItem::One { expression, .. } => Some(expression),
@@ -336,14 +336,14 @@ pub(crate) struct OrderKey {
 
 /// `ASC | DESC` and `NULLS FIRST | LAST`. The default is ascending, with nulls last.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Direction {
-    pub(crate) is_descending: bool,
-    pub(crate) has_nulls_first: bool,
+pub struct Direction {
+    pub is_descending: bool,
+    pub has_nulls_first: bool,
 }
 
 /// An item between `SELECT` and `FROM`.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum SelectItem {
+pub enum SelectItem {
     /// `*` or `source.*`
     All {
         source: Option<String>,
@@ -359,8 +359,8 @@ pub(crate) enum SelectItem {
 
 /// A source with its alias.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Relation {
-    pub(crate) name: Name,
+pub struct Relation {
+    pub name: Name,
     pub(crate) alias: Option<String>,
 }
 
@@ -394,12 +394,12 @@ impl JoinKind {
 
 /// `JOIN …`
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Join {
+pub struct Join {
     pub(crate) at: usize,
     pub(crate) kind: JoinKind,
-    pub(crate) right: Relation,
+    pub right: Relation,
     /// `FOR SYSTEM_TIME AS OF …`
-    pub(crate) as_of: Option<Expr>,
+    pub as_of: Option<Expr>,
     pub(crate) within: Option<Within>,
     pub(crate) on: Expr,
 }
@@ -431,7 +431,7 @@ pub(crate) enum WindowKind {
 
 /// Which results a query sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Emit {
+pub enum Emit {
     /// The current state: a pull query.
     Nothing,
     /// Each change.

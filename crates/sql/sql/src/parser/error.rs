@@ -2,25 +2,25 @@
 
 /// An error in the text of a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct StatementError {
+pub struct StatementError {
     /// Byte offset in the text.
     pub(crate) at: usize,
-    pub(crate) message: String,
+    pub message: String,
 }
 
 /// The result of parsing or planning a statement.
-pub(crate) type Result<T> = std::result::Result<T, StatementError>;
+pub type Result<T> = std::result::Result<T, StatementError>;
 
 /// The most characters that a message quotes from a statement.
 const QUOTED_MAX: usize = 60;
 
 impl StatementError {
-    pub(crate) fn new(at: usize, message: impl Into<String>) -> Self {
+    pub fn new(at: usize, message: impl Into<String>) -> Self {
         Self { at, message: message.into() }
     }
 
     /// `line 2:15: message`, with lines and characters counted from 1.
-    pub(crate) fn with_place(&self, text: &str) -> String {
+    pub fn with_place(&self, text: &str) -> String {
         let bytes = text.as_bytes();
         let before = &bytes[..self.at.min(text.len())];
         // A line may end in a single carriage return.

@@ -6,8 +6,8 @@ use crate::types::SqlType;
 
 /// An expression with its position, which is ignored by `==`.
 #[derive(Debug, Clone)]
-pub(crate) struct Expr {
-    pub(crate) kind: ExprKind,
+pub struct Expr {
+    pub kind: ExprKind,
     /// Byte offset of its start in the text.
     pub(crate) at: u32,
     /// Levels of nested expressions, including this one. The parser limits them, so that recursion cannot overflow the stack.
@@ -16,7 +16,7 @@ pub(crate) struct Expr {
 
 /// An expression without its position.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum ExprKind {
+pub enum ExprKind {
     Null,
     Boolean(bool),
     /// Only digits.
@@ -92,7 +92,7 @@ pub(crate) enum ExprKind {
 
 /// An operator between two expressions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Operator {
+pub enum Operator {
     Or,
     And,
     Equal,
@@ -142,7 +142,7 @@ impl PartialEq for Expr {
 }
 
 impl Expr {
-    pub(crate) fn new(kind: ExprKind, at: usize) -> Self {
+    pub fn new(kind: ExprKind, at: usize) -> Self {
         let mut height = 0;
         kind.each_part(&mut |part| height = height.max(part.height));
         Self { kind, at: at as u32, height: height.saturating_add(1) }
@@ -152,12 +152,12 @@ impl Expr {
         Self::new(ExprKind::Column { source: None, name: name.into() }, at)
     }
 
-    pub(crate) fn at(&self) -> usize {
+    pub fn at(&self) -> usize {
         self.at as usize
     }
 
     /// A copy in which each part is replaced for which `replace` returns another, outer parts first.
-    pub(crate) fn replaced(&self, replace: &mut dyn FnMut(&Self) -> Option<Self>) -> Self {
+    pub fn replaced(&self, replace: &mut dyn FnMut(&Self) -> Option<Self>) -> Self {
         let mut expression = self.clone();
         expression.replace(replace);
         expression
@@ -190,7 +190,7 @@ impl Expr {
     }
 
     /// Calls `look` with this expression and all its parts, outer parts first.
-    pub(crate) fn walk<'a>(&'a self, look: &mut dyn FnMut(&'a Self)) {
+    pub fn walk<'a>(&'a self, look: &mut dyn FnMut(&'a Self)) {
         look(self);
         self.kind.each_part(&mut |part| part.walk(look));
     }

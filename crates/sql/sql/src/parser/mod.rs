@@ -1,11 +1,11 @@
 //! Parses ksqlDB's SQL. Errors have a position in the text.
 
-pub(crate) mod ast;
+pub mod ast;
 mod connectors;
 mod cursor;
 mod definitions;
 mod error;
-pub(crate) mod expression;
+pub mod expression;
 mod expression_parser;
 mod lexer;
 mod queries;
@@ -19,29 +19,32 @@ mod variables;
 
 use self::ast::{ColumnDefinition, Statement};
 use self::cursor::Cursor;
-pub(crate) use self::error::{Result, StatementError};
+pub use self::error::{Result, StatementError};
 #[cfg(test)]
 use self::expression::Expr;
-pub(crate) use self::signature::Signature;
-pub(crate) use self::variables::{Variables, expand};
+pub use self::signature::Signature;
+pub use self::variables::{Variables, expand};
+
+/// The stack that threads need for deeply nested expressions. The system only allocates the pages that are used.
+pub const STACK_BYTES: usize = 64 << 20;
 
 /// A statement with its text.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Parsed {
-    pub(crate) statement: Statement,
+pub struct Parsed {
+    pub statement: Statement,
     /// The text of this statement, with its semicolon.
-    pub(crate) text: String,
+    pub text: String,
     /// Byte offset of `text` in the whole text.
     pub(crate) start: usize,
 }
 
 /// Parses all statements of a text. Positions in them and in errors count from the start of the whole text.
-pub(crate) fn parse(text: &str) -> Result<Vec<Statement>> {
+pub fn parse(text: &str) -> Result<Vec<Statement>> {
     Ok(parse_all(text)?.into_iter().map(|parsed| parsed.statement).collect())
 }
 
 /// Like [`parse`], but also returns the text of each statement.
-pub(crate) fn parse_all(text: &str) -> Result<Vec<Parsed>> {
+pub fn parse_all(text: &str) -> Result<Vec<Parsed>> {
     let tokens = lexer::tokens(text)?;
     let mut cursor = Cursor::new(text, &tokens);
     let mut statements = Vec::new();
@@ -68,7 +71,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<std::time::Duration> {
 }
 
 /// Parses the columns of a `CREATE`, without the parentheses around them.
-pub(crate) fn parse_columns(text: &str) -> Result<Vec<ColumnDefinition>> {
+pub fn parse_columns(text: &str) -> Result<Vec<ColumnDefinition>> {
     let tokens = lexer::tokens(text)?;
     let mut cursor = Cursor::new(text, &tokens);
     let columns = cursor.column_list()?;

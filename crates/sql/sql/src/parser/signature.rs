@@ -7,15 +7,15 @@ use crate::types::SqlType;
 
 /// The types of a function's parameters and of its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Signature {
+pub struct Signature {
     pub(crate) parameters: Vec<SqlType>,
     /// Whether the last parameter may be repeated.
     pub(crate) is_variadic: bool,
-    pub(crate) result: SqlType,
+    pub result: SqlType,
 }
 
 impl Signature {
-    pub(crate) fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self> {
         let tokens = lexer::tokens(text)?;
         let mut cursor = Cursor::new(text, &tokens);
         cursor.symbol("(")?;

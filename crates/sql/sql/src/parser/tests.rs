@@ -147,7 +147,7 @@ fn statements_keep_their_text() {
 #[test]
 fn deep_nesting_is_refused_in_every_shape() {
     // The threads that parse statements have this stack size; those of tests have less.
-    let thread = std::thread::Builder::new().stack_size(crate::tasks::STACK_BYTES).spawn(refuse_deep_nesting);
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(refuse_deep_nesting);
     thread.unwrap().join().unwrap();
 }
 

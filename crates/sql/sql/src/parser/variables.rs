@@ -8,12 +8,12 @@ use super::lexer::{Kind, Token, tokens};
 use super::parse;
 
 /// Variables by their names, which are upper case.
-pub(crate) type Variables = BTreeMap<String, String>;
+pub type Variables = BTreeMap<String, String>;
 
 /// Replaces each `${name}` by the value of the variable, which the text itself may define. `$${name}` becomes `${name}`.
 ///
 /// Outside of quotes a value must be one name, number or quoted text, so that it cannot change what the statement does.
-pub(crate) fn expand(text: &str, variables: &mut Variables) -> Result<String> {
+pub fn expand(text: &str, variables: &mut Variables) -> Result<String> {
     let all = tokens(text)?;
     let mut expanded = String::with_capacity(text.len());
     let mut copied = 0;

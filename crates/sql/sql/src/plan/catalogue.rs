@@ -15,7 +15,7 @@ use crate::types::SqlType;
 
 /// How the keys in a source's topic contain a window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyWindow {
+pub enum KeyWindow {
     /// The start of the window follows the key. The end is derived from the size.
     Time { size: i64 },
     /// End and start of the window follow the key.
@@ -24,25 +24,25 @@ pub(crate) enum KeyWindow {
 
 /// A stream or table over a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Source {
-    pub(crate) name: String,
-    pub(crate) kind: SourceKind,
-    pub(crate) topic: String,
-    pub(crate) key: Layout,
+pub struct Source {
+    pub name: String,
+    pub kind: SourceKind,
+    pub topic: String,
+    pub key: Layout,
     /// The columns of the record's value, without `headers`.
-    pub(crate) value: Layout,
+    pub value: Layout,
     /// Columns for headers: for the last header with a name, or for all headers.
-    pub(crate) headers: Vec<(Column, Option<String>)>,
-    pub(crate) window: Option<KeyWindow>,
+    pub headers: Vec<(Column, Option<String>)>,
+    pub window: Option<KeyWindow>,
     /// The column with the time of a row, if it is not that of the record.
-    pub(crate) row_time: Option<RowTime>,
+    pub row_time: Option<RowTime>,
     /// For how long a table keeps the versions of its rows, in milliseconds.
-    pub(crate) history: Option<i64>,
+    pub history: Option<i64>,
     /// `SOURCE`: read-only.
-    pub(crate) is_source: bool,
+    pub is_source: bool,
     /// Whether `CREATE … AS SELECT` has created it.
     pub(crate) is_result: bool,
-    pub(crate) statement: String,
+    pub statement: String,
 }
 
 impl Source {
@@ -53,59 +53,59 @@ impl Source {
     }
 
     /// Whether keys or values are read with a schema besides the columns.
-    pub(crate) const fn has_schemas(&self) -> bool {
+    pub const fn has_schemas(&self) -> bool {
         self.key.format.schema_type().is_some() || self.value.format.schema_type().is_some()
     }
 
     /// `` `A` STRING KEY, `B` BIGINT ``
-    pub(crate) fn columns_text(&self) -> String {
+    pub fn columns_text(&self) -> String {
         Columns { key: &self.key.columns, value: &self.value_columns() }.to_string()
     }
 }
 
 /// Who has created a stream, table or query, and from what. It stays the same when a statement replaces that.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Origin {
-    pub(crate) owner: Caller,
+pub struct Origin {
+    pub owner: Caller,
     /// The topics that the query reads; none for a statement without a query.
-    pub(crate) inputs: Vec<String>,
+    pub inputs: Vec<String>,
 }
 
 /// A query that runs until it is terminated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PersistentQuery {
-    pub(crate) id: String,
-    pub(crate) statement: String,
+pub struct PersistentQuery {
+    pub id: String,
+    pub statement: String,
     /// The names of the sources that it reads.
-    pub(crate) reads: Vec<String>,
+    pub reads: Vec<String>,
     /// The name of the source to which it writes.
-    pub(crate) sink: String,
-    pub(crate) sink_topic: String,
+    pub sink: String,
+    pub sink_topic: String,
     /// Whether the same statement created the sink.
-    pub(crate) creates_sink: bool,
-    pub(crate) is_paused: bool,
-    pub(crate) rules: Rules,
-    pub(crate) origin: Origin,
+    pub creates_sink: bool,
+    pub is_paused: bool,
+    pub rules: Rules,
+    pub origin: Origin,
 }
 
 /// Everything that a statement can refer to by name.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Catalogue {
-    pub(crate) sources: BTreeMap<String, Arc<Source>>,
+pub struct Catalogue {
+    pub sources: BTreeMap<String, Arc<Source>>,
     /// The origin of each of `sources`.
-    pub(crate) origins: BTreeMap<String, Origin>,
+    pub origins: BTreeMap<String, Origin>,
     /// The columns with embeddings, by the name of their source.
-    pub(crate) vector_columns: BTreeMap<String, Vec<super::VectorColumn>>,
-    pub(crate) types: BTreeMap<String, SqlType>,
-    pub(crate) models: BTreeMap<String, Arc<Definition>>,
+    pub vector_columns: BTreeMap<String, Vec<super::VectorColumn>>,
+    pub types: BTreeMap<String, SqlType>,
+    pub models: BTreeMap<String, Arc<Definition>>,
     /// Models in ONNX files. None has the name of one of `models`.
-    pub(crate) predictors: BTreeMap<String, Arc<Predictor>>,
-    pub(crate) queries: BTreeMap<String, PersistentQuery>,
+    pub predictors: BTreeMap<String, Arc<Predictor>>,
+    pub queries: BTreeMap<String, PersistentQuery>,
 }
 
 impl Catalogue {
     /// The stream or table of this name.
-    pub(crate) fn source(&self, name: &Name) -> Result<&Arc<Source>> {
+    pub fn source(&self, name: &Name) -> Result<&Arc<Source>> {
         self.sources.get(&name.text).ok_or_else(|| {
             let similar = self.similar_source(name);
             let hint = similar.map_or_else(String::new, |other| format!("; did you mean `{}`?", other.name));
@@ -114,28 +114,28 @@ impl Catalogue {
     }
 
     /// The model that a text in a function names. Names in statements are in upper case unless quoted.
-    pub(crate) fn model(&self, name: &str) -> Option<&Arc<Definition>> {
+    pub fn model(&self, name: &str) -> Option<&Arc<Definition>> {
         self.models.get(name).or_else(|| self.models.get(&name.to_uppercase()))
     }
 
     /// Whether a model of any kind has this name.
-    pub(crate) fn has_model(&self, name: &str) -> bool {
+    pub fn has_model(&self, name: &str) -> bool {
         self.models.contains_key(name) || self.predictors.contains_key(name)
     }
 
     /// Adds a stream or table, or replaces the one with its name.
-    pub(crate) fn add_source(&mut self, source: Arc<Source>, origin: Origin) {
+    pub fn add_source(&mut self, source: Arc<Source>, origin: Origin) {
         self.origins.entry(source.name.clone()).or_insert(origin);
         self.sources.insert(source.name.clone(), source);
     }
 
     /// The first stream or table whose name differs at most by case.
-    pub(crate) fn similar_source(&self, name: &Name) -> Option<&Arc<Source>> {
+    pub fn similar_source(&self, name: &Name) -> Option<&Arc<Source>> {
         self.sources.values().find(|other| other.name.eq_ignore_ascii_case(&name.text))
     }
 
     /// Replaces names from `CREATE TYPE` by their types.
-    pub(crate) fn resolved(&self, sql_type: &SqlType, at: usize) -> Result<SqlType> {
+    pub fn resolved(&self, sql_type: &SqlType, at: usize) -> Result<SqlType> {
         Ok(match sql_type {
             SqlType::Named(name) => match self.types.get(name) {
                 Some(known) => known.clone(),
@@ -154,22 +154,22 @@ impl Catalogue {
     }
 
     /// The query that was created together with a stream or table.
-    pub(crate) fn maker(&self, name: &str) -> Option<&PersistentQuery> {
+    pub fn maker(&self, name: &str) -> Option<&PersistentQuery> {
         self.queries.values().find(|query| query.creates_sink && query.sink == name)
     }
 
     /// Whether a query fills the store of a `SOURCE TABLE`. It runs as long as the table exists.
-    pub(crate) fn is_of_source_table(&self, query: &PersistentQuery) -> bool {
+    pub fn is_of_source_table(&self, query: &PersistentQuery) -> bool {
         self.sources.get(&query.sink).is_some_and(|source| source.is_source)
     }
 
     /// The queries that `TERMINATE`, `PAUSE` and `RESUME` mean by `ALL`.
-    pub(crate) fn all_queries(&self) -> impl Iterator<Item = &PersistentQuery> {
+    pub fn all_queries(&self) -> impl Iterator<Item = &PersistentQuery> {
         self.queries.values().filter(|query| !self.is_of_source_table(query))
     }
 
     /// The queries that read a source, and those that write to it.
-    pub(crate) fn users(&self, name: &str) -> (Vec<&PersistentQuery>, Vec<&PersistentQuery>) {
+    pub fn users(&self, name: &str) -> (Vec<&PersistentQuery>, Vec<&PersistentQuery>) {
         let readers = self.queries.values().filter(|query| query.reads.iter().any(|read| read == name));
         (readers.collect(), self.queries.values().filter(|query| query.sink == name).collect())
     }

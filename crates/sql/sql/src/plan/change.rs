@@ -8,7 +8,7 @@ use crate::parser::ast::{Alter, Name};
 use crate::parser::{Result, StatementError};
 
 /// The source with the new columns after its others.
-pub(crate) fn alter(catalogue: &Catalogue, alter: &Alter) -> Result<Source> {
+pub fn alter(catalogue: &Catalogue, alter: &Alter) -> Result<Source> {
     let mut source = catalogue.source(&alter.name)?.as_ref().clone();
     let (name, kind) = (&source.name, source.kind.name());
     let error = |at, message: String| Err(StatementError::new(at, message));
@@ -39,7 +39,7 @@ pub(crate) fn alter(catalogue: &Catalogue, alter: &Alter) -> Result<Source> {
 }
 
 /// Refuses a replacement that could not read the existing records. Columns may only be added after the others.
-pub(crate) fn check_replacement(old: &Source, new: &Source, name: &Name) -> Result<()> {
+pub fn check_replacement(old: &Source, new: &Source, name: &Name) -> Result<()> {
     let stays = |old: &[Column], new: &[Column]| new.starts_with(old);
     let what = match () {
         () if old.is_source || new.is_source => "a SOURCE cannot be replaced; DROP it first",
@@ -57,7 +57,7 @@ pub(crate) fn check_replacement(old: &Source, new: &Source, name: &Name) -> Resu
 }
 
 /// Refuses a replacement that cannot use the state of the old query, since it has other steps. Filters and columns may differ.
-pub(crate) fn check_upgrade(old: &Plan, new: &Plan, name: &Name) -> Result<()> {
+pub fn check_upgrade(old: &Plan, new: &Plan, name: &Name) -> Result<()> {
     if steps(old) == steps(new) {
         return Ok(());
     }

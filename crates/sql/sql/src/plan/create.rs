@@ -18,14 +18,14 @@ use crate::types::SqlType;
 
 /// Where a persistent query writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Sink {
-    pub(crate) source: Source,
+pub struct Sink {
+    pub source: Source,
     /// The properties of the statement, for a topic that must be created.
-    pub(crate) with: With,
+    pub with: With,
 }
 
 /// The source that a `CREATE … WITH` declares.
-pub(crate) fn create_source(
+pub fn create_source(
     catalogue: &Catalogue,
     create: &CreateSource,
     statement: &str,
@@ -113,7 +113,7 @@ fn declared_columns(catalogue: &Catalogue, create: &CreateSource) -> Result<Decl
 }
 
 /// The query of a `CREATE … AS SELECT`, and the source that it creates.
-pub(crate) fn plan_create_as(
+pub fn plan_create_as(
     catalogue: &Catalogue,
     create: &CreateAs,
     statement: &str,
@@ -174,7 +174,7 @@ fn inherit_message_name(options: &mut SchemaOptions, format: Format, source: &La
 }
 
 /// The query of an `INSERT INTO … SELECT`, and where it writes.
-pub(crate) fn plan_insert(
+pub fn plan_insert(
     catalogue: &Catalogue,
     target: &Name,
     properties: &Properties,

@@ -15,16 +15,16 @@ use crate::types::{SqlType, Value, cast, is_castable};
 
 /// A row to insert.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Inserted {
-    pub(crate) key: Key,
+pub struct Inserted {
+    pub key: Key,
     /// `None` if the row has none of the value columns: a tombstone.
-    pub(crate) value: Option<Vec<Value>>,
+    pub value: Option<Vec<Value>>,
     /// The value for `ROWTIME`.
-    pub(crate) time: Option<i64>,
+    pub time: Option<i64>,
 }
 
 /// The row of an `INSERT INTO … VALUES`, and its source.
-pub(crate) fn insert_values(
+pub fn insert_values(
     catalogue: &Catalogue,
     insert: &InsertValues,
 ) -> Result<(Source, Inserted), StatementError> {
@@ -85,7 +85,7 @@ fn value_for(name: &str, sql_type: &SqlType, expression: &Expr) -> Result<Value,
 }
 
 /// The row in a JSON object, whose members have the names of the columns.
-pub(crate) fn insert_object(source: &Source, text: &str) -> Result<Inserted, String> {
+pub fn insert_object(source: &Source, text: &str) -> Result<Inserted, String> {
     check_target(source)?;
     let members: BTreeMap<String, &RawValue> =
         serde_json::from_str(text).map_err(|error| format!("a row must be a JSON object: {error}"))?;

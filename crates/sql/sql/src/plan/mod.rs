@@ -19,28 +19,29 @@ mod settings;
 mod settings_tests;
 mod table_functions;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 mod time_range;
 mod vector_columns;
 mod with;
 
 use std::sync::Arc;
 
-pub(crate) use self::catalogue::{Catalogue, KeyWindow, Origin, PersistentQuery, Source};
-pub(crate) use self::change::{alter, check_replacement, check_upgrade};
-pub(crate) use self::create::{Sink, create_source, plan_create_as, plan_insert};
-pub(crate) use self::insert::{Inserted, insert_object, insert_values};
+pub use self::catalogue::{Catalogue, KeyWindow, Origin, PersistentQuery, Source};
+pub use self::change::{alter, check_replacement, check_upgrade};
+pub use self::create::{Sink, create_source, plan_create_as, plan_insert};
+pub use self::insert::{Inserted, insert_object, insert_values};
 use self::joins::VERSIONS;
-pub(crate) use self::names::QueryNames;
-pub(crate) use self::pull::{Groups, Pull, is_summary, plan_pull};
-pub(crate) use self::records::{Record, decode, encode_key};
+pub use self::names::QueryNames;
+pub use self::pull::{Groups, Pull, is_summary, plan_pull};
+pub use self::records::{Record, decode, encode_key};
 pub(crate) use self::row_time::RowTime;
-pub(crate) use self::search::Search;
-pub(crate) use self::select::{Planned, plan_source_table, plan_transient};
-pub(crate) use self::settings::{Rules, Settings};
-pub(crate) use self::time_range::{TimeRange, at_time};
-pub(crate) use self::vector_columns::{VectorColumn, check_same_models, check_vector_spaces, vector_columns};
-pub(crate) use self::with::With;
+pub use self::search::Search;
+pub use self::select::{Planned, plan_source_table, plan_transient};
+pub use self::settings::{Rules, Settings};
+pub use self::time_range::{TimeRange, at_time};
+pub(crate) use self::vector_columns::VectorColumn;
+pub use self::vector_columns::{check_same_models, check_vector_spaces, vector_columns};
+pub use self::with::With;
 use crate::expressions::ModelCall;
 use crate::formats::Layout;
 use crate::operators::Operator;
@@ -49,49 +50,49 @@ use crate::state::StoreSpec;
 
 /// A query as a graph of operators.
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
-    pub(crate) inputs: Vec<Input>,
-    pub(crate) nodes: Vec<Node>,
-    pub(crate) stores: Vec<StoreSpec>,
-    pub(crate) repartitions: Vec<Repartition>,
+pub struct Plan {
+    pub inputs: Vec<Input>,
+    pub nodes: Vec<Node>,
+    pub stores: Vec<StoreSpec>,
+    pub repartitions: Vec<Repartition>,
     /// The columns of the result that a model fills.
-    pub(crate) models: Vec<ModelCall>,
+    pub models: Vec<ModelCall>,
     /// The models that `ML_PREDICT` calls.
-    pub(crate) predictors: Vec<Arc<Predictor>>,
+    pub predictors: Vec<Arc<Predictor>>,
     /// Whether a prediction decides if, or in which group, the old values of a table's row count. Another model would decide otherwise.
-    pub(crate) repeats_predictions: bool,
+    pub repeats_predictions: bool,
     /// The node after which the next one is added.
     tail: Option<usize>,
     /// The node whose store pull queries read, with the layout of the key by which it is partitioned.
-    pub(crate) materialized: Option<(usize, Layout)>,
+    pub materialized: Option<(usize, Layout)>,
 }
 
 /// A topic that is read.
 #[derive(Debug)]
-pub(crate) struct Input {
-    pub(crate) source: Arc<Source>,
+pub struct Input {
+    pub source: Arc<Source>,
     /// The first operator for its rows.
-    pub(crate) to: Port,
+    pub to: Port,
 }
 
 /// An input of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Port {
-    pub(crate) node: usize,
-    pub(crate) input: usize,
+pub struct Port {
+    pub node: usize,
+    pub input: usize,
 }
 
 /// A step of a plan, with the next one.
 #[derive(Debug)]
-pub(crate) struct Node {
-    pub(crate) step: Step,
+pub struct Node {
+    pub step: Step,
     /// `None` for the last one.
-    pub(crate) next: Option<Port>,
+    pub next: Option<Port>,
 }
 
 /// The work of a node.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub enum Step {
     Run(Box<dyn Operator>),
     /// Moves rows to another partition, through the repartition topic with this index.
     Repartition(usize),
@@ -99,17 +100,17 @@ pub(crate) enum Step {
 
 /// A topic between two stages of a query.
 #[derive(Debug)]
-pub(crate) struct Repartition {
+pub struct Repartition {
     /// The part of its name after the query's.
-    pub(crate) name: String,
-    pub(crate) key: Layout,
+    pub name: String,
+    pub key: Layout,
     /// The next operator for its rows.
-    pub(crate) to: Port,
+    pub to: Port,
 }
 
 impl Plan {
     /// The topics of its inputs.
-    pub(crate) fn input_topics(&self) -> Vec<&str> {
+    pub fn input_topics(&self) -> Vec<&str> {
         self.inputs.iter().map(|input| input.source.topic.as_str()).collect()
     }
 
@@ -166,13 +167,13 @@ impl Plan {
     }
 
     /// The inputs that read a topic, in order: several if it is joined with itself.
-    pub(crate) fn readers(&self, topic: &str) -> Vec<usize> {
+    pub fn readers(&self, topic: &str) -> Vec<usize> {
         let inputs = self.inputs.iter().enumerate();
         inputs.filter(|(_, input)| input.source.topic == topic).map(|(index, _)| index).collect()
     }
 
     /// The next repartition topic after a port, or `None` if there is none. Inputs with the same one are read in step.
-    pub(crate) fn stage_of(&self, port: Port) -> Option<usize> {
+    pub fn stage_of(&self, port: Port) -> Option<usize> {
         let mut node = port.node;
         loop {
             match (&self.nodes[node].step, self.nodes[node].next) {
@@ -184,12 +185,12 @@ impl Plan {
     }
 
     /// The number of a node's stage: that of the next repartition topic, or else the number of these topics.
-    pub(crate) fn stage_number(&self, node: usize) -> usize {
+    pub fn stage_number(&self, node: usize) -> usize {
         self.stage_of(Port { node, input: 0 }).unwrap_or(self.repartitions.len())
     }
 
     /// The port for the rows of an input. Repartition topics are the inputs after those of the plan.
-    pub(crate) fn port(&self, input: usize) -> Port {
+    pub fn port(&self, input: usize) -> Port {
         match self.inputs.get(input) {
             Some(source) => source.to,
             None => self.repartitions[input - self.inputs.len()].to,
@@ -197,7 +198,7 @@ impl Plan {
     }
 
     /// The shortest grace period from a port on, in milliseconds; `None` if no window follows.
-    pub(crate) fn grace_after(&self, port: Port) -> Option<i64> {
+    pub fn grace_after(&self, port: Port) -> Option<i64> {
         let node = &self.nodes[port.node];
         let own = match &node.step {
             Step::Run(operator) => operator.grace(),
@@ -207,7 +208,7 @@ impl Plan {
     }
 
     /// The nodes that keep rows until their tables have caught up.
-    pub(crate) fn waiting_nodes(&self) -> impl Iterator<Item = (usize, &dyn Operator)> {
+    pub fn waiting_nodes(&self) -> impl Iterator<Item = (usize, &dyn Operator)> {
         self.nodes.iter().enumerate().filter_map(|(number, node)| match &node.step {
             Step::Run(operator) if operator.waits_for_tables() => Some((number, &**operator)),
             _ => None,
@@ -215,17 +216,17 @@ impl Plan {
     }
 
     /// The tables that are joined as of a time.
-    pub(crate) fn versioned_tables(&self) -> impl Iterator<Item = &Source> {
+    pub fn versioned_tables(&self) -> impl Iterator<Item = &Source> {
         self.inputs.iter().filter(|input| self.is_versioned(input.to)).map(|input| &*input.source)
     }
 
     /// Whether the rows of a port are those of a table that is joined as of a time.
-    pub(crate) fn is_versioned(&self, port: Port) -> bool {
+    pub fn is_versioned(&self, port: Port) -> bool {
         self.stage_of(port).is_some_and(|cut| self.repartitions[cut].name.ends_with(VERSIONS))
     }
 
     /// Whether an operator after a node uses the old values of rows. The result of a query has only new ones.
-    pub(crate) fn uses_old_after(&self, mut node: usize) -> bool {
+    pub fn uses_old_after(&self, mut node: usize) -> bool {
         while let Some(next) = self.nodes[node].next {
             match &self.nodes[next.node].step {
                 Step::Run(operator) if !operator.uses_old() => node = next.node,
@@ -236,7 +237,7 @@ impl Plan {
     }
 
     /// The steps as text for `EXPLAIN`, last one first.
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let mut lines = Vec::new();
         for (index, node) in self.nodes.iter().enumerate().rev() {
             let indent = "  ".repeat(lines.len());

@@ -2,29 +2,29 @@
 
 /// The names of one query.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct QueryNames {
+pub struct QueryNames {
     prefix: String,
 }
 
 impl QueryNames {
-    pub(crate) fn new(service_id: &str, query_id: &str) -> Self {
+    pub fn new(service_id: &str, query_id: &str) -> Self {
         Self { prefix: format!("_confluent-ksql-{service_id}query_{query_id}") }
     }
 
     /// The consumer group.
-    pub(crate) fn group(&self) -> &str {
+    pub fn group(&self) -> &str {
         &self.prefix
     }
 
-    pub(crate) fn transactional_id(&self, process: &str, runner: usize) -> String {
+    pub fn transactional_id(&self, process: &str, runner: usize) -> String {
         format!("{}-{process}-{runner}", self.prefix)
     }
 
-    pub(crate) fn repartition(&self, name: &str) -> String {
+    pub fn repartition(&self, name: &str) -> String {
         format!("{}-{name}-repartition", self.prefix)
     }
 
-    pub(crate) fn changelog(&self, store: &str) -> String {
+    pub fn changelog(&self, store: &str) -> String {
         format!("{}-{store}-changelog", self.prefix)
     }
 }

@@ -23,41 +23,41 @@ const UNORDERED: [&str; 7] = ["COUNT", "COUNT_DISTINCT", "SUM", "SUM_LIST", "AVG
 
 /// A pull query over the rows of a stream or table.
 #[derive(Debug)]
-pub(crate) struct Pull {
-    pub(crate) source: Arc<Source>,
+pub struct Pull {
+    pub source: Arc<Source>,
     /// The source for reading its topic, without the columns that the query does not use.
-    pub(crate) scanned: Arc<Source>,
+    pub scanned: Arc<Source>,
     /// The keys that the rows may have, if the condition lists them.
-    pub(crate) keys: Option<Vec<Vec<Value>>>,
+    pub keys: Option<Vec<Vec<Value>>>,
     /// Whether it has them by `IN` or `OR`. Servers of earlier releases then read, and report, all their partitions.
-    pub(crate) has_key_list: bool,
-    pub(crate) search: Option<Search>,
-    pub(crate) predictors: Vec<Arc<Predictor>>,
-    pub(crate) times: TimeRange,
+    pub has_key_list: bool,
+    pub search: Option<Search>,
+    pub predictors: Vec<Arc<Predictor>>,
+    pub times: TimeRange,
     filter: Option<Compiled>,
     /// What is computed for each row: the keys and arguments of `groups`, or else the same as their [`columns`](Groups::columns).
     inputs: Vec<Compiled>,
-    pub(crate) groups: Option<Groups>,
+    pub groups: Option<Groups>,
     /// The columns by which rows are sorted, by their index.
-    pub(crate) order: Arc<[(usize, Direction)]>,
-    pub(crate) is_distinct: bool,
+    pub order: Arc<[(usize, Direction)]>,
+    pub is_distinct: bool,
     /// Whether it must see all rows before it has the first of its result.
-    pub(crate) is_summary: bool,
+    pub is_summary: bool,
     /// The columns, each with whether it is a key column.
-    pub(crate) header: Vec<(Column, bool)>,
-    pub(crate) limit: Option<u64>,
+    pub header: Vec<(Column, bool)>,
+    pub limit: Option<u64>,
     /// The steps as text for `EXPLAIN`, first one first.
     steps: Vec<String>,
 }
 
 /// The aggregation of a pull query.
 #[derive(Debug)]
-pub(crate) struct Groups {
+pub struct Groups {
     /// Number of key columns; 0 without `GROUP BY`.
-    pub(crate) key_length: usize,
-    pub(crate) aggregates: Vec<AggregateColumn>,
+    pub key_length: usize,
+    pub aggregates: Vec<AggregateColumn>,
     /// Tumbling or hopping windows.
-    pub(crate) windows: Option<Windows>,
+    pub windows: Option<Windows>,
     having: Option<Compiled>,
     /// The columns of the result, then those that are only sorted by.
     columns: Vec<Compiled>,
@@ -72,7 +72,7 @@ fn evaluate(filter: Option<&Compiled>, columns: &[Compiled], cells: &Cells<'_>) 
 
 impl Pull {
     /// The inputs of a row, if the condition is true.
-    pub(crate) fn select(&self, row: &Row) -> Option<Vec<Value>> {
+    pub fn select(&self, row: &Row) -> Option<Vec<Value>> {
         let cells = row.cells(row.new.as_ref()?);
         let values = evaluate(self.filter.as_ref(), &self.inputs, &cells)?;
         self.search.as_ref().is_none_or(|search| search.admits(&values, &cells)).then_some(values)
@@ -81,20 +81,20 @@ impl Pull {
     /// The time as of which a table is read, if not now. Its current rows would lack all that have changed since.
     ///
     /// The result of a query has such a time only with a `HISTORY`: a late record changes an aggregate without changing its `ROWTIME`.
-    pub(crate) fn as_of(&self) -> Option<i64> {
+    pub fn as_of(&self) -> Option<i64> {
         let has_versions = self.source.kind == SourceKind::Table
             && (!self.source.is_result || self.source.history.is_some());
         self.times.last.filter(|_| has_versions && self.source.window.is_none())
     }
 
     /// Whether the result depends on the order of the rows.
-    pub(crate) fn needs_order(&self) -> bool {
+    pub fn needs_order(&self) -> bool {
         let mut aggregates = self.groups.iter().flat_map(|groups| &groups.aggregates);
         aggregates.any(|column| !UNORDERED.contains(&column.function.name))
     }
 
     /// The steps as text for `EXPLAIN`, last one first.
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let time =
             |word, time: Option<i64>| Some(format!(" {word} {}", crate::types::timestamp_text(time?)?));
         let seek_time = self.times.seek_time(&self.source).filter(|_| self.source.kind == SourceKind::Stream);
@@ -107,18 +107,18 @@ impl Pull {
 
 impl Groups {
     /// The columns of a group, if `HAVING` is true.
-    pub(crate) fn select(&self, cells: &Cells<'_>) -> Option<Vec<Value>> {
+    pub fn select(&self, cells: &Cells<'_>) -> Option<Vec<Value>> {
         evaluate(self.having.as_ref(), &self.columns, cells)
     }
 }
 
 /// Whether a pull query must see all rows before it has the first of its result.
-pub(crate) fn is_summary(query: &Query) -> bool {
+pub fn is_summary(query: &Query) -> bool {
     query.is_distinct || !query.order_by.is_empty() || is_grouped(query)
 }
 
 /// Plans a pull query.
-pub(crate) fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
+pub fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
     let source = catalogue.source(&query.from.name)?;
     check_clauses(query, source)?;
     let (query, predictors) = &bind(&catalogue.predictors, query);

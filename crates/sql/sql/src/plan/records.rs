@@ -7,19 +7,19 @@ use crate::types::{SqlType, Value};
 
 /// A record from Kafka.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Record<'a> {
-    pub(crate) key: Option<&'a [u8]>,
-    pub(crate) value: Option<&'a [u8]>,
-    pub(crate) headers: &'a [(Vec<u8>, Option<Vec<u8>>)],
+pub struct Record<'a> {
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
+    pub headers: &'a [(Vec<u8>, Option<Vec<u8>>)],
     /// The schemas with which key and value were written, if their formats have schemas.
-    pub(crate) schemas: [Option<&'a WriterSchema>; 2],
-    pub(crate) time: i64,
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
+    pub schemas: [Option<&'a WriterSchema>; 2],
+    pub time: i64,
+    pub partition: i32,
+    pub offset: i64,
 }
 
 /// Decodes a record. It is an error if it does not match the columns of the source.
-pub(crate) fn decode(source: &Source, record: &Record<'_>) -> Result<Row, FormatError> {
+pub fn decode(source: &Source, record: &Record<'_>) -> Result<Row, FormatError> {
     let (key, window) = match (source.window, record.key) {
         (Some(window), Some(bytes)) => {
             let (key, window) = split_window(bytes, window)?;
@@ -91,7 +91,7 @@ fn split_window(bytes: &[u8], window: KeyWindow) -> Result<(&[u8], (i64, i64)), 
 pub(crate) type EncodedKey = (Option<Vec<u8>>, Option<usize>);
 
 /// Encodes a key in the format of its source.
-pub(crate) fn encode_key(source: &Source, key: &Key) -> Result<EncodedKey, FormatError> {
+pub fn encode_key(source: &Source, key: &Key) -> Result<EncodedKey, FormatError> {
     // A single null is a null key; several are not.
     let inner = match key.values.as_slice() {
         [] | [Value::Null] => None,

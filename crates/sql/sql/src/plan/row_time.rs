@@ -9,8 +9,8 @@ use crate::types::{Pattern, SqlType, Value, parse_timestamp};
 
 /// The column that holds the time of a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RowTime {
-    pub(crate) column: String,
+pub struct RowTime {
+    pub column: String,
     slot: Slot,
     /// The pattern of a text column, by default in the system's time zone. Without a pattern, the text is ISO 8601 in UTC.
     pattern: Option<Pattern>,
@@ -55,7 +55,7 @@ impl RowTime {
     }
 
     /// The time of a row.
-    pub(crate) fn of(&self, key: &[Value], value: &[Value]) -> std::result::Result<i64, FormatError> {
+    pub fn of(&self, key: &[Value], value: &[Value]) -> std::result::Result<i64, FormatError> {
         let time = match (Cells { key, value, ..Cells::EMPTY }).get(self.slot) {
             Value::Timestamp(time) | Value::Bigint(time) => Some(time),
             Value::Text(text) => match &self.pattern {

@@ -15,13 +15,13 @@ use crate::types::{SqlType, Value};
 
 /// What a search looks for. Its result has only rows with a distance.
 #[derive(Debug)]
-pub(crate) struct Search {
+pub struct Search {
     /// The value column of the source that has the vectors.
-    pub(crate) column: usize,
-    pub(crate) vector: Vec<f64>,
-    pub(crate) metric: Metric,
+    pub column: usize,
+    pub vector: Vec<f64>,
+    pub metric: Metric,
     /// The index of the distance among the values of a row of the query.
-    pub(crate) distance: usize,
+    pub distance: usize,
     /// The number of rows that were left out since their vectors have other dimensions, and those of one of them.
     other_rows: AtomicU64,
     other_dimensions: AtomicUsize,
@@ -70,13 +70,13 @@ impl Search {
     }
 
     /// Counts rows whose vectors have other dimensions.
-    pub(crate) fn leave_out(&self, rows: usize, dimensions: usize) {
+    pub fn leave_out(&self, rows: usize, dimensions: usize) {
         self.other_rows.fetch_add(rows as u64, Ordering::Relaxed);
         self.other_dimensions.store(dimensions, Ordering::Relaxed);
     }
 
     /// Says how many rows were left out, if any.
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<String> {
         let (rows, dimensions) =
             (self.other_rows.load(Ordering::Relaxed), self.other_dimensions.load(Ordering::Relaxed));
         let own = self.vector.len();
@@ -86,5 +86,5 @@ impl Search {
     }
 
     /// How the [`warning`](Self::warning) begins.
-    pub(crate) const OTHER_SIZE: &str = "the vector of the search has";
+    pub const OTHER_SIZE: &str = "the vector of the search has";
 }

@@ -26,21 +26,21 @@ const TOTAL_KEY: (&str, &str) = ("ROWKEY", "all");
 
 /// A planned query.
 #[derive(Debug)]
-pub(crate) struct Planned {
-    pub(crate) plan: Plan,
+pub struct Planned {
+    pub plan: Plan,
     /// Whether the result is a stream or a table.
-    pub(crate) kind: SourceKind,
+    pub kind: SourceKind,
     /// The key of a persistent query's result.
     pub(crate) key: Layout,
     /// The value columns of a persistent query's result, or all columns of another query.
-    pub(crate) value: Vec<Column>,
+    pub value: Vec<Column>,
     /// For each of `value`, the index of the key column that it is: a tombstone still has its value.
-    pub(crate) key_columns: Vec<Option<usize>>,
-    pub(crate) window: Option<KeyWindow>,
+    pub key_columns: Vec<Option<usize>>,
+    pub window: Option<KeyWindow>,
     /// The source in `FROM`.
-    pub(crate) from: Arc<Source>,
-    pub(crate) reads: Vec<String>,
-    pub(crate) limit: Option<u64>,
+    pub from: Arc<Source>,
+    pub reads: Vec<String>,
+    pub limit: Option<u64>,
 }
 
 /// Where the result of a query goes.
@@ -69,12 +69,12 @@ impl<'a> Purpose<'a> {
 }
 
 /// Plans a query whose rows are sent to a client.
-pub(crate) fn plan_transient(catalogue: &Catalogue, query: &Query) -> Result<Planned> {
+pub fn plan_transient(catalogue: &Catalogue, query: &Query) -> Result<Planned> {
     plan(catalogue, query, Purpose::Client)
 }
 
 /// Plans the query of a `SOURCE TABLE`, which only fills a store for pull queries.
-pub(crate) fn plan_source_table(table: &Arc<Source>) -> Planned {
+pub fn plan_source_table(table: &Arc<Source>) -> Planned {
     Planned {
         plan: source(Plan::default(), table, &table.name, true).plan,
         kind: table.kind,

@@ -8,7 +8,7 @@ use crate::parser::{Result, StatementError};
 
 /// The rules by which a statement is planned. A stored statement keeps its rules, and so its columns, topics and state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Rules {
+pub enum Rules {
     /// Those of statements that were stored without a number.
     First = 1,
     /// Properties decide [`Settings`], several joins have at most one `ROWKEY` and use equal expressions to save repartitions, and a
@@ -18,7 +18,7 @@ pub(crate) enum Rules {
 
 impl Rules {
     /// The rules for new statements.
-    pub(crate) const LATEST: Self = Self::Second;
+    pub const LATEST: Self = Self::Second;
 }
 
 const KEY_FORMAT: &str = "ksql.persistence.default.format.key";
@@ -31,10 +31,10 @@ const COLLECT_LIMITS: [(&str, &str); 2] = [
 
 /// The rules of a statement, and its properties that the planner needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Settings {
+pub struct Settings {
     pub(crate) rules: Rules,
     /// The start of the default name of a result's topic.
-    pub(crate) topic_prefix: Option<String>,
+    pub topic_prefix: Option<String>,
     /// The default format of a new key, if the sources have the format `NONE`.
     pub(super) key_format: Option<Format>,
     /// The default of `WRAP_SINGLE_VALUE`.
@@ -45,7 +45,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// For a new statement without properties.
-    pub(crate) const DEFAULT: &Self = &Self {
+    pub const DEFAULT: &Self = &Self {
         rules: Rules::LATEST,
         topic_prefix: None,
         key_format: None,
@@ -54,7 +54,7 @@ impl Settings {
     };
 
     /// Reads the properties of a statement.
-    pub(crate) fn new(rules: Rules, properties: &BTreeMap<String, String>) -> Result<Self> {
+    pub fn new(rules: Rules, properties: &BTreeMap<String, String>) -> Result<Self> {
         let mut settings = Self { rules, ..Self::DEFAULT.clone() };
         if rules == Rules::First {
             return Ok(settings);
@@ -78,7 +78,7 @@ impl Settings {
     }
 
     /// Whether a value with this many columns has no record around it, unless `WRAP_SINGLE_VALUE` is set.
-    pub(crate) const fn unwraps(&self, format: Format, columns: usize) -> bool {
+    pub const fn unwraps(&self, format: Format, columns: usize) -> bool {
         !self.wraps_single_values && columns == 1 && format.can_unwrap()
     }
 

@@ -1,10 +1,10 @@
 //! Plans that depend on properties, or on the rules of a stored statement.
 
-use super::tests::catalogue;
 use super::{Planned, Rules, Settings, Source, plan_create_as};
 use crate::formats::Format;
 use crate::parser::ast::Statement;
 use crate::parser::parse;
+use crate::testing::catalogue;
 
 fn planned(rules: Rules, properties: &[(&str, &str)], text: &str) -> Result<(Planned, Source), String> {
     let stream = |name: &str, with: &str| {

@@ -7,24 +7,10 @@ use expect_test::{Expect, expect};
 use super::*;
 use crate::parser::ast::Statement;
 use crate::parser::{StatementError, parse};
+use crate::testing::catalogue;
 
 const PAGE_VIEWS: &str = "CREATE STREAM page_views (user_id VARCHAR, page_url VARCHAR, timestamp BIGINT, session_id VARCHAR) \
                           WITH (KAFKA_TOPIC='page-views', VALUE_FORMAT='JSON');";
-
-pub(crate) fn catalogue(statements: &[&str]) -> Catalogue {
-    let mut catalogue = Catalogue::default();
-    for text in statements {
-        let source = match parse(text).unwrap().pop() {
-            Some(Statement::CreateSource(create)) => create_source(&catalogue, &create, text).unwrap().0,
-            Some(Statement::CreateAs(create)) => {
-                plan_create_as(&catalogue, &create, text, Settings::DEFAULT).unwrap().1.source
-            }
-            other => panic!("{other:?}"),
-        };
-        catalogue.sources.insert(source.name.clone(), Arc::new(source));
-    }
-    catalogue
-}
 
 fn outcome(text: &str) -> String {
     let catalogue = catalogue(&[PAGE_VIEWS]);

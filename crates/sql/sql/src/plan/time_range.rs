@@ -8,7 +8,7 @@ use crate::parser::{Result, StatementError};
 use crate::types::{Value, parse_timestamp};
 
 /// The query with this time in place of the clock, so that all rows and servers see the same.
-pub(crate) fn at_time(query: &Query, now: i64) -> Query {
+pub fn at_time(query: &Query, now: i64) -> Query {
     let mut query = query.clone();
     for expression in query.expressions_mut() {
         *expression = expression.replaced(&mut |part| {
@@ -28,14 +28,14 @@ pub(crate) fn at_time(query: &Query, now: i64) -> Query {
 
 /// The first and the last time that a row of the result may have, in milliseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct TimeRange {
-    pub(crate) first: Option<i64>,
-    pub(crate) last: Option<i64>,
+pub struct TimeRange {
+    pub first: Option<i64>,
+    pub last: Option<i64>,
 }
 
 impl TimeRange {
     /// Finds the comparisons of `ROWTIME` with constants among the conditions that `AND` joins.
-    pub(crate) fn of(query: &Query) -> Result<Self> {
+    pub fn of(query: &Query) -> Result<Self> {
         let mut range = Self::default();
         for part in query.filter.iter().flat_map(Expr::conjuncts) {
             match &part.kind {
@@ -56,7 +56,7 @@ impl TimeRange {
     }
 
     /// The timestamp before which no record of a stream has to be read. The index of a topic does not know times in columns.
-    pub(crate) fn seek_time(&self, stream: &Source) -> Option<i64> {
+    pub fn seek_time(&self, stream: &Source) -> Option<i64> {
         self.first.filter(|time| *time > 0 && stream.row_time.is_none())
     }
 

@@ -8,12 +8,12 @@ use crate::parser::{Result, StatementError};
 
 /// A column of a query's result that has embeddings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct VectorColumn {
-    pub(crate) name: String,
+pub struct VectorColumn {
+    pub name: String,
     /// The name of the model in statements.
-    pub(crate) model: String,
+    pub model: String,
     /// The [space](crate::models::Definition::vector_space) that the model had.
-    pub(crate) space: String,
+    pub space: String,
 }
 
 fn relations(query: &Query) -> impl Iterator<Item = &Relation> {
@@ -50,7 +50,7 @@ fn origin(catalogue: &Catalogue, query: &Query, expression: &Expr) -> Option<Vec
 }
 
 /// The columns of the result of a query that a model has filled, in this query or an earlier one.
-pub(crate) fn vector_columns(catalogue: &Catalogue, query: &Query, result: &Source) -> Vec<VectorColumn> {
+pub fn vector_columns(catalogue: &Catalogue, query: &Query, result: &Source) -> Vec<VectorColumn> {
     let mut found = Vec::new();
     for item in &query.select {
         match item {
@@ -88,7 +88,7 @@ pub(crate) fn vector_columns(catalogue: &Catalogue, query: &Query, result: &Sour
 }
 
 /// Refuses a distance between the vectors of different models.
-pub(crate) fn check_vector_spaces(catalogue: &Catalogue, query: &Query) -> Result<()> {
+pub fn check_vector_spaces(catalogue: &Catalogue, query: &Query) -> Result<()> {
     let mut error = None;
     for expression in query.clone().expressions_mut() {
         expression.walk(&mut |part| {
@@ -109,12 +109,7 @@ pub(crate) fn check_vector_spaces(catalogue: &Catalogue, query: &Query) -> Resul
 }
 
 /// Refuses a query that would add the vectors of another model to a column.
-pub(crate) fn check_same_models(
-    catalogue: &Catalogue,
-    query: &Query,
-    result: &Source,
-    at: usize,
-) -> Result<()> {
+pub fn check_same_models(catalogue: &Catalogue, query: &Query, result: &Source, at: usize) -> Result<()> {
     let old = catalogue.vector_columns.get(&result.name).map_or(&[][..], Vec::as_slice);
     for new in vector_columns(catalogue, query, result) {
         if let Some(old) = old.iter().find(|old| old.name == new.name && old.space != new.space) {

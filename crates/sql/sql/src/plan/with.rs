@@ -11,23 +11,23 @@ use super::catalogue::KeyWindow;
 
 /// A parsed `WITH` clause.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct With {
-    pub(crate) topic: Option<String>,
-    pub(crate) key_format: Option<Format>,
-    pub(crate) value_format: Option<Format>,
+pub struct With {
+    pub topic: Option<String>,
+    pub key_format: Option<Format>,
+    pub value_format: Option<Format>,
     pub(crate) key_delimiter: Option<char>,
     pub(crate) value_delimiter: Option<char>,
-    pub(crate) partitions: Option<i32>,
-    pub(crate) replicas: Option<i16>,
-    pub(crate) retention_ms: Option<i64>,
-    pub(crate) cleanup_policy: Option<String>,
+    pub partitions: Option<i32>,
+    pub replicas: Option<i16>,
+    pub retention_ms: Option<i64>,
+    pub cleanup_policy: Option<String>,
     /// `HISTORY`, in milliseconds.
     pub(crate) history: Option<i64>,
     pub(crate) timestamp: Option<String>,
     pub(crate) timestamp_format: Option<String>,
-    pub(crate) wrap_single_value: Option<bool>,
-    pub(crate) key_schema: SchemaOptions,
-    pub(crate) value_schema: SchemaOptions,
+    pub wrap_single_value: Option<bool>,
+    pub key_schema: SchemaOptions,
+    pub value_schema: SchemaOptions,
     pub(crate) window: Option<KeyWindow>,
     /// The position of the clause, for errors about all of it.
     pub(crate) at: usize,
@@ -37,7 +37,7 @@ const FORMATS: &str = "AVRO, DEBEZIUM, DELIMITED, JSON, JSON_SR, KAFKA, NONE, PR
 
 impl With {
     /// Reads the properties.
-    pub(crate) fn new(properties: &Properties) -> Result<Self> {
+    pub fn new(properties: &Properties) -> Result<Self> {
         let mut with = Self { at: properties.first().map_or(0, |(name, _)| name.at), ..Self::default() };
         let (mut window_type, mut window_size) = (None, None);
         for (name, value) in properties {
@@ -151,7 +151,7 @@ impl With {
     }
 
     /// Refuses a delimiter for values of a format that has none.
-    pub(crate) fn check_value_delimiter(&self, format: Format) -> Result<()> {
+    pub fn check_value_delimiter(&self, format: Format) -> Result<()> {
         self.delimited(format, self.value_delimiter).map(drop)
     }
 
@@ -170,7 +170,7 @@ impl With {
     }
 
     /// The format of the keys of a declared stream or table.
-    pub(crate) fn source_key_format(&self) -> Format {
+    pub fn source_key_format(&self) -> Format {
         let default =
             if self.value_format == Some(Format::Debezium) { Format::Debezium } else { Format::Kafka };
         self.key_format.unwrap_or(default)

@@ -14,10 +14,7 @@ use crate::types::{SqlType, Value};
 pub(crate) const PREDICT: &str = "ML_PREDICT";
 
 /// The query with its model in place of the name in each call, and these models.
-pub(crate) fn bind(
-    predictors: &BTreeMap<String, Arc<Predictor>>,
-    query: &Query,
-) -> (Query, Vec<Arc<Predictor>>) {
+pub fn bind(predictors: &BTreeMap<String, Arc<Predictor>>, query: &Query) -> (Query, Vec<Arc<Predictor>>) {
     let (mut query, mut used) = (query.clone(), Vec::new());
     for expression in query.expressions_mut().filter(|expression| expression.calls(|name| name == PREDICT)) {
         *expression = bound(predictors, expression, &mut used);

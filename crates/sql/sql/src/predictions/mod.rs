@@ -9,5 +9,6 @@ mod signature;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::call::{PREDICT, bind, compile_call};
-pub(crate) use self::predictor::{ModelFile, Predictor, load_all};
+pub use self::call::bind;
+pub(crate) use self::call::{PREDICT, compile_call};
+pub use self::predictor::{ModelFile, Predictor, load_all};

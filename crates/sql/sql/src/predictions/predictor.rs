@@ -16,10 +16,10 @@ use crate::types::{SqlType, Value};
 
 /// The file that a `CREATE MODEL` has read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ModelFile {
-    pub(crate) path: String,
-    pub(crate) sha256: String,
-    pub(crate) signature: Signature,
+pub struct ModelFile {
+    pub path: String,
+    pub sha256: String,
+    pub signature: Signature,
 }
 
 /// The checksum of a file, and its model. An error has the remedy.
@@ -47,7 +47,7 @@ fn read(path: &str) -> std::result::Result<(String, Model), String> {
 
 impl ModelFile {
     /// The path in a statement with `PROVIDER='onnx'`; `None` for other providers.
-    pub(crate) fn path_in(create: &CreateModel) -> Result<Option<String>> {
+    pub fn path_in(create: &CreateModel) -> Result<Option<String>> {
         let text = |wanted: &str| match create.properties.iter().find(|(name, _)| name.text == wanted) {
             Some((_, PropertyValue::Text(text))) => text.as_str(),
             _ => "",
@@ -73,7 +73,7 @@ impl ModelFile {
     }
 
     /// Reads and tries a file.
-    pub(crate) fn read(path: String) -> std::result::Result<Self, String> {
+    pub fn read(path: String) -> std::result::Result<Self, String> {
         let (sha256, model) = read(&path)?;
         let file = Self { path, sha256, signature: Loaded::new(model).signature() };
         match Self::from_text(&file.to_text()) {
@@ -86,13 +86,13 @@ impl ModelFile {
     }
 
     /// The text that is stored with the statement.
-    pub(crate) fn to_text(&self) -> String {
+    pub fn to_text(&self) -> String {
         let inputs: Json =
             self.signature.inputs.iter().map(|(name, input)| json!([name, input.to_string()])).collect();
         json!({ "path": self.path, "sha256": self.sha256, "inputs": inputs, "output": self.signature.output.to_string() }).to_string()
     }
 
-    pub(crate) fn from_text(text: &str) -> Option<Self> {
+    pub fn from_text(text: &str) -> Option<Self> {
         let json: Json = serde_json::from_str(text).ok()?;
         let text = |json: &Json| json.as_str().map(str::to_owned);
         let sql_type = |json: &Json| -> Option<SqlType> {
@@ -106,8 +106,8 @@ impl ModelFile {
 }
 
 /// A model with a name. Running queries keep it when `CREATE OR REPLACE MODEL` gives it another file.
-pub(crate) struct Predictor {
-    pub(crate) name: String,
+pub struct Predictor {
+    pub name: String,
     file: RwLock<Arc<ModelFile>>,
     /// With the checksum. It stays until the next one is loaded, so that no row is without a model.
     loaded: RwLock<Option<(String, Arc<Loaded>)>>,
@@ -128,16 +128,16 @@ impl PartialEq for Predictor {
 
 impl Predictor {
     /// The file is read when a query first needs it. At a restart, a later statement may have replaced it.
-    pub(crate) fn new(name: String, file: ModelFile) -> Self {
+    pub fn new(name: String, file: ModelFile) -> Self {
         Self { name, file: RwLock::new(Arc::new(file)), loaded: RwLock::default(), loading: Mutex::default() }
     }
 
-    pub(crate) fn file(&self) -> Arc<ModelFile> {
+    pub fn file(&self) -> Arc<ModelFile> {
         Arc::clone(&self.file.read())
     }
 
     /// Whether queries that were planned for this model can use another file.
-    pub(crate) fn fits(&self, other: &ModelFile) -> bool {
+    pub fn fits(&self, other: &ModelFile) -> bool {
         let own = self.file();
         let types = |file: &ModelFile| {
             file.signature.inputs.iter().map(|(_, input)| input.clone()).collect::<Vec<_>>()
@@ -151,7 +151,7 @@ impl Predictor {
         types(&own) == types(other) && own.signature.output == other.signature.output && !has_moved
     }
 
-    pub(crate) fn replace(&self, file: ModelFile) {
+    pub fn replace(&self, file: ModelFile) {
         *self.file.write() = Arc::new(file);
     }
 
@@ -184,7 +184,7 @@ impl Predictor {
 }
 
 /// Loads the current files of the models. A query calls it before it processes rows, since a missing model must stop it.
-pub(crate) async fn load_all(predictors: &[Arc<Predictor>]) -> std::result::Result<(), String> {
+pub async fn load_all(predictors: &[Arc<Predictor>]) -> std::result::Result<(), String> {
     for predictor in predictors {
         if !predictor.is_loaded() {
             let predictor = Arc::clone(predictor);

@@ -6,10 +6,10 @@ use crate::types::{SqlType, Value};
 
 /// What a query must know of a model to be planned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Signature {
+pub struct Signature {
     /// The name and type of each argument.
-    pub(crate) inputs: Vec<(String, SqlType)>,
-    pub(crate) output: SqlType,
+    pub inputs: Vec<(String, SqlType)>,
+    pub output: SqlType,
 }
 
 /// A model with the form that its outputs have in SQL.

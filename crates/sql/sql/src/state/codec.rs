@@ -18,10 +18,10 @@ const CAPACITY_MAX: usize = 64;
 /// The bytes were not written by this crate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the bytes are not in Ottla's format: {0}")]
-pub(crate) struct CodecError(&'static str);
+pub struct CodecError(&'static str);
 
 /// Appends the encoding of values.
-pub(crate) fn write_values(out: &mut Vec<u8>, values: &[Value]) {
+pub fn write_values(out: &mut Vec<u8>, values: &[Value]) {
     for value in values {
         write(out, value);
     }
@@ -80,13 +80,13 @@ fn tagged(out: &mut Vec<u8>, tag: u8, content: &[u8]) {
 }
 
 /// Decodes values from the start of a byte slice.
-pub(crate) struct Reader<'a> {
+pub struct Reader<'a> {
     bytes: &'a [u8],
     depth: u16,
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) const fn new(bytes: &'a [u8]) -> Self {
+    pub const fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, depth: 0 }
     }
 
@@ -112,7 +112,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Decodes `count` values. Each has at least one byte.
-    pub(crate) fn values(&mut self, count: usize) -> Result<Vec<Value>, CodecError> {
+    pub fn values(&mut self, count: usize) -> Result<Vec<Value>, CodecError> {
         if count > self.bytes.len() {
             return Err(CodecError("they end too early"));
         }
@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Encodes values and their time as the value of a record.
-pub(crate) fn record(time: i64, values: &[Value]) -> Vec<u8> {
+pub fn record(time: i64, values: &[Value]) -> Vec<u8> {
     let mut out = Vec::with_capacity(32);
     out.push(VERSION);
     out.extend(time.to_be_bytes());
@@ -187,7 +187,7 @@ pub(crate) fn record(time: i64, values: &[Value]) -> Vec<u8> {
 }
 
 /// Decodes the result of [`record`].
-pub(crate) fn read_record(bytes: &[u8]) -> Result<Stored, CodecError> {
+pub fn read_record(bytes: &[u8]) -> Result<Stored, CodecError> {
     let mut reader = Reader::new(bytes);
     if reader.number()? != [VERSION] {
         return Err(CodecError("another version, or ksqlDB's own"));

@@ -23,11 +23,11 @@ use super::{Batch, Change, KeyValues, Order, StoreError, StoreId, Stored, key_be
 
 /// The specification of a store in a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct StoreSpec {
+pub struct StoreSpec {
     /// The last part of the name of its changelog topic.
-    pub(crate) name: String,
+    pub name: String,
     /// For windows: how long they are kept after their end, in milliseconds of stream time.
-    pub(crate) retention: Option<i64>,
+    pub retention: Option<i64>,
 }
 
 /// The maximum number of stores of a task, since the first byte has their numbers.
@@ -43,20 +43,20 @@ const CHECKPOINT: &[u8] = &[0];
 
 /// The positions in the changelog topics up to which the entries are complete.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Checkpoint {
+pub struct Checkpoint {
     /// When it was written, in milliseconds since 1970.
-    pub(crate) written_at: i64,
+    pub written_at: i64,
     /// By store.
-    pub(crate) positions: Vec<Position>,
+    pub positions: Vec<Position>,
 }
 
 /// A position in a changelog topic.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Position {
+pub struct Position {
     /// The id of the topic, which changes if the topic is deleted and created again.
-    pub(crate) topic_id: [u8; 16],
+    pub topic_id: [u8; 16],
     /// The offset of the next record.
-    pub(crate) offset: i64,
+    pub offset: i64,
 }
 
 impl Checkpoint {
@@ -86,7 +86,7 @@ type ReadValue<'a> = dyn Fn() -> Result<Stored, StoreError> + 'a;
 
 /// The committed entries of a task, for its operators and for pull queries.
 #[derive(Debug, Clone)]
-pub(crate) struct Committed {
+pub struct Committed {
     entries: Arc<dyn KeyValues>,
     /// Each was added by the first search in its column.
     indexes: Arc<Mutex<Vec<Arc<VectorIndex>>>>,
@@ -123,7 +123,7 @@ impl Committed {
         Self { entries, indexes: Arc::default() }
     }
 
-    pub(crate) fn get(&self, store: StoreId, key: &[u8]) -> Result<Option<Stored>, StoreError> {
+    pub fn get(&self, store: StoreId, key: &[u8]) -> Result<Option<Stored>, StoreError> {
         let mut short = [0; SHORT_KEY_BYTES];
         if let Some((first, rest)) = short.get_mut(..=key.len()).and_then(<[u8]>::split_first_mut) {
             *first = entry_prefix(store);
@@ -147,7 +147,7 @@ impl Committed {
     }
 
     /// Calls `each` with the entries whose keys have a prefix, until it returns `false`.
-    pub(crate) fn with_prefix(
+    pub fn with_prefix(
         &self,
         store: StoreId,
         prefix: &[u8],
@@ -170,7 +170,7 @@ impl Committed {
         failure.map_or(Ok(()), Err)
     }
 
-    pub(crate) fn checkpoint(&self) -> Result<Option<Checkpoint>, StoreError> {
+    pub fn checkpoint(&self) -> Result<Option<Checkpoint>, StoreError> {
         Ok(self.entries.get(CHECKPOINT)?.as_deref().and_then(Checkpoint::from_bytes))
     }
 
@@ -212,7 +212,7 @@ impl Committed {
     }
 
     /// The index of a column. If it has none yet, `new` makes one, which learns all later changes.
-    pub(crate) fn vector_index(&self, column: usize, new: impl FnOnce() -> VectorIndex) -> Arc<VectorIndex> {
+    pub fn vector_index(&self, column: usize, new: impl FnOnce() -> VectorIndex) -> Arc<VectorIndex> {
         let mut indexes = self.indexes.lock();
         let position = indexes.iter().position(|index| index.column == column).unwrap_or_else(|| {
             indexes.push(Arc::new(new()));
@@ -262,12 +262,12 @@ impl Committed {
     }
 
     /// Another process has taken over the task.
-    pub(crate) fn leave(&self, now: Instant) {
+    pub fn leave(&self, now: Instant) {
         self.entries.leave(now);
     }
 
     /// Deletes all entries.
-    pub(crate) fn clear(&self) -> Result<(), StoreError> {
+    pub fn clear(&self) -> Result<(), StoreError> {
         let mut from = Vec::new();
         loop {
             let mut batch = Vec::new();

@@ -63,7 +63,7 @@ enum Location {
 
 /// The state of all tasks of a process. The first task opens or creates the database.
 #[derive(Debug)]
-pub(crate) struct StateDirectory {
+pub struct StateDirectory {
     path: PathBuf,
     memory: u64,
     opened: Mutex<Option<Arc<Shared>>>,
@@ -178,7 +178,7 @@ impl Shared {
 
 impl StateDirectory {
     /// Uses about `memory` bytes for the cache and the memtables.
-    pub(crate) fn new(path: impl Into<PathBuf>, memory: u64) -> Self {
+    pub fn new(path: impl Into<PathBuf>, memory: u64) -> Self {
         Self { path: path.into(), memory, opened: Mutex::default() }
     }
 
@@ -200,12 +200,12 @@ impl StateDirectory {
     }
 
     /// Opens an existing database, so that the first task does not have to wait for it.
-    pub(crate) fn prepare(&self) -> Result<(), StoreError> {
+    pub fn prepare(&self) -> Result<(), StoreError> {
         if self.path.exists() { self.shared().map(drop) } else { Ok(()) }
     }
 
     /// Opens the entries of a task. The previous owner can no longer write.
-    pub(crate) fn task(&self, name: &str) -> Result<Arc<dyn KeyValues>, StoreError> {
+    pub fn task(&self, name: &str) -> Result<Arc<dyn KeyValues>, StoreError> {
         let shared = self.shared()?;
         let mut leases = shared.leases.lock();
         let lease = match leases.get(name) {
@@ -223,7 +223,7 @@ impl StateDirectory {
     }
 
     /// Deletes the tasks that other processes have run for longer than the retention time.
-    pub(crate) fn sweep(&self, now: Instant) -> Result<(), StoreError> {
+    pub fn sweep(&self, now: Instant) -> Result<(), StoreError> {
         let Some(shared) = self.opened.lock().clone() else { return Ok(()) };
         let mut expired = Vec::new();
         for (name, lease) in shared.leases.lock().iter_mut() {
@@ -239,7 +239,7 @@ impl StateDirectory {
     }
 
     /// Deletes all tasks of a query. Their names are `QUERY/PARTITION`.
-    pub(crate) fn delete_query(&self, query: &str) -> Result<(), StoreError> {
+    pub fn delete_query(&self, query: &str) -> Result<(), StoreError> {
         let shared = self.shared()?;
         let is_of_query = |name: &&String| name.rsplit_once('/').is_some_and(|(other, _)| other == query);
         let names: Vec<String> = shared.leases.lock().keys().filter(is_of_query).cloned().collect();

@@ -12,7 +12,7 @@ const ENTRY_BYTES: usize = 100;
 
 /// A key-value store in memory, for push queries.
 #[derive(Debug)]
-pub(crate) struct Memory {
+pub struct Memory {
     entries: RwLock<Entries>,
     bytes_max: usize,
 }
@@ -25,7 +25,7 @@ struct Entries {
 
 impl Memory {
     /// Writes fail once the entries use more than about `bytes_max` bytes.
-    pub(crate) fn new(bytes_max: usize) -> Self {
+    pub fn new(bytes_max: usize) -> Self {
         Self { entries: RwLock::default(), bytes_max }
     }
 }

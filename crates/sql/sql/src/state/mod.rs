@@ -6,7 +6,7 @@
 //! both, and for changelog topics.
 
 mod changes;
-pub(crate) mod codec;
+pub mod codec;
 mod committed;
 mod disk;
 mod memory;
@@ -20,22 +20,23 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::time::Instant;
 
-pub(crate) use self::committed::{Checkpoint, Committed, Position, StoreSpec};
-pub(crate) use self::disk::StateDirectory;
-pub(crate) use self::memory::Memory;
-pub(crate) use self::task_state::{Change, TaskState};
-pub(crate) use self::vector_index::{VectorIndex, VectorMemory};
+pub(crate) use self::committed::StoreSpec;
+pub use self::committed::{Checkpoint, Committed, Position};
+pub use self::disk::StateDirectory;
+pub use self::memory::Memory;
+pub use self::task_state::{Change, TaskState};
+pub use self::vector_index::{VectorIndex, VectorMemory};
 use crate::types::Value;
 
 /// The number of a store in its task.
-pub(crate) type StoreId = usize;
+pub type StoreId = usize;
 
 /// An entry of a store.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Stored {
+pub struct Stored {
     /// The time of the latest record that contributed to the values.
-    pub(crate) time: i64,
-    pub(crate) values: Vec<Value>,
+    pub time: i64,
+    pub values: Vec<Value>,
 }
 
 /// The lowest key after all keys with a prefix.
@@ -54,7 +55,7 @@ pub(crate) fn key_behind(prefix: &[u8]) -> Vec<u8> {
 ///
 /// Deleted entries stay on disk for a while, and scans still have to skip them. So each scan has an end: the end of the
 /// window of its row.
-pub(crate) trait State {
+pub trait State {
     fn get(&self, store: StoreId, key: &[u8]) -> Option<Stored>;
 
     /// Like [`get`](Self::get), for an entry that the caller [writes](Self::put) next. Until then it has no values.
@@ -78,7 +79,7 @@ pub(crate) trait State {
 /// State cannot be read or written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read or write the state of the query: {0}")]
-pub(crate) struct StoreError(pub(crate) String);
+pub struct StoreError(pub(crate) String);
 
 fn stored(bytes: &[u8]) -> Result<Stored, StoreError> {
     codec::read_record(bytes).map_err(|error| StoreError(error.to_string()))
@@ -86,16 +87,16 @@ fn stored(bytes: &[u8]) -> Result<Stored, StoreError> {
 
 /// The order of a scan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Order {
+pub enum Order {
     LowestFirst,
     HighestFirst,
 }
 
 /// Keys with their new values; `None` deletes an entry.
-pub(crate) type Batch = Vec<(Vec<u8>, Option<Vec<u8>>)>;
+pub type Batch = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 
 /// An ordered key-value store.
-pub(crate) trait KeyValues: Debug + Send + Sync {
+pub trait KeyValues: Debug + Send + Sync {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
 
     /// Calls `each` with the entries in a range of keys, until it returns `false`. `each` must not write.

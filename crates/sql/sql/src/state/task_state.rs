@@ -12,10 +12,10 @@ use crate::types::Value;
 
 /// A changed entry, as in the changelog. The value is `None` if it was deleted.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Change {
-    pub(crate) store: StoreId,
-    pub(crate) key: Vec<u8>,
-    pub(crate) value: Option<Vec<u8>>,
+pub struct Change {
+    pub store: StoreId,
+    pub key: Vec<u8>,
+    pub value: Option<Vec<u8>>,
 }
 
 /// The overhead of an entry.
@@ -58,7 +58,7 @@ impl Buffer {
 
 /// The stores of a task.
 #[derive(Debug)]
-pub(crate) struct TaskState {
+pub struct TaskState {
     specs: Vec<StoreSpec>,
     committed: Committed,
     buffers: Vec<Buffer>,
@@ -70,7 +70,7 @@ pub(crate) struct TaskState {
 }
 
 impl TaskState {
-    pub(crate) fn new(specs: Vec<StoreSpec>, entries: Arc<dyn KeyValues>) -> Self {
+    pub fn new(specs: Vec<StoreSpec>, entries: Arc<dyn KeyValues>) -> Self {
         let buffer =
             |_| Buffer { lowest: Some(Vec::new()), oldest: i64::MIN, latest: i64::MIN, ..Buffer::default() };
         Self {
@@ -84,12 +84,12 @@ impl TaskState {
     }
 
     /// The committed entries, which change with each commit.
-    pub(crate) fn committed(&self) -> Committed {
+    pub fn committed(&self) -> Committed {
         self.committed.clone()
     }
 
     /// Takes the first read error.
-    pub(crate) fn take_failure(&mut self) -> Option<StoreError> {
+    pub fn take_failure(&mut self) -> Option<StoreError> {
         self.failure.get_mut().take()
     }
 
@@ -121,14 +121,14 @@ impl TaskState {
     }
 
     /// Writes changes from the changelogs, with the new checkpoint.
-    pub(crate) fn restore(&mut self, changes: Vec<Change>, checkpoint: Checkpoint) -> Result<(), StoreError> {
+    pub fn restore(&mut self, changes: Vec<Change>, checkpoint: Checkpoint) -> Result<(), StoreError> {
         self.committed.write(&self.specs, changes.into_iter(), Vec::new(), Some(&checkpoint))?;
         self.checkpoint = checkpoint;
         Ok(())
     }
 
     /// The changelog of a store has all changes before this offset.
-    pub(crate) fn set_changelog_offset(&mut self, store: StoreId, offset: i64, now: i64) {
+    pub fn set_changelog_offset(&mut self, store: StoreId, offset: i64, now: i64) {
         self.checkpoint.written_at = now;
         if let Some(position) = self.checkpoint.positions.get_mut(store) {
             position.offset = position.offset.max(offset);
@@ -136,12 +136,12 @@ impl TaskState {
     }
 
     /// About how much memory the uncommitted changes use.
-    pub(crate) const fn buffered_bytes(&self) -> usize {
+    pub const fn buffered_bytes(&self) -> usize {
         self.buffered_bytes
     }
 
     /// The uncommitted changes for the changelog, with each key once.
-    pub(crate) fn changes(&mut self) -> impl Iterator<Item = (StoreId, &[u8], Option<&[u8]>)> {
+    pub fn changes(&mut self) -> impl Iterator<Item = (StoreId, &[u8], Option<&[u8]>)> {
         self.buffers
             .iter_mut()
             .enumerate()
@@ -150,7 +150,7 @@ impl TaskState {
 
     /// Writes the changes to the committed entries, once the changelog has them. Deletes the windows that have expired
     /// by `stream_time`.
-    pub(crate) fn commit(&mut self, stream_time: i64) -> Result<(), StoreError> {
+    pub fn commit(&mut self, stream_time: i64) -> Result<(), StoreError> {
         self.buffered_bytes = 0;
         let count: usize = self.buffers.iter().map(|buffer| buffer.changes.len()).sum();
         if count > 0 {

@@ -1,55 +1,12 @@
 //! Tests of state. Most run in memory and on disk.
 
-use std::collections::BTreeMap;
-use std::ops::{Bound, Range};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::*;
-
-/// A store whose deleted entries stay and must be skipped by scans, as on disk.
-#[derive(Debug, Default)]
-pub(crate) struct TombstoneStore {
-    entries: Mutex<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
-    /// The number of scanned entries, including deleted ones.
-    pub(crate) scanned: AtomicUsize,
-}
-
-impl KeyValues for TombstoneStore {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        Ok(self.entries.lock().get(key).cloned().flatten())
-    }
-
-    fn scan(
-        &self,
-        keys: Range<&[u8]>,
-        order: Order,
-        each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), StoreError> {
-        let entries = self.entries.lock();
-        let mut found = entries.range::<[u8], _>((Bound::Included(keys.start), Bound::Excluded(keys.end)));
-        let mut next = || match order {
-            Order::LowestFirst => found.next(),
-            Order::HighestFirst => found.next_back(),
-        };
-        while let Some((key, value)) = next() {
-            self.scanned.fetch_add(1, Ordering::Relaxed);
-            if value.as_ref().is_some_and(|value| !each(key, value)) {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        self.entries.lock().extend(batch);
-        Ok(())
-    }
-}
+use crate::testing::TombstoneStore;
 
 /// The state of a task in memory. Its stores keep windows for 10 ms.
 pub(crate) fn state(stores: usize) -> TaskState {

@@ -17,13 +17,13 @@ const KEY_BYTES: usize = 56;
 
 /// The memory for all indexes of a process.
 #[derive(Debug)]
-pub(crate) struct VectorMemory {
-    pub(crate) bytes_max: u64,
+pub struct VectorMemory {
+    pub bytes_max: u64,
     used: AtomicU64,
 }
 
 impl VectorMemory {
-    pub(crate) const fn new(bytes_max: u64) -> Self {
+    pub const fn new(bytes_max: u64) -> Self {
         Self { bytes_max, used: AtomicU64::new(0) }
     }
 
@@ -36,7 +36,7 @@ impl VectorMemory {
 type ReadVector = dyn Fn(&[u8], Stored) -> Option<Vec<f64>> + Send + Sync;
 
 /// The index of a column in one partition.
-pub(crate) struct VectorIndex {
+pub struct VectorIndex {
     pub(super) store: StoreId,
     pub(super) column: usize,
     read_vector: Box<ReadVector>,
@@ -100,16 +100,16 @@ impl fmt::Debug for VectorIndex {
 }
 
 /// The rows of an index for one query.
-pub(crate) struct Nearest<'a> {
+pub struct Nearest<'a> {
     /// The keys, each with the lowest distance that it may have, lowest first.
-    pub(crate) keys: &'a mut dyn Iterator<Item = (f64, &'a [u8])>,
-    pub(crate) count: usize,
+    pub keys: &'a mut dyn Iterator<Item = (f64, &'a [u8])>,
+    pub count: usize,
     /// The number of rows with each size of vectors besides that of the query.
-    pub(crate) other_sizes: Vec<(usize, usize)>,
+    pub other_sizes: Vec<(usize, usize)>,
 }
 
 impl VectorIndex {
-    pub(crate) fn new(
+    pub fn new(
         store: StoreId,
         column: usize,
         memory: Arc<VectorMemory>,
@@ -165,7 +165,7 @@ impl VectorIndex {
     }
 
     /// Calls `search` with the rows of the index, which has all commits so far. Returns `None` if they do not fit into the memory.
-    pub(crate) fn search<T>(
+    pub fn search<T>(
         &self,
         entries: &Committed,
         (query, metric): (&[f64], Metric),

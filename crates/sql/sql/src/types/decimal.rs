@@ -11,7 +11,7 @@ pub(crate) const PRECISION_MAX: u32 = 38;
 /// Packed, so that a [`Value`](super::Value) has 32 bytes instead of 48.
 #[repr(Rust, packed(8))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Decimal {
+pub struct Decimal {
     pub(crate) digits: i128,
     pub(crate) scale: u32,
 }

@@ -12,13 +12,15 @@ use std::fmt;
 pub(crate) use self::cast::{cast, is_castable, parse_value};
 pub(crate) use self::decimal::{Decimal, PRECISION_MAX};
 pub(crate) use self::pattern::{Pattern, time_zone};
-pub(crate) use self::text::{base64, double_text, from_base64};
-pub(crate) use self::time::{date_text, parse_date, parse_time, parse_timestamp, time_text, timestamp_text};
-pub(crate) use self::value::Value;
+pub(crate) use self::text::double_text;
+pub use self::text::{base64, from_base64};
+pub use self::time::timestamp_text;
+pub(crate) use self::time::{date_text, parse_date, parse_time, parse_timestamp, time_text};
+pub use self::value::Value;
 
 /// An SQL type.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum SqlType {
+pub enum SqlType {
     Boolean,
     /// 32 bits.
     Integer,
@@ -66,7 +68,7 @@ impl SqlType {
     }
 
     /// The type without its parameters, as in JSON responses.
-    pub(crate) const fn base_name(&self) -> &'static str {
+    pub const fn base_name(&self) -> &'static str {
         match self {
             Self::Boolean => "BOOLEAN",
             Self::Integer => "INTEGER",

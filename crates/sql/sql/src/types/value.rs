@@ -15,7 +15,7 @@ fn compare_decimal(double: f64, decimal: &Decimal) -> Option<Ordering> {
 
 /// A value of some type, or null.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Value {
+pub enum Value {
     Null,
     Boolean(bool),
     Integer(i32),
@@ -38,20 +38,20 @@ pub(crate) enum Value {
 const _: () = assert!(size_of::<Value>() == 32);
 
 impl Value {
-    pub(crate) fn text(text: impl AsRef<str>) -> Self {
+    pub fn text(text: impl AsRef<str>) -> Self {
         Self::Text(Arc::from(text.as_ref()))
     }
 
-    pub(crate) const fn is_null(&self) -> bool {
+    pub const fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
 
-    pub(crate) fn as_text(&self) -> Option<&str> {
+    pub fn as_text(&self) -> Option<&str> {
         if let Self::Text(text) = self { Some(text) } else { None }
     }
 
     /// An `INTEGER` or `BIGINT`.
-    pub(crate) const fn as_whole(&self) -> Option<i64> {
+    pub const fn as_whole(&self) -> Option<i64> {
         match self {
             Self::Integer(number) => Some(*number as i64),
             Self::Bigint(number) => Some(*number),
@@ -60,7 +60,7 @@ impl Value {
     }
 
     /// Any number, rounded to a double.
-    pub(crate) fn as_double(&self) -> Option<f64> {
+    pub fn as_double(&self) -> Option<f64> {
         match self {
             Self::Double(number) => Some(*number),
             Self::Decimal(number) => Some(number.to_f64()),
@@ -76,7 +76,7 @@ impl Value {
     }
 
     /// The order of two values, or `None` if they cannot be compared. Numbers may have different types.
-    pub(crate) fn compare(&self, other: &Self) -> Option<Ordering> {
+    pub fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Text(left), Self::Text(right)) => Some(left.cmp(right)),
             (Self::Boolean(left), Self::Boolean(right)) => Some(left.cmp(right)),

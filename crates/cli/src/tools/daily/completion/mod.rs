@@ -1,7 +1,9 @@
 //! `completion`: prints scripts that complete command lines in a shell. They ask the binary for the proposals, so that
 //! they always match its version.
 
-use crate::frame::{Arguments, COMPLETE, Console, Operand, Run, Stop, Syntax, Tool};
+use ottla_cli_frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool};
+
+use crate::completion::COMPLETE;
 use crate::tools::TOOLS;
 
 pub(crate) const TOOL: Tool = Tool {

@@ -7,6 +7,11 @@ mod table;
 use std::time::Duration;
 
 use jiff::Zoned;
+use ottla_cli_frame::schemas::Decoder;
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run,
+    Service, Stop, StopSignal, StopSignals, Syntax, TIMEOUT, Tool, reader_gone,
+};
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError};
 use ottla_client::{Address, Admin, TopicPartition};
@@ -14,11 +19,6 @@ use ottla_record::Offset;
 
 use super::table_output::{FORMAT, OUTPUT};
 use super::topic_names::partitions_of;
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run,
-    Service, Stop, StopSignal, StopSignals, Syntax, TIMEOUT, Tool, reader_gone,
-};
-use crate::schemas::Decoder;
 use printer::Printer;
 use start::{Offsets, Start};
 
@@ -334,13 +334,4 @@ async fn ends_with_open_transactions(admin: &Admin, partitions: &[TopicPartition
     let asked = partitions.iter().map(|partition| (partition.clone(), OffsetSpec::Latest)).collect();
     let found = admin.list_offsets(asked, IsolationLevel::ReadUncommitted).await;
     found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.offset))).collect()
-}
-
-impl From<ConsumerError> for Stop {
-    fn from(error: ConsumerError) -> Self {
-        match error {
-            ConsumerError::Client(error) => error.into(),
-            other => Self::Message(other.to_string()),
-        }
-    }
 }

@@ -4,6 +4,8 @@ use std::io::{self, Write};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use ottla_cli_frame::schemas::Decoder;
+use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord, ConsumerRecords};
 use regex::bytes::Regex;
@@ -11,8 +13,6 @@ use regex::bytes::Regex;
 use super::start::Offsets;
 use super::table::RecordTable;
 use super::{COUNT, GREP, JSON, KEY, KEY_SEPARATOR, METADATA, POLL_TIMEOUT};
-use crate::frame::{Arguments, Console, Stop};
-use crate::schemas::Decoder;
 use crate::tools::daily::record_json;
 use crate::tools::daily::record_json::Decoded;
 use crate::tools::daily::table_output::TableOutput;

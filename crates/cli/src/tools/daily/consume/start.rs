@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use jiff::{Timestamp, Zoned};
+use ottla_cli_frame::times::{EXAMPLES, has_open_zone, in_both_zones, parse_time};
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerError};
 use ottla_record::Offset;
-
-use crate::times::{EXAMPLES, has_open_zone, in_both_zones, parse_time};
 
 /// The least number that is taken for a time in milliseconds: one of 2001.
 const MILLISECONDS_MIN: i64 = 1_000_000_000_000;

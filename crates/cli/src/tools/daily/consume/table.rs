@@ -3,11 +3,11 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
+use ottla_cli_frame::{Console, Stop};
 use ottla_client::consumer::ConsumerRecord;
 use ottla_schema::{Comments, Json};
 use ottla_table_files::{Cell, Column, ColumnType, Format, ObjectTable};
 
-use crate::frame::{Console, Stop};
 use crate::tools::daily::record_json::Decoded;
 use crate::tools::daily::table_output::TableOutput;
 

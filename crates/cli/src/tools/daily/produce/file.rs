@@ -7,14 +7,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp as Time;
+use ottla_cli_frame::{Console, Stop, StopSignals};
 use ottla_client::Admin;
 use ottla_client::admin::{ConfigResource, ConfigResourceType, DescribeConfigsOptions};
 use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
 use ottla_record::{Header, Timestamp};
 use ottla_table_files::{Progress, ReadError, ReadOptions, Record, TableFile};
 use tokio::sync::{mpsc, oneshot};
-
-use crate::frame::{Console, Stop, StopSignals};
 
 /// The reading thread hands over records in batches of about this size, and is two of them ahead at most.
 const BATCH_BYTES: usize = 128 << 10;

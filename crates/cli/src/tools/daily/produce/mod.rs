@@ -5,6 +5,11 @@ mod options;
 
 use std::borrow::Cow;
 
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run, Stop,
+    Syntax, TIMEOUT, Tool,
+};
+use ottla_cli_kafka::console_producer::{LineRecord, RecordReader, Session, ToolStyle, line_reader};
 use ottla_client::Admin;
 use ottla_client::producer::{Producer, ProducerConfig};
 
@@ -15,11 +20,6 @@ use self::options::{
 };
 use super::record_json;
 use super::topic_names::ensure_exists;
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run, Stop,
-    Syntax, TIMEOUT, Tool,
-};
-use crate::tools::kafka::console_producer::{LineRecord, RecordReader, Session, ToolStyle, line_reader};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "produce",

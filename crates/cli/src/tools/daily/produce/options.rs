@@ -2,10 +2,10 @@
 
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
+use ottla_cli_frame::{Arguments, OptionSpec, Stop};
 use ottla_table_files::{DateOrder, DecimalMark, ReadOptions};
 
 use super::KEY;
-use crate::frame::{Arguments, OptionSpec, Stop};
 
 pub(super) const FILE: OptionSpec = OptionSpec::value(
     "file",

@@ -5,7 +5,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use ottla_balance::{Cluster, PartitionId, Tolerance};
-use ottla_broker::Node;
+use ottla_broker_server::Node;
+use ottla_cli_kafka::reassign_partitions::throttles::broker;
 use ottla_client::Admin;
 use ottla_client::admin::DescribeClusterOptions;
 use tokio::time::{Instant, sleep};
@@ -14,7 +15,6 @@ use super::command::REQUEST_MAX;
 use super::run::Run;
 use super::survey::Survey;
 use super::throttle::{self, Owner, Throttle};
-use crate::tools::kafka::reassign_partitions::throttles::broker;
 
 /// How often the node looks at its configuration and at the list of brokers.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use ottla_balance::{BrokerState, Move, Plan};
+use ottla_cli_frame::config_units::bytes_per_second;
+use ottla_cli_frame::{Arguments, Console, Stop, StopSignal, StopSignals, confirm};
 use ottla_client::Admin;
 use tokio::time::Instant;
 
@@ -13,8 +15,6 @@ use super::run::Run;
 use super::survey::Survey;
 use super::throttle::{Owner, Throttle};
 use super::{DRY_RUN, LIST, THROTTLE};
-use crate::config_units::bytes_per_second;
-use crate::frame::{Arguments, Console, Stop, StopSignal, StopSignals, confirm};
 
 /// The time limit of one request. A run repeats those that fail.
 pub(super) const REQUEST_MAX: Duration = Duration::from_secs(15);

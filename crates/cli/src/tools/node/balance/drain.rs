@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, anyhow};
 use ottla_balance::{BrokerState, Obstacle, Plan};
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Stop};
+use ottla_cli_kafka::reassign_partitions::throttles::{broker, delete, set};
 use ottla_client::Admin;
 use ottla_client::admin::{ConfigChange, ConfigSource};
 
 use super::command::Command;
 use super::survey::Survey;
 use super::{CANCEL, report, throttle};
-use crate::frame::{Arguments, Console, OptionSpec, Stop};
-use crate::tools::kafka::reassign_partitions::throttles::{broker, delete, set};
 
 pub(super) const UNREGISTER: OptionSpec = OptionSpec::flag(
     "unregister",

@@ -17,10 +17,11 @@ use ottla_balance::{Plan, Tolerance};
 pub(crate) use auto::keep_balanced;
 pub(crate) use residency::RESIDENCY;
 
-use crate::frame::{
+use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
     Tool, YES,
 };
+
 use command::Command;
 use survey::Survey;
 

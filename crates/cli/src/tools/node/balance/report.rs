@@ -5,11 +5,11 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use ottla_balance::{BrokerLoad, BrokerState, Cluster, Move, Obstacle, Plan};
+use ottla_cli_frame::{Column, Console, write_columns};
 use tokio::time::Instant;
 
 use super::run::Run;
 use super::survey::Survey;
-use crate::frame::{Column, Console, write_columns};
 use crate::tools::node::disk;
 
 /// Time between two lines of progress, unless a terminal can overwrite one.

@@ -5,6 +5,10 @@ use std::io::{self, Write};
 
 use anyhow::Context;
 use ottla_balance::{PartitionId, Tolerance};
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Run, Stop, Syntax, TIMEOUT, Tool,
+    write_columns,
+};
 use ottla_client::admin::GroupFilter;
 use ottla_client::{Admin, Target};
 use ottla_mirror::listed;
@@ -15,10 +19,6 @@ use ottla_wire::api::describe_cluster::DescribeClusterRequest;
 
 use super::report::{count, obstacles, size};
 use super::survey::Survey;
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Run, Stop, Syntax, TIMEOUT, Tool,
-    write_columns,
-};
 
 /// The group of an SQL query begins with this, and its internal topics begin with the group.
 const SQL_GROUPS: &str = "_confluent-ksql-";

@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use futures_util::future::join_all;
 use ottla_balance::messages::TrafficReport;
 use ottla_balance::{Broker, BrokerState, Cluster, Disk, Move, Partition, PartitionId, Traffic};
+use ottla_cli_kafka::reassign_partitions::throttles;
 use ottla_client::admin::{
     ConfigEntry, ConfigResource, ConfigResourceType, DescribeClusterOptions, DescribeTopicsOptions,
     Reassignment, TopicSelector,
@@ -21,7 +22,6 @@ use ottla_wire::{ErrorCode, KafkaString};
 use tokio::time::Instant;
 
 use super::throttle::describe;
-use crate::tools::kafka::reassign_partitions::throttles;
 
 const TIERED: &str = "remote.storage.enable";
 

@@ -9,6 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use ottla_balance::{Move, PartitionId};
+use ottla_cli_kafka::reassign_partitions::throttles::{
+    FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, broker, delete, set, topic,
+};
 use ottla_client::Admin;
 use ottla_client::admin::{
     AlterConfigsOptions, AlterOperation, ConfigChange, ConfigEntry, ConfigResource, ConfigSource,
@@ -17,9 +20,6 @@ use ottla_client::admin::{
 use ottla_wire::{ErrorCode, KafkaString};
 
 use super::survey::{Survey, id_of};
-use crate::tools::kafka::reassign_partitions::throttles::{
-    FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, broker, delete, set, topic,
-};
 
 /// The key of each rate, and that of its mark, whose value is such as `auto:52428800`. Nodes only store the marks, as
 /// `balance_leader_mark` and `balance_follower_mark`.

@@ -3,13 +3,13 @@
 use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 
 use anyhow::{Context, bail, ensure};
+use ottla_cli_frame::random::{random_bytes, random_uuid};
 use ottla_config::ServerConfig;
 use ottla_io::{Clock, RealDisk, SystemClock};
 use ottla_quorum::storage::{DirectoriesError, ExpectedNode, Formatter, InitialControllers, LogDirectories};
 use ottla_record::Timestamp;
 
 use super::DEFAULT_CLUSTER_ID;
-use crate::random::{random_bytes, random_uuid};
 
 /// Formats the directories for the cluster `cluster_id`, or else for the default one, and returns its id.
 ///

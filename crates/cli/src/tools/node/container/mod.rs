@@ -18,8 +18,9 @@ use std::{env, fs};
 use anyhow::{Context, anyhow};
 
 pub(super) use self::format::is_this_machine;
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
+
 use super::server::{self, LOG_FORMAT, LOG_LEVEL};
-use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "container",

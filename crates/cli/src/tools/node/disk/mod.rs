@@ -6,16 +6,16 @@ mod segments;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
+    TIMEOUT, Tool, write_columns,
+};
 use ottla_client::admin::{DescribeClusterOptions, LogDir};
 use ottla_client::{Admin, TopicPartition};
 use ottla_console::Tiers;
 use ottla_wire::{ErrorCode, KafkaString};
 
 use self::remote::RemoteUsage;
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
-    TIMEOUT, Tool, write_columns,
-};
 use crate::tools::daily::topic_names::ensure_exists;
 
 const ORPHANS: OptionSpec = OptionSpec::value(

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use anyhow::anyhow;
+use ottla_cli_frame::{Column, Console, Stop, write_columns};
 use ottla_client::Admin;
 use ottla_object_stores::{Store, StoreSettings};
 use ottla_tiered::{Catalog, Format, Layout, RemoteSegment, SegmentState};
@@ -12,7 +13,6 @@ use ottla_tiered::{Catalog, Format, Layout, RemoteSegment, SegmentState};
 use super::remote::printable;
 use super::segments::SegmentReader;
 use super::size;
-use crate::frame::{Column, Console, Stop, write_columns};
 
 /// The key and the bytes of an object.
 type Object = (String, u64);

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use jiff::tz::TimeZone;
+use ottla_cli_frame::java::format_date;
+use ottla_cli_frame::{Column, Console, write_columns};
 use ottla_client::admin::{
     ConfigResource, ConfigResourceType, DescribeConfigsOptions, Results, TopicListing,
 };
@@ -14,8 +16,6 @@ use ottla_wire::KafkaString;
 
 use super::segments::SegmentReader;
 use super::{Disk, size};
-use crate::frame::{Column, Console, write_columns};
-use crate::java::format_date;
 
 /// What lies in the store.
 #[derive(Debug, Default, PartialEq, Eq)]

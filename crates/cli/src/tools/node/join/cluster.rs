@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
+use ottla_cli_frame::membership::{Membership, describe_all_topics};
 use ottla_client::admin::{
     ConfigEntry, ConfigResource, ConfigResourceType, ConfigSource, DescribeConfigsOptions, TopicDescription,
 };
 use ottla_client::{Address, Admin};
 use ottla_record::Timestamp;
-
-use crate::membership::{Membership, describe_all_topics};
 
 /// A node that runs fetches metadata twice a second.
 const SILENCE_MIN: Duration = Duration::from_millis(1500);
@@ -157,8 +156,9 @@ fn liveness(first: &Membership, now: &Membership, elapsed: Duration, id: i32) ->
 
 #[cfg(test)]
 pub(super) mod tests {
+    use ottla_cli_frame::membership::testing::{NOW, three_nodes, topic};
+
     use super::*;
-    use crate::membership::testing::{NOW, three_nodes, topic};
 
     /// Three nodes with static voters. `more` has further settings of node 1.
     pub(in super::super) fn cluster(more: &[(&str, Option<&str>)]) -> Cluster {

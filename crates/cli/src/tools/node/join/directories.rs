@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail};
+use ottla_cli_frame::random::random_bytes;
 use ottla_config::ServerConfig;
 use ottla_io::{Clock, RealDisk, SystemClock};
 use ottla_log::meta_properties::MetaProperties;
@@ -12,8 +13,6 @@ use ottla_quorum::metadata::METADATA_LOG_DIR_NAME;
 use ottla_quorum::storage::{DirectoriesError, ExpectedNode, Formatter, LogDirectories};
 use ottla_record::Timestamp;
 use ottla_wire::Uuid;
-
-use crate::random::random_bytes;
 
 pub(super) struct Directories<'a> {
     config: &'a ServerConfig,

@@ -18,7 +18,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail};
-use ottla_broker::{NodeOptions, StartCheck};
+use ottla_broker_server::{NodeOptions, StartCheck};
+use ottla_cli_frame::membership::partitions_on;
+use ottla_cli_frame::times::parse_duration;
+use ottla_cli_frame::{Arguments, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool, admin_client};
 use ottla_client::{Admin, ClientConfig, find_node};
 use ottla_config::{ServerConfig, Written};
 use ottla_io::{RealDisk, SystemClock};
@@ -28,9 +31,6 @@ use self::cluster::Cluster;
 use self::configuration::Wishes;
 use self::directories::Directories;
 use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions};
-use crate::frame::{Arguments, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool, admin_client};
-use crate::membership::partitions_on;
-use crate::times::parse_duration;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "join",

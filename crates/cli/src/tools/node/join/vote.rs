@@ -2,13 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use ottla_cli_kafka::metadata_quorum::voter_listeners;
 use ottla_client::admin::RaftVoter;
 use ottla_client::{Admin, ClientError};
 use ottla_config::ServerConfig;
 use ottla_record::Timestamp;
 use ottla_wire::{ErrorCode, Uuid};
-
-use crate::tools::kafka::metadata_quorum::voter_listeners;
 
 /// The leader refuses while the node copies the metadata log, and while another change of the voters is under way.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -10,8 +10,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool};
 
-use crate::frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool};
 use crate::tools::TOOLS;
 
 pub(crate) const TOOL: Tool = Tool {

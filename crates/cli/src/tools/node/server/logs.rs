@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
 use ottla_broker::{LogLevel, LogLevels, Loggers, ROOT_LOGGER};
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Stop};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
-
-use crate::frame::{Arguments, Console, OptionSpec, Stop};
 
 pub(crate) const LOG_FORMAT: OptionSpec =
     OptionSpec::value("log-format", "text|json", "The format of the log.").with_default("text");

@@ -1,8 +1,6 @@
 //! `server`: runs a node by its configuration file, as Kafka's `kafka-server-start` does.
 
 mod check;
-mod configuration;
-mod kubernetes;
 mod logs;
 mod parent;
 mod platform;
@@ -12,12 +10,12 @@ mod supervisor;
 use ottla_config::{ConfigErrors, ServerConfig, Written};
 use ottla_io::SystemClock;
 
-pub(crate) use self::configuration::{completed, read_configuration, read_unresolved};
 pub(crate) use self::logs::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 pub(crate) use self::parent::PARENT;
 pub(crate) use self::running::{Launch, Started, run_until_stopped};
 pub(crate) use self::supervisor::{READY, SOCKET as SUPERVISOR_SOCKET};
-use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
+pub(crate) use ottla_cli_frame::node_config::{completed, read_configuration, read_unresolved};
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "server",

@@ -1,9 +1,8 @@
 //! Ends the nodes of `ottla --nodes` together with the process that started them, however that ends.
 
 use anyhow::{Context, ensure};
+use ottla_cli_frame::Console;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
-
-use crate::frame::Console;
 
 /// The environment variable with that process's id.
 pub(crate) const PARENT: &str = "OTTLA_PARENT";

@@ -8,7 +8,10 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::Context;
-use ottla_broker::{BindError, BoundListener, Loggers, Node, NodeOptions, StartError};
+use ottla_broker::Loggers;
+use ottla_broker_server::{BindError, BoundListener, Node, NodeOptions, StartError};
+use ottla_cli_frame::random::random_uuid;
+use ottla_cli_frame::{Console, Stop, StopSignal, StopSignals};
 use ottla_config::{ServerConfig, Written};
 use ottla_io::{Clock, RealDisk, SystemClock};
 use ottla_quorum::storage::OpenStorageError;
@@ -17,9 +20,7 @@ use tokio::sync::oneshot;
 
 use super::platform::Platform;
 use super::supervisor::Supervisor;
-use crate::frame::{Console, Stop, StopSignal, StopSignals};
 use crate::open_files::allow_all_open_files;
-use crate::random::random_uuid;
 use crate::tools::platform::connect::java_setup;
 
 /// Everything needed to start a node.

@@ -4,7 +4,7 @@ use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-use crate::frame::Console;
+use ottla_cli_frame::Console;
 
 /// The environment variable with the service manager's socket. systemd sets it for units with `Type=notify`.
 pub(crate) const SOCKET: &str = "NOTIFY_SOCKET";

@@ -17,11 +17,12 @@ use ottla_quorum::storage::{Formatter, InitialControllers, LogDirectories};
 use ottla_record::Timestamp;
 
 pub(crate) use self::configuration::sql_state_of;
+use ottla_cli_frame::random::{random_bytes, random_uuid};
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
+
 use self::configuration::{Configuration, with_local_pages};
 use self::page::Page;
 use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions, OVERRIDE, Started, run_until_stopped};
-use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
-use crate::random::{random_bytes, random_uuid};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "start",

@@ -74,7 +74,7 @@ mod tests {
     use std::time::Duration;
 
     use expect_test::expect;
-    use ottla_broker::BoundListener;
+    use ottla_broker_server::BoundListener;
 
     use super::*;
 

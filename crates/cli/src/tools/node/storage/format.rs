@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use ottla_cli_frame::random::{random_bytes, random_uuid};
+use ottla_cli_frame::{Arguments, Console, Stop};
+use ottla_cli_kafka::feature_versions::metadata_version;
 use ottla_config::ServerConfig;
 use ottla_controller::features::MetadataVersion;
 use ottla_io::{Clock, RealDisk, SystemClock};
 use ottla_quorum::storage::{FormatError, Formatter, InitialControllers};
 use ottla_record::Timestamp;
 
-use super::features::metadata_version;
 use super::{
     ADD_SCRAM, CLUSTER_ID, FEATURE, IGNORE_FORMATTED, INITIAL_CONTROLLERS, NO_INITIAL_CONTROLLERS,
     RELEASE_VERSION, STANDALONE,
 };
-use crate::frame::{Arguments, Console, Stop};
-use crate::random::{random_bytes, random_uuid};
 
 pub(super) fn run(
     arguments: &Arguments,

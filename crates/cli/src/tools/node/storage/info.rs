@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use ottla_cli_frame::{Console, Stop};
 use ottla_config::ServerConfig;
 use ottla_io::RealDisk;
 use ottla_log::meta_properties::{MetaProperties, MetaPropertiesVersion};
 use ottla_quorum::storage::StorageInfo;
-
-use crate::frame::{Console, Stop};
 
 pub(super) fn run(config: &ServerConfig, console: &mut Console<'_>) -> Result<(), Stop> {
     let StorageInfo { found, metadata, problems } = StorageInfo::read(&RealDisk, config);

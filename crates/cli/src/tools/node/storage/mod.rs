@@ -1,14 +1,14 @@
 //! `storage`: formats log directories and shows their state, as Kafka's `StorageTool` does.
 
-pub(crate) mod features;
 mod format;
 mod info;
 
+use ottla_cli_frame::random::random_uuid;
+use ottla_cli_frame::{Arguments, Command, Console, Exclusive, OptionSpec, Run, Stop, Syntax, Tool};
+use ottla_cli_kafka::feature_versions;
 use ottla_config::ServerConfig;
 
 use super::server;
-use crate::frame::{Arguments, Command, Console, Exclusive, OptionSpec, Run, Stop, Syntax, Tool};
-use crate::random::random_uuid;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "storage",
@@ -109,8 +109,8 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     match arguments.command().unwrap_or_default() {
         "info" => info::run(&config(arguments, console)?, console),
         "format" => format::run(arguments, &config(arguments, console)?, console),
-        "version-mapping" => features::version_mapping(arguments.value(&RELEASE_VERSION)?, console),
-        "feature-dependencies" => features::dependencies(&arguments.values(&FEATURE), console),
+        "version-mapping" => feature_versions::version_mapping(arguments.value(&RELEASE_VERSION)?, console),
+        "feature-dependencies" => feature_versions::dependencies(&arguments.values(&FEATURE), console),
         _ => Ok(writeln!(console.out(), "{}", random_uuid())?),
     }
 }

@@ -5,6 +5,8 @@ use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::schemas::url_beside;
+use ottla_cli_frame::{Arguments, Console, Stop, StopSignals, parse_pairs};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::{Admin, ClientConfig};
 use ottla_connect::java::home::Home;
@@ -16,8 +18,6 @@ use ottla_http::server::ALLOW_HOSTS;
 
 use super::PLUGINS;
 use super::worker::{client_properties, java_setup, port, say_ready, warn_of_open_port};
-use crate::frame::{Arguments, Console, Stop, StopSignals, parse_pairs};
-use crate::schemas::url_beside;
 use crate::tools::node::server::{LogOptions, OVERRIDE};
 
 /// How long a server at the port may take to say what it is.

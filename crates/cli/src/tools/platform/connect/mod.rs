@@ -20,9 +20,10 @@ use ottla_connectors::CONNECTORS;
 
 pub(crate) use self::plugins::similar_connector;
 pub(crate) use self::scripts::{DISTRIBUTED, MIRROR_MAKER, PLUGIN_PATH, STANDALONE};
-use crate::frame::{
+use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool,
 };
+
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, OVERRIDE};
 
 /// What runs without Java.

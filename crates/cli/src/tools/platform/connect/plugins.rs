@@ -4,6 +4,7 @@ use std::path::{Path, absolute};
 use std::process::Command;
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::{Arguments, Console, Stop, most_similar, write_table};
 use ottla_connect::java::catalog::{self, CONNECTORS, Connector, Coordinates, Packaging};
 use ottla_connect::java::command::Program;
 use ottla_connect::java::home::Home;
@@ -14,7 +15,6 @@ use ottla_connect::{SHORT_NAMES, short_name};
 
 use super::worker::prepare_java;
 use super::{PLUGINS, source};
-use crate::frame::{Arguments, Console, Stop, most_similar, write_table};
 
 /// Where connectors run: in this program, or in Apache Kafka's worker.
 const BUILT_IN: &str = "ottla";
@@ -84,7 +84,7 @@ fn check_name(name: &str) -> anyhow::Result<()> {
             "{name} is built in, and runs without being installed: ottla connector create NAME {name}"
         ));
     }
-    Err(catalog::needs_feature(name).map_or_else(|| unknown(name), |advice| anyhow!(advice)))
+    Err(unknown(name))
 }
 
 /// The name that a misspelt or quoted connector may stand for; none if it is a name or a class that exists.
@@ -92,7 +92,7 @@ pub(crate) fn similar_connector(given: &str) -> Option<&'static str> {
     let is_known = PLUGINS.connector(given).is_some()
         || catalog::by_class(given).is_some()
         || short_name(given).is_some();
-    if is_known || catalog::needs_feature(given).is_some() {
+    if is_known {
         return None;
     }
     let names = CONNECTORS.iter().map(|connector| connector.name).chain(catalog::FILE_CONNECTORS);

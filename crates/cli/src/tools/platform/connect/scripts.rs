@@ -3,11 +3,11 @@
 use std::process::Command;
 
 use anyhow::Context;
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 use ottla_connect::java::command::Program;
 
 use super::worker::{prepare_java, run_file, run_mirror_maker};
 use super::{DIRECTORY, FROM, HEAP, home};
-use crate::frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, OVERRIDE};
 
 const OPTIONS: &[OptionSpec] = &[HEAP, OVERRIDE, FROM, DIRECTORY, LOG_FORMAT, LOG_LEVEL];

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::{Arguments, Console, Stop, StopSignals, load_properties, parse_pairs};
 use ottla_client::ClientConfig;
 use ottla_connect::java::command::{JavaOptions, Program};
 use ottla_connect::java::home::Home;
@@ -18,7 +19,6 @@ use ottla_service::KafkaLogin;
 use serde_json::json;
 
 use super::{HEAP, PORT, built_in, source};
-use crate::frame::{Arguments, Console, Stop, StopSignals, load_properties, parse_pairs};
 use crate::tools::node::server::{LogOptions, OVERRIDE};
 use crate::tools::platform::connector::read_connector;
 

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use ottla_cli_frame::most_similar;
 use ottla_connect::cause::{connector_remedy, root_cause};
 use ottla_connect::connector_config::ConnectorConfig;
 use ottla_connect::java::catalog::by_class;
@@ -11,7 +12,6 @@ use serde_json::{Map, Value};
 use tokio::time::{Instant, sleep};
 
 use super::Worker;
-use crate::frame::most_similar;
 
 /// How long to wait for the first row of chosen tables once the connector runs.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::anyhow;
+use ottla_cli_frame::{Arguments, BOOTSTRAP_SERVER, Console, Stop};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_connect::cause::refusal;
 use ottla_connect::connector_config::ConnectorConfig;
@@ -13,7 +14,6 @@ use serde_json::{Value, json};
 use super::advice::{first_problem, has_failed, misspelt, unreadable_decimals};
 use super::file::read;
 use super::{WITH_SCHEMAS, Worker, failed, show};
-use crate::frame::{Arguments, BOOTSTRAP_SERVER, Console, Stop};
 use crate::tools::platform::connect::similar_connector;
 
 /// Part of the worker's error if a connector has checked only some of its settings, in place of the actual errors.

@@ -3,11 +3,10 @@
 use std::fs;
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::parse_json;
 use ottla_connect::connector_config::ConnectorConfig;
 use ottla_java::Properties;
 use ottla_java::text::decode;
-
-use crate::frame::parse_json;
 
 /// Reads JSON or properties in any common encoding. Java would read the bytes of properties as ISO 8859-1, which
 /// garbles files in UTF-8.

@@ -16,11 +16,11 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use self::file::read as read_connector;
 pub(crate) use self::show::retained_logs;
-use crate::frame::{
+use ottla_cli_frame::times::parse_duration;
+use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, TIMEOUT,
     Tool,
 };
-use crate::times::parse_duration;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "connector",

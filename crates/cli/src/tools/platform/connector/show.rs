@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ottla_cli_frame::{Arguments, Console, Stop, write_table};
 use ottla_client::TopicPartition;
 use ottla_client::admin::{DescribeClusterOptions, IsolationLevel, OffsetSpec};
 use ottla_connect::cause::{connector_remedy, root_cause};
@@ -10,7 +11,6 @@ use ottla_connect::rest::{Rest, escape};
 use serde_json::Value;
 
 use super::{TRACE, Worker};
-use crate::frame::{Arguments, Console, Stop, write_table};
 use crate::tools::node::disk::size;
 
 /// Databases have five seconds to answer the worker.

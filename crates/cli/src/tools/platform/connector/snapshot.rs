@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use ottla_cli_frame::random::random_uuid;
+use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_client::admin::{CreateTopicsOptions, DescribeClusterOptions, NewTopic};
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_connect::rest::escape;
-use ottla_connectors::debezium::{signal_problems, signal_topic};
+use ottla_debezium::{signal_problems, signal_topic};
 use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::Worker;
-use crate::frame::{Arguments, Console, Stop};
-use crate::random::random_uuid;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 

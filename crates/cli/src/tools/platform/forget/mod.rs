@@ -7,6 +7,11 @@ mod status;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
+use ottla_cli_frame::random::random_uuid;
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
+    Tool, YES, confirm,
+};
 use ottla_client::{Admin, CallOptions, Target};
 use ottla_console::RecordFilter;
 use ottla_forget::Order;
@@ -15,12 +20,6 @@ use ottla_mirror::count;
 use ottla_record::Timestamp;
 use ottla_wire::{ErrorCode, Versions};
 use tokio::time::Instant;
-
-use crate::frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
-    Tool, YES, confirm,
-};
-use crate::random::random_uuid;
 
 const TOPICS: OptionSpec =
     OptionSpec::value("topics", "REGEX", "Search the topics whose whole name matches.");

@@ -5,11 +5,10 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use ottla_cli_frame::{Arguments, OptionSpec, Service, Stop};
 use ottla_client::Admin;
 use ottla_mirror::Filter;
 use serde_json::{Value, json};
-
-use crate::frame::{Arguments, OptionSpec, Service, Stop};
 
 pub(super) const SQL_SERVER: OptionSpec = OptionSpec::value(
     "sql-server",

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::schemas::Decoder;
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Service, Stop, write_table};
 use ottla_client::admin::{
     ConfigResource, ConfigResourceType, DescribeConfigsOptions, DescribeTopicsOptions, IsolationLevel,
     OffsetSpec, TopicDescription, TopicSelector,
@@ -15,9 +17,6 @@ use ottla_mirror::{Filter, count, listed};
 use ottla_record::{Batches, Decompressor, LeaderEpoch, Offset, Record};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::Instant;
-
-use crate::frame::{Arguments, Console, OptionSpec, Service, Stop, write_table};
-use crate::schemas::Decoder;
 
 pub(super) const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",

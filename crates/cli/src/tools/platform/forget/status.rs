@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use futures_util::future::join_all;
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Stop, write_table};
 use ottla_client::{Admin, CallOptions, Target};
 use ottla_forget::messages::{ErasureRequest, ErasureResponse, ReplicaReport};
 use ottla_forget::{Order, PartitionId};
@@ -14,7 +15,6 @@ use ottla_wire::{ErrorCode, Uuid};
 use tokio::time::{Instant, sleep};
 
 use super::{ask, readers};
-use crate::frame::{Arguments, Console, OptionSpec, Stop, write_table};
 
 pub(super) const WAIT: OptionSpec =
     OptionSpec::flag("wait", "With status: wait until all replicas are done, or one needs an operator.");

@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use anyhow::{anyhow, bail};
 use futures_util::future::join_all;
+use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_client::{Admin, CallOptions, Target};
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse, SourceTopic};
 use ottla_mirror::{Filter, Overview, listed};
 use ottla_wire::{ErrorCode, Versions};
 use tokio::time::{Instant, sleep};
-
-use crate::frame::{Arguments, Console, Stop};
 
 /// How long a broker may take to tell its status. One that has just died is still in the metadata.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);

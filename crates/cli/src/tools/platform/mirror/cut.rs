@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
+use ottla_cli_frame::{Arguments, Column, Console, OptionSpec, Stop, write_columns};
 use ottla_client::{Admin, TopicPartition};
 use ottla_mirror::messages::{Action, MirrorRequest, PartitionCut, PartitionStatus, State};
 use ottla_mirror::{Overview, count};
@@ -15,7 +16,6 @@ use tokio::time::Instant;
 
 use super::cluster::Mirror;
 use super::{confirm, offsets};
-use crate::frame::{Arguments, Column, Console, OptionSpec, Stop, write_columns};
 
 pub(super) const SAVE_TO: OptionSpec =
     OptionSpec::value("save-to", "FOLDER", "With accept-cut: where the removed records go.")

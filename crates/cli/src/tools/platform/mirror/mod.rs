@@ -9,14 +9,14 @@ mod start;
 mod status;
 mod users;
 
-use ottla_mirror::messages::{Action, MirrorRequest, SourceTopic};
-use ottla_mirror::{Phase, check_name};
-
-use crate::config_units::bytes_per_second;
-use crate::frame::{
+use ottla_cli_frame::config_units::bytes_per_second;
+use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
     Tool, YES, confirm,
 };
+use ottla_mirror::messages::{Action, MirrorRequest, SourceTopic};
+use ottla_mirror::{Phase, check_name};
+
 use cluster::Mirror;
 
 const TOPICS: OptionSpec =

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::anyhow;
+use ottla_cli_frame::{Arguments, Column, Console, OptionSpec, Stop, write_columns};
 use ottla_client::TopicPartition;
 use ottla_mirror::messages::{Action, MirrorRequest, PartitionStatus, Transaction};
 use ottla_mirror::{Overview, Phase, count, listed};
@@ -15,7 +16,6 @@ use tokio::time::Instant;
 
 use super::cluster::Mirror;
 use super::{TOPICS, confirm, offsets, status};
-use crate::frame::{Arguments, Column, Console, OptionSpec, Stop, write_columns};
 
 pub(super) const NOW: OptionSpec = OptionSpec::flag(
     "now",

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::anyhow;
+use ottla_cli_frame::{Arguments, ClientProperties, Console, OptionSpec, Stop, load_properties};
 use ottla_client::ConfigProviders;
 use ottla_client::admin::TopicSelector;
 use ottla_mirror::messages::{Action, MirrorRequest};
@@ -16,7 +17,6 @@ use tokio::time::Instant;
 use super::cluster::Mirror;
 use super::records::has_no_schemas;
 use super::{TOPICS, bytes_per_second, confirm, users};
-use crate::frame::{Arguments, ClientProperties, Console, OptionSpec, Stop, load_properties};
 
 pub(super) const FROM: OptionSpec = OptionSpec::value(
     "from",
@@ -164,8 +164,9 @@ fn parts(text: &str) -> Result<BTreeSet<Part>, Stop> {
 
 #[cfg(test)]
 mod tests {
+    use ottla_cli_frame::parse_pairs;
+
     use super::*;
-    use crate::frame::parse_pairs;
 
     #[test]
     fn variables_are_replaced_before_the_nodes_get_them() {

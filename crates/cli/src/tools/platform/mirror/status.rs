@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
+use ottla_cli_frame::{Arguments, Column, Console, OptionSpec, Stop, write_columns};
 use ottla_mirror::messages::{PartitionStatus, State};
 use ottla_mirror::{Overview, Phase, TopicOverview, count, listed};
 use serde_json::{Value, json};
 
 use super::cluster::Mirror;
-use crate::frame::{Arguments, Column, Console, OptionSpec, Stop, write_columns};
 use crate::tools::node::disk::size;
 
 pub(super) const JSON: OptionSpec = OptionSpec::flag("json", "With status: print JSON, with each partition.");

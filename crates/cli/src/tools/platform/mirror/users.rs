@@ -6,13 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use ottla_cli_frame::OptionSpec;
 use ottla_mirror::listed;
 use ottla_record::{Batches, Decompressor};
 use ottla_wire::KafkaString;
 use ottla_wire::metadata::MetadataRecord;
 use ottla_wire::metadata::user_scram_credential::UserScramCredentialRecord;
-
-use crate::frame::OptionSpec;
 
 pub(super) const USERS: OptionSpec = OptionSpec::value(
     "users",

@@ -5,6 +5,8 @@ use std::time::Duration;
 use anyhow::Context;
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
+use ottla_cli_frame::config_units::without_unit;
+use ottla_cli_frame::{Arguments, Console, Service, Stop, StopSignals, read_text};
 use ottla_client::ClientConfig;
 use ottla_schema::Json;
 use ottla_service::KafkaLogin;
@@ -14,8 +16,6 @@ use ottla_sql_postgres::{
 use ottla_table_files::{Cell as TableCell, Column, ColumnType};
 
 use super::{FILE, MEMORY, REGISTRY, SQL_SERVER, TIME_ZONE};
-use crate::config_units::without_unit;
-use crate::frame::{Arguments, Console, Service, Stop, StopSignals, read_text};
 use crate::tools::daily::table_output::TableOutput;
 use crate::tools::platform::sql::export::read_input;
 
@@ -38,12 +38,12 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
         }
         (None, None) => read_input(console)?,
     };
-    let question = Question::new(&text)?;
+    let question = Question::new(&text).map_err(failed)?;
     let output = TableOutput::of(arguments, console)?;
     let mut signals = StopSignals::listen()?;
     let work = async {
         let session = session(arguments).await?;
-        let mut answer = session.ask(&question).await?;
+        let mut answer = session.ask(&question).await.map_err(failed)?;
         match output {
             Some(output) => write(&mut answer, session.zone(), output, console).await?,
             None => print(&mut answer, session.zone(), console).await?,
@@ -87,7 +87,7 @@ async fn session(arguments: &Arguments) -> Result<Session, Stop> {
         niceness: 0,
     };
     let mut session = Engine::new(limits).context("cannot start threads")?.session(source);
-    session.set("TimeZone", arguments.value(&TIME_ZONE)?.unwrap_or_default())?;
+    session.set("TimeZone", arguments.value(&TIME_ZONE)?.unwrap_or_default()).map_err(failed)?;
     Ok(session)
 }
 
@@ -106,7 +106,7 @@ async fn write(
         columns.push(Column { name, column_type: column_type(column) });
     }
     output.start(&columns, console)?;
-    while let Some(rows) = answer.next().await? {
+    while let Some(rows) = answer.next().await.map_err(failed)? {
         for index in 0..rows.count() {
             output.write_row(
                 &rows.row(index).map(|cell| table_cell(&cell, zone)).collect::<Vec<_>>(),
@@ -125,7 +125,7 @@ async fn print(answer: &mut Answer, zone: &Zone, console: &mut Console<'_>) -> R
         waiting: vec![names],
     };
     let mut count = 0;
-    while let Some(rows) = answer.next().await? {
+    while let Some(rows) = answer.next().await.map_err(failed)? {
         for index in 0..rows.count() {
             table
                 .waiting
@@ -234,8 +234,6 @@ pub(crate) fn table_cell<'a>(cell: &Cell<'a>, zone: &Zone) -> TableCell<'a> {
     typed.unwrap_or_else(|| TableCell::Text(cell.text(zone).unwrap_or_default().into()))
 }
 
-impl From<QueryError> for Stop {
-    fn from(error: QueryError) -> Self {
-        Self::Failed(error.into())
-    }
+fn failed(error: QueryError) -> Stop {
+    Stop::Failed(error.into())
 }

@@ -3,14 +3,15 @@
 mod ask;
 
 pub(crate) use self::ask::table_cell;
-use crate::frame::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Operand, OptionSpec, Run, Syntax, TIMEOUT, Tool};
+use ottla_cli_frame::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Operand, OptionSpec, Run, Syntax, TIMEOUT, Tool};
+
 use crate::tools::daily::table_output::{FORMAT, OUTPUT};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "query",
     script: None,
     summary: "Ask a question over any topic, in PostgreSQL's SQL.",
-    description: "Each topic is a table, with the fields of its records as columns, and _key, _time, _value, _partition, _offset and _headers. latest('topic') has the last record of each key, and latest('topic', time) those of that moment. The question runs in this process, so it works with any Kafka cluster. Without a question, it comes from --file or standard input. Only builds with the feature full have this tool.",
+    description: "Each topic is a table, with the fields of its records as columns, and _key, _time, _value, _partition, _offset and _headers. latest('topic') has the last record of each key, and latest('topic', time) those of that moment. The question runs in this process, so it works with any Kafka cluster. Without a question, it comes from --file or standard input.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("QUESTION")],
         options: &[

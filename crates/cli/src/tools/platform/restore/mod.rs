@@ -12,14 +12,14 @@ use std::time::Instant;
 use anyhow::anyhow;
 use jiff::{Timestamp, Zoned};
 use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender, has_definitions};
-use ottla_mirror::{count, listed};
-
-use super::backup::{EXCLUDE, TOPICS, open, shown_time, store_settings, topic_filter};
-use crate::frame::{
+use ottla_cli_frame::times::{EXAMPLES, parse_time};
+use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
     Tool, YES, confirm,
 };
-use crate::times::{EXAMPLES, parse_time};
+use ottla_mirror::{count, listed};
+
+use super::backup::{EXCLUDE, TOPICS, open, shown_time, store_settings, topic_filter};
 use crate::tools::node::disk::size;
 use target::Target;
 
@@ -114,7 +114,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     if !parts.offsets {
         plan.groups.clear();
     }
-    let name = format!("restore-{:08x}", u128::from_be_bytes(crate::random::random_bytes()) as u32);
+    let name = format!("restore-{:08x}", u128::from_be_bytes(ottla_cli_frame::random::random_bytes()) as u32);
     let mut target = Target::survey(arguments, &name, &plan).await?;
     target.keeps_all_records = arguments.has(&NO_RETENTION);
     describe(&backup.to_string(), &plan, &parts, &target, console)?;

@@ -6,6 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail};
 use ottla_backup::restore::{Ends, Leaders, Plan, PlannedTopic, Sender};
 use ottla_backup::{Backup, BackupError};
+use ottla_cli_frame::membership::describe_all_topics;
+use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_client::admin::{
     CreateTopicsOptions, DescribeClusterOptions, IsolationLevel, NewTopic, OffsetSpec, TopicDescription,
     TopicSelector,
@@ -17,8 +19,6 @@ use ottla_mirror::{Filter, Overview, Part, Phase, Settings, listed};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::Instant;
 
-use crate::frame::{Arguments, Console, Stop};
-use crate::membership::describe_all_topics;
 use crate::tools::platform::backup::{admin, progress};
 use crate::tools::platform::mirror::cluster::Mirror;
 use crate::tools::platform::mirror::records::has_no_schemas;

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::{Console, Stop, read_text};
 use ottla_client::schema_registry::{RegistryError, SchemaReference, SchemaRegistry, SchemaText};
 use serde_json::{Value, json};
 
 use super::failed;
-use crate::frame::{Console, Stop, read_text};
 
 /// Reads a schema file. Its extension tells the schema type unless `kind` does.
 pub(super) fn read(file: &str, kind: Option<&str>, references: &[&str]) -> anyhow::Result<SchemaText> {

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Stop};
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::{Admin, TopicPartition};
 use ottla_contract::{Inference, OtherFields};
 use ottla_record::Offset;
 
-use crate::frame::{Arguments, Console, OptionSpec, Stop};
 use crate::tools::daily::topic_names::partitions_of;
 
 pub(super) const CLOSED: OptionSpec =

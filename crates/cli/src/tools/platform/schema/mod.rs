@@ -4,14 +4,13 @@ mod files;
 mod infer;
 
 use anyhow::{Context, anyhow};
-use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
-use serde_json::Value;
-
-use crate::frame::{
+use ottla_cli_frame::schemas::explained;
+use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool,
     write_table,
 };
-use crate::schemas::explained;
+use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
+use serde_json::Value;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "schema",

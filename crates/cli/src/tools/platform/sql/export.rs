@@ -6,13 +6,13 @@ use anyhow::Context as _;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
+use ottla_cli_frame::{Console, Stop, StopSignal, StopSignals};
 use ottla_java::text::decode;
 use ottla_schema::Json;
-use ottla_sql::shell::Session;
+use ottla_sql_server::shell::Session;
 use ottla_table_files::{Cell, Column, ColumnType};
 
 use super::failed;
-use crate::frame::{Console, Stop, StopSignal, StopSignals};
 use crate::tools::daily::table_output::TableOutput;
 
 /// All of standard input.

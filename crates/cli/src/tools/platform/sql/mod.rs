@@ -6,16 +6,16 @@ mod prompt;
 mod script;
 
 use anyhow::Context;
+use ottla_cli_frame::{
+    Arguments, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool, read_text,
+};
 use ottla_service::ServiceClient;
-use ottla_sql::server::SqlServer;
-use ottla_sql::shell::{Session, ShellError};
+use ottla_sql_server::server::SqlServer;
+use ottla_sql_server::shell::{Session, ShellError};
 
 use self::prompt::{Prompt, is_exit};
 use self::script::{run_input, run_text};
 use super::standalone;
-use crate::frame::{
-    Arguments, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool, read_text,
-};
 use crate::tools::daily::table_output::{FORMAT, OUTPUT, TableOutput};
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL};
 

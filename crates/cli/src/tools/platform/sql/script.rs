@@ -4,14 +4,14 @@ use std::io::{self, BufRead, Write};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use ottla_cli_frame::{Console, Stop};
 use ottla_java::text::{TextError, decode, lines};
-use ottla_sql::shell::Session;
+use ottla_sql_server::shell::Session;
 use rustix::fs::{FileType, fstat};
 use tokio::sync::mpsc;
 
 use super::failed;
 use super::prompt::is_exit;
-use crate::frame::{Console, Stop};
 
 /// If a program pauses this long after a complete statement, it waits for the result. A program that pipes a whole
 /// script does not pause.

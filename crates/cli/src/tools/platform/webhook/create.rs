@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_client::admin::{ConfigResource, ConfigResourceType, DescribeConfigsOptions};
 use ottla_gateway::webhook::{Handshake, Place, Secret, Settings, TopicKey, TopicState};
 use ottla_io::now_ms;
@@ -14,7 +15,6 @@ use super::secret::{random_text, secret};
 use super::settings_topic::{SettingsTopic, existing};
 use super::show::url_of;
 use super::worker::Worker;
-use crate::frame::{Arguments, Console, Stop};
 
 /// How long a node may take to start its listener once there is a webhook.
 const LISTENER_TIMEOUT: Duration = Duration::from_secs(6);

@@ -10,13 +10,13 @@ mod show;
 mod test;
 mod worker;
 
-use ottla_gateway::webhook::{TOPIC, check_name};
-use settings_topic::SettingsTopic;
-use worker::Worker;
-
-use crate::frame::{
+use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, Run, Stop, Syntax, TIMEOUT, Tool,
 };
+use ottla_gateway::webhook::{TOPIC, check_name};
+
+use settings_topic::SettingsTopic;
+use worker::Worker;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "webhook",

@@ -4,12 +4,11 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
+use ottla_cli_frame::times::parse_duration;
+use ottla_cli_frame::{Arguments, OptionSpec, Stop};
 use ottla_gateway::webhook::{
     Encoding, Handshake, Hash, KeyForm, PRESETS, Preset, Proof, Scheme, Settings, preset,
 };
-
-use crate::frame::{Arguments, OptionSpec, Stop};
-use crate::times::parse_duration;
 
 pub(super) const TOPIC: OptionSpec =
     OptionSpec::value("topic", "TOPIC", "The topic for the events, which is created if it does not exist. With send: the topic whose records are sent.")
@@ -197,10 +196,10 @@ fn parsed<T: FromStr<Err: Display>>(arguments: &Arguments, option: &OptionSpec) 
 
 #[cfg(test)]
 mod tests {
+    use ottla_cli_frame::Syntax;
     use ottla_gateway::webhook::Field;
 
     use super::*;
-    use crate::frame::Syntax;
 
     fn settings_of(line: &str) -> Result<Settings, String> {
         let Syntax::Operands { operands, options, .. } = super::super::TOOL.syntax else {

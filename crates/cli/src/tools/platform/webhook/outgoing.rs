@@ -1,8 +1,9 @@
 //! Lists, shows, tests and deletes webhooks that send.
 
+use ottla_cli_frame::{Arguments, Column, Console, Stop, write_columns};
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_connect::rest::escape;
-use ottla_connectors::webhook::{OLD_SECRET, OLD_SECRET_UNTIL, SECRET, Signer};
+use ottla_connectors_http::webhook::{OLD_SECRET, OLD_SECRET_UNTIL, SECRET, Signer};
 use ottla_console::EmptyTails;
 use ottla_io::now_ms;
 
@@ -11,7 +12,6 @@ use super::settings_topic::SettingsTopic;
 use super::show::{NONE, time};
 use super::test::{TO, post};
 use super::worker::{Outgoing, Worker};
-use crate::frame::{Arguments, Column, Console, Stop, write_columns};
 
 pub(super) async fn list(
     topics: &SettingsTopic,

@@ -3,12 +3,12 @@
 use std::io::{self, BufRead as _};
 
 use anyhow::Context as _;
+use ottla_cli_frame::random::random_bytes;
+use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_gateway::webhook::{Place, Proof, Settings};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use super::options::{SECRET_ENV, SECRET_FILE};
-use crate::frame::{Arguments, Console, Stop};
-use crate::random::random_bytes;
 
 /// The webhook's secret: from the place that the command line names, from the user, or from standard input. None if the webhook needs
 /// none.

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use ottla_cli_frame::random::random_bytes;
+use ottla_cli_frame::times::parse_duration;
+use ottla_cli_frame::{Arguments, Console, OptionSpec, Stop};
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{ClientError, OffsetAndMetadata, TopicPartition};
-use ottla_connectors::webhook::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, URL};
+use ottla_connectors_http::webhook::{CLASS_NAME, OLD_SECRET, OLD_SECRET_UNTIL, SECRET, SENDS_KEY, URL};
 use ottla_http::ResourceUrl;
 use ottla_io::now_ms;
 use ottla_record::Offset;
@@ -18,9 +21,6 @@ use super::options::{REPLACE, SECRET_ENV, SECRET_FILE, TOPIC};
 use super::settings_topic::SettingsTopic;
 use super::test::TO;
 use super::worker::{Outgoing, Worker};
-use crate::frame::{Arguments, Console, OptionSpec, Stop};
-use crate::random::random_bytes;
-use crate::times::parse_duration;
 
 pub(super) const GIVE_UP: OptionSpec = OptionSpec::value(
     "give-up",
@@ -216,10 +216,10 @@ pub(super) async fn change_secret(
 
 #[cfg(test)]
 mod tests {
-    use ottla_connectors::webhook::is_secret;
+    use ottla_cli_frame::Syntax;
+    use ottla_connectors_http::webhook::is_secret;
 
     use super::*;
-    use crate::frame::Syntax;
 
     fn arguments_of(line: &str) -> Arguments {
         let Syntax::Operands { operands, options, .. } = super::super::TOOL.syntax else {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
+use ottla_cli_frame::{Arguments, ClientProperties, Stop, most_similar};
 use ottla_client::admin::{
     CreateTopicsOptions, DescribeTopicsOptions, IsolationLevel, NewTopic, OffsetSpec, TopicSelector,
 };
@@ -12,8 +13,6 @@ use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_gateway::webhook::{Settings, TOPIC, TopicKey, TopicState};
 use ottla_wire::ErrorCode;
-
-use crate::frame::{Arguments, ClientProperties, Stop, most_similar};
 
 /// How long reading to the end of the topic may take.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);

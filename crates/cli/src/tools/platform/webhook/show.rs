@@ -1,10 +1,10 @@
 //! Lists webhooks, and shows one with its last events and refusals.
 
 use jiff::{Timestamp, Zoned};
+use ottla_cli_frame::{Arguments, Column, Console, Stop, write_columns};
 use ottla_gateway::webhook::{Place, Proof, Settings, TopicState};
 
 use super::settings_topic::{SettingsTopic, existing};
-use crate::frame::{Arguments, Column, Console, Stop, write_columns};
 
 /// Printed for what there is not, as in Kafka's tables.
 pub(super) const NONE: &str = "-";

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use ottla_cli_frame::{Arguments, ClientProperties, Console, OptionSpec, Stop, tls_of};
 use ottla_client::TopicPartition;
 use ottla_gateway::webhook::{NAME_HEADER, Place, Proof, Sample, Settings, sample};
 use ottla_http::{HttpRequest, ResourceUrl};
@@ -15,7 +16,6 @@ use ottla_tls::rustls::ClientConfig;
 use super::secret::random_text;
 use super::settings_topic::{SettingsTopic, existing, failed};
 use super::show::url_of;
-use crate::frame::{Arguments, ClientProperties, Console, OptionSpec, Stop, tls_of};
 
 pub(super) const TO: OptionSpec = OptionSpec::value(
     "to",

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_cli_frame::times::parse_duration;
+use ottla_cli_frame::{Arguments, OptionSpec, Service, Stop, TIMEOUT};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::{Admin, TopicPartition};
 use ottla_connect::cause::{refusal, root_cause};
 use ottla_connect::rest::{Rest, RestError, escape};
-use ottla_connectors::webhook::{CLASS_NAME, URL};
+use ottla_connectors_http::webhook::{CLASS_NAME, URL};
 use serde_json::{Map, Value, json};
 
-use crate::frame::{Arguments, OptionSpec, Service, Stop, TIMEOUT};
-use crate::times::parse_duration;
 use crate::tools::platform::connector::access_problem;
 
 pub(super) const WORKER: OptionSpec = OptionSpec::value(

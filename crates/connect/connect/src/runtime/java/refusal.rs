@@ -4,7 +4,7 @@ use ottla_connect_core::invalid_settings;
 use ottla_connect_core::rest::Answer;
 use serde_json::Value;
 
-use crate::java::catalog::{by_class, by_name, needs_feature};
+use crate::java::catalog::{by_class, by_name};
 
 /// What installs a plugin that the catalogue does not have.
 const BY_COORDINATES: &str = "ottla connect install GROUP:ARTIFACT:VERSION";
@@ -18,7 +18,6 @@ pub(super) fn refusal(reason: &str, class: &str) -> String {
     };
     let key = reason.split_once('=').map_or(reason, |(key, _)| key);
     match key {
-        "connector.class" if let Some(advice) = needs_feature(class) => advice,
         "connector.class" => format!("{reason} needs Java: install it with {connector}"),
         "ottla.runtime" => {
             format!("{reason} needs Apache's worker and the Java class: install them with {connector}")
@@ -95,7 +94,6 @@ mod tests {
                 "Postgres",
                 "ottla connect install debezium-postgres, or leave the setting out",
             ),
-            ("connector.class=S3Sink", "S3Sink", "--features objects"),
             ("ottla.runtime=java", "FileStreamSource", "ottla connect install worker"),
         ] {
             let text = refusal(reason, class);

@@ -20,12 +20,12 @@ struct Attempt {
 
 /// Internal topics that are being created or recently failed to be.
 #[derive(Debug, Default)]
-pub(crate) struct InternalTopics(Mutex<BTreeMap<KafkaString, Attempt>>);
+pub struct InternalTopics(Mutex<BTreeMap<KafkaString, Attempt>>);
 
 impl InternalTopics {
     /// Asks the controller to create topics, except those with a request in flight. Returns recent failures for them, which
     /// are kept for `failure_ttl`.
-    pub(crate) fn create(
+    pub fn create(
         self: &Arc<Self>,
         clock: &Arc<dyn Clock>,
         controller: &ControllerHandle,

@@ -3,8 +3,6 @@
 mod actions;
 mod cluster;
 mod internal_topics;
-#[cfg(test)]
-mod tests;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -38,28 +36,28 @@ use crate::partitions::Partitions;
 use crate::share::ShareStates;
 
 /// Parts and settings of the group coordinators.
-pub(crate) struct GroupCoordinatorOptions {
+pub struct GroupCoordinatorOptions {
     /// The configuration that the node was started with. Only read-only keys are read from it.
-    pub(crate) config: Arc<ServerConfig>,
+    pub config: Arc<ServerConfig>,
     /// The partitions of which this node has a replica.
-    pub(crate) partitions: Arc<Partitions>,
+    pub partitions: Arc<Partitions>,
     /// The clock for timeouts and timestamps.
-    pub(crate) clock: Arc<dyn Clock>,
+    pub clock: Arc<dyn Clock>,
     /// Random bytes for member ids.
-    pub(crate) random: RandomSource,
+    pub random: RandomSource,
     /// The metadata, to match the regular expressions of subscriptions.
-    pub(crate) metadata: Arc<MetadataCache>,
+    pub metadata: Arc<MetadataCache>,
     /// Client of the share coordinators, for share groups.
-    pub(crate) share_states: Arc<ShareStates>,
+    pub share_states: Arc<ShareStates>,
 }
 
 /// The group coordinators of this node.
 #[derive(Debug)]
-pub(crate) struct GroupCoordinators {
+pub struct GroupCoordinators {
     coordinators: Coordinators<GroupCoordinator>,
     random: Random,
     /// Creates missing internal topics of Kafka Streams applications.
-    pub(crate) internal_topics: Arc<InternalTopics>,
+    pub internal_topics: Arc<InternalTopics>,
 }
 
 struct Random(RandomSource);
@@ -80,7 +78,7 @@ impl Deref for GroupCoordinators {
 
 impl GroupCoordinators {
     /// Coordinators start when the metadata makes this node a leader.
-    pub(crate) fn new(options: GroupCoordinatorOptions) -> Arc<Self> {
+    pub fn new(options: GroupCoordinatorOptions) -> Arc<Self> {
         let GroupCoordinatorOptions { config, partitions, clock, random, metadata, share_states } = options;
         let keys = &config.keys.group_coordinator;
         let core_config = ottla_group::GroupCoordinatorConfig::from(&config.keys);
@@ -110,7 +108,7 @@ impl GroupCoordinators {
     }
 
     /// A random seed for a member id.
-    pub(crate) fn member_id_seed(&self) -> MemberIdSeed {
+    pub fn member_id_seed(&self) -> MemberIdSeed {
         MemberIdSeed((self.random.0)())
     }
 }
@@ -198,7 +196,7 @@ impl From<Outcome> for Effects<GroupCoordinator> {
 }
 
 /// Applies changes of the metadata to the coordinators.
-pub(crate) struct GroupPublisher(pub(crate) Arc<GroupCoordinators>);
+pub struct GroupPublisher(pub Arc<GroupCoordinators>);
 
 impl MetadataPublisher for GroupPublisher {
     fn apply(&mut self, delta: &MetadataDelta) {

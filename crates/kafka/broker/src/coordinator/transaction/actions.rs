@@ -20,7 +20,7 @@ use crate::internode::RemoteBrokers;
 
 /// An action of a transaction coordinator.
 #[derive(Debug)]
-pub(crate) enum TransactionAction {
+pub enum TransactionAction {
     /// Write markers to the partitions of a transaction.
     Markers(MarkersToWrite),
     /// Get a producer id.
@@ -33,7 +33,7 @@ pub(super) fn actions_for(markers: Vec<MarkersToWrite>, producer_ids: usize) -> 
 }
 
 /// Runs the actions of transaction coordinators.
-pub(crate) struct TransactionActionRunner {
+pub struct TransactionActionRunner {
     node_id: i32,
     metadata: Arc<MetadataCache>,
     markers: Arc<MarkerWriter>,
@@ -49,7 +49,7 @@ impl fmt::Debug for TransactionActionRunner {
 }
 
 impl TransactionActionRunner {
-    pub(crate) fn new(
+    pub fn new(
         node_id: i32,
         metadata: Arc<MetadataCache>,
         markers: Arc<MarkerWriter>,

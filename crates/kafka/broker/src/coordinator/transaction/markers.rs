@@ -16,7 +16,7 @@ use crate::coordinator::group::GroupCoordinators;
 use crate::partitions::{AppendFailure, Partition, Partitions};
 
 /// Writes transaction markers to partitions that this node leads.
-pub(crate) struct MarkerWriter {
+pub struct MarkerWriter {
     partitions: Arc<Partitions>,
     groups: Arc<GroupCoordinators>,
     clock: Arc<dyn Clock>,
@@ -31,7 +31,7 @@ impl fmt::Debug for MarkerWriter {
 }
 
 impl MarkerWriter {
-    pub(crate) fn new(
+    pub fn new(
         partitions: Arc<Partitions>,
         groups: Arc<GroupCoordinators>,
         clock: Arc<dyn Clock>,
@@ -42,7 +42,7 @@ impl MarkerWriter {
 
     /// Writes a marker to a partition and waits until it is replicated. Markers for `__consumer_offsets` go through the group
     /// coordinator, which applies or drops the offsets of the transaction.
-    pub(crate) async fn write(&self, end: TransactionEnd, topic: &str, index: i32) -> ErrorCode {
+    pub async fn write(&self, end: TransactionEnd, topic: &str, index: i32) -> ErrorCode {
         let Ok(partition) = self.partitions.partition(topic, index) else {
             return ErrorCode::UnknownTopicOrPartition;
         };

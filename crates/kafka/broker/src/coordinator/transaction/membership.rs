@@ -19,7 +19,7 @@ use crate::internode::RemoteBrokers;
 
 /// What a transactional client supports, by the version of its request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ClientSupport {
+pub enum ClientSupport {
     /// It adds partitions itself and does not know `TRANSACTION_ABORTABLE`.
     DefaultError,
     /// It adds partitions itself.
@@ -30,7 +30,7 @@ pub(crate) enum ClientSupport {
 
 impl ClientSupport {
     /// From the version of a Produce request.
-    pub(crate) const fn of_produce(version: i16) -> Self {
+    pub const fn of_produce(version: i16) -> Self {
         match version {
             ..=10 => Self::DefaultError,
             11 => Self::GenericError,
@@ -39,7 +39,7 @@ impl ClientSupport {
     }
 
     /// From the version of a TxnOffsetCommit request.
-    pub(crate) const fn of_txn_offset_commit(version: i16) -> Self {
+    pub const fn of_txn_offset_commit(version: i16) -> Self {
         match version {
             ..=3 => Self::DefaultError,
             4 => Self::GenericError,
@@ -48,29 +48,29 @@ impl ClientSupport {
     }
 
     /// Whether partition leaders add partitions for it.
-    pub(crate) fn adds_partitions(self) -> bool {
+    pub fn adds_partitions(self) -> bool {
         self == Self::AddPartition
     }
 }
 
 /// The future response of a transaction coordinator.
-pub(crate) type MembershipFuture<'a> =
+pub type MembershipFuture<'a> =
     Pin<Box<dyn Future<Output = Result<AddPartitionsToTxnResult, ErrorCode>> + Send + 'a>>;
 
 /// Asks transaction coordinators to add partitions to a transaction, or to verify that they are part of it.
 ///
 /// The response has an error code for each partition; an `Err` applies to all.
-pub(crate) trait Membership: Send + Sync + fmt::Debug {
+pub trait Membership: Send + Sync + fmt::Debug {
     /// Sends the request once.
     fn ask(&self, transaction: AddPartitionsToTxnTransaction) -> MembershipFuture<'_>;
 }
 
 /// Reaches all transaction coordinators of the cluster, local and remote.
-pub(crate) struct ClusterMembership {
-    pub(crate) node_id: i32,
-    pub(crate) local: Arc<TransactionCoordinators>,
-    pub(crate) metadata: Arc<MetadataCache>,
-    pub(crate) remote: Arc<RemoteBrokers>,
+pub struct ClusterMembership {
+    pub node_id: i32,
+    pub local: Arc<TransactionCoordinators>,
+    pub metadata: Arc<MetadataCache>,
+    pub remote: Arc<RemoteBrokers>,
 }
 
 impl fmt::Debug for ClusterMembership {
@@ -101,21 +101,21 @@ impl Membership for ClusterMembership {
 }
 
 /// A topic and the number of a partition.
-pub(crate) type PartitionKey = (KafkaString, i32);
+pub type PartitionKey = (KafkaString, i32);
 
 /// Partitions that are about to get the first batch of a transaction, to be added or verified.
 #[derive(Debug, Clone)]
-pub(crate) struct Question {
-    pub(crate) transactional_id: KafkaString,
-    pub(crate) producer: TransactionalProducer,
-    pub(crate) support: ClientSupport,
+pub struct Question {
+    pub transactional_id: KafkaString,
+    pub producer: TransactionalProducer,
+    pub support: ClientSupport,
     /// The partitions, grouped by topic.
-    pub(crate) partitions: Vec<PartitionKey>,
+    pub partitions: Vec<PartitionKey>,
 }
 
 impl Question {
     /// Asks the coordinator. Returns the errors of the partitions to which the batch must not be appended.
-    pub(crate) async fn ask(&self, membership: &dyn Membership) -> BTreeMap<PartitionKey, ErrorCode> {
+    pub async fn ask(&self, membership: &dyn Membership) -> BTreeMap<PartitionKey, ErrorCode> {
         match membership.ask(self.request()).await {
             Err(error) => self.partitions.iter().map(|key| (key.clone(), error)).collect(),
             Ok(result) => self.errors(result),

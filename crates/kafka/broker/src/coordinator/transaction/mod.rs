@@ -3,8 +3,6 @@
 mod actions;
 mod markers;
 mod membership;
-#[cfg(test)]
-mod tests;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -25,10 +23,10 @@ use ottla_txn::{
 use ottla_wire::api::add_partitions_to_txn::AddPartitionsToTxnTransaction;
 use ottla_wire::{DecodeError, ErrorCode};
 
-pub(crate) use self::actions::TransactionActionRunner;
+pub use self::actions::TransactionActionRunner;
 use self::actions::{TransactionAction, actions_for};
-pub(crate) use self::markers::MarkerWriter;
-pub(crate) use self::membership::{
+pub use self::markers::MarkerWriter;
+pub use self::membership::{
     ClientSupport, ClusterMembership, Membership, MembershipFuture, PartitionKey, Question,
 };
 
@@ -45,20 +43,20 @@ const UNCOMPRESSED: i32 = 0;
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// Parts and settings of the transaction coordinators.
-pub(crate) struct TransactionCoordinatorOptions {
+pub struct TransactionCoordinatorOptions {
     /// The configuration that the node was started with.
-    pub(crate) config: Arc<ServerConfig>,
+    pub config: Arc<ServerConfig>,
     /// The partitions of which this node has a replica.
-    pub(crate) partitions: Arc<Partitions>,
+    pub partitions: Arc<Partitions>,
     /// The clock for timeouts and timestamps.
-    pub(crate) clock: Arc<dyn Clock>,
+    pub clock: Arc<dyn Clock>,
     /// Runs their actions.
-    pub(crate) action_runner: Arc<TransactionActionRunner>,
+    pub action_runner: Arc<TransactionActionRunner>,
 }
 
 /// The transaction coordinators of this node.
 #[derive(Debug)]
-pub(crate) struct TransactionCoordinators(Coordinators<TransactionCoordinator>);
+pub struct TransactionCoordinators(Coordinators<TransactionCoordinator>);
 
 impl Deref for TransactionCoordinators {
     type Target = Coordinators<TransactionCoordinator>;
@@ -70,7 +68,7 @@ impl Deref for TransactionCoordinators {
 
 impl TransactionCoordinators {
     /// Coordinators start when the metadata makes this node a leader.
-    pub(crate) fn new(options: TransactionCoordinatorOptions) -> Arc<Self> {
+    pub fn new(options: TransactionCoordinatorOptions) -> Arc<Self> {
         let TransactionCoordinatorOptions { config, partitions, clock, action_runner } = options;
         let keys = &config.keys.transaction;
         let core_config = TransactionCoordinatorConfig::from(&config.keys);
@@ -188,7 +186,7 @@ impl From<Outcome> for Effects<TransactionCoordinator> {
 }
 
 /// Applies changes of the metadata to the coordinators.
-pub(crate) struct TransactionPublisher(pub(crate) Arc<TransactionCoordinators>);
+pub struct TransactionPublisher(pub Arc<TransactionCoordinators>);
 
 impl MetadataPublisher for TransactionPublisher {
     fn apply(&mut self, delta: &MetadataDelta) {

@@ -4,25 +4,25 @@
 //! Names are those that the usual exporter gives to Kafka's metrics; names of metrics that Kafka does not have begin with
 //! `ottla_`.
 
-pub(crate) mod cleaner;
-pub(crate) mod clients;
-pub(crate) mod cluster;
-pub(crate) mod connections;
-pub(crate) mod connectors;
-pub(crate) mod logs;
-pub(crate) mod mirrors;
-pub(crate) mod node;
-pub(crate) mod remote;
-pub(crate) mod replicas;
-pub(crate) mod requests;
-pub(crate) mod services;
-pub(crate) mod shares;
-pub(crate) mod topics;
+pub mod cleaner;
+pub mod clients;
+pub mod cluster;
+pub mod connections;
+pub mod connectors;
+pub mod logs;
+pub mod mirrors;
+pub mod node;
+pub mod remote;
+pub mod replicas;
+pub mod requests;
+pub mod services;
+pub mod shares;
+pub mod topics;
 
 use super::metric::Family;
 
 /// All metrics, in the order in which they are documented.
-pub(super) const FAMILIES: &[Family] = &[
+pub const FAMILIES: &[Family] = &[
     topics::FAMILY,
     requests::FAMILY,
     replicas::FAMILY,

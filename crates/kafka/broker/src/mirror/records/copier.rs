@@ -43,7 +43,7 @@ const FETCH_BY_NAME: Versions = Versions::new(4, 12);
 const CONSUMER: i32 = -1;
 
 /// A request to the source, with the broker that gets it.
-pub(in crate::mirror) enum Ask {
+pub enum Ask {
     Metadata(Vec<KafkaString>),
     EpochEnds(i32, OffsetForLeaderEpochRequest),
     /// For the start offsets and the end offsets.
@@ -52,7 +52,7 @@ pub(in crate::mirror) enum Ask {
 }
 
 /// The response to an [`Ask`].
-pub(in crate::mirror) enum Answer {
+pub enum Answer {
     Metadata(Result<MetadataResponse, String>),
     EpochEnds(i32, Result<OffsetForLeaderEpochResponse, String>),
     Bounds(i32, Result<[ListOffsetsResponse; 2], String>),
@@ -183,7 +183,7 @@ struct Line {
 }
 
 /// Copies the partitions of one mirror that this broker leads.
-pub(in crate::mirror) struct Copier<'a> {
+pub struct Copier<'a> {
     broker: &'a Broker,
     name: &'a str,
     state: &'a LinkState,
@@ -202,7 +202,7 @@ pub(in crate::mirror) struct Copier<'a> {
 }
 
 impl<'a> Copier<'a> {
-    pub(in crate::mirror) fn new(broker: &'a Broker, name: &'a str, state: &'a LinkState) -> Self {
+    pub fn new(broker: &'a Broker, name: &'a str, state: &'a LinkState) -> Self {
         Self {
             broker,
             name,
@@ -220,7 +220,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Starts and ends copies. One continues only within a leader epoch: in between, its log may have been cut.
-    pub(in crate::mirror) fn handle_image(&mut self, image: &MetadataImage) {
+    pub fn handle_image(&mut self, image: &MetadataImage) {
         let (now, here) = (self.state.now(), self.broker.partitions.topics());
         let link = image.mirrors().link(self.name).cloned().unwrap_or_default();
         let is_command = std::mem::replace(&mut self.generation, link.generation()) != link.generation();
@@ -256,7 +256,7 @@ impl<'a> Copier<'a> {
     }
 
     /// The requests to send now, and how long to wait at most before the next call.
-    pub(in crate::mirror) fn poll_asks(&mut self) -> (Vec<Ask>, Duration) {
+    pub fn poll_asks(&mut self) -> (Vec<Ask>, Duration) {
         let (now, mut copies) = (self.state.now(), self.state.copies.lock());
         if copies.is_empty() {
             return (Vec::new(), Duration::MAX);
@@ -432,7 +432,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Passes a response to the copies, and appends its records. Blocks for as long as the disk takes.
-    pub(in crate::mirror) fn handle_answer(&mut self, answer: Answer) {
+    pub fn handle_answer(&mut self, answer: Answer) {
         let (now, mut copies) = (self.state.now(), self.state.copies.lock());
         let broker = match &answer {
             Answer::Metadata(metadata) => return self.handle_metadata(now, &mut copies, metadata),

@@ -11,7 +11,8 @@ use ottla_mirror::Phase;
 use ottla_wire::Versions;
 use tokio::time::{sleep, timeout};
 
-pub(super) use copier::{Answer, Ask, Copier, Copies};
+pub(super) use copier::Copies;
+pub use copier::{Answer, Ask, Copier};
 
 use super::LinkTask;
 use super::source::Source;

@@ -89,7 +89,7 @@ impl Partitions {
     }
 
     /// The next AlterPartition request, or the time when there may be one.
-    pub(super) fn next_isr_update(&self) -> (Option<AlterPartitionRequest>, Option<ottla_record::Timestamp>) {
+    pub fn next_isr_update(&self) -> (Option<AlterPartitionRequest>, Option<ottla_record::Timestamp>) {
         let (now, broker_epoch) = (self.replication.now(), self.broker_epoch.load(Ordering::Acquire));
         self.replication.isr_updates(|updates| {
             let request = updates.poll_request(now, self.node_id, broker_epoch);
@@ -98,7 +98,7 @@ impl Partitions {
     }
 
     /// Handles the controller's response; `None` if the request failed.
-    pub(super) fn handle_isr_response(&self, answer: Option<ResponseBody>) {
+    pub fn handle_isr_response(&self, answer: Option<ResponseBody>) {
         let now = self.replication.now();
         let answered = self.replication.isr_updates(|updates| match answer {
             Some(ResponseBody::AlterPartition(response)) => updates.handle_response(now, &response),

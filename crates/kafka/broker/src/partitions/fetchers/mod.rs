@@ -4,10 +4,8 @@
 //! connection of its own. One request fetches all partitions of a fetcher. [`Fetchers`] follows the
 //! metadata and assigns partitions to fetchers.
 
-mod fetcher;
+pub mod fetcher;
 mod isr;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -33,14 +31,14 @@ struct FetcherId {
 
 /// A partition that a fetcher must start or stop copying.
 #[derive(Debug)]
-enum Change {
+pub enum Change {
     Follow { partition: Arc<Partition>, epoch: LeaderEpoch },
     Forget(TopicIdPartition),
 }
 
 /// Messages to a fetcher.
 #[derive(Debug, Default)]
-struct Inbox {
+pub struct Inbox {
     state: Mutex<InboxState>,
     notify: Notify,
     stopped: Notify,
@@ -53,7 +51,7 @@ struct InboxState {
 }
 
 impl Inbox {
-    fn change(&self, change: Change) {
+    pub fn change(&self, change: Change) {
         let mut state = self.state.lock();
         state.has_new_partition |= matches!(change, Change::Follow { .. });
         state.changes.push(change);
@@ -108,7 +106,7 @@ struct Connected {
 impl Partitions {
     /// From now on, copies partitions that other brokers lead, and sends changes of in-sync replicas to the controller.
     /// Called once this node can connect to others.
-    pub(crate) fn connect(self: &Arc<Self>, peers: Arc<dyn Peers>, pools: Arc<[IoPool]>) {
+    pub fn connect(self: &Arc<Self>, peers: Arc<dyn Peers>, pools: Arc<[IoPool]>) {
         self.fetchers.state.lock().connected = Some(Connected { peers, pools, alive: mpsc::channel() });
         for topic in self.topics().iter() {
             topic.partitions().for_each(|partition| self.assign_fetcher(partition));

@@ -18,7 +18,7 @@ const PREFERRED_MAX: usize = 10_000;
 
 /// Why a replica cannot be moved.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum MoveError {
+pub enum MoveError {
     /// The name of the copy's directory would be too long. It must contain the whole topic name.
     #[error("the topic name is too long")]
     TopicName,
@@ -41,7 +41,7 @@ pub(crate) enum MoveError {
 
 impl MoveError {
     /// Kafka's code for it.
-    pub(crate) fn code(&self) -> ErrorCode {
+    pub fn code(&self) -> ErrorCode {
         match self {
             Self::TopicName => ErrorCode::InvalidTopicException,
             Self::UnknownDirectory => ErrorCode::LogDirNotFound,
@@ -60,12 +60,7 @@ impl Partitions {
     /// there.
     ///
     /// Blocks for as long as the disk takes.
-    pub(crate) fn move_replica(
-        self: &Arc<Self>,
-        topic: &str,
-        index: i32,
-        path: &str,
-    ) -> Result<(), MoveError> {
+    pub fn move_replica(self: &Arc<Self>, topic: &str, index: i32, path: &str) -> Result<(), MoveError> {
         let name = TopicPartition { topic: topic.to_owned(), partition: index };
         if partition_dir_name(&name, PartitionDirState::Future, 0).len() > NAME_LEN_MAX {
             return Err(MoveError::TopicName);

@@ -222,7 +222,7 @@ impl Moves {
 
 /// New log directories of replicas, to report to the controller. Only the last one of each replica counts.
 #[derive(Debug, Default)]
-pub(crate) struct Relocations {
+pub struct Relocations {
     directories: Mutex<BTreeMap<ReplicaKey, Uuid>>,
     changed: Notify,
 }
@@ -234,7 +234,7 @@ impl Relocations {
     }
 
     /// Waits until there are directories to report, and takes them.
-    pub(crate) async fn next(&self) -> Vec<MisplacedReplica> {
+    pub async fn next(&self) -> Vec<MisplacedReplica> {
         loop {
             let directories = self.take();
             if !directories.is_empty() {
@@ -245,7 +245,7 @@ impl Relocations {
     }
 
     /// Takes the directories to report now.
-    pub(crate) fn take(&self) -> Vec<MisplacedReplica> {
+    pub fn take(&self) -> Vec<MisplacedReplica> {
         let directories = std::mem::take(&mut *self.directories.lock());
         let replica =
             |((topic_id, partition), directory)| MisplacedReplica { directory, topic_id, partition };

@@ -2,7 +2,6 @@
 
 mod eligibility;
 mod metadata;
-mod replicas;
 mod visibility;
 
 use std::path::Path;

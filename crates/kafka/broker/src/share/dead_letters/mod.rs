@@ -96,7 +96,7 @@ impl Target {
 }
 
 /// Writes dead letters to partitions of this node and of others.
-pub(crate) struct DeadLetterWriter {
+pub struct DeadLetterWriter {
     node: Arc<Partitions>,
     cluster: Arc<ShareStates>,
     clock: Arc<dyn Clock>,
@@ -114,7 +114,7 @@ impl DeadLetterWriter {
     }
 
     /// Counts an attempt, with the number of letters that it has written; none if it failed.
-    pub(crate) fn count(&self, group: &KafkaString, letters: Option<u64>) {
+    pub fn count(&self, group: &KafkaString, letters: Option<u64>) {
         let mut counts = self.counts.lock();
         let counts = counts.entry(group.clone()).or_default();
         counts.attempts += 1;

@@ -32,13 +32,13 @@ const QUIET_FAILURE_MS: i64 = 1000;
 
 /// The member of a fetch, and what it may acquire in a partition.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct FetchLimits<'a> {
-    pub(crate) member: &'a KafkaString,
-    pub(crate) mode: AcquireMode,
+pub struct FetchLimits<'a> {
+    pub member: &'a KafkaString,
+    pub mode: AcquireMode,
     /// Preferred number of records in a batch.
-    pub(crate) batch_size: i64,
-    pub(crate) records_max: i64,
-    pub(crate) bytes_max: u32,
+    pub batch_size: i64,
+    pub records_max: i64,
+    pub bytes_max: u32,
 }
 
 enum Phase {
@@ -69,7 +69,7 @@ struct Inner {
 }
 
 /// A share partition that this node leads.
-pub(crate) struct LedSharePartition {
+pub struct LedSharePartition {
     key: StatePartition,
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
@@ -230,7 +230,7 @@ impl LedSharePartition {
         &self.key.group_id
     }
 
-    pub(crate) fn partition(&self) -> &Arc<Partition> {
+    pub fn partition(&self) -> &Arc<Partition> {
         &self.partition
     }
 
@@ -251,7 +251,7 @@ impl LedSharePartition {
     ///
     /// # Errors
     /// The share partition is closed, or the log cannot be read.
-    pub(crate) fn fetch(self: &Arc<Self>, limits: &FetchLimits<'_>) -> Result<Fetched, ErrorCode> {
+    pub fn fetch(self: &Arc<Self>, limits: &FetchLimits<'_>) -> Result<Fetched, ErrorCode> {
         let mut guard = self.inner.lock();
         let inner = &mut *guard;
         if inner.usage != Use::Active {
@@ -294,12 +294,12 @@ impl LedSharePartition {
     }
 
     /// The result for a fetch that is full already.
-    pub(crate) fn nothing(&self) -> Fetched {
+    pub fn nothing(&self) -> Fetched {
         Fetched::Nothing { change: self.inner.lock().change, seen: Some(self.partition.high_watermark()) }
     }
 
     /// How many bytes a fetch could read now.
-    pub(crate) fn bytes_there(&self, bytes_max: u32) -> u32 {
+    pub fn bytes_there(&self, bytes_max: u32) -> u32 {
         let mut guard = self.inner.lock();
         let isolation = guard.settings.isolation;
         let Phase::Serving(core) = &mut guard.phase else { return 0 };
@@ -347,7 +347,7 @@ impl LedSharePartition {
     }
 
     /// Applies a member's acknowledgements and waits until they are stored.
-    pub(crate) async fn acknowledge(
+    pub async fn acknowledge(
         self: &Arc<Self>,
         member: &KafkaString,
         acknowledgements: &[Acknowledgement],

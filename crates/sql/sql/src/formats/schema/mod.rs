@@ -10,11 +10,11 @@ use super::{Format, FormatError, Layout};
 
 /// The options of a statement for the schema to write records with.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct SchemaOptions {
+pub struct SchemaOptions {
     /// The full name of the record.
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     /// The id of a registered schema.
-    pub(crate) id: Option<i32>,
+    pub id: Option<i32>,
     pub(crate) nulls: Nulls,
 }
 
@@ -31,7 +31,7 @@ pub(crate) enum Nulls {
 }
 
 /// The schema for records of a layout, as text. `name` is the default name of the record.
-pub(crate) fn text_of(layout: &Layout, name: &str) -> Result<String, FormatError> {
+pub fn text_of(layout: &Layout, name: &str) -> Result<String, FormatError> {
     let name = layout.options.name.as_deref().unwrap_or(name);
     match layout.format {
         Format::Avro => Ok(avro::text_of(&layout.columns, layout.is_wrapped, name)),

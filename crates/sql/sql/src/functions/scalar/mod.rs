@@ -21,7 +21,8 @@ mod volatile;
 
 pub(crate) use self::postgres::TimeField;
 pub(crate) use self::times::{UNITS, milliseconds_of};
-pub(crate) use self::vectors::{DISTANCE, metric_of, numbers_of, vector_type};
+pub use self::vectors::numbers_of;
+pub(crate) use self::vectors::{DISTANCE, metric_of, vector_type};
 pub(crate) use self::volatile::system_zone;
 use super::Function;
 

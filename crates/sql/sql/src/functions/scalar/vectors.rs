@@ -28,7 +28,7 @@ pub(crate) fn vector_type() -> SqlType {
 }
 
 /// The numbers of an array.
-pub(crate) fn numbers_of(vector: &Value) -> Result<Vec<f64>, Fault> {
+pub fn numbers_of(vector: &Value) -> Result<Vec<f64>, Fault> {
     let Value::Array(items) = vector else { return Err(Fault::new("the vector is null")) };
     let mut numbers = Vec::with_capacity(items.len());
     for item in items {

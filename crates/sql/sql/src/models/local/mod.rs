@@ -22,7 +22,8 @@ use tokio::sync::watch;
 
 pub use self::hub::{FetchedModel, fetch_model};
 pub(super) use self::hub::{is_model_name, is_revision};
-pub(crate) use self::store::{Loaded, ModelStore};
+pub(crate) use self::store::Loaded;
+pub use self::store::ModelStore;
 pub(super) use self::workers::Urgency;
 use super::apis::Reply;
 use super::definition::Definition;

@@ -19,7 +19,7 @@ const MEMORY_FACTOR: u64 = 4;
 
 /// All local models of a process. Statements with the same files share one model.
 #[derive(Debug)]
-pub(crate) struct ModelStore {
+pub struct ModelStore {
     /// Has a folder `OWNER--NAME/REVISION` for each model of the hub.
     directory: PathBuf,
     hub: Hub,
@@ -33,7 +33,7 @@ pub(crate) struct ModelStore {
 
 /// A model in memory. It stays there as long as something has it.
 #[derive(Debug)]
-pub(crate) struct Loaded {
+pub struct Loaded {
     pub(super) model: Model,
     bytes: u64,
 }
@@ -43,7 +43,7 @@ type LoadResult = Result<(Definition, Arc<Loaded>), String>;
 
 impl ModelStore {
     /// `memory` is `ottla.sql.memory`.
-    pub(crate) fn new(state_directory: &Path, memory: u64) -> Self {
+    pub fn new(state_directory: &Path, memory: u64) -> Self {
         Self::with_hub(state_directory, memory, Hub::of_environment())
     }
 

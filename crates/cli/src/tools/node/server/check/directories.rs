@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use ottla_broker::StartCheck;
+use ottla_broker_server::StartCheck;
 use ottla_config::ServerConfig;
 use ottla_io::{Disk, DiskSpace, RealDisk};
 use ottla_log::paths::{FileKind, FileName, LOCK, PartitionDir};

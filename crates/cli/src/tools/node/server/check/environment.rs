@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use ottla_cli_frame::JavaOptions;
+
 use super::findings::Findings;
 use super::running::RunningNode;
-use crate::frame::JavaOptions;
 
 const KAFKA_OPTS: &str = "KAFKA_OPTS";
 

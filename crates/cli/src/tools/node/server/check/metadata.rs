@@ -1,6 +1,6 @@
 //! The metadata in the directory: features, topics and dynamic configurations of the cluster.
 
-use ottla_broker::{StartCheck, StoredNode};
+use ottla_broker_server::{StartCheck, StoredNode};
 use ottla_config::{Layers, ServerConfig, Written};
 use ottla_controller::features::{METADATA_VERSION, MetadataVersion, VersionRange, supported_features};
 use ottla_quorum::metadata::config::resolve_with_image;

@@ -17,15 +17,15 @@ mod user;
 
 use std::sync::Arc;
 
-use ottla_broker::{NodeOptions, StartCheck};
+use ottla_broker_server::{NodeOptions, StartCheck};
+use ottla_cli_frame::node_config::read_file;
+use ottla_cli_frame::{Console, Stop};
 use ottla_config::ServerConfig;
 use ottla_io::{RealDisk, SystemClock};
 
 use self::environment::Environment;
 use self::findings::Findings;
 use self::running::RunningNode;
-use super::configuration::read_file;
-use crate::frame::{Console, Stop};
 
 /// Checks the node of a configuration file. Ends with status 1 if it would not start.
 pub(super) fn run<'a>(

@@ -1,6 +1,6 @@
 //! The ports of `listeners`.
 
-use ottla_broker::StartCheck;
+use ottla_broker_server::StartCheck;
 
 use super::findings::Findings;
 

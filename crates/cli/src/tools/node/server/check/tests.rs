@@ -5,7 +5,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-use ottla_broker::Node;
+use ottla_broker_server::Node;
 use ottla_config::Written;
 use ottla_quorum::storage::{Formatter, random_bytes};
 use ottla_record::Timestamp;

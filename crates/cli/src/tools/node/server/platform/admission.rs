@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use ottla_broker::BoundListener;
+use ottla_broker_server::BoundListener;
 use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
 use ottla_service::LoginRules;
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_broker::{LocalLogs, Monitor};
+use ottla_cli_frame::{ClientProperties, Service};
 use ottla_client::TopicPartition;
 use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
 use ottla_console::server::{
@@ -14,7 +15,6 @@ use ottla_service::{LoginRules, ServiceClient, ServiceContext};
 
 use super::host_node::address_of;
 use super::{Need, Site};
-use crate::frame::{ClientProperties, Service};
 use crate::tools::platform::console_clusters::{port, read_clusters};
 
 /// Mechanisms with a user name and a password, the strongest first.

@@ -4,7 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_broker::{BoundListener, LocalAccess, Node};
+use ottla_broker::LocalAccess;
+use ottla_broker_server::{BoundListener, Node};
 use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
 use ottla_service::{AclOperation, Caller, Cluster, HostNode, KafkaLogin, QuotaKind, ResourceType};
 

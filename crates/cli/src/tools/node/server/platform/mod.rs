@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use futures_util::future::join_all;
-use ottla_broker::Node;
+use ottla_broker_server::Node;
 use ottla_config::{PlatformConfig, ServerConfig, Written};
 use ottla_connect::java::setup::JavaSetup;
 use ottla_connect::runtime::ProtectedFiles;

@@ -9,7 +9,7 @@ use ottla_connect::connector_config::ConnectorConfig;
 use ottla_connect::worker_variables::KnownVariables;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
-use ottla_sql::server::{ServerConfig as SqlConfig, SqlServer};
+use ottla_sql_server::server::{ServerConfig as SqlConfig, SqlServer};
 use serde_json::{Map, Value};
 
 use super::{Need, Site};

@@ -23,14 +23,15 @@ use ottla_quorum::storage::LogDirectories;
 use self::configuration::Configuration;
 use self::directory::Directory;
 pub(super) use self::directory::Found;
+use ottla_cli_frame::random::random_uuid;
+use ottla_cli_frame::{Arguments, Console, Stop};
+
 use self::node::Node;
 use self::page::Page;
 use self::secure::Secure;
 use self::watch::Watch;
 use super::configuration::{SERVICES, reachable};
 use super::{HOST, SECURE, format, port, text_of};
-use crate::frame::{Arguments, Console, Stop};
-use crate::random::random_uuid;
 use crate::tools::node::server;
 use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use crate::frame::{Column, write_columns};
+use ottla_cli_frame::{Column, write_columns};
 
 /// The line of a node.
 pub(super) struct Line {

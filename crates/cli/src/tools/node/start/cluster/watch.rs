@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use ottla_cli_frame::{Console, Stop, StopSignal, StopSignals};
 use ottla_io::{Clock, SystemClock};
 use rustix::process::Signal;
 use tokio::runtime::{Builder, Runtime};
@@ -12,7 +13,6 @@ use tokio::time::Instant;
 
 use super::node::Node;
 use super::page::{Line, Page};
-use crate::frame::{Console, Stop, StopSignal, StopSignals};
 
 /// How often to check nodes that are starting.
 const START_PAUSE: Duration = Duration::from_millis(20);

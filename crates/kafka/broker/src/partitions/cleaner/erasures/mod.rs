@@ -107,7 +107,7 @@ impl Partitions {
     }
 
     /// Whether this node's log directories are free of these records. `None` if it has neither a replica nor the remains of one.
-    pub(crate) fn erasure_progress(&self, id: PartitionId, offsets: &Offsets) -> Option<Progress> {
+    pub fn erasure_progress(&self, id: PartitionId, offsets: &Offsets) -> Option<Progress> {
         let partition = self.topics().by_id(id.topic_id)?.partition(id.partition).cloned();
         let state = self.erasures.replicas.lock().get(&id).cloned();
         let not_yet = || Progress::waiting("the log has not been checked yet");

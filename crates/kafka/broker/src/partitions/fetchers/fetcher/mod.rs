@@ -18,7 +18,7 @@ use ottla_wire::api::{RequestBody, ResponseBody};
 
 use super::{Change, Inbox, Partition, Partitions};
 use crate::internode::Line;
-use crate::net::signalled;
+use crate::io_pool::signalled;
 use crate::partitions::follow::FollowError;
 
 /// How often all partitions are looked at, not only those of the last response: retention may have raised a log start offset.
@@ -32,12 +32,12 @@ const PAUSE_MS: i64 = 50;
 const NEW_LOGS_MS: i64 = 50;
 
 /// Parameters of a fetcher.
-pub(super) struct FetcherOptions {
+pub struct FetcherOptions {
     /// The broker to copy from.
-    pub(super) source: i32,
-    pub(super) partitions: Weak<Partitions>,
-    pub(super) line: Box<dyn Line>,
-    pub(super) inbox: Arc<Inbox>,
+    pub source: i32,
+    pub partitions: Weak<Partitions>,
+    pub line: Box<dyn Line>,
+    pub inbox: Arc<Inbox>,
 }
 
 /// A partition that is being copied.
@@ -95,14 +95,14 @@ impl Resting {
 }
 
 /// What the fetcher does next.
-pub(super) enum Next {
+pub enum Next {
     Ask(Box<FetchRequest>),
     /// Wait until this time, or for the next message if there is none.
     Rest(Option<Timestamp>),
     Stop,
 }
 
-pub(super) struct Fetcher {
+pub struct Fetcher {
     options: FetcherOptions,
     followed: BTreeMap<TopicIdPartition, Followed>,
     session: FetchSession,
@@ -116,7 +116,7 @@ pub(super) struct Fetcher {
 }
 
 impl Fetcher {
-    pub(super) fn new(options: FetcherOptions) -> Self {
+    pub fn new(options: FetcherOptions) -> Self {
         Self {
             options,
             followed: BTreeMap::new(),
@@ -128,8 +128,8 @@ impl Fetcher {
         }
     }
 
-    #[cfg(test)]
-    pub(super) fn inbox(&self) -> Arc<Inbox> {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn inbox(&self) -> Arc<Inbox> {
         Arc::clone(&self.options.inbox)
     }
 
@@ -164,7 +164,7 @@ impl Fetcher {
     }
 
     /// Handles messages, and returns what to do next.
-    pub(super) fn next(&mut self) -> Next {
+    pub fn next(&mut self) -> Next {
         let Some(partitions) = self.options.partitions.upgrade() else { return Next::Stop };
         let changes = std::mem::take(&mut *self.options.inbox.state.lock()).changes;
         let now = partitions.replication.now();
@@ -252,7 +252,7 @@ impl Fetcher {
     }
 
     /// Sends a Fetch request, and appends the records of the response.
-    pub(super) async fn ask(&mut self, request: FetchRequest) {
+    pub async fn ask(&mut self, request: FetchRequest) {
         let sent = self.send(request.into()).await;
         let Some(partitions) = self.options.partitions.upgrade() else { return };
         let now = partitions.replication.now();

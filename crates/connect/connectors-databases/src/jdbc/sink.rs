@@ -1,0 +1,369 @@
+//! The shell: reads the catalogue, creates and widens what is needed, and writes.
+
+use std::collections::HashMap;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytestring::ByteString;
+use ottla_connect_core::Progress;
+use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
+use ottla_connect_data::{Schema, SinkRecord};
+
+use super::change::{self, Action, Change, is_event, source_name};
+use super::creation::{addition, addition_notes, creation};
+use super::database::{Database, Failure, FailureKind, Opened, limited};
+use super::definition::alter_columns;
+use super::evolution::Evolution;
+use super::fault::{Fault, Note};
+use super::feeds::{Feeds, check_owner};
+use super::pgvector::Extension;
+use super::row::{self, Placed, Row};
+use super::settings::{InsertMode, Product, Settings};
+use super::table::{Table, TableName};
+use super::transaction::{Rules, write};
+use super::url::Place;
+use super::{mysql, postgres};
+
+/// The schema of the last row of each partition.
+type Schemas = HashMap<(ByteString, i32), Arc<Schema>>;
+
+/// Writes records to tables.
+pub(super) struct JdbcSink {
+    settings: Settings,
+    /// Whether the task goes on after refused records.
+    leaves_out: bool,
+    warnings: Warnings,
+    connection: Box<dyn Database>,
+    tables: HashMap<TableName, Arc<Table>>,
+    /// How often tables were read anew within a batch.
+    definitions: u64,
+    feeds: Feeds,
+    schemas: Schemas,
+    progress: Progress,
+}
+
+/// How many statements a row may need. Another task may change the same table at the same moment.
+const ATTEMPTS: usize = 10;
+
+/// How often a batch is tried if other transactions are in its way.
+const CONFLICTS_MAX: usize = 10;
+
+impl JdbcSink {
+    /// Connects to the database.
+    pub(super) async fn start(mut settings: Settings, context: &TaskContext) -> Result<Self, TaskError> {
+        let mut connection = connect(&mut settings).await?;
+        let has_geometry =
+            limited(settings.target.timeout, connection.has_geometry(&settings.postgis_schema)).await;
+        settings.has_geometry = has_geometry.map_err(|failure| again(failure.cause))?;
+        settings.pgvector = pgvector(&settings, connection.as_mut()).await?;
+        if let Some(zone) = context.settings.get("use.time.zone").filter(|zone| zone.trim() != "UTC") {
+            let text = format!(
+                "use.time.zone={zone} has no effect, and times are written in UTC: ottla.runtime=java follows it"
+            );
+            context.warnings.condition("zone", text);
+        }
+        Ok(Self {
+            settings,
+            leaves_out: context.leaves_out,
+            warnings: context.warnings.clone(),
+            connection,
+            tables: HashMap::new(),
+            definitions: 0,
+            feeds: Feeds::default(),
+            schemas: Schemas::new(),
+            progress: Progress::default(),
+        })
+    }
+
+    /// Writes records in one transaction, and returns those that are refused.
+    async fn write(&mut self, records: &[SinkRecord]) -> Result<Vec<Refused>, TaskError> {
+        let (indices, rows, mut refused) = self.rows(records).await?;
+        if rows.is_empty() || !refused.is_empty() && !self.leaves_out {
+            return Ok(refused);
+        }
+        let (mode, timeout) = (self.settings.insert_mode, self.settings.target.timeout);
+        let rules = Rules { mode, leaves_out: self.leaves_out, checks_at_once: false };
+        let parts: Vec<&[Row]> = rows.chunks(self.settings.batch_size).collect();
+        let mut conflicts = 0;
+        let refused_rows = loop {
+            match limited(timeout, write(self.connection.as_mut(), &parts, rules)).await {
+                Err(failure) if failure.kind == FailureKind::Conflict && conflicts < CONFLICTS_MAX => {
+                    conflicts += 1;
+                }
+                written => break written.map_err(|failure| again(failure.cause))?,
+            }
+        };
+        for (row, failure) in refused_rows {
+            let is_repeated = failure.kind == FailureKind::Repeated && mode == InsertMode::Insert;
+            let hint =
+                if is_repeated { "; insert.mode=upsert would replace the row that has this key" } else { "" };
+            refused.push(Refused { index: indices[row], cause: failure.cause + hint });
+        }
+        refused.sort_unstable_by_key(|refused| refused.index);
+        Ok(refused)
+    }
+
+    /// The rows to change, with the places of their records, and the records that make none.
+    async fn rows(
+        &mut self,
+        records: &[SinkRecord],
+    ) -> Result<(Vec<usize>, Vec<Row>, Vec<Refused>), TaskError> {
+        let mut has_old_tables = !self.tables.is_empty();
+        loop {
+            let (definitions, mut schemas) = (self.definitions, Schemas::new());
+            let (mut indices, mut rows, mut refused) =
+                (Vec::with_capacity(records.len()), Vec::with_capacity(records.len()), Vec::new());
+            for (index, record) in records.iter().enumerate() {
+                match self.row_of(record, &mut schemas).await {
+                    Ok(Some(row)) => {
+                        indices.push(index);
+                        rows.push(row);
+                    }
+                    Ok(None) => {}
+                    Err(Fault::Record(cause)) => refused.push(Refused { index, cause }),
+                    Err(Fault::Table(cause)) => {
+                        let cause = format!("{}: {cause}", source_name(record));
+                        // With this, the task is RESTARTING at once and not after a minute.
+                        self.warnings.condition("waits", &cause);
+                        return Err(again(cause));
+                    }
+                    Err(Fault::Settings(cause)) => {
+                        return Err(TaskError::Stop(format!("{}: {cause}", source_name(record))));
+                    }
+                }
+            }
+            // The user may have changed a column since it was read, as for the vectors of a new model.
+            if !refused.is_empty() && std::mem::take(&mut has_old_tables) {
+                self.tables.clear();
+                continue;
+            }
+            // Rows before a change of a table have the places and forms of its old columns.
+            if definitions == self.definitions {
+                self.schemas.extend(schemas);
+                return Ok((indices, rows, refused));
+            }
+        }
+    }
+
+    /// The row of a record. `schemas` has those that are new in this batch.
+    async fn row_of(&mut self, record: &SinkRecord, schemas: &mut Schemas) -> Result<Option<Row>, Fault> {
+        let Some(change) = change::read(&self.settings, record).map_err(Fault::Record)? else {
+            return Ok(None);
+        };
+        if change.is_ignored {
+            self.report(record, &change.table, self.ignored(&change));
+            return Ok(None);
+        }
+        let mut notes = Vec::from_iter(self.feeds.handle(&change, &record.original)?);
+        let before = schemas.get(&record.original).or_else(|| self.schemas.get(&record.original));
+        let new = change.schema.filter(|schema| before != Some(*schema));
+        let before = new.map(|new| {
+            schemas
+                .insert(record.original.clone(), Arc::clone(new))
+                .or_else(|| self.schemas.get(&record.original).cloned())
+        });
+        let row = self.row(&change, before.as_ref().map(Option::as_deref), &mut notes).await;
+        for note in notes {
+            self.report(record, &change.table, note);
+        }
+        row
+    }
+
+    /// The row for a change, whose table is created and changed as the settings allow. If the change has a new schema, `before`
+    /// has the former one, as far as it is known.
+    async fn row(
+        &mut self,
+        change: &Change<'_>,
+        mut before: Option<Option<&Schema>>,
+        notes: &mut Vec<Note>,
+    ) -> Result<Option<Row>, Fault> {
+        for _ in 0..ATTEMPTS {
+            let is_cached = self.tables.contains_key(&change.table);
+            let Some(table) = self.table(&change.table).await? else {
+                if change.action != Action::Write && self.settings.creates_tables {
+                    return Ok(None);
+                }
+                self.define(&change.table, &creation(&self.settings, change).map_err(Fault::Table)?).await?;
+                before = None;
+                continue;
+            };
+            check_owner(&table, change.full_name.as_deref())?;
+            let (settings, mut found) = (&self.settings, Vec::new());
+            let evolution = Evolution { settings, table: &table };
+            let grown = before.map(|before| evolution.follow(change, before, notes)).unwrap_or_default();
+            let placed = match grown.is_empty() {
+                true => row::place(settings, &table, change, &mut found),
+                false => Ok(Placed::Unfit(grown)),
+            };
+            let statement = match placed {
+                Ok(Placed::Row(row)) => {
+                    notes.append(&mut found);
+                    return Ok(Some(row));
+                }
+                Err(fault @ Fault::Record(_)) => return Err(fault),
+                // Another task or the user may have changed the table. A type that is made from an old one may be too narrow.
+                _ if is_cached => {
+                    self.forget(&change.table);
+                    continue;
+                }
+                Err(fault) => return Err(fault),
+                Ok(Placed::Missing(fields)) => {
+                    for field in &fields {
+                        self.warnings.end_condition(&format!("{}:field:{field}", change.table));
+                    }
+                    found = addition_notes(settings, &table, change, &fields);
+                    addition(settings, change, &fields).map_err(Fault::Table)?
+                }
+                Ok(Placed::Unfit(alterations)) => {
+                    let statement = alter_columns(settings.dialect, &table, &alterations);
+                    if !table.is_own() {
+                        let (name, column) = (&table.name, alterations.first().map(|first| first.place));
+                        let text = format!(
+                            "{name} was not created by the sink, which has changed it to fit its records: {statement}"
+                        );
+                        found.push(Note::incident(
+                            "altered",
+                            column.map_or("", |place| &table.columns[place].name),
+                            text,
+                        ));
+                    }
+                    statement
+                }
+            };
+            self.define(&change.table, &statement).await?;
+            notes.append(&mut found);
+        }
+        Err(Fault::Table(format!(
+            "the table {} does not keep the changes that its records need",
+            change.table
+        )))
+    }
+
+    /// The table as the catalogue has it; none if it does not exist.
+    async fn table(&mut self, name: &TableName) -> Result<Option<Arc<Table>>, Fault> {
+        if let Some(table) = self.tables.get(name) {
+            return Ok(Some(Arc::clone(table)));
+        }
+        let table = limited(self.settings.target.timeout, self.connection.table(name)).await;
+        let table = table.map_err(|failure| Fault::Table(failure.cause))?.map(Arc::new);
+        self.tables.extend(table.clone().map(|table| (name.clone(), table)));
+        Ok(table)
+    }
+
+    fn forget(&mut self, name: &TableName) {
+        self.tables.remove(name);
+        self.definitions += 1;
+    }
+
+    /// Creates or changes a table, unless another task has just done so.
+    async fn define(&mut self, name: &TableName, statement: &str) -> Result<(), Fault> {
+        tracing::info!(statement, "change the structure of the database");
+        self.forget(name);
+        match limited(self.settings.target.timeout, self.connection.alter(statement)).await {
+            Err(failure) if !matches!(failure.kind, FailureKind::Exists | FailureKind::Repeated) => {
+                Err(Fault::Table(format!("{}. The table {name} needs: {statement}", failure.cause)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn ignored(&self, change: &Change<'_>) -> Note {
+        let (kind, event, remedy) = match (change.action, self.settings.product) {
+            (Action::Truncate, Product::Debezium) => ("truncate", "a TRUNCATE", "set truncate.enabled=true"),
+            (Action::Truncate, Product::Confluent) => {
+                ("truncate", "a TRUNCATE", "use the connector jdbc, which follows it")
+            }
+            _ => ("delete", "a DELETE", "set delete.enabled=true, or false if that is intended"),
+        };
+        let text = format!(
+            "{event} was left out, so {} keeps rows that the source no longer has: {remedy}",
+            change.table
+        );
+        Note::incident("ignored", kind, text)
+    }
+
+    fn report(&self, record: &SinkRecord, table: &TableName, note: Note) {
+        let (key, text) =
+            (format!("{table}:{}", note.key), format!("{}: {}", source_name(record), note.text));
+        if note.is_incident { self.warnings.incident(key, text) } else { self.warnings.condition(key, text) }
+    }
+}
+
+impl Sink for JdbcSink {
+    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
+        Box::pin(async move {
+            let mut refused = self.write(&records).await?;
+            // The name of a topic may not tell its table.
+            for Refused { index, cause } in
+                refused.iter_mut().filter(|refused| is_event(&records[refused.index]))
+            {
+                *cause = format!("{}: {cause}", source_name(&records[*index]));
+            }
+            self.progress.handle_done(&records);
+            Ok(refused)
+        })
+    }
+
+    fn flush(&mut self) -> Work<'_, SinkOffsets> {
+        // Columns that users have added since count from now on.
+        self.tables.clear();
+        Box::pin(async { Ok(self.progress.offsets()) })
+    }
+
+    fn partitioned(&mut self, topic: &ByteString, count: usize) {
+        self.feeds.set_partitions(topic, count);
+    }
+
+    fn revoked(&mut self, partitions: &[(ByteString, i32)]) {
+        self.progress.forget(partitions);
+        self.schemas.retain(|partition, _| !partitions.contains(partition));
+    }
+}
+
+/// Connects to the first host that accepts changes, and notes which dialect it speaks.
+pub(super) async fn connect(settings: &mut Settings) -> Result<Box<dyn Database>, TaskError> {
+    let opened = match &settings.target.place {
+        Place::Postgres { addresses, session } => {
+            first(addresses, |address| postgres::open(address, session)).await
+        }
+        Place::MySql { addresses, database, .. } => {
+            first(addresses, |address| mysql::open(address, database.as_deref())).await
+        }
+    };
+    let (dialect, database) = opened.map_err(|failure| again(failure.cause))?;
+    settings.dialect = dialect;
+    Ok(database)
+}
+
+/// Whether the role can use pgvector, and where.
+pub(super) async fn pgvector(
+    settings: &Settings,
+    database: &mut dyn Database,
+) -> Result<Extension, TaskError> {
+    match limited(settings.target.timeout, database.pgvector()).await {
+        // Databases that only speak PostgreSQL's protocol may lack this part of its catalogue.
+        Err(_) if settings.vector_fields.is_empty() => Ok(settings.pgvector.clone()),
+        found => found.map_err(|failure| again(failure.cause)),
+    }
+}
+
+async fn first<'a, A: Debug, F: Future<Output = Result<Option<Opened>, Failure>>>(
+    addresses: &'a [A],
+    open: impl Fn(&'a A) -> F,
+) -> Result<Opened, Failure> {
+    let mut problem = Failure::other("connection.url names no host");
+    for address in addresses {
+        problem = match open(address).await {
+            Ok(Some(opened)) => return Ok(opened),
+            Ok(None) => Failure::other(format!("{address:?} is a standby, which accepts no changes")),
+            Err(failure) => failure,
+        };
+    }
+    Err(problem)
+}
+
+/// All else that goes wrong may pass.
+pub(super) fn again(cause: String) -> TaskError {
+    TaskError::Again { cause, after: Duration::ZERO }
+}

@@ -1,0 +1,164 @@
+//! Dates and times as PostgreSQL reads them.
+
+use std::borrow::Cow;
+
+use ottla_debezium::time::{INFINITE_DAYS, INFINITE_MILLIS};
+use ottla_java::date::civil_date;
+
+const DAY_SECONDS: i64 = 86_400;
+const ENDS: [&str; 2] = ["infinity", "-infinity"];
+
+/// What a number counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unit {
+    Seconds,
+    Millis,
+    Micros,
+    Nanos,
+}
+
+impl Unit {
+    pub(super) fn named(name: &str) -> Option<Self> {
+        [Self::Seconds, Self::Millis, Self::Micros, Self::Nanos].into_iter().find(|unit| unit.name() == name)
+    }
+
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Seconds => "seconds",
+            Self::Millis => "milliseconds",
+            Self::Micros => "microseconds",
+            Self::Nanos => "nanoseconds",
+        }
+    }
+
+    /// The counts that stand for `infinity` and `-infinity`.
+    pub(super) fn infinities(self) -> [i64; 2] {
+        if self == Self::Millis { INFINITE_MILLIS } else { [i64::MAX, i64::MIN] }
+    }
+
+    pub(super) const fn per_second(self) -> i64 {
+        match self {
+            Self::Seconds => 1,
+            Self::Millis => 1000,
+            Self::Micros => 1_000_000,
+            Self::Nanos => 1_000_000_000,
+        }
+    }
+
+    /// The digits of a fraction of a second with their point; none if it is zero.
+    fn fraction(self, count: i64) -> String {
+        let width = self.per_second().ilog10() as usize;
+        let digits = format!(".{:0width$}", count.rem_euclid(self.per_second()));
+        digits.trim_end_matches('0').trim_end_matches('.').to_owned()
+    }
+}
+
+/// A date by its days since 1970.
+pub(super) fn date(days: i64) -> String {
+    if let Some(end) = INFINITE_DAYS.iter().position(|end| *end == days) {
+        return ENDS[end].to_owned();
+    }
+    let (date, era) = date_and_era(days);
+    date + era
+}
+
+/// A date and time by what has passed since 1970.
+pub(super) fn timestamp(count: i64, unit: Unit) -> String {
+    if let Some(end) = unit.infinities().iter().position(|end| *end == count) {
+        return ENDS[end].to_owned();
+    }
+    let seconds = count.div_euclid(unit.per_second());
+    let (date, era) = date_and_era(seconds.div_euclid(DAY_SECONDS));
+    let time = clock(seconds.rem_euclid(DAY_SECONDS));
+    format!("{date} {time}{}{era}", unit.fraction(count))
+}
+
+/// A time of day by what has passed since midnight. MySQL also has negative ones and those beyond 24:00, which PostgreSQL refuses.
+pub(super) fn time(count: i64, unit: Unit) -> String {
+    let sign = if count < 0 { "-" } else { "" };
+    let count = i64::try_from(count.unsigned_abs()).unwrap_or(i64::MAX);
+    format!("{sign}{}{}", clock(count / unit.per_second()), unit.fraction(count))
+}
+
+/// A duration.
+pub(super) fn interval(micros: i64) -> String {
+    let sign = if micros < 0 { "-" } else { "" };
+    let micros = i64::try_from(micros.unsigned_abs()).unwrap_or(i64::MAX);
+    format!("{sign}{}{} seconds", micros / 1_000_000, Unit::Micros.fraction(micros))
+}
+
+/// ISO text of a date or time, whose years before 1 or after 9999 have a sign in Java.
+pub(super) fn iso(text: &str) -> Cow<'_, str> {
+    let unsigned = text.trim_start_matches(['+', '-']);
+    let Some((year, rest)) = unsigned.split_once('-') else { return text.into() };
+    match year.parse::<i64>() {
+        Ok(year) if text.starts_with('-') => format!("{:04}-{rest} BC", year + 1).into(),
+        Ok(_) => unsigned.into(),
+        Err(_) => text.into(),
+    }
+}
+
+fn date_and_era(days: i64) -> (String, &'static str) {
+    let (year, month, day) = civil_date(days);
+    let (year, era) = if year > 0 { (year, "") } else { (1 - year, " BC") };
+    (format!("{year:04}-{month:02}-{day:02}"), era)
+}
+
+fn clock(seconds: i64) -> String {
+    format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dates_have_an_era_or_no_end() {
+        for (days, expected) in [
+            (18_321, "2020-02-29"),
+            (4_000_000, "12921-08-18"),
+            (-719_528, "0001-01-01 BC"),
+            (INFINITE_DAYS[0], "infinity"),
+            (INFINITE_DAYS[1], "-infinity"),
+        ] {
+            assert_eq!(date(days), expected);
+        }
+    }
+
+    #[test]
+    fn timestamps_have_the_digits_of_their_unit() {
+        for (count, unit, expected) in [
+            (1_529_509_023_120, Unit::Millis, "2018-06-20 15:37:03.12"),
+            (-1, Unit::Micros, "1969-12-31 23:59:59.999999"),
+            (1_529_509_023_123_456_789, Unit::Nanos, "2018-06-20 15:37:03.123456789"),
+            (-100_000_000_000_000, Unit::Millis, "1200-02-15 14:13:20 BC"),
+            (0, Unit::Millis, "1970-01-01 00:00:00"),
+            (INFINITE_MILLIS[0], Unit::Millis, "infinity"),
+            (i64::MIN, Unit::Micros, "-infinity"),
+        ] {
+            assert_eq!(timestamp(count, unit), expected);
+        }
+    }
+
+    #[test]
+    fn times_reach_to_midnight() {
+        assert_eq!(time(45_296_789_123, Unit::Micros), "12:34:56.789123");
+        assert_eq!(time(86_400_000, Unit::Millis), "24:00:00");
+        assert_eq!(time(-3_019_899_500, Unit::Millis), "-838:51:39.5");
+        assert_eq!(interval(90_061_500_000), "90061.5 seconds");
+        assert_eq!(interval(-1_500_000), "-1.5 seconds");
+    }
+
+    #[test]
+    fn signs_of_years_become_eras() {
+        for (text, expected) in [
+            ("2018-06-20T13:37:03.5Z", "2018-06-20T13:37:03.5Z"),
+            ("-0043-03-15T12:00:00Z", "0044-03-15T12:00:00Z BC"),
+            ("+12921-08-18Z", "12921-08-18Z"),
+            ("-infinity", "-infinity"),
+            ("13:37:03-05:30", "13:37:03-05:30"),
+        ] {
+            assert_eq!(iso(text), expected);
+        }
+    }
+}

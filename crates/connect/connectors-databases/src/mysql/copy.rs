@@ -1,0 +1,216 @@
+//! The shell of a snapshot: meets the log at one position, and reads all tables.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_connect_core::TaskError;
+use ottla_debezium::Requests;
+use ottla_debezium::batch::Step;
+use ottla_debezium::clock::now;
+
+use super::Product;
+use super::catalog::{self, NO_RIGHTS, NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, refused};
+use super::inspection;
+use super::inventory::Listing;
+use super::log::{Log, OpenError, prove};
+use super::position::Position;
+use super::settings::{LockingMode, Settings, SnapshotMode};
+use super::snapshot::{Snapshot, SnapshotTable, select_statement};
+use super::source::{BinlogSource, Phase, list};
+use super::start::cause;
+use super::statement::TableName;
+use super::table::Table;
+use crate::databases::mysql::{Connection, quoted};
+
+pub(super) struct Copying {
+    snapshot: Snapshot,
+    tables: VecDeque<(SnapshotTable, Arc<Table>)>,
+    start: Position,
+    listing: Listing,
+    /// Keeps others from writing, with `snapshot.locking.mode=extended`.
+    lock: Option<Connection>,
+}
+
+/// MySQL logs a transaction before others see it, and does not tell when they do. It is soon.
+const VISIBLE_AFTER: Duration = Duration::from_secs(1);
+
+/// The server's number for a lock that it did not get in time.
+const LOCK_TIMEOUT: u16 = 1205;
+/// And for a table that is newer than the transaction that reads it.
+const REBUILT: u16 = 1412;
+
+impl BinlogSource {
+    /// A snapshot tells the rows that exist, and not those that are gone.
+    pub(super) fn report_gap(&self, sentence: &str) {
+        let text = format!(
+            "{}. All captured tables were read again, but their topics keep rows that the server does not have any more: to remove \
+             these from copies, empty the copies and reset the connector's offsets",
+            cause(sentence)
+        );
+        self.settings.warnings.incident("gap", text);
+    }
+
+    /// Opens the transaction of a snapshot. Returns a position behind which the log has all that the transaction does not see.
+    async fn begin(&mut self) -> Result<(Position, Option<Connection>), TaskError> {
+        const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
+        let (settings, queries) = (&self.settings, &mut self.queries);
+        queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
+        if settings.locking != LockingMode::None {
+            let lock = lock(settings, &catalog::tables(queries, settings).await?).await?;
+            let position = catalog::position(queries, settings.product).await?;
+            queries.query(BEGIN).await?;
+            return Ok((position, Some(lock)));
+        }
+        if settings.product == Product::MariaDb {
+            queries.query(BEGIN).await?;
+            return Ok((catalog::seen_position(queries).await?, None));
+        }
+        // What is committed from here to the snapshot comes twice.
+        let position = self.facts.counted(catalog::position(queries, settings.product).await?, settings);
+        if position.gtids.is_none() {
+            tokio::time::sleep(VISIBLE_AFTER).await;
+        }
+        queries.query(BEGIN).await?;
+        Ok((position, None))
+    }
+
+    /// The position of a snapshot that broke off, if streaming can go on there. Only the log has the deletions of rows that it sent.
+    async fn resumable(&mut self, position: Position) -> Result<Option<Position>, TaskError> {
+        let position = Position { is_snapshot: false, ..self.facts.counted(position, &self.settings) };
+        let opened = match self.facts.loss(&position, &self.settings) {
+            _ if self.settings.snapshot == SnapshotMode::InitialOnly => {
+                Err(OpenError::Lost("the first snapshot broke off".to_owned()))
+            }
+            Some(loss) => Err(OpenError::Lost(loss)),
+            None => Log::open(&self.settings, &self.facts, &position, self.done(&position)?.as_ref()).await,
+        };
+        match opened {
+            Ok(_) => return Ok(Some(position)),
+            Err(OpenError::Lost(sentence)) => self.report_gap(&sentence),
+            Err(OpenError::Other(error)) => return Err(error),
+        }
+        Ok(None)
+    }
+
+    /// `broken_off` is the position of an earlier snapshot that has sent rows.
+    pub(super) async fn snapshot(
+        &mut self,
+        has_rows: bool,
+        requests: Requests,
+        broken_off: Option<Position>,
+    ) -> Result<(), TaskError> {
+        let settings = Arc::clone(&self.settings);
+        let has_copied = broken_off.is_some();
+        let resumed = match broken_off {
+            Some(position) => Box::pin(self.resumable(position)).await?,
+            None => None,
+        };
+        let (position, lock) = self.begin().await?;
+        let listing = list(&mut self.queries, &settings, &self.facts).await?;
+        let tables = listing.tables.clone();
+        let (variables, databases) = catalog::databases(&mut self.queries, &tables).await?;
+        let lock = lock.filter(|_| settings.locking == LockingMode::Extended);
+        let mut start = resumed.unwrap_or_else(|| self.facts.counted(position, &settings));
+        if start.proof.is_none() && settings.snapshot != SnapshotMode::InitialOnly {
+            start.proof = Some(prove(&settings, &self.facts, start.place()).await?.to_string().into());
+        }
+        let start = Position { requests, has_copied, ..start };
+        let mut snapshot = Snapshot::new(Arc::clone(&settings), &self.run_id, start.clone());
+        self.ready.extend(snapshot.structure(variables, &databases, &tables, has_rows, now()));
+        self.history.append(&std::mem::take(&mut snapshot.history), &settings.warnings).await?;
+        let wants_rows = |table: &SnapshotTable| {
+            let (database, name) = &table.name;
+            has_rows && settings.wanted.snapshots.wants(&format!("{database}.{name}"))
+        };
+        let with_schemas = |table: SnapshotTable| {
+            let made = Table::of_definition([&table.name.0, &table.name.1], &table.definition, &settings);
+            if made.events.key_places().is_empty() {
+                inspection::repetitions(&settings, &table, &start);
+            }
+            (table, Arc::new(made))
+        };
+        let tables: VecDeque<_> = tables.into_iter().filter(wants_rows).map(with_schemas).collect();
+        if let Some((first, _)) = tables.front() {
+            select(&mut self.queries, first, &settings).await?;
+        }
+        self.phase = Phase::Copying(Box::new(Copying { snapshot, tables, start, listing, lock }));
+        Ok(())
+    }
+
+    /// Takes a row of a table; after the last one, streaming begins.
+    pub(super) async fn copy(&mut self) -> Result<Step, TaskError> {
+        let Phase::Copying(copying) = &mut self.phase else { return Ok((0, Vec::new())) };
+        let Copying { snapshot, tables, .. } = &mut **copying;
+        if let Some((_, table)) = tables.front() {
+            if let Some(row) = self.queries.row().await? {
+                let length = row.iter().flatten().map(|value| value.len() + 8).sum();
+                let record = snapshot.row(table, row, now())?;
+                return Ok((length, record.into_iter().collect()));
+            }
+            snapshot.end_table();
+            tables.pop_front();
+            if let Some((next, _)) = tables.front() {
+                Box::pin(select(&mut self.queries, next, &self.settings)).await?;
+            }
+            return Ok((0, Vec::new()));
+        }
+        let last = snapshot.end(now())?;
+        let (start, listing) = (copying.start.clone(), std::mem::take(&mut copying.listing));
+        drop(copying.lock.take());
+        self.queries.query("COMMIT").await?;
+        if self.settings.snapshot == SnapshotMode::InitialOnly {
+            self.phase = Phase::Done(Some(Box::new(start)));
+        } else {
+            // The log has grown, and the proof is checked against its files.
+            self.facts.files = catalog::files(&mut self.queries).await?;
+            Box::pin(self.stream(start, Some(listing))).await?;
+        }
+        Ok((0, last.into_iter().collect()))
+    }
+}
+
+/// Keeps others from writing until the connection ends: to all tables, or to those that are read.
+async fn lock(settings: &Settings, tables: &BTreeSet<TableName>) -> Result<Connection, TaskError> {
+    let mut lock = catalog::connect(settings).await?;
+    let seconds = settings.lock_timeout.as_secs().max(1);
+    lock.query(&format!("SET SESSION lock_wait_timeout={seconds}")).await?;
+    let locked = match lock.query("FLUSH TABLES WITH READ LOCK").await {
+        Err(error) if NO_RIGHTS.iter().any(|code| error.is(*code)) && !tables.is_empty() => {
+            let names =
+                tables.iter().map(|(database, table)| format!("{}.{} READ", quoted(database), quoted(table)));
+            lock.query(&format!("LOCK TABLES {}", names.collect::<Vec<_>>().join(", "))).await
+        }
+        locked => locked,
+    };
+    match locked {
+        Ok(_) => Ok(lock),
+        Err(error) if error.is(LOCK_TIMEOUT) => {
+            let cause = format!(
+                "other transactions hold the tables for more than {seconds} s: wait for them, raise snapshot.lock.timeout.ms, or set snapshot.locking.mode=none"
+            );
+            Err(TaskError::Again { cause, after: Duration::ZERO })
+        }
+        Err(error) => Err(refused(error, settings)),
+    }
+}
+
+/// Begins to read a table for the snapshot.
+async fn select(
+    queries: &mut Connection,
+    table: &SnapshotTable,
+    settings: &Settings,
+) -> Result<(), TaskError> {
+    let statement = select_statement(table, settings);
+    let name = format!("{}.{}", table.name.0, table.name.1);
+    queries.select(&statement).await.map_err(|error| {
+        let has_changed =
+            [NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, REBUILT].iter().any(|code| error.is(*code));
+        if has_changed && !settings.snapshot_queries.contains_key(&name) {
+            let cause =
+                format!("{name} was altered or dropped during the snapshot, which begins anew: {error}");
+            return TaskError::Again { cause, after: Duration::ZERO };
+        }
+        refused(error, settings)
+    })
+}

@@ -1,0 +1,406 @@
+//! The captured tables: their definitions, and incidents for what statements do to them without events.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+use bytestring::ByteString;
+use ottla_debezium::shared_topics;
+
+use super::chunk::LogPlace;
+use super::definition::Definition;
+use super::effect::Effect;
+use super::inspection;
+use super::settings::Settings;
+use super::snapshot::SnapshotTable;
+use super::start::ServerFacts;
+use super::statement::{Names, TableName};
+
+/// The captured tables as the catalogue had them at one time.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Listing {
+    pub(super) tables: Vec<SnapshotTable>,
+    /// Where the log ended afterwards.
+    pub(super) read_at: LogPlace,
+}
+
+/// What the stream knows of tables besides their descriptions in the log.
+#[derive(Debug)]
+pub(super) struct Inventory {
+    settings: Arc<Settings>,
+    pub(super) names: Names,
+    logs_cascades: bool,
+    definitions: HashMap<TableName, Known>,
+    /// The tables that were read for the event at hand, with their definitions before it if those are certain.
+    fresh: HashMap<TableName, Option<Arc<Definition>>>,
+    /// The tables that exist, by their topics. Before `listed_at`, others may exist, too.
+    topics: HashMap<ByteString, BTreeSet<TableName>>,
+    listed_at: LogPlace,
+    /// The tables that have had no rows since the log created or truncated them.
+    empty: HashSet<TableName>,
+}
+
+#[derive(Debug)]
+struct Known {
+    /// None if the table was gone by then.
+    definition: Option<Arc<Definition>>,
+    /// The catalogue has no past: before this place in the log, the table may have been another.
+    read_at: LogPlace,
+}
+
+impl Inventory {
+    pub(super) fn new(settings: Arc<Settings>) -> Self {
+        Self {
+            settings,
+            names: Names::default(),
+            logs_cascades: false,
+            definitions: HashMap::new(),
+            fresh: HashMap::new(),
+            topics: HashMap::new(),
+            listed_at: LogPlace::default(),
+            empty: HashSet::new(),
+        }
+    }
+
+    /// Takes all tables, and warns of those whose events cannot be right.
+    pub(super) fn list(&mut self, listing: &Listing, facts: &ServerFacts) {
+        (self.names, self.logs_cascades) = (facts.names, facts.logs_cascades);
+        self.listed_at = listing.read_at.clone();
+        for SnapshotTable { name, definition, .. } in &listing.tables {
+            self.add(name);
+            self.define(name.clone(), Some(definition.clone()), listing.read_at.clone());
+        }
+    }
+
+    /// Takes what the catalogue says of a table for the event at `place`.
+    pub(super) fn learn(
+        &mut self,
+        name: TableName,
+        definition: Option<Definition>,
+        read_at: LogPlace,
+        place: &LogPlace,
+    ) {
+        let before = self.definitions.remove(&name).filter(|known| place.has_reached(&known.read_at));
+        self.fresh.insert(name.clone(), before.and_then(|known| known.definition));
+        self.define(name, definition, read_at);
+    }
+
+    fn define(&mut self, name: TableName, definition: Option<Definition>, read_at: LogPlace) {
+        inspection::table(&self.settings, &name, definition.as_ref(), self.logs_cascades);
+        self.definitions.insert(name, Known { definition: definition.map(Arc::new), read_at });
+    }
+
+    /// Whether the catalogue was asked for the table at any time.
+    pub(super) fn knows(&self, name: &TableName) -> bool {
+        self.definitions.contains_key(name)
+    }
+
+    /// Whether it was asked for the event at hand.
+    pub(super) fn is_fresh(&self, name: &TableName) -> bool {
+        self.fresh.contains_key(name)
+    }
+
+    pub(super) fn definition(&self, name: &TableName) -> Option<Arc<Definition>> {
+        self.definitions.get(name)?.definition.clone()
+    }
+
+    /// The event at hand is done.
+    pub(super) fn end_event(&mut self) {
+        self.fresh.clear();
+    }
+
+    /// The log has rows of this table.
+    pub(super) fn handle_rows(&mut self, database: &ByteString, table: &ByteString) {
+        if !self.empty.is_empty() {
+            self.empty.remove(&(database.clone(), table.clone()));
+        }
+    }
+
+    /// Takes what the statement at `place` does to a table.
+    pub(super) fn handle_effect(&mut self, name: &TableName, effect: &Effect, place: &LogPlace) {
+        let is_listed = place.has_reached(&self.listed_at);
+        let is_wanted = !name.1.is_empty() && self.settings.wants_table(&name.0, &name.1);
+        match effect {
+            Effect::DatabaseDropped => self.drop_database(&name.0, is_listed),
+            Effect::Renamed(new) => self.rename(name, new),
+            Effect::Written if !is_wanted => self.write_other(&name.0),
+            _ if !is_wanted => {}
+            Effect::Created { is_conditional } => {
+                if !is_conditional || is_listed && !self.exists(name) {
+                    self.empty.insert(name.clone());
+                }
+                self.add(name);
+            }
+            Effect::Dropped { is_conditional } => {
+                if !is_conditional || !is_listed || self.exists(name) {
+                    self.report_removal(name, "was dropped (DROP TABLE)");
+                }
+                self.remove(name);
+            }
+            Effect::Truncated => {
+                if self.empty.insert(name.clone()) && self.settings.skips_truncates_by_default {
+                    let problem =
+                        "was emptied by TRUNCATE, which has no event unless skipped.operations=none is set";
+                    self.report("truncate", name, problem, Remedy::Refill);
+                }
+            }
+            Effect::Written => {
+                self.empty.remove(name);
+                let problem = "was changed by a statement that the log has in place of the rows, so no event has that change \
+                               or those of its triggers; all sessions need binlog_format=ROW, and open ones must connect anew";
+                self.report("statement", name, problem, Remedy::Refill);
+            }
+            Effect::RowsMoved(words) => {
+                self.empty.remove(name);
+                self.report(
+                    "rows",
+                    name,
+                    &format!("lost or gained rows by {words}, which has no events"),
+                    Remedy::Refill,
+                );
+            }
+            _ if self.empty.contains(name) => {}
+            _ => self.alter(name, effect),
+        }
+    }
+
+    /// Reports a clause of `ALTER TABLE`, unless the definitions show that it left all rows alone.
+    fn alter(&self, name: &TableName, effect: &Effect) {
+        let (old, new) = (self.fresh.get(name).cloned().flatten(), self.definition(name));
+        let rewritten = |clause: &str| {
+            let problem =
+                format!("was changed by ALTER TABLE ({clause}), and no event tells what its rows have now");
+            self.report("alter", name, &problem, Remedy::Read);
+        };
+        let has_cascades = |definition: &Arc<Definition>| !definition.cascades.is_empty();
+        let mut is_index = false;
+        match effect {
+            Effect::Rewritten(clause) => rewritten(clause),
+            Effect::ColumnAdded(column) => {
+                // Servers add defaults to some types.
+                let created = new.as_ref().and_then(|new| new.column(&column.name));
+                if !column.starts_as_null() || created.is_some_and(|created| !created.starts_as_null()) {
+                    rewritten(&format!("ADD COLUMN {} with a default or computed value", column.name));
+                }
+                is_index = column.is_key;
+            }
+            Effect::ColumnChanged(former, column) => {
+                let fits = |old: &Arc<Definition>| {
+                    old.column(former).is_some_and(|former| former.fits_into(column, &old.charset))
+                };
+                if !old.as_ref().is_some_and(fits) {
+                    rewritten(&format!("a new name or type for the column {former}"));
+                }
+                is_index = column.is_key;
+            }
+            Effect::IndexChanged => is_index = true,
+            _ => {}
+        }
+        let has_other_key = match (&old, &new) {
+            (Some(old), Some(new)) if old.key != new.key => true,
+            // The new definition may be that of a later statement.
+            _ if *effect == Effect::KeyChanged => true,
+            (None, Some(new)) => is_index && !new.has_primary_key,
+            _ => false,
+        };
+        if has_other_key {
+            let problem = "may have another key since ALTER TABLE changed its primary key or a unique index, while earlier \
+                           events keep the old key";
+            self.report("key", name, problem, Remedy::Refill);
+        }
+        let had_cascades = match &old {
+            Some(old) => has_cascades(old) && !new.as_ref().is_some_and(has_cascades),
+            None => *effect == Effect::ForeignKeyDropped,
+        };
+        if had_cascades && !self.logs_cascades {
+            let problem = "lost a foreign key, and no event has the rows that it may have changed by CASCADE or SET NULL";
+            self.report("cascaded", name, problem, Remedy::Refill);
+        }
+    }
+
+    /// Tables that are left out can have triggers, and views and functions have no events of their own.
+    fn write_other(&self, database: &str) {
+        if !super::settings::is_internal(database) {
+            let text = "a session writes to tables that are not captured, and the log has its statements in place of the rows, \
+                        so no event has what their triggers and functions change in captured tables: all sessions need \
+                        binlog_format=ROW, and open ones must connect anew";
+            self.settings.warnings.incident("statement", text);
+        }
+    }
+
+    fn rename(&mut self, old: &TableName, new: &TableName) {
+        let is_empty = self.empty.contains(old);
+        if self.settings.wants_table(&old.0, &old.1) {
+            self.report_removal(old, &format!("was renamed to {}.{} (RENAME)", new.0, new.1));
+            self.remove(old);
+        }
+        if self.settings.wants_table(&new.0, &new.1) {
+            self.add(new);
+            if is_empty {
+                self.empty.insert(new.clone());
+            } else {
+                let problem =
+                    format!("got the rows of {}.{} by RENAME, and its topic lacks them", old.0, old.1);
+                self.report("rename", new, &problem, Remedy::Refill);
+            }
+        }
+    }
+
+    fn drop_database(&mut self, database: &ByteString, is_listed: bool) {
+        let tables = self.topics.values().flatten().filter(|name| name.0 == *database);
+        for name in tables.cloned().collect::<Vec<_>>() {
+            self.report_removal(&name, "was dropped (DROP DATABASE)");
+            self.remove(&name);
+        }
+        if !is_listed && self.settings.wants_database(database) {
+            let text = format!(
+                "the database {database} was dropped (DROP DATABASE), and the topics of its tables keep their rows: empty their copies"
+            );
+            self.settings.warnings.incident(format!("drop:{database}"), text);
+        }
+    }
+
+    fn report_removal(&self, name: &TableName, what: &str) {
+        if !self.empty.contains(name) {
+            self.report("drop", name, &format!("{what}, and its topic keeps the rows"), Remedy::Empty);
+        }
+    }
+
+    fn report(&self, kind: &str, (database, table): &TableName, problem: &str, remedy: Remedy) {
+        let name = format!("{database}.{table}");
+        let read =
+            format!("read the table again with 'ottla connector snapshot {} {name}'", self.settings.name);
+        let remedy = match remedy {
+            Remedy::Read => read,
+            Remedy::Refill => format!("empty its copies, and {read}"),
+            Remedy::Empty => format!("empty its copies, and if a table has this name again, {read}"),
+        };
+        self.settings.warnings.incident(format!("{kind}:{name}"), format!("{name} {problem}: {remedy}"));
+    }
+
+    fn exists(&self, name: &TableName) -> bool {
+        self.topics
+            .get(&self.settings.events.topic(&name.0, &name.1))
+            .is_some_and(|tables| tables.contains(name))
+    }
+
+    fn add(&mut self, name: &TableName) {
+        self.change_topic(name, |tables| tables.insert(name.clone()));
+    }
+
+    fn remove(&mut self, name: &TableName) {
+        self.change_topic(name, |tables| tables.remove(name));
+        self.empty.remove(name);
+        // The same statement may have created another table of this name.
+        if !self.is_fresh(name) {
+            inspection::table(&self.settings, name, None, self.logs_cascades);
+            self.definitions.remove(name);
+        }
+    }
+
+    /// Changes the tables that have this table's topic, and the warning if they are several.
+    fn change_topic(&mut self, name: &TableName, change: impl FnOnce(&mut BTreeSet<TableName>) -> bool) {
+        let Settings { events, warnings, .. } = &*self.settings;
+        let shared = |tables: &BTreeSet<TableName>| {
+            shared_topics(events, tables.iter().map(|name| [&*name.0, &*name.1]))
+        };
+        let topic = events.topic(&name.0, &name.1);
+        let tables = self.topics.entry(topic.clone()).or_default();
+        let before = shared(tables);
+        if change(tables) {
+            before.iter().for_each(|(key, _)| warnings.end_condition(key));
+            shared(tables).into_iter().for_each(|(key, text)| warnings.condition(key, text));
+        }
+        if tables.is_empty() {
+            self.topics.remove(&topic);
+        }
+    }
+}
+
+/// What makes copies of a table right again.
+#[derive(Debug, Clone, Copy)]
+enum Remedy {
+    Read,
+    Refill,
+    Empty,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Product;
+    use super::super::settings::test_settings;
+    use super::super::statement::Statement;
+    use super::*;
+
+    const TABLE: &str = "CREATE TABLE `t` (`id` int(11) NOT NULL, `v` varchar(9) DEFAULT NULL, `d` decimal(5,2) NOT NULL, \
+                         PRIMARY KEY (`id`)) ENGINE=InnoDB DEFAULT CHARSET=latin1";
+
+    /// The keys of the incidents after these statements. The catalogue was read at 100, and has only `shop.t`.
+    fn incidents(statements: &str, position: u64) -> String {
+        let settings = Arc::new(test_settings(Product::MariaDb, &[("table.exclude.list", "shop.other")]));
+        let place = |position| LogPlace { file: "bin.1".into(), position };
+        let (name, definition): (TableName, _) =
+            (("shop".into(), "t".into()), Definition::read(TABLE).unwrap());
+        let table =
+            SnapshotTable { name: name.clone(), statement: String::new(), definition: definition.clone() };
+        let mut inventory = Inventory::new(Arc::clone(&settings));
+        inventory.list(&Listing { tables: vec![table], read_at: place(100) }, &ServerFacts::default());
+        for text in statements.split(';') {
+            inventory.learn(name.clone(), Some(definition.clone()), place(100), &place(position));
+            for (table, effect) in Statement::read(text, &"shop".into(), Names::AsWritten).1 {
+                inventory.handle_effect(&table, &effect, &place(position));
+            }
+            inventory.end_event();
+        }
+        settings.warnings.incidents().into_iter().map(|(key, _)| key).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn statements_that_leave_rows_alone() {
+        for statements in [
+            "alter table t add n int, add column (a text default null, b date), add index (v, d), algorithm=copy",
+            "alter table t modify id bigint not null, change v v varchar(20) after id, modify d decimal(9,4)",
+            "alter table t modify v text character set utf8mb4, alter v set default 'a,b', engine=InnoDB",
+            "alter table t add constraint u unique (v), drop index i, rename index a to b; drop index u on t",
+            "alter table t convert to character set utf8mb4; alter table t order by v, d",
+            "alter table t reorganize partition a, b into (partition c values less than (9))",
+            "drop table if exists n; create table n (a int); alter table n add b int default 1; rename table n to m",
+            "drop table other; truncate other; update mysql.heartbeat set a = 1",
+        ] {
+            assert_eq!(incidents(statements, 200), "", "{statements}");
+        }
+    }
+
+    #[test]
+    fn statements_that_change_rows_without_events() {
+        for (statements, expected) in [
+            ("update t set v = 1", "statement:shop.t"),
+            ("update other set v = 1", "statement"),
+            ("truncate t", "truncate:shop.t"),
+            ("drop table if exists t", "drop:shop.t"),
+            ("create or replace table t (a int)", "drop:shop.t"),
+            ("drop database shop", "drop:shop.t"),
+            ("rename table t to other, n to t", "drop:shop.n drop:shop.t rename:shop.t"),
+            ("alter table t add n int, rename to m", "drop:shop.t rename:shop.m"),
+            ("alter table t drop partition a, b", "rows:shop.t"),
+            ("alter table other exchange partition a with table t", "rows:shop.t"),
+            ("alter ignore table t add unique (v)", "rows:shop.t"),
+            ("alter table t add n int default 7", "alter:shop.t"),
+            ("alter table t add n int not null", "alter:shop.t"),
+            ("alter table t add n int as (id + 1)", "alter:shop.t"),
+            ("alter table t modify v varchar(3)", "alter:shop.t"),
+            ("alter table t modify d decimal(9,1)", "alter:shop.t"),
+            ("alter table t change v w varchar(9)", "alter:shop.t"),
+            ("alter table t drop v", "alter:shop.t"),
+            ("alter table t drop primary key, add primary key (d)", "key:shop.t"),
+        ] {
+            assert_eq!(incidents(statements, 200), expected, "{statements}");
+        }
+    }
+
+    #[test]
+    fn catalogue_proves_nothing_before_it_was_read() {
+        assert_eq!(incidents("alter table t modify v varchar(20)", 50), "alter:shop.t");
+        assert_eq!(incidents("drop table if exists n", 50), "drop:shop.n");
+        assert_eq!(incidents("alter table t add n int", 50), "");
+    }
+}

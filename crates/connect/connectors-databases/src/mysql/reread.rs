@@ -1,0 +1,254 @@
+//! The shell of reading tables again, as signals ask.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_connect_core::{TaskError, TopicRecord};
+use ottla_debezium::batch::{SnapshotError, Step};
+use ottla_debezium::chunk_size::ChunkSize;
+use ottla_debezium::clock::now;
+use ottla_debezium::requests::RequestedTable;
+use ottla_debezium::window::{OpenChunk, Window};
+
+use super::Product;
+use super::catalog;
+use super::chunk::{ChunkTable, LogPlace};
+use super::incremental::WaitingChunk;
+use super::settings::Settings;
+use super::snapshot::{Snapshot, SnapshotTable, columns};
+use super::source::{BinlogSource, Phase, reopen};
+use super::start::text;
+use super::statement::TableName;
+use super::stream::Stream;
+use super::table::Table;
+use crate::databases::mysql::{Connection, ConnectionError, ServerError, literal};
+
+/// The table that is read again.
+pub(super) struct IncrementalSnapshot {
+    name: TableName,
+    size: ChunkSize,
+}
+
+/// MySQL without numbers of transactions does not tell whether one that is in the log is visible. It is soon.
+const VISIBLE_AFTER: Duration = Duration::from_millis(100);
+
+impl BinlogSource {
+    /// Reads a piece of a table if a signal asks for one. Returns none if there is nothing to read now.
+    pub(super) async fn reread(&mut self) -> Result<Option<Step>, TaskError> {
+        let Phase::Streaming(streaming) = &mut self.phase else { return Ok(None) };
+        if streaming.copying.is_some() {
+            return self.copy_again().await.map(Some);
+        }
+        let Some(request) = streaming.stream.due().cloned() else { return Ok(None) };
+        reopen(&mut self.queries, &self.settings).await?;
+        let Some(seen) = begin(&mut self.queries, &self.settings, &streaming.stream).await? else {
+            return Ok(None);
+        };
+        let read = if request.is_blocking {
+            self.begin_copy(&request).await
+        } else {
+            self.read_chunk(&request, seen).await
+        };
+        match read {
+            Ok(step) => Ok(Some(step)),
+            Err(SnapshotError::Task(error)) => Err(error),
+            Err(SnapshotError::Table(problem)) => {
+                let text = format!("{} is not read again: {problem}", request.name);
+                self.settings.warnings.incident(format!("signal:{}", request.name), text);
+                self.incremental = None;
+                self.queries.query("ROLLBACK").await?;
+                if let Phase::Streaming(streaming) = &mut self.phase {
+                    streaming.stream.progress.position.requests.end_table();
+                    streaming.stream.has_moved = true;
+                }
+                Ok(Some((0, Vec::new())))
+            }
+        }
+    }
+
+    /// Handles a record of the signal topic.
+    pub(super) async fn handle_record(&mut self, record: TopicRecord) -> Result<(), TaskError> {
+        let signal = self.signals.signal(&record);
+        let mut names = Vec::new();
+        if signal.is_some() {
+            names = captured(reopen(&mut self.queries, &self.settings).await?, &self.settings).await?;
+        }
+        if let Phase::Streaming(streaming) = &mut self.phase {
+            let requests = &mut streaming.stream.progress.position.requests;
+            if let Some(signal) = signal {
+                requests.handle(&signal, &names);
+            }
+            requests.handled_signals(record.offset + 1);
+            streaming.stream.has_moved = true;
+            // The command that sent the signal waits for the offset.
+            streaming.stored = None;
+        }
+        Ok(())
+    }
+
+    async fn read_chunk(&mut self, request: &RequestedTable, seen: Seen) -> Result<Step, SnapshotError> {
+        let is_same =
+            |known: &IncrementalSnapshot| format!("{}.{}", known.name.0, known.name.1) == *request.name;
+        let mut incremental = match self.incremental.take().filter(is_same) {
+            Some(known) => known,
+            None => {
+                let size = ChunkSize::first(self.settings.signals.chunk_rows);
+                IncrementalSnapshot { name: self.name(request).await?, size }
+            }
+        };
+        // Its columns may have changed since the last chunk.
+        let (described, table) = self.described(incremental.name.clone()).await?;
+        let table = ChunkTable::new(described, table).ok_or_else(|| {
+            let problem = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
+            SnapshotError::Table(problem.to_owned())
+        })?;
+        let step = self.read_rows(request, &Arc::new(table), &mut incremental.size, seen).await?;
+        self.incremental = Some(incremental);
+        Ok(step)
+    }
+
+    async fn read_rows(
+        &mut self,
+        request: &RequestedTable,
+        table: &Arc<ChunkTable>,
+        size: &mut ChunkSize,
+        seen: Seen,
+    ) -> Result<Step, SnapshotError> {
+        let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
+        let requests = &mut streaming.stream.progress.position.requests;
+        if requests.progress().is_none() {
+            let greatest = self.queries.query(&table.maximum_statement(request)).await?;
+            let Some(greatest) = greatest.first() else {
+                requests.end_chunk(None);
+                return Ok((0, Vec::new()));
+            };
+            requests.begin_table(table.place(greatest));
+        }
+        let before = requests.progress().cloned().unwrap_or_default();
+        let rows = self.queries.query(&table.statement(request, &before, size.rows)).await?;
+        let until = match seen {
+            Seen::Until(place) => place,
+            Seen::All => catalog::position(&mut self.queries, self.settings.product).await?.place(),
+        };
+        self.queries.query("COMMIT").await?;
+        let bytes = rows.iter().flatten().flatten().map(|value| value.len()).sum();
+        let is_last = rows.len() < size.rows;
+        *size = size.after(bytes);
+        let rows = rows.into_iter().map(|row| table.row(row, &self.settings)).collect::<Result<Vec<_>, _>>();
+        let rows = rows.map_err(TaskError::from)?;
+        let Some(last) = rows.last() else {
+            requests.end_chunk(None);
+            return Ok((0, Vec::new()));
+        };
+        let end = Some(last.place.clone()).filter(|_| !is_last);
+        let chunk = OpenChunk { table: Arc::clone(table), before, window: Window::open(rows), end };
+        streaming.stream.waiting = Some(WaitingChunk { chunk, until });
+        // A quiet log may be there already.
+        Ok((bytes, streaming.stream.close_chunk(now())))
+    }
+
+    async fn name(&mut self, request: &RequestedTable) -> Result<TableName, SnapshotError> {
+        let names = catalog::tables(&mut self.queries, &self.settings).await?;
+        let name = names.into_iter().find(|(database, table)| format!("{database}.{table}") == *request.name);
+        name.ok_or_else(gone)
+    }
+
+    /// What the catalogue says of a table.
+    async fn described(&mut self, name: TableName) -> Result<(SnapshotTable, Arc<Table>), SnapshotError> {
+        let found = catalog::definition(&mut self.queries, &name).await?;
+        let (statement, definition) = found.ok_or_else(gone)?;
+        let table = Table::of_definition([&name.0, &name.1], &definition, &self.settings);
+        Ok((SnapshotTable { name, statement, definition }, Arc::new(table)))
+    }
+
+    /// Begins a blocking snapshot of a table.
+    async fn begin_copy(&mut self, request: &RequestedTable) -> Result<Step, SnapshotError> {
+        let name = self.name(request).await?;
+        let (described, table) = self.described(name).await?;
+        let source = request.source(&described.quoted_name());
+        self.queries.select(&format!("SELECT {} FROM {source}", columns(&described))).await?;
+        if let Phase::Streaming(streaming) = &mut self.phase {
+            let position = streaming.stream.position().clone();
+            let snapshot = Snapshot::again(Arc::clone(&self.settings), &self.run_id, position);
+            streaming.copying = Some((snapshot, table));
+        }
+        Ok((0, Vec::new()))
+    }
+
+    /// Takes a row of such a snapshot.
+    async fn copy_again(&mut self) -> Result<Step, TaskError> {
+        let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
+        let Some((snapshot, table)) = &mut streaming.copying else { return Ok((0, Vec::new())) };
+        if let Some(row) = self.queries.row().await? {
+            let length = row.iter().flatten().map(|value| value.len() + 8).sum();
+            return Ok((length, snapshot.row(table, row, now())?.into_iter().collect()));
+        }
+        self.queries.query("COMMIT").await?;
+        let requests = &mut streaming.stream.progress.position.requests;
+        requests.end_chunk(None);
+        let last = snapshot.end_again(requests.clone(), now())?;
+        streaming.copying = None;
+        streaming.stream.has_moved = true;
+        Ok((0, last.into_iter().collect()))
+    }
+}
+
+fn gone() -> SnapshotError {
+    SnapshotError::Table("it does not exist any more".to_owned())
+}
+
+/// What the next statements see.
+enum Seen {
+    /// All transactions up to this place, and none behind it.
+    Until(LogPlace),
+    /// All that the stream has handled.
+    All,
+}
+
+/// Begins a transaction that sees all that the stream has handled; none if it must wait. Servers write a transaction to
+/// their log before others see its changes, and with semi-synchronous replication long before.
+async fn begin(
+    queries: &mut Connection,
+    settings: &Settings,
+    stream: &Stream,
+) -> Result<Option<Seen>, ConnectionError> {
+    const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
+    queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
+    if settings.product == Product::MariaDb {
+        queries.query(BEGIN).await?;
+        let place = catalog::seen_place(queries).await?;
+        let sees_all = stream.committed.as_ref().is_none_or(|committed| place.has_reached(committed));
+        return Ok(sees_all.then_some(Seen::Until(place)));
+    }
+    match &stream.position().gtids {
+        Some(gtids) => {
+            let question = format!("SELECT GTID_SUBSET({}, @@global.gtid_executed)", literal(gtids));
+            let rows = queries.query(&question).await?;
+            if rows.first().is_none_or(|row| text(row, 0) != "1") {
+                return Ok(None);
+            }
+        }
+        None => tokio::time::sleep(VISIBLE_AFTER).await,
+    }
+    queries.query(BEGIN).await?;
+    Ok(Some(Seen::All))
+}
+
+/// The names of all tables whose changes have events.
+pub(super) async fn captured(
+    queries: &mut Connection,
+    settings: &Settings,
+) -> Result<Vec<String>, ConnectionError> {
+    let tables = catalog::tables(queries, settings).await?;
+    Ok(tables.iter().map(|(database, table)| format!("{database}.{table}")).collect())
+}
+
+/// A statement that the server refuses depends on the signal or the table, and the connector goes on.
+impl From<ConnectionError> for SnapshotError {
+    fn from(error: ConnectionError) -> Self {
+        if error.server().is_some_and(ServerError::is_refusal) {
+            return Self::Table(error.to_string());
+        }
+        Self::Task(error.into())
+    }
+}

@@ -1,0 +1,244 @@
+//! A table: its schemas, and its rows as values.
+
+use std::sync::Arc;
+
+use bytestring::ByteString;
+use ottla_connect_data::{Schema, Value};
+use ottla_debezium::{ColumnSchema, TableSchema};
+
+use super::pgoutput::{Datum, Identity, Relation, RelationColumn, Tuple};
+use super::schemas;
+use super::settings::Settings;
+use super::types::{Oid, Types};
+use super::value::ValueError;
+use super::value::default_value::default_value;
+use super::value::kind::Kind;
+use super::value::modes::Modes;
+
+/// What the log does not say of a table, read from the catalogue.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TableFacts {
+    /// Its columns.
+    pub columns: Vec<ColumnFacts>,
+    /// The columns of its primary key or else of a unique index, in their order.
+    pub key: Vec<ByteString>,
+    /// Why that key may be the same for two rows.
+    pub key_flaw: Option<KeyFlaw>,
+    /// The columns of its primary key, if that can be its replica identity.
+    pub primary_key: Vec<ByteString>,
+    /// The columns of the index of `REPLICA IDENTITY USING INDEX`.
+    pub identity_index: Vec<ByteString>,
+    /// The columns that tell each row from all others, also where the log says which row was deleted.
+    pub row_key: Vec<ByteString>,
+}
+
+/// Why two rows may have the same key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyFlaw {
+    /// Within a statement or transaction.
+    Deferrable,
+    /// The index leaves rows out, or allows null.
+    NotUnique,
+}
+
+/// What the log does not say of a column.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ColumnFacts {
+    /// Its name.
+    pub name: ByteString,
+    /// Whether it may be null.
+    pub is_nullable: bool,
+    /// The expression of its default.
+    pub default: Option<ByteString>,
+    /// Its number, which no other column of the table ever has.
+    pub number: i16,
+    /// Its type.
+    pub type_id: Oid,
+    /// What the type has in parentheses; -1 if there is nothing.
+    pub type_modifier: i32,
+    /// Whether it is computed from other columns.
+    pub is_generated: bool,
+    /// Whether rows that are older than the column have a value in it.
+    pub is_filled: bool,
+    /// The transaction that has altered it last.
+    pub version: u32,
+    /// The labels of its enum.
+    pub labels: Vec<String>,
+}
+
+/// A table whose changes become events.
+#[derive(Debug)]
+pub struct Table {
+    /// Its schema.
+    pub schema: ByteString,
+    /// Its name.
+    pub name: ByteString,
+    /// In the order of the relation; none for columns that are left out.
+    columns: Vec<Option<Column>>,
+    pub(super) events: TableSchema,
+    /// Whether the replica identity has all columns of the records' key.
+    pub(super) has_logged_key: bool,
+}
+
+#[derive(Debug)]
+struct Column {
+    name: ByteString,
+    kind: Kind,
+    schema: Arc<Schema>,
+    is_nullable: bool,
+}
+
+/// A value that cannot become part of an event.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{table}.{column}: {problem}; or leave the column out with column.exclude.list")]
+pub struct ColumnError {
+    table: String,
+    column: ByteString,
+    problem: ValueError,
+}
+
+impl Table {
+    /// The table with the columns that the log or the catalogue tells.
+    pub(super) fn new(relation: &Relation, facts: &TableFacts, types: &Types, settings: &Settings) -> Self {
+        let (schema, name) = (relation.schema.clone(), relation.name.clone());
+        let full_name = format!("{schema}.{name}");
+        let has_key_identity = matches!(relation.identity, Identity::Default | Identity::Index);
+        let column = |column: &RelationColumn| {
+            Column::new(column, has_key_identity && column.is_identity, facts, types, &settings.modes)
+        };
+        let columns: Vec<_> = relation.columns.iter().map(column).collect();
+        let event_column = |column: &Column| {
+            let (name, schema) = (column.name.clone(), Arc::clone(&column.schema));
+            ColumnSchema::new(&full_name, name, schema, column.kind == Kind::Text(None), &settings.events)
+        };
+        let event_columns = columns.iter().map(|column| column.as_ref().map(event_column)).collect();
+        let key = record_key(relation, facts);
+        let events =
+            TableSchema::new([&schema, &name], &schemas::SOURCE, event_columns, &key, &settings.events);
+        let has_logged_key = events.key_places().iter().all(|place| relation.columns[*place].is_identity);
+        Self { schema, name, columns, events, has_logged_key }
+    }
+
+    /// Whether events can say of this column that the log lacks its value.
+    pub(super) fn has_placeholder(&self, place: usize, settings: &Settings) -> bool {
+        self.columns[place].as_ref().is_none_or(|column| column.kind.unavailable(&settings.modes).is_ok())
+    }
+
+    /// The columns that are null in this row, although the catalogue forbids that by now.
+    pub(super) fn unexpected_nulls<'a>(&'a self, row: &'a Tuple) -> impl Iterator<Item = &'a ByteString> {
+        let nulls = self.columns.iter().zip(&row.0).filter(|(_, datum)| matches!(datum, Datum::Null));
+        nulls
+            .filter_map(|(column, _)| column.as_ref())
+            .filter(|column| !column.is_nullable)
+            .map(|column| &column.name)
+    }
+
+    /// Names of the relation's columns that no event has.
+    pub(super) fn left_out<'a>(&'a self, relation: &'a Relation) -> impl Iterator<Item = &'a str> {
+        let pairs = relation.columns.iter().zip(&self.columns);
+        pairs.filter(|(_, column)| column.is_none()).map(|(column, _)| &*column.name)
+    }
+
+    /// The values of a row. `old` has those that an update did not touch.
+    pub(super) fn values(
+        &self,
+        tuple: &Tuple,
+        old: Option<&Tuple>,
+        settings: &Settings,
+    ) -> Result<Vec<Value>, ColumnError> {
+        let value = |(place, column): (usize, &Option<Column>)| {
+            let Some(column) = column.as_ref().filter(|_| self.events.has_column(place)) else {
+                return Ok(Value::Null);
+            };
+            let datum = match tuple.0.get(place) {
+                Some(Datum::Unchanged) => match old.and_then(|old| old.0.get(place)) {
+                    Some(Datum::Text(text)) => &Datum::Text(text.clone()),
+                    _ => &Datum::Unchanged,
+                },
+                Some(datum) => datum,
+                None => &Datum::Null,
+            };
+            self.value(column, datum, settings)
+        };
+        self.columns.iter().enumerate().map(value).collect()
+    }
+
+    fn value(&self, column: &Column, datum: &Datum, settings: &Settings) -> Result<Value, ColumnError> {
+        let modes = &settings.modes;
+        let value = match datum {
+            Datum::Null => return Ok(column.absent(settings)),
+            Datum::Unchanged => column.kind.unavailable(modes),
+            Datum::Text(text) => {
+                if let Some(loss) = column.kind.loss(text, modes) {
+                    self.warn("form", column, loss, settings);
+                }
+                column.kind.value(text, &column.schema, modes)
+            }
+        };
+        value.or_else(|problem| {
+            let table = format!("{}.{}", self.schema, self.name);
+            let error = ColumnError { table, column: column.name.clone(), problem };
+            // No remedy brings back a value that the log lacks, so the task would fail here for ever.
+            settings.events.after_failure(error, column.is_nullable || problem == ValueError::Unavailable)?;
+            let substitute = if column.is_nullable { "null" } else { "the default or zero" };
+            self.warn(
+                "value",
+                column,
+                &format!("an event has {substitute} in place of a value: {problem}"),
+                settings,
+            );
+            Ok(column.absent(settings))
+        })
+    }
+
+    fn warn(&self, kind: &str, column: &Column, text: &str, settings: &Settings) {
+        let name = format!("{}.{}.{}", self.schema, self.name, column.name);
+        settings.warnings.incident(format!("{kind}:{name}"), format!("{name}: {text}"));
+    }
+}
+
+/// The columns of the records' key, unless the user chooses others. The catalogue has the key of today, while the relation has the
+/// replica identity as of its rows, and a deleted row has no other columns.
+pub(super) fn record_key(relation: &Relation, facts: &TableFacts) -> Vec<ByteString> {
+    let identity = relation.columns.iter().filter(|column| column.is_identity);
+    let identity: Vec<_> = identity.map(|column| column.name.clone()).collect();
+    let is_covered = !facts.key.is_empty() && facts.key.iter().all(|name| identity.contains(name));
+    let is_key = match relation.identity {
+        _ if identity.is_empty() => true,
+        Identity::Default => is_covered && identity.len() == facts.key.len(),
+        Identity::Index => is_covered,
+        Identity::Full | Identity::Nothing => true,
+    };
+    if is_key { facts.key.clone() } else { identity }
+}
+
+impl Column {
+    fn new(
+        column: &RelationColumn,
+        is_key: bool,
+        facts: &TableFacts,
+        types: &Types,
+        modes: &Modes,
+    ) -> Option<Self> {
+        let kind = Kind::of(column.type_id, column.type_modifier, types, modes)?;
+        let facts = facts.columns.iter().find(|known| known.name == column.name);
+        let is_nullable = !is_key && facts.is_none_or(|facts| facts.is_nullable);
+        let plain = kind.schema(modes).shared();
+        // Debezium does not read the defaults of domains.
+        let is_domain = types.is_domain(column.type_id);
+        let default = facts.filter(|_| !is_domain).and_then(|facts| facts.default.as_deref());
+        let default = default.and_then(|text| default_value(text, column.type_id, &kind, &plain, modes));
+        let schema = Arc::unwrap_or_clone(plain).with_default(default.unwrap_or_default());
+        let schema = if is_nullable { schema.optional() } else { schema }.shared();
+        Some(Self { name: column.name.clone(), kind, schema, is_nullable })
+    }
+
+    /// What stands where the log has no value: in columns that cannot be null, their default, or the zero of their type.
+    fn absent(&self, settings: &Settings) -> Value {
+        if self.is_nullable {
+            return Value::Null;
+        }
+        let default = self.schema.default_value().cloned();
+        default.unwrap_or_else(|| self.kind.zero(&self.schema, &settings.modes))
+    }
+}

@@ -1,0 +1,309 @@
+//! The shell of the source: a snapshot if one is due, and then the change stream.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::StreamExt;
+use mongodb::bson::Timestamp;
+use mongodb::error::Error;
+use mongodb::raw_batch_cursor::RawBatchCursor;
+use ottla_connect_core::{Source, TaskContext, TaskError, Warnings, Work};
+use ottla_connect_data::{SourceOffset, SourceRecord};
+use ottla_debezium::batch::{Step, Steps, next_batch};
+use ottla_debezium::clock::now;
+
+use super::event::{Events, partition};
+use super::inspection::{self, NO_COLLECTION};
+use super::json::iso_time;
+use super::position::Position;
+use super::server::{self, Server};
+use super::settings::{Settings, SnapshotMode};
+use super::snapshot::Snapshot;
+use super::stream::Stream;
+use crate::connection::{INSPECTION, code};
+
+/// `InvalidResumeToken` and `ChangeStreamHistoryLost`.
+const LOST: [i32; 2] = [260, 286];
+
+/// `ChangeStreamFatalError`: the stream lacks the change of its token, or a pipeline has altered a token.
+const FATAL: i32 = 280;
+
+/// So often in a row the task opens the stream again by itself.
+const REOPENINGS_MAX: u32 = 10;
+
+/// A change is above 16 MB, and the server cannot split it.
+const TOO_LARGE: i32 = 10334;
+
+pub(super) struct MongoSource {
+    settings: Arc<Settings>,
+    warnings: Warnings,
+    server: Server,
+    events: Events,
+    snapshot: Option<Box<Snapshot>>,
+    /// Has its position once the snapshot has ended.
+    stream: Stream,
+    cursor: Option<RawBatchCursor>,
+    /// Whether the position must be stored at once: a task that starts without it would miss the changes since.
+    is_due: bool,
+    /// The last position that was stored without a record.
+    stored: Position,
+    heartbeat: Instant,
+    /// How often the stream was opened again since its last answer.
+    reopenings: u32,
+    notes: Option<(SourceOffset, SourceOffset)>,
+}
+
+/// Looks at the server and its collections as a task does at its start.
+pub(super) async fn inspect(context: TaskContext) -> Result<(), TaskError> {
+    let settings = Arc::new(Settings::read(&context.settings)?);
+    let server = Server::open(&settings, Some(INSPECTION)).await?;
+    if settings.snapshot != SnapshotMode::InitialOnly {
+        server.present().await?;
+        inspection::advise(&settings, &context.warnings);
+    }
+    inspection::report(&settings, &server.collections().await?, &context.warnings);
+    Ok(())
+}
+
+impl MongoSource {
+    pub(super) async fn start(context: TaskContext) -> Result<Self, TaskError> {
+        let settings = Arc::new(Settings::read(&context.settings)?);
+        let stored = stored(&context, &settings)?;
+        let server = Server::open(&settings, None).await?;
+        let collections = server.collections().await?;
+        inspection::report(&settings, &collections, &context.warnings);
+        let mut source = Self {
+            events: Events::new(Arc::clone(&settings), context.warnings.clone(), &context.run_id),
+            warnings: context.warnings.clone(),
+            notes: Some(inspection::notes(&context, &settings)),
+            settings,
+            server,
+            snapshot: None,
+            stream: Stream::default(),
+            cursor: None,
+            is_due: false,
+            stored: Position::default(),
+            heartbeat: Instant::now(),
+            reopenings: 0,
+        };
+        match stored {
+            Some(stored) if !stored.is_snapshot && source.settings.snapshot != SnapshotMode::Always => {
+                if source.settings.reads_documents() {
+                    inspection::report_gained(&context, &source.settings, &collections);
+                }
+                source.stream = Stream::at(stored);
+            }
+            earlier => source.begin_snapshot(earlier.filter(Position::is_known)).await?,
+        }
+        Ok(source)
+    }
+
+    /// The topics may have documents that were deleted since an `earlier` position, so the changes go on from there while they can.
+    async fn begin_snapshot(&mut self, earlier: Option<Position>) -> Result<(), TaskError> {
+        let (position, time) = self.start_of_changes(earlier).await?;
+        let mut collections = self.server.collections().await?;
+        collections.retain(|listed| {
+            let (database, name) = &listed.namespace;
+            self.settings.reads_documents()
+                && !listed.is_view
+                && self.settings.snapshots.wants(&format!("{database}.{name}"))
+        });
+        let collections = collections.into_iter().map(|listed| listed.namespace).collect();
+        self.snapshot = Some(Box::new(Snapshot::new(collections, position, time)));
+        Ok(())
+    }
+
+    async fn start_of_changes(
+        &mut self,
+        earlier: Option<Position>,
+    ) -> Result<(Position, Option<Timestamp>), TaskError> {
+        if self.settings.snapshot == SnapshotMode::InitialOnly {
+            // A server without a replica set has no position, and can be copied all the same.
+            return match self.server.present().await {
+                Err(TaskError::Stop(_)) => Ok((Position::default(), None)),
+                other => other,
+            };
+        }
+        let (present, time) = self.server.present().await?;
+        let Some(earlier) = earlier else { return Ok((present, time)) };
+        // The first batch is always empty, and the server looks for the token only with the second.
+        let probe = async { self.server.changes(&earlier).await?.skip(1).next().await.transpose() };
+        match probe.await {
+            Ok(_) => Ok((earlier, time)),
+            Err(error) if is_lost(&error) => {
+                self.report_gap(&earlier);
+                Ok((present, time))
+            }
+            Err(error) => Err(server::failure(&error)),
+        }
+    }
+
+    /// The records of the next change; none if none comes in time.
+    async fn change(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
+        if let Some(step) = self.stream.poll(&mut self.events, now()).map_err(TaskError::Stop)? {
+            return Ok(Some(step));
+        }
+        if self.settings.events.heartbeat.is_some_and(|interval| self.heartbeat.elapsed() >= interval) {
+            self.heartbeat = Instant::now();
+            return Ok(Some((0, vec![self.events.heartbeat(self.stream.position.write(), now())])));
+        }
+        let pause = self.settings.events.heartbeat.unwrap_or(wait).min(wait);
+        match Box::pin(self.receive(pause)).await {
+            Ok(has_come) => Ok((!wait.is_zero() && (has_come || pause < wait)).then(Step::default)),
+            Err(error) => Box::pin(self.handle_error(&error)).await.map(|()| Some(Step::default())),
+        }
+    }
+
+    /// Returns whether the server has answered in time. If not, the next call gets that answer.
+    async fn receive(&mut self, wait: Duration) -> Result<bool, Error> {
+        let cursor = match &mut self.cursor {
+            Some(cursor) => cursor,
+            None => self.cursor.insert(self.server.changes(&self.stream.position).await?),
+        };
+        let Ok(batch) = tokio::time::timeout(wait, cursor.next()).await else { return Ok(false) };
+        match batch.transpose()? {
+            Some(batch) => self.stream.handle_batch(server::documents(&batch)?, batch.as_raw_document()),
+            // The database or collection of `capture.target` was dropped, and may come again.
+            None => self.cursor = None,
+        }
+        self.reopenings = 0;
+        Ok(true)
+    }
+
+    async fn handle_error(&mut self, error: &Error) -> Result<(), TaskError> {
+        let position = &self.stream.position;
+        if is_lost(error) && self.settings.snapshot == SnapshotMode::WhenNeeded {
+            self.report_gap(position);
+            self.cursor = None;
+            return self.begin_snapshot(None).await;
+        }
+        // With `snapshot.mode=always`, a new start would read all collections again after each election.
+        let is_passing = !is_lost(error) && matches!(server::failure(error), TaskError::Again { .. });
+        if is_passing && self.settings.snapshot == SnapshotMode::Always && self.reopenings < REOPENINGS_MAX {
+            (self.stream, self.cursor) = (Stream::at(position.clone()), None);
+            self.reopenings += 1;
+            tokio::time::sleep(Duration::from_millis(200) * self.reopenings).await;
+            return Ok(());
+        }
+        Err(match server::failure(error) {
+            TaskError::Stop(cause) | TaskError::Again { cause, .. }
+                if is_lost(error) && code(error) == Some(FATAL) =>
+            {
+                TaskError::Stop(format!(
+                    "the stream lacks the change of the resume token. If you have narrowed the connector's filters, undo that, let it \
+                     store the token of an idle stream, and narrow them again. If the server was restored, changes are lost: set \
+                     snapshot.mode=when_needed to read the collections again. {cause}"
+                ))
+            }
+            TaskError::Stop(cause) | TaskError::Again { cause, .. } if is_lost(error) => {
+                TaskError::Stop(format!(
+                    "{}: set snapshot.mode=when_needed to read the collections again, and let the oplog keep changes for longer \
+                 (minRetentionHours). {cause}",
+                    gap(position)
+                ))
+            }
+            TaskError::Stop(cause) if code(error) == Some(TOO_LARGE) => TaskError::Stop(format!(
+                "a change is too large for this server to send: upgrade it to 6.0.9 or later, or choose a capture.mode with fewer \
+                 documents, or set cursor.oversize.handling.mode=skip. {cause}"
+            )),
+            other => other,
+        })
+    }
+
+    fn report_gap(&self, position: &Position) {
+        let text = format!(
+            "{}. The collections were read again, but no events delete the documents that were deleted meanwhile",
+            gap(position)
+        );
+        self.warnings.incident("gap", text);
+    }
+}
+
+fn is_lost(error: &Error) -> bool {
+    code(error).is_some_and(|code| {
+        LOST.contains(&code) || code == FATAL && error.kind.to_string().contains("not found")
+    })
+}
+
+fn gap(position: &Position) -> String {
+    let time =
+        position.time.map(|at| format!(" of {}Z", iso_time(i64::from(at.time) * 1000))).unwrap_or_default();
+    format!("changes are lost, since the oplog no longer has the resume token{time}")
+}
+
+/// The position of the last run, if there was one.
+fn stored(context: &TaskContext, settings: &Settings) -> Result<Option<Position>, TaskError> {
+    let own = partition(settings);
+    if let Some((_, offset)) = context.offsets.iter().find(|(partition, _)| *partition == own) {
+        let position = Position::read(offset);
+        // A copy of a server without a replica set leaves no place to go on from.
+        return Ok(Some(position)
+            .filter(|position| position.is_known() || settings.snapshot == SnapshotMode::InitialOnly));
+    }
+    let mut older =
+        context.offsets.iter().filter(|(partition, _)| partition.get("server_id") == own.get("server_id"));
+    match (older.next(), older.next()) {
+        (Some(_), Some(_)) => Err(TaskError::Stop(
+            "an old Debezium has stored an offset for each shard: run the connector once with ottla.runtime=java, or reset its offsets"
+                .to_owned(),
+        )),
+        // Before version 2.6, the partition also named the replica set.
+        (only, _) => Ok(only.map(|(_, offset)| Position::read(offset)).filter(Position::is_known)),
+    }
+}
+
+impl Steps for MongoSource {
+    async fn step(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
+        if let Some(snapshot) = &mut self.snapshot {
+            if let Some(step) = snapshot.next(&self.server, &mut self.events).await? {
+                return Ok(Some(step));
+            }
+            self.stream = Stream::at(std::mem::take(&mut snapshot.position));
+            (self.snapshot, self.is_due) = (None, true);
+        }
+        if self.is_due {
+            return Ok(None);
+        }
+        if self.settings.snapshot == SnapshotMode::InitialOnly {
+            tokio::time::sleep(wait).await;
+            return Ok(None);
+        }
+        self.change(wait).await
+    }
+}
+
+impl Source for MongoSource {
+    fn next(&mut self, room: usize) -> Work<'_, Vec<SourceRecord>> {
+        Box::pin(async move {
+            let records = next_batch(self, room).await?;
+            if records.iter().any(|record| record.record.topic != self.settings.events.heartbeat_topic) {
+                self.warnings.end_condition(NO_COLLECTION);
+            }
+            Ok(records)
+        })
+    }
+
+    /// The server trims its oplog by itself.
+    fn committed(&mut self, _: &SourceOffset) {}
+
+    fn idle_offset(&mut self) -> Option<SourceOffset> {
+        let has_moved = std::mem::take(&mut self.is_due) || self.stream.position != self.stored;
+        if self.snapshot.is_some() || !has_moved {
+            return None;
+        }
+        self.stored = self.stream.position.clone();
+        Some(self.stored.write())
+    }
+
+    fn idle_partition(&self) -> Option<SourceOffset> {
+        Some(partition(&self.settings))
+    }
+
+    fn notes(&mut self) -> Option<(SourceOffset, SourceOffset)> {
+        self.notes.take()
+    }
+
+    fn stop(self: Box<Self>) -> Work<'static, ()> {
+        Box::pin(async { Ok(()) })
+    }
+}

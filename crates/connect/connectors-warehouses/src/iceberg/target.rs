@@ -1,0 +1,218 @@
+//! Iceberg for the table writer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_connect_core::{TaskError, Warnings, Work};
+use ottla_connect_data::SinkRecord;
+use ottla_debezium::unavailable::FULL_IDENTITY;
+use serde_json::json;
+
+use super::again;
+use super::catalog::{Catalog, Server};
+use super::metadata::Properties;
+use super::partitioning::{Spec, terms};
+use super::remote::Remote;
+use super::scalar::Scalar;
+use super::schema::{self, Kind, Schema};
+use super::settings::{Settings, field_text};
+use super::table::TableWriter;
+use crate::tables::service::Purpose;
+use crate::tables::{
+    Abilities, Action, Alteration, Batch, Cell, Change, Column, Mode, Outcome, Partition, Stored, Table,
+    Target, Type, Urgency,
+};
+
+/// The properties of new tables. Without the second, each commit would leave a copy of all metadata behind.
+const NEW_TABLES: [(&str, &str); 2] =
+    [("format-version", "2"), ("write.metadata.delete-after-commit.enabled", "true")];
+
+pub(super) struct Iceberg {
+    settings: Arc<Settings>,
+    catalog: Arc<Catalog>,
+    warnings: Warnings,
+    tables: BTreeMap<String, TableWriter>,
+}
+
+impl Iceberg {
+    pub(super) async fn open(
+        settings: Settings,
+        server: Box<dyn Server>,
+        warnings: Warnings,
+        purpose: Purpose,
+    ) -> Result<Self, TaskError> {
+        settings.scratch.file().map_err(|error| settings.scratch.failed(&error))?;
+        let catalog = Catalog::open(server, &settings.catalog, settings.asks_machine, purpose).await?;
+        Ok(Self { settings: settings.into(), catalog: catalog.into(), warnings, tables: BTreeMap::new() })
+    }
+
+    /// Looks at the tables that the settings name.
+    pub(super) async fn inspect(&self) -> Result<(), TaskError> {
+        for table in self.settings.tables() {
+            if self.catalog.load(table).await?.is_none() && !self.settings.writer.creates {
+                return Err(again(format!(
+                    "the table {table} is missing: create it, or set iceberg.tables.auto-create-enabled=true"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn table(&mut self, name: &str) -> Result<&mut TableWriter, TaskError> {
+        self.tables.get_mut(name).ok_or_else(|| again(format!("the table {name} is missing")))
+    }
+}
+
+impl Target for Iceberg {
+    fn abilities(&self) -> Abilities {
+        Abilities {
+            name: "Iceberg",
+            announces: false,
+            keeps_unavailable: false,
+            streams: false,
+            ignores_case: false,
+            has_raw_text: false,
+            batch_bytes: 8 << 20,
+        }
+    }
+
+    fn route(&mut self, record: &SinkRecord) -> Result<Vec<String>, String> {
+        self.settings.route(record)
+    }
+
+    fn is_shared(&self, _: &str) -> bool {
+        self.settings.shares_tables
+    }
+
+    fn routes_by_value(&self) -> bool {
+        self.settings.routes_by_value()
+    }
+
+    fn adapt<'a>(
+        &mut self,
+        table: &str,
+        record: &'a SinkRecord,
+        change: &mut Change<'a>,
+    ) -> Result<(), String> {
+        if self.settings.writer.mode == Mode::Append {
+            return Ok(());
+        }
+        if let Some(field) = self.settings.cdc_field.as_ref().filter(|_| change.action == Action::Write) {
+            change.action = match field_text(record, field)?.map(|text| text.to_ascii_uppercase()).as_deref()
+            {
+                None | Some("I" | "C" | "R") => Action::Write,
+                Some("U") => Action::Update,
+                Some("D") => Action::Delete,
+                Some(other) => return Err(format!("{field} is '{other}', and none of I, U and D")),
+            };
+        }
+        let lacks = |name: &str| change.key.iter().all(|field| field.name != name);
+        if self.settings.id_columns(table).any(lacks) {
+            if change.action == Action::Tombstone {
+                change.action = Action::Nothing;
+            } else if change.action == Action::Delete && change.is_event {
+                let text = format!(
+                    "id-columns of {table} are not in the records' key, so deletions find their rows only if you {FULL_IDENTITY}"
+                );
+                self.warnings.condition(format!("id-columns:{table}"), text);
+            }
+        }
+        let named = |name: &str| {
+            let field = change.row.iter().chain(&change.key).find(|field| field.name == name);
+            field.cloned().ok_or_else(|| format!("the record has no field {name}, which id-columns names"))
+        };
+        if !matches!(change.action, Action::Truncate | Action::Nothing) {
+            let key = self.settings.id_columns(table).map(named).collect::<Result<Vec<_>, _>>()?;
+            if !key.is_empty() {
+                (change.key, change.is_keyed) = (key, true);
+            }
+        }
+        Ok(())
+    }
+
+    fn stored_type(&self, wanted: Type) -> Type {
+        schema::stored_type(if self.settings.writer.is_exact { wanted } else { schema::class_type(wanted) })
+    }
+
+    fn can_widen(&self, column: &Column, wider: &Type) -> bool {
+        schema::can_widen(&column.kind, wider)
+    }
+
+    fn check(&self, column: &Column, cell: &Cell) -> Result<(), String> {
+        if column.spelling != "uuid" && !column.spelling.starts_with("fixed") {
+            return Ok(());
+        }
+        Kind::named(&column.spelling).map_or(Ok(()), |kind| Scalar::of(&kind, cell).map(drop))
+    }
+
+    fn describe<'a>(&'a mut self, name: &'a str) -> Work<'a, Option<Table>> {
+        Box::pin(async move {
+            match self.tables.get_mut(name) {
+                Some(writer) => writer.refresh().await?,
+                None => {
+                    let Some(remote) = Remote::open(&self.catalog, &self.settings, name).await? else {
+                        return Ok(None);
+                    };
+                    self.tables.insert(name.to_owned(), TableWriter::new(remote)?);
+                }
+            }
+            let mut table = self.table(name)?.describe();
+            let key: Vec<_> = self.settings.id_columns(name).map(str::to_owned).collect();
+            if let Some(missing) = key.iter().find(|column| table.place(column).is_none()) {
+                return Err(TaskError::Stop(format!(
+                    "the table {name} has no column {missing}, which id-columns names"
+                )));
+            }
+            if !key.is_empty() {
+                table.key = key;
+            }
+            Ok(Some(table))
+        })
+    }
+
+    fn create<'a>(&'a mut self, table: &'a Table) -> Work<'a, ()> {
+        Box::pin(async move {
+            let schema = Schema::of_table(table);
+            let spec = terms(self.settings.of_table(&table.name, "partition-by"))
+                .and_then(|terms| Spec::new(&terms, &schema));
+            let spec = spec.map_err(|cause| {
+                TaskError::Stop(format!("cannot create {}: {cause}; change partition-by", table.name))
+            })?;
+            let mut properties: Properties =
+                NEW_TABLES.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+            properties.extend(self.settings.create_properties.clone());
+            let spec = json!({ "spec-id": spec.id, "fields": spec.fields_json() });
+            let request = json!({ "schema": schema.json(), "partition-spec": spec, "stage-create": false, "properties": properties });
+            self.catalog.create(&table.name, request).await
+        })
+    }
+
+    fn alter<'a>(&'a mut self, table: &'a Table, alterations: &'a [Alteration]) -> Work<'a, ()> {
+        Box::pin(async move { self.table(&table.name)?.alter(alterations).await })
+    }
+
+    fn adopt<'a>(&'a mut self, table: &'a Table) -> Work<'a, ()> {
+        Box::pin(async move { self.table(&table.name)?.adopt(table) })
+    }
+
+    fn position<'a>(&'a mut self, table: &'a Table, partition: &'a Partition) -> Work<'a, Option<i64>> {
+        Box::pin(async move { self.table(&table.name)?.position(partition).await })
+    }
+
+    fn write<'a>(&'a mut self, table: &'a Table, batches: &'a [&'a Batch]) -> Work<'a, Vec<Outcome>> {
+        Box::pin(async move {
+            self.table(&table.name)?.write(table, batches).await?;
+            Ok(vec![Outcome::Pending; batches.len()])
+        })
+    }
+
+    fn settle(&mut self, urgency: Urgency) -> Work<'_, Vec<Stored>> {
+        Box::pin(async move {
+            let mut stored = Vec::new();
+            for writer in self.tables.values_mut().filter(|_| urgency != Urgency::None) {
+                stored.extend(writer.commit(&self.warnings).await?);
+            }
+            Ok(stored)
+        })
+    }
+}

@@ -1,0 +1,94 @@
+//! The settings that all table sinks share.
+
+use std::time::Duration;
+
+use ottla_connect_core::{Choice, ConfigKey, ConfigType, Importance, KeyValues, Validator, choices};
+use ottla_connect_data::topics::Settings;
+use ottla_debezium::unavailable::Placeholder;
+
+choices! {
+    /// How records become rows.
+    Mode {
+        /// Each record is a row.
+        "append" => Append,
+        /// Each record replaces or deletes the row with its key.
+        "upsert" => Upsert,
+        /// Events of changes are followed, and other records appended.
+        "auto" => Auto,
+    }
+}
+
+#[rustfmt::skip]
+pub(crate) const MODE: ConfigKey = ConfigKey::new("ottla.table.mode", ConfigType::String, "append: each record is a row. upsert: a record replaces the row with its key, and one without a value deletes it. auto: upsert for events of changes and for tables with a key, else append. Without it, the keys of the class decide.").valid_if(Validator::OneOfAnyCase(Mode::NAMES));
+#[rustfmt::skip]
+pub(crate) const TYPES: ConfigKey = ConfigKey::new("ottla.table.types", ConfigType::String, "The types of new columns. class: as the Java class makes them. exact: dates, times, decimals and JSON of Debezium get types of their own.").with_default("class").valid_if(Validator::OneOf(&["class", "exact"]));
+#[rustfmt::skip]
+pub(crate) const INTERVAL: ConfigKey = ConfigKey::new("ottla.table.interval.ms", ConfigType::Long, "How long rows wait for others before they reach the table. Without it, the keys of the class decide.").valid_if(Validator::AtLeast(10));
+#[rustfmt::skip]
+pub(crate) const EVOLVES: ConfigKey = ConfigKey::new("ottla.table.evolve", ConfigType::Boolean, "Whether the sink creates tables, adds columns, widens them and lets them take null. Without it, the keys of the class decide.");
+#[rustfmt::skip]
+pub(crate) const COORDINATES: ConfigKey = ConfigKey::new("ottla.table.coordinates", ConfigType::Boolean, "Whether rows get the columns _kafka_topic, _kafka_partition and _kafka_offset.").with_default("false").importance(Importance::Low);
+
+#[rustfmt::skip]
+pub(crate) const NAMES: ConfigKey = ConfigKey::new("ottla.table.names", ConfigType::String, "The table of a topic for which the settings name none. class: as the Java class calls it. plain: the topic with _ for dots and dashes, so that SQL needs no quotes.").with_default("class").valid_if(Validator::OneOf(&["class", "plain"]));
+
+/// How the table writer works.
+#[derive(Debug, Clone)]
+pub(crate) struct TableSettings {
+    pub(crate) mode: Mode,
+    /// See [`TYPES`].
+    pub(crate) is_exact: bool,
+    pub(crate) interval: Duration,
+    pub(crate) creates: bool,
+    /// Whether columns are added and widened.
+    pub(crate) evolves: bool,
+    /// Whether columns lose NOT NULL.
+    pub(crate) relaxes: bool,
+    /// Whether a record with a value that has no column is refused. Otherwise the value is left out, with a warning.
+    pub(crate) refuses_unknown: bool,
+    pub(crate) adds_coordinates: bool,
+    pub(crate) placeholder: Placeholder,
+}
+
+/// The keys that are set and have no effect. Each of `names` is a key, or with a dot at its end the beginning of keys.
+pub(crate) fn without_effect(settings: &Settings, names: &[&str]) -> Vec<String> {
+    let is_named =
+        |key: &&String| names.iter().any(|name| key == name || name.ends_with('.') && key.starts_with(name));
+    settings.keys().filter(is_named).cloned().collect()
+}
+
+impl Default for TableSettings {
+    fn default() -> Self {
+        Self {
+            mode: Mode::Append,
+            is_exact: false,
+            interval: Duration::from_secs(1),
+            creates: false,
+            evolves: false,
+            relaxes: false,
+            refuses_unknown: false,
+            adds_coordinates: false,
+            placeholder: Placeholder::default(),
+        }
+    }
+}
+
+impl TableSettings {
+    /// These settings, which the keys of a class give, with what [`KEYS`] change.
+    pub(crate) fn with_keys(self, values: &KeyValues<'_>) -> Self {
+        let evolves = values.optional(EVOLVES.name).map(|_| values.is_true(EVOLVES.name));
+        let interval =
+            values.optional(INTERVAL.name).map(|_| Duration::from_millis(values.number(INTERVAL.name)));
+        Self {
+            mode: values.optional(MODE.name).map_or(self.mode, |_| values.choice(MODE.name)),
+            is_exact: values.text(TYPES.name) == "exact",
+            interval: interval.unwrap_or(self.interval),
+            creates: evolves.unwrap_or(self.creates),
+            evolves: evolves.unwrap_or(self.evolves),
+            relaxes: evolves.unwrap_or(self.relaxes),
+            adds_coordinates: values.is_true(COORDINATES.name),
+            placeholder: Placeholder::read(values),
+            ..self
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! How sources collect records for the runtime.
+
+use std::time::{Duration, Instant};
+
+use ottla_connect_core::TaskError;
+use ottla_connect_data::SourceRecord;
+
+/// How long a source waits for the first record.
+pub const IDLE: Duration = Duration::from_secs(10);
+
+/// How long it collects further ones. Records wait for the end of the batch, and Kafka's transaction with them.
+const FULL: Duration = Duration::from_millis(20);
+
+/// What a source has read: its size in bytes, and the records that it became.
+pub type Step = (usize, Vec<SourceRecord>);
+
+/// Why a table cannot be read again.
+pub enum SnapshotError {
+    /// The user can mend it.
+    Table(String),
+    Task(TaskError),
+}
+
+impl From<TaskError> for SnapshotError {
+    fn from(error: TaskError) -> Self {
+        Self::Task(error)
+    }
+}
+
+/// Reads piece by piece.
+pub trait Steps: Send {
+    /// Reads the next message or row. Returns none if there is none in time.
+    fn step(&mut self, wait: Duration) -> impl Future<Output = Result<Option<Step>, TaskError>> + Send;
+}
+
+/// The next records, about as many as have room; none if none comes for some seconds.
+pub async fn next_batch(source: &mut impl Steps, room: usize) -> Result<Vec<SourceRecord>, TaskError> {
+    let mut deadline = Instant::now() + IDLE;
+    let (mut used, mut records) = (0, Vec::new());
+    while used < room {
+        let wait = match records.is_empty() {
+            true => deadline.saturating_duration_since(Instant::now()),
+            false if Instant::now() >= deadline => break,
+            false => Duration::ZERO,
+        };
+        let Some((bytes, more)) = source.step(wait).await? else { break };
+        if records.is_empty() && !more.is_empty() {
+            deadline = Instant::now() + FULL;
+        }
+        used += bytes;
+        records.extend(more);
+    }
+    Ok(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A log to which others write without a pause.
+    struct Busy;
+
+    impl Steps for Busy {
+        async fn step(&mut self, _: Duration) -> Result<Option<Step>, TaskError> {
+            let (partition, offset) = Default::default();
+            let record = SourceRecord {
+                record: Default::default(),
+                source_partition: partition,
+                source_offset: offset,
+            };
+            Ok(Some((0, vec![record])))
+        }
+    }
+
+    #[tokio::test]
+    async fn batch_ends_though_changes_keep_coming() {
+        assert!(!next_batch(&mut Busy, 1).await.unwrap().is_empty());
+    }
+}

@@ -1,0 +1,270 @@
+//! The settings that all of Debezium's connectors have, and which of them only Debezium can follow.
+
+use ottla_connect_core::{Choice, ConfigKey, ConfigType, Importance, Validator};
+use ottla_connect_data::topics::Settings;
+
+use super::{Adjustment, BinaryMode, DecimalMode, FailureMode};
+
+/// The default of `signal.enabled.channels`. Debezium's is `source` alone.
+pub(super) const CHANNELS: &str = "source,kafka";
+
+/// The number of [`KEYS`].
+pub const COUNT: usize = 23;
+
+/// The settings, besides `column.mask.with.N.chars` and `column.truncate.to.N.chars`.
+pub const KEYS: [ConfigKey; COUNT] = [
+    ConfigKey::new(
+        "topic.prefix",
+        ConfigType::String,
+        "The first part of the names of all topics. Changing it starts anew.",
+    )
+    .required()
+    .valid_if(Validator::NonEmpty),
+    ConfigKey::new("topic.delimiter", ConfigType::String, "What stands between the parts of a topic's name.")
+        .with_default(".")
+        .importance(Importance::Low),
+    ConfigKey::new(
+        "topic.transaction",
+        ConfigType::String,
+        "The last part of the name of the topic for transactions.",
+    )
+    .with_default("transaction")
+    .importance(Importance::Low),
+    ConfigKey::new(
+        "topic.heartbeat.prefix",
+        ConfigType::String,
+        "The first part of the name of the topic for heartbeats.",
+    )
+    .with_default("__debezium-heartbeat")
+    .importance(Importance::Low),
+    ConfigKey::new("topic.heartbeat.name", ConfigType::String, "The whole name of the topic for heartbeats.")
+        .importance(Importance::Low),
+    ConfigKey::new(
+        "snapshot.include.collection.list",
+        ConfigType::List,
+        "Regular expressions for the tables to read as a whole. Without a list, all are.",
+    ),
+    ConfigKey::new(
+        "tombstones.on.delete",
+        ConfigType::Boolean,
+        "Whether a record without a value follows each deleted row, so that compaction removes its key.",
+    )
+    .with_default("true"),
+    ConfigKey::new(
+        "skipped.operations",
+        ConfigType::List,
+        "The changes without events: c for inserts, u for updates, d for deletes and t for truncates, or none.",
+    )
+    .with_default("t")
+    .importance(Importance::Low),
+    ConfigKey::new(
+        "skip.messages.without.change",
+        ConfigType::Boolean,
+        "Whether updates that change no selected column have no events.",
+    )
+    .with_default("false")
+    .importance(Importance::Low),
+    ConfigKey::new(
+        "provide.transaction.metadata",
+        ConfigType::Boolean,
+        "Whether events name their transaction, and a topic its start and end.",
+    )
+    .with_default("false")
+    .importance(Importance::Low),
+    ConfigKey::new(
+        "extended.headers.enabled",
+        ConfigType::Boolean,
+        "Whether events have headers that name the connector.",
+    )
+    .with_default("true")
+    .importance(Importance::Low),
+    ConfigKey::new(
+        "heartbeat.interval.ms",
+        ConfigType::Int,
+        "The time between records that say that the connector runs; 0 for none.",
+    )
+    .with_default("0")
+    .valid_if(Validator::AtLeast(0)),
+    ConfigKey::new(
+        "heartbeat.action.query",
+        ConfigType::String,
+        "A statement that runs with each heartbeat.",
+    )
+    .importance(Importance::Low),
+    ConfigKey::new(
+        "signal.enabled.channels",
+        ConfigType::List,
+        "Where signals may come from: source is a table, kafka a topic.",
+    )
+    .with_default(CHANNELS)
+    .importance(Importance::Low),
+    ConfigKey::new(
+        "signal.data.collection",
+        ConfigType::String,
+        "The table for signals, with the columns id, type and data.",
+    ),
+    ConfigKey::new(
+        "signal.kafka.topic",
+        ConfigType::String,
+        "The topic for signals. Without one, it is topic.prefix with -signal behind it.",
+    ),
+    ConfigKey::new(
+        "incremental.snapshot.chunk.size",
+        ConfigType::Int,
+        "How many rows are read at a time when tables are read again while changes go on.",
+    )
+    .with_default("1024")
+    .valid_if(Validator::AtLeast(1))
+    .importance(Importance::Low),
+    ConfigKey::new("decimal.handling.mode", ConfigType::String, "Whether decimal numbers become Connect's exact Decimal, floating-point numbers or text.")
+        .with_default("precise")
+        .valid_if(Validator::OneOfAnyCase(DecimalMode::NAMES)),
+    ConfigKey::new("binary.handling.mode", ConfigType::String, "Whether bytes stay bytes, or become text in this encoding.")
+        .with_default("bytes")
+        .valid_if(Validator::OneOfAnyCase(BinaryMode::NAMES))
+        .importance(Importance::Low),
+    ConfigKey::new(
+        "schema.name.adjustment.mode",
+        ConfigType::String,
+        "How names of schemas become valid in Avro.",
+    )
+    .with_default("none")
+    .valid_if(Validator::OneOfAnyCase(Adjustment::NAMES)),
+    ConfigKey::new(
+        "field.name.adjustment.mode",
+        ConfigType::String,
+        "How names of fields become valid in Avro.",
+    )
+    .with_default("none")
+    .valid_if(Validator::OneOfAnyCase(Adjustment::NAMES)),
+    ConfigKey::new(
+        "event.converting.failure.handling.mode",
+        ConfigType::String,
+        "What happens to a value that no event can hold: it becomes null, with warn or skip, or the task fails.",
+    )
+    .with_default("warn")
+    .valid_if(Validator::OneOfAnyCase(FailureMode::NAMES)),
+    ConfigKey::new(
+        "event.processing.failure.handling.mode",
+        ConfigType::String,
+        "What happens to a value that no event can hold, if its column cannot be null: the task fails, or goes on with warn or skip.",
+    )
+    .with_default("fail")
+    .valid_if(Validator::OneOfAnyCase(FailureMode::NAMES)),
+];
+
+/// A connector's own settings, and behind them those that all have.
+pub const fn with_common<const OWN: usize, const ALL: usize>(own: [ConfigKey; OWN]) -> [ConfigKey; ALL] {
+    assert!(OWN + COUNT == ALL, "the number of all settings is wrong");
+    let mut all = [KEYS[0]; ALL];
+    let mut at = 0;
+    while at < ALL {
+        all[at] = if at < OWN { own[at] } else { KEYS[at - OWN] };
+        at += 1;
+    }
+    all
+}
+
+/// One of [`KEYS`], for a connector that has only some of them.
+pub const fn common(name: &str) -> ConfigKey {
+    let mut at = 0;
+    while !KEYS[at].name.eq_ignore_ascii_case(name) {
+        at += 1;
+    }
+    KEYS[at]
+}
+
+/// Keys that have no effect here: Java's queues, threads and pauses, and what Debezium itself needs for them.
+pub const WITHOUT_EFFECT: &[&str] = &[
+    "connection.validation.timeout.ms",
+    "custom.metric.tags",
+    "database.query.timeout.ms",
+    "database.tcpKeepAlive",
+    "errors.max.retries",
+    "executor.shutdown.timeout.ms",
+    "incremental.snapshot.allow.schema.changes",
+    "incremental.snapshot.watermarking.strategy",
+    "max.batch.size",
+    "max.queue.size",
+    "max.queue.size.in.bytes",
+    "offset.mismatch.strategy",
+    "poll.dispatch.interval.ms",
+    "poll.interval.ms",
+    "query.fetch.size",
+    "retriable.restart.connector.wait.ms",
+    "signal.kafka.bootstrap.servers",
+    "signal.kafka.groupId",
+    "signal.kafka.poll.timeout.ms",
+    "signal.poll.interval.ms",
+    "snapshot.fetch.size",
+    "snapshot.isolation.mode",
+    "snapshot.max.threads",
+    "snapshot.tables.order.by.row.count",
+    "statistics.metrics.enabled",
+    "topic.cache.size",
+];
+
+/// The same for all keys that begin so.
+pub const PREFIXES_WITHOUT_EFFECT: &[&str] = &["guardrail.", "notification.", "signal.consumer."];
+
+/// Keys that need Java, unless they have this value.
+pub const JAVA: &[(&str, &str)] = &[
+    ("converters", ""),
+    ("database.initial.statements", ""),
+    ("datatype.propagate.source.type", ""),
+    ("column.propagate.source.type", ""),
+    ("openlineage.integration.enabled", "false"),
+    ("post.processors", ""),
+    ("snapshot.delay.ms", "0"),
+    ("snapshot.query.mode", "select_all"),
+    ("streaming.delay.ms", "0"),
+    ("transaction.metadata.factory", "io.debezium.pipeline.txmetadata.DefaultTransactionMetadataFactory"),
+];
+
+/// Values of other keys that need Java.
+const JAVA_VALUES: &[(&str, &str)] = &[
+    ("snapshot.mode", "custom"),
+    ("snapshot.mode", "configuration_based"),
+    ("time.precision.mode", "structured"),
+];
+
+/// The setting for which Debezium itself must run, as `KEY=VALUE`; none if we can do all that is asked. `own` are keys of one connector
+/// that need Java, unless they have the value beside them.
+pub fn needs_java(values: &Settings, own: &[(&str, &str)]) -> Option<String> {
+    let asks_for_java = |(key, value): &(&String, &String)| {
+        let value = value.trim();
+        let mut known = JAVA.iter().chain(own);
+        let other = known.any(|(known, plain)| known == key && !value.is_empty() && *plain != value);
+        let hashes = key.starts_with("column.mask.hash.");
+        let is_java_channel = |channel: &str| !matches!(channel.trim(), "" | "source" | "kafka");
+        let channels = *key == "signal.enabled.channels" && value.split(',').any(is_java_channel);
+        other || hashes || channels || JAVA_VALUES.contains(&(key.as_str(), value))
+    };
+    values.iter().find(asks_for_java).map(|(key, value)| format!("{key}={value}"))
+}
+
+/// The keys that are set and have no effect here. `own` are those of one connector.
+pub fn without_effect<'a>(values: &'a Settings, own: &[&str]) -> Vec<&'a str> {
+    let has_none = |key: &&str| {
+        let has_prefix = PREFIXES_WITHOUT_EFFECT.iter().any(|prefix| key.starts_with(prefix));
+        has_prefix || WITHOUT_EFFECT.contains(key) || own.contains(key)
+    };
+    values.keys().map(|key| &**key).filter(has_none).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn declared_keys_have_an_effect() {
+        assert!(KEYS.iter().all(|key| !WITHOUT_EFFECT.contains(&key.name)));
+        let keys = [
+            "incremental.snapshot.chunk.size",
+            "incremental.snapshot.watermarking.strategy",
+            "notification.enabled.channels",
+        ];
+        let values = keys.map(|key| (key.to_owned(), "1".to_owned())).into();
+        assert_eq!(without_effect(&values, &[]), keys[1..]);
+    }
+}

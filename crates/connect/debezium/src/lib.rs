@@ -1,0 +1,51 @@
+//! What the connectors share that write the events of Debezium: settings, names of topics and schemas, envelopes, transactions and the
+//! forms of common values.
+
+#![allow(missing_docs, reason = "its items are public only for the connectors")]
+
+pub mod batch;
+pub mod chunk_size;
+pub mod clock;
+pub mod envelope;
+mod event;
+pub mod filter;
+pub mod keys;
+mod mask;
+pub(crate) mod modes;
+pub(crate) mod names;
+pub mod requests;
+pub mod schemas;
+pub mod settings;
+mod shared_topics;
+pub mod signal;
+pub mod signal_topic;
+mod snapshot;
+mod table;
+pub mod time;
+mod timestamp;
+mod transaction;
+pub mod unavailable;
+pub mod values;
+pub mod window;
+
+pub use modes::{BinaryMode, DecimalMode, FailureMode, TimeMode};
+pub use names::Adjustment;
+pub use requests::{Requests, signal_problems};
+pub use settings::{EventSettings, SignalSettings, signal_topic};
+pub use shared_topics::shared_topics;
+pub use timestamp::Timestamp;
+pub use transaction::Counted;
+
+pub use event::{Change, EventWriter, Place, RowChange};
+pub use snapshot::{SnapshotMarks, read_row};
+pub use table::{ColumnSchema, TableSchema};
+
+/// The version of the events' format, which is that of the Debezium that they equal.
+pub const VERSION: &str = "3.7.1.Final";
+
+#[cfg(test)]
+pub(crate) fn test_events(more: &[(&str, &str)]) -> EventSettings {
+    let all = [("topic.prefix", "shop")].iter().chain(more);
+    let values = all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    ottla_connect_core::KeyValues::read(&keys::KEYS, &values, EventSettings::read).unwrap()
+}

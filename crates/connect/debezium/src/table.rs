@@ -1,0 +1,182 @@
+//! The schemas of a table's events, and its rows as structs.
+
+use std::sync::Arc;
+
+use bytestring::ByteString;
+use ottla_connect_data::{Field, Schema, Struct, Value};
+
+use super::mask::Mask;
+use super::schemas;
+use super::settings::EventSettings;
+
+/// The names of schemas whose values are labels, which masks change like other text.
+const LABELS: [&str; 2] = ["io.debezium.data.Enum", "io.debezium.data.EnumSet"];
+
+/// What events need to know of a table.
+#[derive(Debug)]
+pub struct TableSchema {
+    /// The topic of its events.
+    pub(crate) topic: ByteString,
+    /// In the order of the table; none for columns that are left out.
+    columns: Vec<Option<ColumnSchema>>,
+    row: Arc<Schema>,
+    key: Option<Key>,
+    pub(crate) envelope: Arc<Schema>,
+}
+
+/// What events need to know of a column.
+#[derive(Debug)]
+pub struct ColumnSchema {
+    name: ByteString,
+    schema: Arc<Schema>,
+    /// Whether the value is part of the row, not only of the key.
+    is_in_row: bool,
+    mask: Option<Mask>,
+    /// Whether a mask changes the value, and not only the schema.
+    is_text: bool,
+}
+
+#[derive(Debug)]
+struct Key {
+    schema: Arc<Schema>,
+    /// The places of its columns in the table.
+    places: Vec<usize>,
+}
+
+impl ColumnSchema {
+    /// `table` is the table's full name, such as `public.orders`.
+    pub fn new(
+        table: &str,
+        name: ByteString,
+        schema: Arc<Schema>,
+        is_text: bool,
+        settings: &EventSettings,
+    ) -> Self {
+        let full_name = format!("{table}.{name}");
+        let is_in_row = settings.columns.wants(&full_name);
+        let mask = settings.masks.iter().find(|(names, _)| names.wants(&full_name));
+        let is_text = is_text || schema.name().is_some_and(|name| LABELS.contains(&name));
+        Self { name, schema, is_in_row, mask: mask.map(|(_, mask)| *mask), is_text }
+    }
+
+    fn field(&self, settings: &EventSettings) -> Field {
+        Field::new(settings.field_names.field_name(&self.name), Arc::clone(&self.schema))
+    }
+
+    fn row_field(&self, settings: &EventSettings) -> Field {
+        let field = self.field(settings);
+        match self.mask {
+            None => field,
+            Some(mask) => Field::new(field.name, mask.schema(&self.schema)),
+        }
+    }
+
+    fn row_value(&self, value: &Value) -> Value {
+        match self.mask {
+            Some(mask) if self.is_text => mask.value(value),
+            _ => value.clone(),
+        }
+    }
+}
+
+impl TableSchema {
+    /// The schemas of the table `schema.name`. `key` names the columns of its primary key or unique index.
+    pub fn new(
+        [schema, name]: [&str; 2],
+        source: &Arc<Schema>,
+        columns: Vec<Option<ColumnSchema>>,
+        key: &[ByteString],
+        settings: &EventSettings,
+    ) -> Self {
+        let topic = settings.topic(schema, name);
+        let named = |suffix: &str| settings.schema_names.schema_name(&format!("{topic}.{suffix}"));
+        let in_row = columns.iter().flatten().filter(|column| column.is_in_row);
+        let row = Schema::of_fields(in_row.map(|column| column.row_field(settings)));
+        let row = row.named(named("Value")).optional().shared();
+        let places = key_places(&format!("{schema}.{name}"), &columns, key, settings);
+        let key_fields =
+            places.iter().filter_map(|place| columns[*place].as_ref().map(|column| column.field(settings)));
+        let key_schema = Schema::of_fields(key_fields).named(named("Key")).shared();
+        let key = (!places.is_empty()).then_some(Key { schema: key_schema, places });
+        let envelope = schemas::envelope(&row, source).named(named("Envelope")).shared();
+        Self { topic, columns, row, key, envelope }
+    }
+
+    /// The places of the key's columns in the table.
+    pub fn key_places(&self) -> &[usize] {
+        self.key.as_ref().map_or(&[], |key| &key.places)
+    }
+
+    /// Whether events have the column at this place, in rows or in keys.
+    pub fn has_column(&self, place: usize) -> bool {
+        let is_in_row = |column: &ColumnSchema| column.is_in_row;
+        self.columns[place].as_ref().is_some_and(is_in_row) || self.key_places().contains(&place)
+    }
+
+    /// The columns that a mask or a length names, and that stay readable: they are no text, or part of the key.
+    pub fn unmasked(&self) -> impl Iterator<Item = &str> {
+        self.columns.iter().enumerate().filter_map(|(place, column)| {
+            let column = column.as_ref().filter(|column| column.mask.is_some())?;
+            let is_readable = column.is_in_row && !column.is_text || self.key_places().contains(&place);
+            is_readable.then_some(&*column.name)
+        })
+    }
+
+    /// The row as a struct. There is one value for each column of the table.
+    pub(crate) fn row(&self, values: &[Value]) -> Value {
+        let columns = self.columns.iter().zip(values);
+        let in_row = columns.filter_map(|(column, value)| {
+            let column = column.as_ref().filter(|column| column.is_in_row)?;
+            Some(column.row_value(value))
+        });
+        Struct::new(Arc::clone(&self.row), in_row.collect()).into()
+    }
+
+    /// The key as a struct with its schema; none if the table has no key.
+    pub(crate) fn key(&self, values: &[Value]) -> Option<(Arc<Schema>, Value)> {
+        let key = self.key.as_ref()?;
+        let fields = key.places.iter().map(|place| values[*place].clone()).collect();
+        Some((Arc::clone(&key.schema), Struct::new(Arc::clone(&key.schema), fields).into()))
+    }
+}
+
+/// The places of the key's columns: those of `message.key.columns`, or else those of the database.
+fn key_places(
+    table: &str,
+    columns: &[Option<ColumnSchema>],
+    key: &[ByteString],
+    settings: &EventSettings,
+) -> Vec<usize> {
+    let names = columns.iter().map(|column| column.as_ref().map_or("", |column| &*column.name));
+    let mut places = settings.keys.find(table, names.clone());
+    if places.is_empty() {
+        places = key.iter().filter_map(|name| names.clone().position(|known| *name == known)).collect();
+    }
+    places.retain(|place| columns[*place].is_some());
+    places
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_data::Kind;
+
+    use super::super::test_events;
+    use super::*;
+
+    #[test]
+    fn mask_hides_an_enum() {
+        let settings = test_events(&[("column.mask.with.3.chars", "public.t.*")]);
+        let column = |name: &str, schema: Schema| {
+            Some(ColumnSchema::new("public.t", name.into(), schema.shared(), false, &settings))
+        };
+        let columns = vec![
+            column("mood", Schema::new(Kind::String).named(LABELS[0])),
+            column("age", Schema::new(Kind::Int32)),
+        ];
+        let table =
+            TableSchema::new(["public", "t"], &Schema::of_fields([]).shared(), columns, &[], &settings);
+        let row = table.row(&["sad".into(), 7.into()]);
+        assert_eq!(row.as_struct().unwrap().get("mood"), Some(&"***".into()));
+        assert_eq!(table.unmasked().collect::<Vec<_>>(), ["age"]);
+    }
+}

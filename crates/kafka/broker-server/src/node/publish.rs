@@ -1,0 +1,247 @@
+//! Applies changes of the metadata to the parts of the node.
+
+use std::sync::Arc;
+
+use ottla_broker::gates::Gates;
+use ottla_broker::partitions::{Partition, Partitions};
+use ottla_broker::quotas::Quotas;
+use ottla_broker::security::{AccessControl, ListenerSecurity, NodeLogins};
+use ottla_config::ServerConfig;
+use ottla_controller::image::{MetadataDelta, MetadataImage};
+use ottla_quorum::metadata::config::DynamicConfig;
+use ottla_quorum::metadata::follower::MetadataPublisher;
+use ottla_quorum::registration::MisplacedReplica;
+use ottla_security::AccessRules;
+use ottla_wire::Uuid;
+
+/// Applies changes to the partitions.
+pub(super) struct PartitionsPublisher {
+    partitions: Arc<Partitions>,
+    config: Arc<DynamicConfig>,
+    /// The configuration that was applied last; none before the first change.
+    applied: Option<Arc<ServerConfig>>,
+    /// Replicas whose log directories must be reported to the controller.
+    misplaced: Vec<MisplacedReplica>,
+}
+
+impl PartitionsPublisher {
+    pub(super) fn new(partitions: Arc<Partitions>, config: Arc<DynamicConfig>) -> Self {
+        Self { partitions, config, applied: None, misplaced: Vec::new() }
+    }
+
+    /// Collects replicas that are not in the log directory from the metadata, once the metadata version has directories.
+    fn collect_misplaced(&mut self, delta: &MetadataDelta) {
+        let has_directories = |image: &MetadataImage| {
+            image.features().metadata_version().is_none_or(|version| version.has_directories())
+        };
+        match (has_directories(&delta.previous), has_directories(&delta.image)) {
+            (_, false) => {}
+            (false, true) => self.collect_all(),
+            (true, true) => self.collect_changed(delta),
+        }
+    }
+
+    /// Collects all replicas, also those in a log directory that has failed since the node started.
+    fn collect_all(&mut self) {
+        for topic in self.partitions.topics().iter() {
+            let replica = |partition: &Arc<Partition>| MisplacedReplica {
+                directory: partition.directory_to_tell(),
+                topic_id: topic.state.id,
+                partition: partition.index(),
+            };
+            self.misplaced.extend(topic.partitions().map(replica));
+        }
+    }
+
+    fn collect_changed(&mut self, delta: &MetadataDelta) {
+        let node_id = self.partitions.node_id();
+        for change in delta.changed_partitions() {
+            let Some(expected) = change.current.directory(node_id) else { continue };
+            let Ok(partition) = self.partitions.partition(&change.topic.name, change.partition) else {
+                continue;
+            };
+            let directory = partition.directory_to_tell();
+            if expected != directory && !self.partitions.is_moving_to(&partition, expected) {
+                let (topic_id, partition) = (change.topic.id, change.partition);
+                self.misplaced.push(MisplacedReplica { directory, topic_id, partition });
+            }
+        }
+    }
+}
+
+/// Applies the configured limits on connections.
+pub(super) struct GatesPublisher {
+    gates: Arc<Gates>,
+    config: Arc<DynamicConfig>,
+    /// The configuration that was applied last.
+    applied: Arc<ServerConfig>,
+}
+
+impl GatesPublisher {
+    pub(super) fn new(gates: Arc<Gates>, config: Arc<DynamicConfig>) -> Self {
+        let applied = config.current();
+        Self { gates, config, applied }
+    }
+}
+
+impl MetadataPublisher for GatesPublisher {
+    fn apply(&mut self, _: &MetadataDelta) {
+        let config = self.config.current();
+        if !Arc::ptr_eq(&self.applied, &config) {
+            self.gates.configure(&config);
+            self.applied = config;
+        }
+    }
+}
+
+/// Applies changes of the ACLs.
+pub(super) struct AccessPublisher(pub(super) Option<Arc<AccessControl>>);
+
+impl MetadataPublisher for AccessPublisher {
+    fn apply(&mut self, delta: &MetadataDelta) {
+        let Some(access) = &self.0 else { return };
+        if !access.has_rules() || delta.acls_changed() || delta.features_changed() {
+            access.set_rules(AccessRules::new(delta.image.effective_acls()));
+        }
+    }
+}
+
+/// Applies changes of the quotas.
+pub(super) struct QuotasPublisher {
+    quotas: Arc<Quotas>,
+    gates: Arc<Gates>,
+    /// Whether the quotas from before the node's start are applied.
+    is_current: bool,
+}
+
+impl QuotasPublisher {
+    pub(super) fn new(quotas: Arc<Quotas>, gates: Arc<Gates>) -> Self {
+        Self { quotas, gates, is_current: false }
+    }
+}
+
+impl MetadataPublisher for QuotasPublisher {
+    fn apply(&mut self, delta: &MetadataDelta) {
+        if !self.is_current || delta.client_quotas_changed() {
+            self.is_current = true;
+            let limits = Arc::new(delta.image.client_quotas().to_quotas());
+            self.gates.set_quotas(&limits);
+            self.quotas.set_limits(limits);
+        }
+    }
+}
+
+/// Reloads the certificates of listeners, and of connections to other nodes, when the configuration changes.
+pub(super) struct CertificatesPublisher {
+    listeners: Vec<Arc<ListenerSecurity>>,
+    logins: NodeLogins,
+    config: Arc<DynamicConfig>,
+    /// The configuration that was applied last.
+    applied: Arc<ServerConfig>,
+}
+
+impl CertificatesPublisher {
+    pub(super) fn new(
+        listeners: Vec<Arc<ListenerSecurity>>,
+        logins: NodeLogins,
+        config: Arc<DynamicConfig>,
+    ) -> Self {
+        let applied = config.current();
+        Self { listeners, logins, config, applied }
+    }
+}
+
+impl MetadataPublisher for CertificatesPublisher {
+    fn apply(&mut self, _: &MetadataDelta) {
+        let config = self.config.current();
+        if !Arc::ptr_eq(&self.applied, &config) {
+            self.listeners.iter().for_each(|listener| listener.reload(&config));
+            self.logins.reload(&config);
+            self.applied = config;
+        }
+    }
+}
+
+impl MetadataPublisher for PartitionsPublisher {
+    fn apply(&mut self, delta: &MetadataDelta) {
+        let config = self.config.current();
+        let is_first = self.applied.is_none();
+        if self.applied.as_ref().is_none_or(|applied| !Arc::ptr_eq(applied, &config)) {
+            self.partitions.configure(Arc::clone(&config), &delta.image);
+            self.applied = Some(config);
+        }
+        self.partitions.apply(delta);
+        if is_first {
+            self.partitions.set_strays_aside();
+        }
+        self.collect_misplaced(delta);
+    }
+
+    fn cordoned_directories(&self) -> Option<Vec<Uuid>> {
+        let cordoned = self.partitions.directories().iter().filter(|directory| directory.is_cordoned());
+        Some(cordoned.map(|directory| directory.id()).collect())
+    }
+
+    fn take_misplaced(&mut self) -> Vec<MisplacedReplica> {
+        std::mem::take(&mut self.misplaced)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_broker::testing::{Rig, TOPIC, TOPIC_ID, directory_id, partition_record};
+    use ottla_controller::features::METADATA_VERSION;
+    use ottla_controller::image::{MetadataLoader, Provenance};
+    use ottla_record::Offset;
+    use ottla_wire::metadata::MetadataRecord;
+    use ottla_wire::metadata::feature_level::FeatureLevelRecord;
+    use ottla_wire::metadata::partition::PartitionRecord;
+    use ottla_wire::metadata::topic::TopicRecord;
+
+    use super::*;
+
+    /// A topic of one partition, with these directories in the metadata.
+    fn topic_in(directories: Vec<Uuid>) -> [MetadataRecord; 2] {
+        let topic = TopicRecord { name: TOPIC.into(), topic_id: TOPIC_ID, ..TopicRecord::default() };
+        let partition = PartitionRecord { directories, ..partition_record(TOPIC_ID, 0) };
+        [topic.into(), partition.into()]
+    }
+
+    fn metadata_version(feature_level: i16) -> MetadataRecord {
+        let name = METADATA_VERSION.into();
+        FeatureLevelRecord { name, feature_level, ..FeatureLevelRecord::default() }.into()
+    }
+
+    /// The replicas that are reported to the controller after each change.
+    fn reported(rig: &Rig, changes: &[&[MetadataRecord]]) -> Vec<Vec<MisplacedReplica>> {
+        let config = Arc::clone(&rig.broker.dynamic_config);
+        let mut publisher = PartitionsPublisher::new(Arc::clone(rig.partitions()), config);
+        let mut loader = MetadataLoader::new();
+        let mut apply = |records: &&[MetadataRecord]| {
+            for (offset, record) in (loader.published().provenance.offset.0 + 1..).map(Offset).zip(*records) {
+                loader.replay(Provenance { offset, ..Provenance::NONE }, record).unwrap();
+            }
+            publisher.apply(&loader.publish().unwrap());
+            publisher.take_misplaced()
+        };
+        changes.iter().map(&mut apply).collect()
+    }
+
+    fn replica() -> MisplacedReplica {
+        MisplacedReplica { directory: directory_id(0), topic_id: TOPIC_ID, partition: 0 }
+    }
+
+    #[test]
+    fn replicas_of_a_missing_directory_are_reported() {
+        let records = topic_in(vec![Uuid::from_halves(5, 5)]);
+        assert_eq!(reported(&Rig::new(), &[&records]), [vec![replica()]]);
+    }
+
+    #[test]
+    fn all_replicas_are_reported_after_an_upgrade() {
+        let [topic, partition] = topic_in(Vec::new());
+        let changes: [&[_]; 3] =
+            [&[metadata_version(16), topic, partition], &[metadata_version(17)], &[metadata_version(18)]];
+        assert_eq!(reported(&Rig::new(), &changes), [vec![], vec![replica()], vec![]]);
+    }
+}

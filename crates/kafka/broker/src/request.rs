@@ -1,0 +1,222 @@
+//! The context of a request: its header and its connection.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use ottla_config::Endpoint;
+use ottla_controller::Via;
+use ottla_quorum::{ClientOrigin, hosts};
+use ottla_security::{Caller, Principal, ServiceResource};
+use ottla_wire::KafkaString;
+use ottla_wire::api::{ApiKey, Listener};
+
+use crate::broker::Broker;
+use crate::metrics::RequestType;
+use crate::quotas::Account;
+use crate::security::Access;
+use crate::share::ShareConnection;
+
+/// A client's connection.
+#[derive(Debug)]
+pub struct Connection {
+    /// The listener that accepted it.
+    pub endpoint: Arc<Endpoint>,
+    /// Whether the listener is one of brokers or of controllers.
+    pub listener: Listener,
+    /// The client's address. IPv4 clients of a socket for both families have an IPv4 address here, too.
+    pub client_address: SocketAddr,
+    /// The client's library, if it has named it (KIP-511).
+    pub software: OnceLock<ClientSoftware>,
+    /// The broker that sends its heartbeats on this connection.
+    pub heartbeats_of: OnceLock<i32>,
+    /// The client's principal; unknown before the client has logged in, if it must.
+    principal: OnceLock<Arc<Principal>>,
+    /// Whether a follower fetches on this connection.
+    pub is_of_follower: AtomicBool,
+    /// The id of the fetch session that a follower has created on this connection; 0 for none.
+    pub follower_session: AtomicI32,
+    /// Whether another request has arrived and waits for the current one. The connection's task sets it before it polls that one.
+    pub has_next_request: AtomicBool,
+    /// Whether it represents a client of another broker, which has forwarded the client's request in an envelope.
+    pub is_envelope: bool,
+    /// Whether a service of a node uses it for one of its callers.
+    pub(crate) acts_for_user: bool,
+    /// What that service adds to the caller's rights.
+    grants: Option<Arc<[ServiceResource]>>,
+    /// Whether a request has failed because this node's controller is not the active one.
+    pub found_no_controller: AtomicBool,
+    /// Time of the last traffic, in milliseconds since the node's start.
+    last_active_ms: AtomicU64,
+    /// The share sessions of this connection.
+    pub share: OnceLock<ShareConnection>,
+}
+
+impl Connection {
+    /// A connection accepted by a listener.
+    pub fn new(endpoint: Arc<Endpoint>, listener: Listener, client_address: SocketAddr) -> Self {
+        Self {
+            endpoint,
+            listener,
+            client_address: hosts::canonical(client_address),
+            software: OnceLock::new(),
+            heartbeats_of: OnceLock::new(),
+            principal: OnceLock::new(),
+            is_of_follower: AtomicBool::new(false),
+            follower_session: AtomicI32::new(0),
+            has_next_request: AtomicBool::new(false),
+            is_envelope: false,
+            acts_for_user: false,
+            grants: None,
+            found_no_controller: AtomicBool::new(false),
+            last_active_ms: AtomicU64::new(0),
+            share: OnceLock::new(),
+        }
+    }
+
+    /// Represents a client at this address, whose request came in an envelope.
+    pub fn of_envelope(carrier: &Self, client: IpAddr, principal: Principal) -> Self {
+        let (endpoint, client) = (Arc::clone(&carrier.endpoint), SocketAddr::new(client, 0));
+        let connection = Self { is_envelope: true, ..Self::new(endpoint, carrier.listener, client) };
+        connection.set_principal(Arc::new(principal));
+        connection
+    }
+
+    /// Replaces the connection of a node's service, which acts for a caller from now on.
+    pub(crate) fn acting_for(carrier: &Self, caller: Caller) -> Self {
+        let client = SocketAddr::new(caller.address, carrier.client_address.port());
+        let connection = Self {
+            acts_for_user: true,
+            grants: Some(caller.grants).filter(|grants| !grants.is_empty()),
+            software: carrier.software.clone(),
+            ..Self::new(Arc::clone(&carrier.endpoint), carrier.listener, client)
+        };
+        connection.set_principal(Arc::new(caller.principal));
+        connection
+    }
+
+    /// The client's permissions; `None` if it may do everything.
+    pub fn access(&self, broker: &Broker) -> Option<Access> {
+        let access = broker.access.as_ref()?.of(self.principal(), self.client_address.ip())?;
+        Some(access.with_grants(self.grants.clone()))
+    }
+
+    /// Whether the client's principal is known.
+    pub fn has_principal(&self) -> bool {
+        self.principal.get().is_some()
+    }
+
+    /// The client's principal; `User:ANONYMOUS` where clients do not log in.
+    pub fn principal(&self) -> Arc<Principal> {
+        self.principal.get().cloned().unwrap_or_else(|| Arc::new(Principal::anonymous()))
+    }
+
+    /// Sets the client's principal. Only the first call counts: a client that logs in again keeps its principal.
+    pub fn set_principal(&self, principal: Arc<Principal>) {
+        let _ = self.principal.set(principal);
+    }
+
+    /// The type under which metrics count a request of this API.
+    pub fn request_type(&self, api_key: ApiKey) -> RequestType {
+        let is_from_follower = api_key == ApiKey::Fetch && self.is_of_follower.load(Ordering::Relaxed);
+        RequestType { api_key, is_from_follower }
+    }
+
+    /// Records traffic at `now`, the time since the node's start.
+    pub fn touch(&self, now: Duration) {
+        self.last_active_ms.store(now.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// Time of the last traffic, since the node's start.
+    pub(crate) fn last_active(&self) -> Duration {
+        Duration::from_millis(self.last_active_ms.load(Ordering::Relaxed))
+    }
+}
+
+/// The client library, as named by the client (KIP-511).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientSoftware {
+    /// Name of the client library.
+    pub name: KafkaString,
+    /// Version of the client library.
+    pub version: KafkaString,
+}
+
+/// A request's header and connection.
+#[derive(Debug, Clone)]
+pub struct RequestContext {
+    /// The API.
+    pub api_key: ApiKey,
+    /// The version of request and response.
+    pub api_version: i16,
+    /// The id that the response repeats.
+    pub correlation_id: i32,
+    /// The client's name for itself.
+    pub client_id: Option<KafkaString>,
+    /// The connection.
+    pub connection: Arc<Connection>,
+    /// The quota account that the request is charged to; `None` without quotas.
+    pub account: Option<Arc<Account>>,
+}
+
+impl RequestContext {
+    /// The client's identity for the controller.
+    pub fn origin(&self) -> ClientOrigin {
+        ClientOrigin {
+            client_id: self.client_id.clone(),
+            address: self.connection.client_address.ip(),
+            principal: self.connection.principal(),
+        }
+    }
+
+    /// How a request reaches the controller: through a broker or directly.
+    pub fn via(&self) -> Via {
+        match self.connection.listener {
+            Listener::Controller if !self.connection.is_envelope => Via::Controller,
+            Listener::Broker | Listener::Controller => Via::Broker,
+        }
+    }
+
+    /// The client's permissions; `None` if it may do everything.
+    pub fn access(&self, broker: &Broker) -> Option<Access> {
+        self.connection.access(broker)
+    }
+
+    /// The client's address as Kafka writes it in the data of group members: after a slash.
+    pub fn client_host(&self) -> String {
+        format!("/{}", hosts::text_of(self.connection.client_address))
+    }
+
+    /// Exempts the request from quotas, since it comes from a node.
+    pub fn exempt_from_quotas(&self) {
+        if let Some(account) = &self.account {
+            account.settle(Duration::ZERO);
+        }
+    }
+
+    /// The group coordinator's context for a request that creates no member.
+    pub fn of_group(&self) -> ottla_group::RequestContext<'_> {
+        let client_id = self.client_id.as_deref().unwrap_or_default();
+        ottla_group::RequestContext { api_version: self.api_version, client_id, client_host: "" }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Rig;
+
+    #[test]
+    fn client_host_is_written_as_in_kafka() {
+        let of_rig = Rig::new().context(ApiKey::JoinGroup, 9);
+        let host = |address: &str| {
+            let endpoint = Arc::clone(&of_rig.connection.endpoint);
+            let connection = Connection::new(endpoint, Listener::Broker, address.parse().unwrap());
+            RequestContext { connection: Arc::new(connection), ..of_rig.clone() }.client_host()
+        };
+        assert_eq!(host("10.0.0.1:50000"), "/10.0.0.1");
+        assert_eq!(host("[::ffff:10.0.0.1]:50000"), "/10.0.0.1", "from a socket for IPv4 and IPv6");
+        assert_eq!(host("[fd00::1]:50000"), "/fd00:0:0:0:0:0:0:1");
+    }
+}

@@ -1,0 +1,44 @@
+//! The metrics of persistent queries.
+
+use ottla_service::Sample;
+use ottla_sql::plan::PersistentQuery;
+
+use super::engine::Engine;
+use super::entities::state;
+use crate::tasks::Health;
+
+/// The values for all queries of this process.
+pub(super) fn samples(engine: &Engine) -> Vec<Sample> {
+    let running = engine.running.lock();
+    let catalogue = engine.catalogue.lock();
+    let of_query = |query: &PersistentQuery| Some(of_query(query, &running.get(&query.id)?.status.health()));
+    catalogue.queries.values().filter_map(of_query).flatten().collect()
+}
+
+fn of_query(query: &PersistentQuery, health: &Health) -> [Sample; 3] {
+    let id = || ("query", query.id.clone());
+    [
+        ("ottla_sql_query_status", vec![id(), ("status", state(query, health).to_lowercase())], 1.0),
+        ("ottla_sql_query_records_total", vec![id()], health.records as f64),
+        ("ottla_sql_query_skipped_records_total", vec![id()], health.problems as f64),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_sql::operators::Problem;
+
+    use super::*;
+    use crate::tasks::Status;
+
+    #[test]
+    fn failed_query() {
+        let status = Status::default();
+        status.add_records(7);
+        status.add_problem(&Problem { message: "late".to_owned(), is_late: true });
+        status.set_error(0, "no right".to_owned());
+        let samples = of_query(&crate::rights::tests::shop().queries["CTAS_SUMS_3"], &status.health());
+        assert_eq!(samples[0].1, [("query", "CTAS_SUMS_3".to_owned()), ("status", "error".to_owned())]);
+        assert_eq!(samples.map(|sample| sample.2), [1.0, 7.0, 1.0]);
+    }
+}

@@ -1,0 +1,147 @@
+//! The server: ksqlDB's REST API, the command topic, and the queries that its statements start.
+
+mod accept;
+mod asserts;
+mod checks;
+mod clients;
+mod commands;
+mod config;
+mod connectors;
+mod embeddings;
+mod engine;
+mod entities;
+mod error;
+mod forward;
+mod history;
+mod http;
+mod inference;
+mod inserts;
+mod metrics;
+mod predictors;
+mod print;
+mod pulls;
+mod queries;
+mod queries_file;
+mod residency;
+mod sample;
+mod service;
+mod standalone;
+mod start;
+mod statements;
+mod validation;
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
+use ottla_service::{Peer, ServiceContext};
+use tokio::sync::watch;
+
+use self::clients::Clients;
+use self::connectors::ConnectAddress;
+use self::engine::Engine;
+use self::standalone::RegistrySettings;
+pub use config::{ServerConfig, ServerConfigError};
+pub use connectors::CompleteConnector;
+pub use ottla_http::server::{Listener, Server, Standby};
+
+pub use ottla_sql::models::{FetchedModel, ModelConfig, fetch_model};
+
+/// How often the server removes state that it no longer needs.
+const SWEEP: Duration = Duration::from_secs(60);
+
+/// A server that does not run yet.
+///
+/// It starts before Kafka is reachable: requests wait until it has read the command topic. After a restart, its queries continue
+/// where they stopped.
+pub struct SqlServer {
+    config: ServerConfig,
+    context: ServiceContext,
+    registry: Option<RegistrySettings>,
+    connect: Option<ConnectAddress>,
+}
+
+impl SqlServer {
+    /// The server of a node.
+    pub const fn new(config: ServerConfig, context: ServiceContext) -> Self {
+        Self { config, context, registry: None, connect: None }
+    }
+
+    /// With the node's Kafka Connect, for statements about connectors.
+    #[must_use]
+    pub fn with_connect(self, connect: Peer, complete: CompleteConnector) -> Self {
+        Self { connect: Some(ConnectAddress::Node(connect, complete)), ..self }
+    }
+
+    /// With a Kafka Connect that is for this machine alone, while other machines reach this server. Statements about connectors fail.
+    #[must_use]
+    pub fn with_closed_connect(self) -> Self {
+        Self { connect: Some(ConnectAddress::Closed), ..self }
+    }
+
+    /// Its configuration.
+    pub const fn config(&self) -> &ServerConfig {
+        &self.config
+    }
+}
+
+impl Service for SqlServer {
+    const THREADS: Threads = Threads { name: "sql", workers: 0, stack_bytes: ottla_sql::parser::STACK_BYTES };
+
+    fn connections(&self) -> ConnectionOptions {
+        ConnectionOptions { tls: self.context.tls.clone(), ..ConnectionOptions::default() }
+    }
+
+    fn guard(&self) -> Option<Guard> {
+        Some(self.context.guard())
+    }
+
+    fn run(self, listener: Listener, stopped: watch::Receiver<bool>) -> Running {
+        Box::pin(async move {
+            if let Err(error) = run(self, listener, stopped).await {
+                tracing::error!(%error, "streaming SQL has stopped");
+            }
+        })
+    }
+}
+
+async fn run(server: SqlServer, listener: Listener, stopped: watch::Receiver<bool>) -> io::Result<()> {
+    let SqlServer { config, context, registry, connect } = server;
+    let clients = Clients::new(context.clone(), registry, connect);
+    let engine = Arc::new(Engine::new(config, clients, listener.address().port()).map_err(io::Error::other)?);
+    let measured = Arc::downgrade(&engine);
+    context
+        .metrics
+        .add(move || measured.upgrade().map(|engine| metrics::samples(&engine)).unwrap_or_default());
+    let directory = Arc::clone(&engine.directory);
+    // Runs while the command topic is read. If it fails, the first query reports the error.
+    tokio::task::spawn_blocking(move || directory.prepare());
+    let reader = Arc::clone(&engine);
+    let reading = tokio::spawn(async move { commands::follow(&reader).await });
+    if let Some(file) = engine.config().queries_file.clone() {
+        let engine = Arc::clone(&engine);
+        tokio::spawn(async move { queries_file::run(&engine, &file).await });
+    }
+    let sweeper = Arc::clone(&engine);
+    tokio::spawn(async move { sweep(&sweeper).await });
+    let served = listener.answer(context.with_logins(http::routes(Arc::clone(&engine))), stopped).await;
+    reading.abort();
+    let _ = reading.await;
+    engine.stop();
+    served
+}
+
+/// Removes the state of tasks that other processes have taken over.
+async fn sweep(engine: &Engine) {
+    loop {
+        tokio::time::sleep(SWEEP).await;
+        if !engine.until_ready(Duration::ZERO).await {
+            continue;
+        }
+        let directory = Arc::clone(&engine.directory);
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || directory.sweep(Instant::now())).await {
+            tracing::warn!(%error, "cannot remove old state");
+        }
+    }
+}

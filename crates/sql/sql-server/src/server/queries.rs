@@ -1,0 +1,273 @@
+//! `/query` and `/query-stream`: run queries, and send each row as soon as it is available.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use axum::body::{Body, Bytes};
+use axum::http::header;
+use axum::response::{IntoResponse as _, Response};
+use futures_util::stream;
+use ottla_sql::formats::{Column, json_text};
+use ottla_sql::parser::ast::{Emit, Query, SourceKind, Statement};
+use ottla_sql::parser::parse_all;
+use ottla_sql::plan::{TimeRange, at_time, is_summary, plan_transient};
+use ottla_sql::types::Value;
+use serde_json::json;
+use tokio::sync::mpsc;
+
+use super::engine::Engine;
+use super::error::ApiError;
+use super::statements::Request;
+use super::{forward, pulls};
+use crate::rights::{Needs, Rights};
+use crate::tasks::{Push, PushRow};
+
+/// The maximum number of rows that wait to be sent. The query pauses when there are more.
+const ROWS_MAX: usize = 1000;
+
+/// The format of a response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ResponseFormat {
+    /// `/query`: one array of objects.
+    Array,
+    /// `/query-stream`: a line with an object, then a line with an array for each row.
+    Lines,
+    /// `/query-stream` for clients that accept only `application/json`: the same values in one array.
+    List,
+}
+
+/// The result of a query.
+pub(super) struct Answer {
+    pub(super) id: String,
+    /// Each column, and whether it is a key column.
+    pub(super) columns: Vec<(Column, bool)>,
+    pub(super) rows: Rows,
+    pub(super) limit: Option<u64>,
+    /// The partitions of the rows, if another server forwarded the query.
+    pub(super) partitions: Option<BTreeSet<i32>>,
+    /// Why the result may lack records.
+    pub(super) warnings: Vec<String>,
+}
+
+/// The rows of a pull query or a push query.
+pub(super) enum Rows {
+    /// Each row is the text of a JSON array.
+    Pulled(Box<dyn Iterator<Item = String> + Send>),
+    Pushed(mpsc::Receiver<Result<PushRow, String>>),
+}
+
+/// Runs a `SELECT` or `PRINT`.
+pub(super) async fn run(
+    engine: &Engine,
+    rights: &Rights,
+    request: &Request,
+    format: ResponseFormat,
+) -> Result<Response, ApiError> {
+    let mut statements =
+        parse_all(&request.text).map_err(|error| ApiError::statement(&error, &request.text))?;
+    let (Some(parsed), true) = (statements.pop(), statements.is_empty()) else {
+        return Err(ApiError::bad_request("the request must have exactly one statement"));
+    };
+    if let Statement::Query(query) = &parsed.statement {
+        for name in query.sources() {
+            engine.refresh_unless_known(name).await;
+        }
+    }
+    rights
+        .check(&engine.catalogue.lock(), &parsed.statement)
+        .map_err(|error| ApiError::from(error).about(&parsed.text))?;
+    if let Statement::Print(print) = &parsed.statement {
+        return super::print::print(engine, rights, print).await;
+    }
+    let Statement::Query(query) = &parsed.statement else {
+        return Err(ApiError::bad_request(
+            "this path runs only SELECT and PRINT; send other statements to /ksql",
+        )
+        .about(&parsed.text));
+    };
+    let reads_stream = {
+        let catalogue = engine.catalogue.lock();
+        catalogue.sources.get(&query.from.name.text).is_some_and(|source| source.kind == SourceKind::Stream)
+    };
+    let mut answer = match query.emit {
+        // Ends with the last record that the stream has now.
+        Emit::Nothing if reads_stream && query.joins.is_empty() && !is_summary(query) => {
+            start_push_query(engine, rights, &at_time(query, ottla_io::now_ms()), request, true)?
+        }
+        Emit::Nothing => Box::pin(pulls::run(engine, rights, query, request)).await?,
+        _ => start_push_query(engine, rights, query, request, false)?,
+    };
+    for join in query.joins.iter().filter(|join| join.as_of.is_some()) {
+        let table = engine.catalogue.lock().sources.get(&join.right.name.text).cloned();
+        if let Some(table) = table {
+            answer.warnings.extend(Box::pin(super::history::check_versions(engine.admin(), &table)).await);
+        }
+    }
+    Ok(respond(answer, format))
+}
+
+fn start_push_query(
+    engine: &Engine,
+    rights: &Rights,
+    query: &Query,
+    request: &Request,
+    ends_at_latest: bool,
+) -> Result<Answer, ApiError> {
+    static NUMBER: AtomicU64 = AtomicU64::new(1);
+    let invalid = |error| ApiError::statement(&error, &request.text);
+    let planned = plan_transient(&engine.catalogue.lock(), query).map_err(invalid)?;
+    let times = if ends_at_latest { TimeRange::of(query).map_err(invalid)? } else { TimeRange::default() };
+    let (caller, needs) = (rights.caller(), Needs::of(&planned.plan, &engine.catalogue.lock()));
+    rights.require_needs(&needs)?;
+    let id = format!("transient_{}_{}", planned.from.name, NUMBER.fetch_add(1, Ordering::Relaxed));
+    let columns = planned.value.iter().map(|column| (column.clone(), false)).collect();
+    let limit = planned.limit;
+    let properties = engine.config().with_defaults(&request.properties);
+    let push = Push {
+        id: id.clone(),
+        service: engine.config().service_id.clone(),
+        seek_time: times.seek_time(&planned.from),
+        planned,
+        rights: rights.clone(),
+        needs,
+        admin: engine.clients.admin(caller)?,
+        login: engine.clients.login(caller),
+        from_latest: properties.from_latest && !ends_at_latest,
+        ends_at_latest,
+        bytes_max: engine.budget.state_bytes(),
+        schemas: engine.clients.schemas(caller)?,
+        models: Arc::clone(&engine.models),
+        upstream: Arc::clone(&engine.upstream),
+    };
+    let (sender, rows) = mpsc::channel(ROWS_MAX);
+    let work = tokio::spawn(push.run(sender));
+    let mut pushes = engine.pushes.lock();
+    pushes.retain(|_, (_, push)| !push.is_finished());
+    pushes.insert(id.clone(), (caller.principal.clone(), work.abort_handle()));
+    drop(pushes);
+    Ok(Answer { id, columns, rows: Rows::Pushed(rows), limit, partitions: None, warnings: Vec::new() })
+}
+
+/// A row as a JSON array.
+pub(super) fn row_text(values: &[Value], columns: &[(Column, bool)]) -> String {
+    let cells = values.iter().zip(columns).map(|(value, (column, _))| json_text(value, &column.sql_type));
+    format!("[{}]", cells.collect::<Vec<_>>().join(","))
+}
+
+fn respond(answer: Answer, format: ResponseFormat) -> Response {
+    let with_warnings = |mut head: serde_json::Value| {
+        if !answer.warnings.is_empty() {
+            head["warnings"] = answer.warnings.iter().map(|message| json!({ "message": message })).collect();
+        }
+        head
+    };
+    let head = match format {
+        ResponseFormat::Array => {
+            let text = |(column, is_key): &(Column, bool)| {
+                let key = if *is_key { " KEY" } else { "" };
+                format!("`{}` {}{key}", column.name, column.sql_type)
+            };
+            let schema = answer.columns.iter().map(text).collect::<Vec<_>>().join(", ");
+            format!(
+                "[{}",
+                json!({ "header": with_warnings(json!({ "queryId": answer.id, "schema": schema })) })
+            )
+        }
+        ResponseFormat::Lines | ResponseFormat::List => {
+            let names: Vec<&str> = answer.columns.iter().map(|(column, _)| column.name.as_str()).collect();
+            let types: Vec<String> =
+                answer.columns.iter().map(|(column, _)| column.sql_type.to_string()).collect();
+            let mut head =
+                with_warnings(json!({ "queryId": answer.id, "columnNames": names, "columnTypes": types }));
+            if let Some(partitions) = &answer.partitions {
+                head[forward::PARTITIONS] = json!(partitions);
+            }
+            if format == ResponseFormat::List { format!("[{head}") } else { format!("{head}\n") }
+        }
+    };
+    let start = ResponseWriter { answer, format, head: Some(head), count: 0, is_done: false };
+    let body = stream::unfold(start, |mut writer| async move {
+        let chunk = writer.next().await?;
+        Some((Ok::<_, std::convert::Infallible>(Bytes::from(chunk)), writer))
+    });
+    let media_type = match format {
+        ResponseFormat::Array => "application/vnd.ksql.v1+json",
+        ResponseFormat::Lines => "application/vnd.ksqlapi.delimited.v1",
+        ResponseFormat::List => "application/json",
+    };
+    ([(header::CONTENT_TYPE, media_type)], Body::from_stream(body)).into_response()
+}
+
+/// A response that is being written.
+struct ResponseWriter {
+    answer: Answer,
+    format: ResponseFormat,
+    head: Option<String>,
+    count: u64,
+    is_done: bool,
+}
+
+impl ResponseWriter {
+    async fn next(&mut self) -> Option<String> {
+        if let Some(head) = self.head.take() {
+            return Some(head);
+        }
+        if self.is_done {
+            return None;
+        }
+        if self.answer.limit.is_some_and(|limit| self.count >= limit) {
+            return Some(self.end(Some("Limit Reached")));
+        }
+        let row = match &mut self.answer.rows {
+            Rows::Pulled(rows) => rows.next().map(|columns| Ok((columns, false))),
+            Rows::Pushed(rows) => {
+                let row = rows.recv().await;
+                row.map(|row| row.map(|row| (row_text(&row.values, &self.answer.columns), row.is_tombstone)))
+            }
+        };
+        match row {
+            Some(Ok((columns, is_tombstone))) => {
+                self.count += 1;
+                Some(self.row(&columns, is_tombstone))
+            }
+            Some(Err(message)) => Some(self.failure(&message)),
+            None => {
+                let is_push = matches!(self.answer.rows, Rows::Pushed(_));
+                Some(self.end(is_push.then_some("Query Completed")))
+            }
+        }
+    }
+
+    fn row(&self, columns: &str, is_tombstone: bool) -> String {
+        match self.format {
+            ResponseFormat::Lines | ResponseFormat::List if is_tombstone => String::new(),
+            ResponseFormat::Lines => format!("{columns}\n"),
+            ResponseFormat::List => format!(",\n{columns}"),
+            ResponseFormat::Array if is_tombstone => {
+                format!(",\n{{\"row\":{{\"columns\":{columns},\"tombstone\":true}}}}")
+            }
+            ResponseFormat::Array => format!(",\n{{\"row\":{{\"columns\":{columns}}}}}"),
+        }
+    }
+
+    fn failure(&mut self, message: &str) -> String {
+        self.is_done = true;
+        let error = ApiError::failed(message).to_json();
+        match self.format {
+            ResponseFormat::Lines => format!("{error}\n"),
+            ResponseFormat::List => format!(",\n{error}]"),
+            ResponseFormat::Array => format!(",\n{}]", json!({ "errorMessage": error })),
+        }
+    }
+
+    fn end(&mut self, message: Option<&str>) -> String {
+        self.is_done = true;
+        match (self.format, message) {
+            (ResponseFormat::Lines, _) => String::new(),
+            (ResponseFormat::List, _) => "]".to_owned(),
+            (ResponseFormat::Array, Some(message)) => format!(",\n{}]", json!({ "finalMessage": message })),
+            (ResponseFormat::Array, None) => "]".to_owned(),
+        }
+    }
+}

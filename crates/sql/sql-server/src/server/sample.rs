@@ -1,0 +1,126 @@
+//! Guesses the columns of a `CREATE` statement that has none, from the first and last records of its topic.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use ottla_client::TopicPartition;
+use ottla_client::admin::OffsetSpec;
+use ottla_record::Offset;
+use ottla_service::Caller;
+use ottla_sql::formats::{Format, Guess, Guessed};
+use ottla_sql::parser::StatementError;
+use ottla_sql::parser::ast::{ColumnRole, CreateSource, IfTaken, SourceKind};
+use ottla_sql::plan::With;
+use ottla_sql::topics::{list_offsets, partitions_of};
+
+use super::commands::Command;
+use super::engine::Engine;
+use super::error::{ApiError, RequestError};
+use super::inference::{self, DEFAULT_FORMATS, column_text, key_role};
+use super::start::has_topic;
+use crate::rights::Needs;
+use crate::tasks::{RunError, Scan};
+
+/// How many offsets are read at each end of a partition: 1000, or fewer in a topic with many partitions.
+const OFFSETS_OF_PARTITION: std::ops::RangeInclusive<usize> = 50..=1000;
+const OFFSETS_OF_TOPIC: usize = 20_000;
+
+const FRACTIONS_NOTE: &str = "\nBIGINT cuts off fractions. If later records may have some, declare the columns, with DOUBLE or DECIMAL.";
+
+/// Adds guessed columns to the command, if its statement needs them. Since they are stored, all servers and restarts have the
+/// same. Returns them as a text for the user.
+pub(super) async fn add_columns(
+    engine: &Engine,
+    caller: &Caller,
+    create: &CreateSource,
+    command: &mut Command,
+) -> Result<Option<String>, RequestError> {
+    let is_taken = create.if_taken != IfTaken::Replace
+        && engine.catalogue.lock().sources.contains_key(&create.name.text);
+    if is_taken || command.columns.is_some() {
+        return Ok(None);
+    }
+    if create.columns.is_empty() {
+        command
+            .properties
+            .entry(DEFAULT_FORMATS[1].1.to_owned())
+            .or_insert_with(|| Format::Json.name().to_owned());
+    }
+    let with = With::new(&inference::complete(create, command)?.properties)?;
+    let is_missing = match with.value_format {
+        // With only a key column, JSON has no value columns, as in ksqlDB.
+        Some(Format::Json) => create.columns.is_empty() && with.wrap_single_value != Some(false),
+        Some(Format::Debezium) => create.columns.iter().all(|column| column.role != ColumnRole::Value),
+        _ => false,
+    };
+    let (Some(topic), Some(format), true) = (&with.topic, with.value_format, is_missing) else {
+        return Ok(None);
+    };
+    // A mistake in the statement is reported before any record is read.
+    with.check_value_delimiter(format)?;
+    let mut guess = Guess::new(with.source_key_format(), format);
+    if has_topic(&engine.clients.admin(caller)?, topic).await? {
+        Box::pin(read_sample(engine, caller, topic, &mut guess)).await?;
+    }
+    let refused = |why: &str| {
+        let (kind, name) = (create.kind.name(), &create.name);
+        let message =
+            format!("the statement has no columns, and {why}; CREATE {kind} {} (…) declares them", name.text);
+        Err(StatementError::new(name.at, message).into())
+    };
+    let Guessed { mut key, mut value } = guess.columns(create.kind == SourceKind::Table);
+    if key.is_empty() && value.is_empty() {
+        return refused(&format!("the topic {topic} has no records in {} to guess them from", format.name()));
+    }
+    if !create.columns.is_empty() {
+        key.clear();
+        value.retain(|column| create.columns.iter().all(|declared| declared.name.text != column.name));
+    } else if key.is_empty() && create.kind == SourceKind::Table {
+        return refused(&format!(
+            "the records of {topic} have no keys, which a table needs but a stream does not"
+        ));
+    }
+    let keys = key.iter().map(|column| column_text(&column.name, &column.sql_type, key_role(create.kind)));
+    let columns: Vec<String> =
+        keys.chain(value.iter().map(|column| column_text(&column.name, &column.sql_type, ""))).collect();
+    command.columns = Some(columns.join(", ")).filter(|text| !text.is_empty());
+    let has_whole_numbers = value.iter().any(|column| column.sql_type.to_string().contains("BIGINT"));
+    let note = if has_whole_numbers { FRACTIONS_NOTE } else { "" };
+    Ok(Some(format!(
+        ", with columns guessed from {} records:\n  {}{note}",
+        guess.records,
+        columns.join(",\n  ")
+    )))
+}
+
+async fn read_sample(
+    engine: &Engine,
+    caller: &Caller,
+    topic: &str,
+    guess: &mut Guess,
+) -> Result<(), ApiError> {
+    let needs = Needs { reads: vec![topic.to_owned()], ..Needs::default() };
+    engine.rights(caller).require_needs(&needs)?;
+    let admin = engine.clients.admin(caller)?;
+    let partitions = partitions_of(&admin, topic).await.map_err(RunError::from)?;
+    let starts = list_offsets(&admin, &partitions, OffsetSpec::Earliest).await.map_err(RunError::from)?;
+    let ends = list_offsets(&admin, &partitions, OffsetSpec::Latest).await.map_err(RunError::from)?;
+    let count = OFFSETS_OF_TOPIC / 2 / partitions.len().max(1);
+    let count = count.clamp(*OFFSETS_OF_PARTITION.start(), *OFFSETS_OF_PARTITION.end()) as i64;
+    let mut samples: [BTreeMap<TopicPartition, Range<Offset>>; 2] = Default::default();
+    for ((partition, start), end) in starts.into_iter().zip(ends.into_values()) {
+        let middle = Offset(start.0 + count).min(end);
+        samples[0].insert(partition.clone(), start..middle);
+        samples[1].insert(partition, Offset(end.0 - count).max(middle)..end);
+    }
+    for ranges in &samples {
+        let mut scan = Scan::open(&engine.clients.login(caller), ranges).await?;
+        while let Some(polled) = scan.poll().await? {
+            for record in polled.records() {
+                guess.add(record.key(), record.value().unwrap_or_default());
+            }
+        }
+        scan.close().await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,514 @@
+//! Starts persistent queries and creates their topics.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_client::admin::{DescribeTopicsOptions, NewTopic, OffsetSpec, TopicSelector};
+use ottla_client::{Admin, CallOptions, ClientError, OffsetAndMetadata, Target, TopicPartition};
+use ottla_record::Offset;
+use ottla_residency::{PLACEMENT, Region};
+use ottla_service::{Caller, Regions, ResourceType, ServiceResource};
+use ottla_sql::parser::ast::{SourceKind, Statement};
+use ottla_sql::parser::{Result, StatementError};
+use ottla_sql::plan::{
+    Catalogue, Origin, PersistentQuery, Planned, QueryNames, Sink, Source, With, plan_create_as, plan_insert,
+    plan_source_table, vector_columns,
+};
+use ottla_sql::topics::{self, list_offsets, partitions_of};
+use ottla_wire::ErrorCode;
+use ottla_wire::api::leave_group::{LeaveGroupRequest, MemberIdentity};
+
+use super::commands::Command;
+use super::config::ServerConfig;
+use super::engine::{Engine, Running};
+use super::error::ApiError;
+use super::{history, residency};
+use crate::rights::Needs;
+use crate::tasks::{Job, Pace, Runners, Status, Stores, repartition_sizes};
+
+const DAY_MS: i64 = 86_400_000;
+
+/// Deleted records leave the disk with their segment, so segments are small, as in Kafka Streams.
+const REPARTITION_SEGMENT_BYTES: u32 = 50 << 20;
+
+/// A persistent query that does not run yet.
+pub(super) struct PlannedQuery {
+    pub(super) planned: Planned,
+    pub(super) sink: Sink,
+    pub(super) id: String,
+    names: QueryNames,
+    creates_sink: bool,
+}
+
+/// The number in the id of a command's query: the offset before it, where the marker of the previous command is.
+fn query_number(offset: i64) -> i64 {
+    (offset - 1).max(0)
+}
+
+/// Plans the query of a statement that has, or will have, this offset in the command topic.
+pub(super) fn plan_query(
+    config: &ServerConfig,
+    catalogue: &Catalogue,
+    offset: i64,
+    statement: &Statement,
+    command: &Command,
+) -> Result<PlannedQuery> {
+    let number = query_number(offset);
+    let mut settings = command.settings()?;
+    settings.topic_prefix.get_or_insert_with(|| config.topic_prefix.clone());
+    let (planned, sink, id) = match statement {
+        Statement::CreateAs(create) => {
+            let (planned, sink) = plan_create_as(catalogue, create, &command.statement, &settings)?;
+            let kind = if planned.kind == SourceKind::Table { "CTAS" } else { "CSAS" };
+            // A query that replaces another one keeps its id, and so finds its state.
+            let replaced = catalogue.maker(&create.name.text).map(|query| query.id.clone());
+            (planned, sink, replaced.unwrap_or_else(|| format!("{kind}_{}_{number}", create.name.text)))
+        }
+        Statement::InsertSelect { target, query, properties } => {
+            let (planned, sink) = plan_insert(catalogue, target, properties, query, &settings)?;
+            (planned, sink, format!("INSERTQUERY_{number}"))
+        }
+        _ => return Err(StatementError::new(0, "the statement has no persistent query")),
+    };
+    let names = QueryNames::new(&config.service_id, &id);
+    let creates_sink = matches!(statement, Statement::CreateAs(_));
+    Ok(PlannedQuery { planned, sink, id, names, creates_sink })
+}
+
+impl PlannedQuery {
+    fn changelogs(&self) -> Vec<String> {
+        self.planned.plan.stores.iter().map(|store| self.names.changelog(&store.name)).collect()
+    }
+
+    fn repartitions(&self) -> Vec<String> {
+        let repartitions = self.planned.plan.repartitions.iter();
+        repartitions.map(|repartition| self.names.repartition(&repartition.name)).collect()
+    }
+
+    /// The rights that the owner must have.
+    pub(super) fn needs(&self, catalogue: &Catalogue) -> Needs {
+        let mut needs = Needs::of(&self.planned.plan, catalogue);
+        let topic = &self.sink.source.topic;
+        if !self.sink.source.is_source {
+            needs.writes.push(topic.clone());
+        }
+        if !self.planned.plan.models.is_empty() {
+            needs.writes.push(dead_letter_topic(topic));
+        }
+        needs
+    }
+
+    /// What the query may use besides the topics of its owner. No grant is a prefix, which could cover the names of another query.
+    fn grants(&self, transactional_ids: &[String], processing_log: String) -> Vec<ServiceResource> {
+        let topics = self.changelogs().into_iter().chain(self.repartitions()).chain([processing_log]);
+        let topics = topics.map(|topic| ServiceResource::literal(ResourceType::Topic, topic));
+        let ids =
+            transactional_ids.iter().map(|id| ServiceResource::literal(ResourceType::TransactionalId, id));
+        topics.chain(ids).chain([ServiceResource::literal(ResourceType::Group, self.names.group())]).collect()
+    }
+
+    /// Creates the topics that the query writes to: the internal ones as the service, and the others as the caller. They get
+    /// the region of its sources, which is returned.
+    pub(super) async fn create_topics(
+        &self,
+        engine: &Engine,
+        caller: &Caller,
+    ) -> std::result::Result<Region, ApiError> {
+        let (config, admin) = (engine.config(), engine.admin());
+        let (partitions, replicas) = topic_size(admin, &self.planned.from.topic).await?;
+        let mut inputs = Vec::new();
+        for input in &self.planned.plan.inputs {
+            inputs.push(topic_size(admin, &input.source.topic).await?.0);
+        }
+        let repartitions = repartition_sizes(&self.planned.plan, &inputs);
+        let repartitions = repartitions.map_err(|error| ApiError::new(40001, error.to_string()))?;
+        let replicas = self.sink.with.replicas.unwrap_or(replicas);
+        let written =
+            [self.needs(&engine.catalogue.lock()).writes, self.repartitions(), self.changelogs()].concat();
+        let region = residency::region_of(engine, &self.planned.plan, written).await?;
+        if !self.sink.source.is_source {
+            self.create_output_topics(&engine.clients.admin(caller)?, partitions, replicas, &region).await?;
+        }
+        let internal_replicas = config.internal_replicas.or(Some(replicas));
+        for (name, partitions) in self.repartitions().iter().zip(&repartitions) {
+            let mut topic = new_topic(name, *partitions, internal_replicas, "delete", &region);
+            topic.configs.insert("retention.ms".into(), "-1".into());
+            topic.configs.insert("segment.bytes".into(), REPARTITION_SEGMENT_BYTES.to_string().into());
+            create_topic(admin, topic).await?;
+        }
+        // Each task has one partition of each topic, so there are as many tasks as partitions of the largest topic.
+        let tasks = inputs.into_iter().chain(repartitions).fold(partitions, i32::max);
+        self.create_changelogs(admin, tasks, internal_replicas, &region).await?;
+        create_topic(
+            admin,
+            new_topic(&config.processing_log(), 1, internal_replicas, "delete", &Region::ANYWHERE),
+        )
+        .await?;
+        Ok(region)
+    }
+
+    /// Creates the topic of the result, and the topic for rows without an answer of a model.
+    async fn create_output_topics(
+        &self,
+        admin: &Admin,
+        partitions: i32,
+        replicas: i16,
+        region: &Region,
+    ) -> std::result::Result<(), ApiError> {
+        let Sink { source, with } = &self.sink;
+        let policy = match source.kind {
+            SourceKind::Stream => "delete",
+            SourceKind::Table if source.window.is_some() => "compact,delete",
+            SourceKind::Table => "compact",
+        };
+        let policy = with.cleanup_policy.as_deref().unwrap_or(policy);
+        let mut topic =
+            new_topic(&source.topic, with.partitions.unwrap_or(partitions), Some(replicas), policy, region);
+        // The rows of a training set keep the times of their labels, by which the usual retention would delete them at once.
+        let histories = self.planned.plan.versioned_tables().filter_map(|table| table.history);
+        let history =
+            histories.max().filter(|history| *history > 7 * DAY_MS && source.kind == SourceKind::Stream);
+        if let Some(retention) = with.retention_ms.or(history) {
+            topic.configs.insert("retention.ms".into(), retention.to_string().into());
+        }
+        history::configure(&mut topic, source);
+        let dead_letters =
+            new_topic(&dead_letter_topic(&source.topic), partitions, Some(replicas), "delete", region);
+        let dead_letters = Some(dead_letters).filter(|_| !self.planned.plan.models.is_empty());
+        for topic in [Some(topic), dead_letters].into_iter().flatten() {
+            // Without CREATE, the request fails even if the topic exists.
+            if !has_topic(admin, &topic.name).await? {
+                create_topic(admin, topic).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn create_changelogs(
+        &self,
+        admin: &Admin,
+        partitions: i32,
+        replicas: Option<i16>,
+        region: &Region,
+    ) -> std::result::Result<(), ApiError> {
+        for (name, store) in self.changelogs().iter().zip(&self.planned.plan.stores) {
+            let policy = if store.retention.is_some() { "compact,delete" } else { "compact" };
+            let mut topic = new_topic(name, partitions, replicas, policy, region);
+            if let Some(retention) = store.retention {
+                // One day more, as in Kafka Streams. Records have the time of their commit, so old rows stay as
+                // long as new ones.
+                let retention = retention.saturating_add(DAY_MS);
+                topic.configs.insert("retention.ms".into(), retention.to_string().into());
+            }
+            create_topic(admin, topic).await?;
+        }
+        Ok(())
+    }
+
+    /// Commits the end offsets of the streams, unless the query reads them from the start. This happens before the
+    /// response to the statement, so that the query reads all records that are written after the response.
+    ///
+    /// Returns a warning for each stream whose records are left out only by default.
+    pub(super) async fn commit_starts(
+        &self,
+        config: &ServerConfig,
+        admin: &Admin,
+        properties: &BTreeMap<String, String>,
+    ) -> std::result::Result<Vec<String>, ApiError> {
+        let properties = config.with_defaults(properties);
+        let mut warnings = Vec::new();
+        if !properties.from_latest {
+            return Ok(warnings);
+        }
+        let failed = |error: ClientError| {
+            ApiError::failed(format!("cannot commit the first offsets of the query: {error}"))
+        };
+        let inputs = self.planned.plan.inputs.iter();
+        let mut starts = BTreeMap::new();
+        for input in inputs.filter(|input| input.source.kind == SourceKind::Stream) {
+            let partitions = partitions_of(admin, &input.source.topic).await.map_err(failed)?;
+            let ends = list_offsets(admin, &partitions, OffsetSpec::Latest).await.map_err(failed)?;
+            if !properties.has_offset_reset {
+                let firsts = list_offsets(admin, &partitions, OffsetSpec::Earliest).await.map_err(failed)?;
+                warnings.extend(left_out(&input.source.name, &firsts, &ends));
+            }
+            starts.extend(ends.into_iter().map(|(partition, end)| (partition, OffsetAndMetadata::new(end))));
+        }
+        warnings.dedup();
+        if starts.is_empty() {
+            return Ok(warnings);
+        }
+        let committed =
+            admin.alter_group_offsets(&self.names.group().into(), &starts).await.map_err(failed)?;
+        committed.into_values().collect::<std::result::Result<(), _>>().map_err(failed)?;
+        Ok(warnings)
+    }
+}
+
+/// The warning for a query that begins at the end offsets of a stream; `None` if the stream has no records.
+fn left_out(
+    stream: &str,
+    firsts: &BTreeMap<TopicPartition, Offset>,
+    ends: &BTreeMap<TopicPartition, Offset>,
+) -> Option<String> {
+    let sum =
+        |offsets: &BTreeMap<TopicPartition, Offset>| offsets.values().map(|offset| offset.0).sum::<i64>();
+    // Markers of transactions and compacted records have offsets, too.
+    let count = sum(ends) - sum(firsts);
+    (count > 0).then(|| {
+        format!(
+            "the query reads only new records, and leaves out those that {stream} already has (up to {count}). To include them, \
+             end the query and create it again after SET 'auto.offset.reset' = 'earliest';"
+        )
+    })
+}
+
+/// The topic for rows without an answer of a model.
+fn dead_letter_topic(topic: &str) -> String {
+    format!("{topic}-dead-letters")
+}
+
+fn new_topic(name: &str, partitions: i32, replicas: Option<i16>, policy: &str, region: &Region) -> NewTopic {
+    let mut topic = NewTopic::new(name, Some(partitions), replicas);
+    topic.configs.insert("cleanup.policy".into(), policy.into());
+    topic.configs.extend(region.value().map(|value| (PLACEMENT.into(), value.into())));
+    topic
+}
+
+/// Creates a topic unless it exists.
+pub(super) async fn create_topic(admin: &Admin, topic: NewTopic) -> std::result::Result<(), ApiError> {
+    let action = format!("create the topic {}", topic.name);
+    topics::create_topic(admin, topic).await.map_err(|error| ApiError::of_kafka(&action, &error))
+}
+
+/// The number of partitions of a topic, and its replication factor.
+pub(super) async fn topic_size(admin: &Admin, name: &str) -> std::result::Result<(i32, i16), ApiError> {
+    let selector = TopicSelector::Name(name.into());
+    let described = admin.describe_topics(&[selector], DescribeTopicsOptions::default()).await;
+    let described = described.and_then(|mut topics| {
+        topics.pop_first().map_or_else(
+            || Err(ottla_client::ApiError::new(ErrorCode::UnknownTopicOrPartition).into()),
+            |(_, topic)| topic,
+        )
+    });
+    match described {
+        Ok(topic) => {
+            let replicas = topic.partitions.first().map_or(1, |partition| partition.replicas.len());
+            Ok((topic.partitions.len() as i32, replicas as i16))
+        }
+        Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {
+            let message = format!("the Kafka topic '{name}' does not exist; WITH (PARTITIONS=1) creates it");
+            Err(ApiError::new(40001, message))
+        }
+        Err(error) => Err(ApiError::of_kafka(&format!("describe the topic {name}"), &error)),
+    }
+}
+
+pub(super) async fn has_topic(admin: &Admin, name: &str) -> std::result::Result<bool, ApiError> {
+    match topic_size(admin, name).await {
+        Err(error) if error.code == 40001 => Ok(false),
+        size => size.map(|_| true),
+    }
+}
+
+/// Starts the query of a command. Returns its id.
+pub(super) async fn start(
+    engine: &Engine,
+    offset: i64,
+    command: &Command,
+    statement: &Statement,
+) -> std::result::Result<String, String> {
+    let text = &command.statement;
+    let new_query = plan_query(engine.config(), &engine.catalogue.lock(), offset, statement, command);
+    let new_query = new_query.map_err(|error| error.with_place(text))?;
+    if let Statement::CreateAs(create) = statement {
+        let mut catalogue = engine.catalogue.lock();
+        let columns = vector_columns(&catalogue, &create.query, &new_query.sink.source);
+        catalogue.vector_columns.insert(create.name.text.clone(), columns);
+    }
+    run(engine, command, new_query).await
+}
+
+/// Starts the query that fills the store of a `SOURCE TABLE`.
+pub(super) async fn start_source_table(
+    engine: &Engine,
+    offset: i64,
+    command: &Command,
+    table: &Arc<Source>,
+) -> std::result::Result<String, String> {
+    let id = format!("CST_{}_{}", topic_characters(&table.name), query_number(offset));
+    let query = PlannedQuery {
+        planned: plan_source_table(table),
+        sink: Sink { source: Source::clone(table), with: With::default() },
+        names: QueryNames::new(&engine.config().service_id, &id),
+        id,
+        creates_sink: true,
+    };
+    // Not before the command is written, as for other queries, since the commands of earlier releases have no topics.
+    if let Err(error) = query.create_topics(engine, &command.owner()).await {
+        tracing::warn!(%error, query = query.id, "cannot create the topics of a source table");
+    }
+    run(engine, command, query).await
+}
+
+/// A name with only those characters that the name of a topic may have.
+fn topic_characters(name: &str) -> String {
+    name.replace(|character: char| !character.is_ascii_alphanumeric() && !"-._".contains(character), "_")
+}
+
+/// Starts the threads of a query, in place of those of the query that it replaces. Returns its id.
+async fn run(
+    engine: &Engine,
+    command: &Command,
+    new_query: PlannedQuery,
+) -> std::result::Result<String, String> {
+    let (config, text) = (engine.config(), &command.statement);
+    let partitions = topic_size(engine.admin(), &new_query.planned.from.topic)
+        .await
+        .map_or(1, |(count, _)| count as usize);
+    let internal_topics = new_query.changelogs().into_iter().chain(new_query.repartitions()).collect();
+    let (reads, creates_sink) = (new_query.planned.reads.clone(), new_query.creates_sink);
+    let replaced = engine.catalogue.lock().queries.get(&new_query.id).cloned();
+    let owner = replaced.as_ref().map_or_else(|| command.owner(), |query| query.origin.owner.clone());
+    let job = job(engine, command, new_query, &owner).map_err(|error| error.message)?;
+    let origin = Origin { owner, inputs: job.needs.reads.clone() };
+    engine.suspend(&job.query_id).await;
+    if creates_sink {
+        engine.catalogue.lock().add_source(Arc::clone(&job.sink), origin.clone());
+    }
+    let id = job.query_id.clone();
+    let query = PersistentQuery {
+        id: id.clone(),
+        statement: text.clone(),
+        reads,
+        sink: job.sink.name.clone(),
+        sink_topic: job.sink.topic.clone(),
+        creates_sink,
+        is_paused: replaced.is_some_and(|query| query.is_paused),
+        rules: command.rules,
+        origin,
+    };
+    let (status, stores, group) = (job.status.clone(), job.stores.clone(), job.group.clone());
+    let (plan, sink) = (Arc::clone(&job.plan), Arc::clone(&job.sink));
+    let (owner, needs) = (job.owner.clone(), job.needs.clone());
+    let threads = job.pace.runner_count(config.query_threads.min(partitions.max(1)));
+    engine.upstream.add(&job, query.is_paused);
+    let runners = Runners::start(job, threads, query.is_paused);
+    let runners = runners.map_err(|error| format!("cannot start the threads of the query: {error}"))?;
+    let running =
+        Running { runners, status, stores, plan, sink, partitions, internal_topics, group, owner, needs };
+    engine.add(query, running);
+    Ok(id)
+}
+
+/// What the threads of a query need.
+fn job(
+    engine: &Engine,
+    command: &Command,
+    query: PlannedQuery,
+    owner: &Caller,
+) -> std::result::Result<Job, ApiError> {
+    let config = engine.config();
+    let mut needs = query.needs(&engine.catalogue.lock());
+    if command.caller.is_none() {
+        // The release that has stored the command had no right to use a model.
+        needs.models.clear();
+    }
+    let transactional_ids: Vec<String> = (0..config.query_threads)
+        .map(|runner| query.names.transactional_id(engine.process(), runner))
+        .collect();
+    let granted = owner.with_grants(query.grants(&transactional_ids, config.processing_log()));
+    let properties = config.with_defaults(&command.properties);
+    let inputs = query.planned.plan.inputs.iter().map(|input| input.source.topic.clone());
+    let topics = inputs.chain(query.repartitions()).collect();
+    let changelogs = query.changelogs();
+    let sink = Arc::new(query.sink.source);
+    let plan = Arc::new(query.planned.plan);
+    Ok(Job {
+        query_id: query.id,
+        service: config.service_id.clone(),
+        login: engine.clients.login(&granted),
+        owner: engine.rights(owner),
+        needs,
+        group: query.names.group().to_owned(),
+        process: engine.process().to_owned(),
+        address: engine.address.clone(),
+        transactional_ids,
+        topics,
+        changelogs,
+        processing_log: config.processing_log(),
+        regions: Regions::new(engine.admin().clone()),
+        from_latest: properties.from_latest,
+        commit_interval: properties.commit_interval,
+        status: Status::default(),
+        stores: Stores::default(),
+        directory: Arc::clone(&engine.directory),
+        budget: Arc::clone(&engine.budget),
+        schemas: engine.clients.new_schemas(owner)?,
+        dead_letters: dead_letter_topic(&sink.topic),
+        models: Arc::clone(&engine.models),
+        recent: Arc::default(),
+        pace: Pace::new(&plan),
+        upstream: Arc::clone(&engine.upstream),
+        plan,
+        sink,
+    })
+}
+
+/// Removes members from a group, and deletes the group if it has no other members.
+pub(super) async fn leave_group(admin: &Admin, group: &str, members: &[String]) {
+    let member = |name: &String| MemberIdentity {
+        group_instance_id: Some(name.as_str().into()),
+        ..MemberIdentity::default()
+    };
+    let members = members.iter().map(member).collect();
+    let request = LeaveGroupRequest { group_id: group.into(), members, ..LeaveGroupRequest::default() };
+    let call = CallOptions { versions: ottla_wire::Versions::new(3, i16::MAX), ..CallOptions::default() };
+    let code =
+        |response: &ottla_wire::api::leave_group::LeaveGroupResponse| ErrorCode::from(response.error_code);
+    let left = admin.client().call(&Target::group(group), call, |_| request.clone(), code).await;
+    if let Err(error) = left {
+        tracing::debug!(%error, group, "the process was not a member of the group");
+    }
+    let _ = admin.delete_groups(&[group.into()]).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grants_cover_only_what_is_internal() {
+        let catalogue = crate::rights::tests::shop();
+        let text = "CREATE TABLE t AS SELECT n, COUNT(*) FROM orders GROUP BY n;";
+        let statement = ottla_sql::parser::parse(text).unwrap().pop().unwrap();
+        let (properties, rules) = (BTreeMap::new(), ottla_sql::plan::Rules::LATEST);
+        let command = Command { statement: text.to_owned(), properties, columns: None, caller: None, rules };
+        let query = plan_query(&ServerConfig::new(""), &catalogue, 8, &statement, &command).unwrap();
+        let grants = query.grants(&[query.names.transactional_id("host-8088", 0)], "log".to_owned());
+        let prefix = "_confluent-ksql-default_query_CTAS_T_7";
+        let expected = [
+            (ResourceType::Topic, format!("{prefix}-Aggregate-Aggregate-Materialize-changelog")),
+            (ResourceType::Topic, format!("{prefix}-Aggregate-GroupBy-repartition")),
+            (ResourceType::Topic, "log".to_owned()),
+            (ResourceType::TransactionalId, format!("{prefix}-host-8088-0")),
+            (ResourceType::Group, prefix.to_owned()),
+        ];
+        assert_eq!(grants, expected.map(|(kind, name)| ServiceResource::literal(kind, name)));
+        let Needs { reads, writes, .. } = query.needs(&catalogue);
+        assert_eq!([reads, writes], [["t-orders"], ["T"]]);
+    }
+
+    #[test]
+    fn warning_only_for_stream_with_records() {
+        let offsets = |offsets: [i64; 2]| -> BTreeMap<_, _> {
+            (0..)
+                .zip(offsets)
+                .map(|(number, offset)| (TopicPartition::new("t", number), Offset(offset)))
+                .collect()
+        };
+        assert_eq!(left_out("VIEWS", &offsets([0, 7]), &offsets([0, 7])), None);
+        let warning = left_out("VIEWS", &offsets([0, 7]), &offsets([2, 10])).unwrap();
+        assert!(warning.contains("VIEWS already has (up to 5)"), "{warning}");
+    }
+}

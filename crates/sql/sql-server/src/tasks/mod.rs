@@ -1,0 +1,49 @@
+//! Runs queries. A [`task::Task`] processes one partition of a query, without a clock or a connection to Kafka.
+//! [`Runners`] are the threads that read, write and commit for the tasks that the consumer group assigns to them.
+
+mod budget;
+mod pace;
+mod partitions;
+mod pull;
+#[cfg(test)]
+mod pull_tests;
+mod purge;
+mod push;
+mod quiet;
+#[cfg(test)]
+mod replay_tests;
+mod restore;
+mod revoked;
+mod runner;
+mod runner_tasks;
+mod scan;
+mod schemas;
+mod search;
+#[cfg(test)]
+mod search_tests;
+mod sorted_rows;
+#[cfg(test)]
+mod standing_tests;
+mod status;
+mod summary;
+mod task;
+#[cfg(feature = "testing")]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod topic_pull;
+mod upstream;
+mod watermarks;
+
+pub(crate) use self::budget::Budget;
+pub(crate) use self::pace::Pace;
+pub(crate) use self::partitions::repartition_sizes;
+pub(crate) use self::pull::{PullError, Pulled, pull};
+pub(crate) use self::push::{Push, PushRow};
+pub(crate) use self::runner::{Job, RunError, Runners, address_of, member_name, process_of};
+pub(crate) use self::scan::Scan;
+pub(crate) use self::schemas::{SchemaError, SchemaStore, is_denial};
+pub(crate) use self::status::{Health, Status, Stores};
+pub(crate) use self::summary::Summary;
+pub(crate) use self::topic_pull::TopicPull;
+pub(crate) use self::upstream::Upstream;

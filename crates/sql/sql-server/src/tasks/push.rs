@@ -1,0 +1,362 @@
+//! Push queries. They end when the client disconnects. Their state is only in memory, and repartitioned rows go
+//! directly to the next task instead of a topic.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ottla_client::admin::OffsetSpec;
+use ottla_client::consumer::{Consumer, ConsumerRecords};
+use ottla_client::partitioner::partition_of_key;
+use ottla_client::{Admin, TopicPartition};
+use ottla_service::KafkaLogin;
+use ottla_sql::models::{Asker, Models, Recent, rows_at_once};
+use ottla_sql::operators::Row;
+use ottla_sql::parser::ast::SourceKind;
+use ottla_sql::plan::{Plan, Planned};
+use ottla_sql::predictions::load_all;
+use ottla_sql::state::Memory;
+use ottla_sql::topics::{list_offsets, offsets_since, partitions_of};
+use ottla_sql::types::Value;
+use tokio::sync::mpsc;
+
+use super::pace::{Pace, schedule};
+use super::partitions::repartition_sizes;
+use super::quiet::{QUIET_AFTER, Times, waiting_stages};
+use super::runner::RunError;
+use super::schemas::SchemaStore;
+use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Task};
+use super::upstream::Upstream;
+use crate::rights::{Needs, Rights};
+
+const POLL: Duration = Duration::from_millis(50);
+
+/// A row of the result.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct PushRow {
+    pub(crate) values: Vec<Value>,
+    /// The row was deleted from the table. Only its key columns have values.
+    pub(crate) is_tombstone: bool,
+}
+
+/// A push query.
+#[derive(Debug)]
+pub(crate) struct Push {
+    pub(crate) id: String,
+    /// `ksql.service.id`
+    pub(crate) service: String,
+    pub(crate) planned: Planned,
+    /// The rights of its caller, for which `admin`, `login` and `schemas` act.
+    pub(crate) rights: Rights,
+    pub(crate) needs: Needs,
+    pub(crate) admin: Admin,
+    pub(crate) login: KafkaLogin,
+    pub(crate) from_latest: bool,
+    /// The maximum size of its state.
+    pub(crate) bytes_max: u64,
+    /// Whether the query ends at the end offsets that the topics have at its start.
+    pub(crate) ends_at_latest: bool,
+    /// If it ends, a timestamp before which it needs no records.
+    pub(crate) seek_time: Option<i64>,
+    pub(crate) schemas: SchemaStore,
+    pub(crate) models: Arc<Models>,
+    pub(crate) upstream: Arc<Upstream>,
+}
+
+impl Push {
+    /// Sends rows until the receiver is closed. The last item may be an error.
+    pub(crate) async fn run(self, rows: mpsc::Sender<Result<PushRow, String>>) {
+        if let Err(error) = self.send_rows(&rows).await {
+            let _ = rows.send(Err(error.to_string())).await;
+        }
+    }
+
+    async fn send_rows(self, rows: &mpsc::Sender<Result<PushRow, String>>) -> Result<(), RunError> {
+        let plan = Arc::new(self.planned.plan);
+        let mut consumer = self.login.consumer(&[
+            ("client.id", "ottla-sql-push"),
+            ("isolation.level", "read_committed"),
+            ("fetch.max.wait.ms", "100"),
+        ])?;
+        let sizes = assign(&mut consumer, &self.admin, &plan, self.from_latest).await?;
+        // Queries that were just created have yet to compute the versions. Later on, they are less behind than rows wait.
+        let (obstacles, mut obstacle) = mpsc::unbounded_channel();
+        let report = |found: Option<String>| drop(found.map(|found| obstacles.send(found)));
+        tokio::select! {
+            caught_up = self.upstream.until_caught_up(&self.id, &plan, &report) => caught_up?,
+            Some(obstacle) = obstacle.recv() => return Err(RunError::Query(obstacle)),
+            () = rows.closed() => return Ok(()),
+        }
+        let repartitions =
+            repartition_sizes(&plan, &sizes).map_err(|error| RunError::Query(error.to_string()))?;
+        let inputs = plan.inputs.len();
+        let mut ends = BTreeMap::new();
+        if self.ends_at_latest {
+            let assigned: Vec<TopicPartition> = consumer.assignment().into_iter().collect();
+            ends = list_offsets(&self.admin, &assigned, OffsetSpec::Latest).await?;
+        }
+        if let Some(time) = self.seek_time {
+            for (partition, offset) in offsets_since(&self.admin, &ends, time).await? {
+                consumer.seek(&partition, offset)?;
+            }
+        }
+        let mut tasks = Tasks {
+            partitions: sizes.first().map_or(1, |count| *count as usize),
+            quiet_check: None,
+            next_offset: 0,
+            tasks: BTreeMap::new(),
+            pace: Pace::new(&plan),
+            plan,
+            repartitions,
+            bytes_max: self.bytes_max as usize / sizes.into_iter().max().unwrap_or(1).max(1) as usize,
+            results: VecDeque::new(),
+        };
+        let topic = Some(self.planned.from.topic.clone()).filter(|_| inputs == 1);
+        let asker = Arc::new(Asker { service: self.service, query: self.id, topic, partition: 0 });
+        while !rows.is_closed() {
+            if self.ends_at_latest && ends.is_empty() {
+                break;
+            }
+            let records = tokio::select! {
+                records = consumer.poll(POLL) => records,
+                () = rows.closed() => break,
+            };
+            self.rights.require_needs(&self.needs)?;
+            load_all(&tasks.plan.predictors).await.map_err(RunError::Query)?;
+            tasks.add(&records?, &self.schemas).await?;
+            tasks.update_has_more(&consumer);
+            tasks.run()?;
+            tasks.check_quiet_partitions(Instant::now())?;
+            while !tasks.results.is_empty() && !rows.is_closed() {
+                for row in tasks.next_results(&self.models, &asker).await? {
+                    let Some(row) = push_row(row, self.planned.kind, &self.planned.key_columns) else {
+                        continue;
+                    };
+                    if rows.send(Ok(row)).await.is_err() {
+                        break;
+                    }
+                }
+            }
+            for partition in ends.keys().cloned().collect::<Vec<_>>() {
+                if consumer.position(&partition).await? >= ends[&partition] {
+                    ends.remove(&partition);
+                }
+            }
+        }
+        consumer.close(POLL).await?;
+        Ok(())
+    }
+}
+
+/// A row for the client; `None` for a record of a stream with a null value.
+fn push_row(row: Row, kind: SourceKind, key_columns: &[Option<usize>]) -> Option<PushRow> {
+    match row.new {
+        Some(values) => Some(PushRow { values, is_tombstone: false }),
+        None if kind == SourceKind::Stream => None,
+        None => {
+            let column = |key: &Option<usize>| key.map_or(Value::Null, |key| row.key.values[key].clone());
+            Some(PushRow { values: key_columns.iter().map(column).collect(), is_tombstone: true })
+        }
+    }
+}
+
+/// Assigns all partitions of the plan's topics to the consumer. Returns the number of partitions of each topic.
+async fn assign(
+    consumer: &mut Consumer,
+    admin: &Admin,
+    plan: &Plan,
+    from_latest: bool,
+) -> Result<Vec<i32>, RunError> {
+    let (mut latest, mut earliest) = (Vec::new(), Vec::new());
+    let mut counts = Vec::new();
+    for input in &plan.inputs {
+        let partitions = partitions_of(admin, &input.source.topic).await?;
+        counts.push(partitions.len() as i32);
+        match input.source.kind {
+            SourceKind::Stream if from_latest => latest.extend(partitions),
+            _ => earliest.extend(partitions),
+        }
+    }
+    consumer.assign(latest.iter().chain(&earliest).cloned()).await?;
+    for (partition, offset) in list_offsets(admin, &latest, OffsetSpec::Latest).await? {
+        consumer.seek(&partition, offset)?;
+    }
+    if !earliest.is_empty() {
+        consumer.seek_to_beginning(&earliest)?;
+    }
+    Ok(counts)
+}
+
+/// Finds out whether watermarks wait only for quiet partitions, as [`quiet`](super::quiet) does for persistent queries.
+struct QuietCheck {
+    stages: BTreeMap<usize, Times>,
+    due: Instant,
+    /// The inputs and tasks that have not been drained since then, in the order in which rows pass them.
+    queues: VecDeque<(usize, i32)>,
+}
+
+/// The tasks of all partitions.
+struct Tasks {
+    tasks: BTreeMap<i32, Task>,
+    plan: Arc<Plan>,
+    /// The number of partitions of the first source.
+    partitions: usize,
+    quiet_check: Option<QuietCheck>,
+    /// The offset of the next repartitioned record. A join keeps rows with the same key and time apart by it.
+    next_offset: i64,
+    /// The number of partitions that each repartition topic would have.
+    repartitions: Vec<i32>,
+    pace: Pace,
+    /// The maximum size of the state of each task.
+    bytes_max: usize,
+    /// The rows of the result that have not been sent yet.
+    results: VecDeque<Row>,
+}
+
+impl Tasks {
+    fn task(&mut self, partition: i32) -> &mut Task {
+        self.tasks.entry(partition).or_insert_with(|| {
+            let partition = Partition { number: partition, count: self.partitions };
+            Task::new(
+                Arc::clone(&self.plan),
+                PlanOutput::Rows,
+                partition,
+                Arc::new(Memory::new(self.bytes_max)),
+            )
+        })
+    }
+
+    /// Adds records to the queues of their tasks.
+    async fn add(&mut self, records: &ConsumerRecords, schemas: &SchemaStore) -> Result<(), RunError> {
+        for part in records.partitions() {
+            let topic = &*part.partition().topic;
+            let Some(input) = self.plan.readers(topic).first().copied() else { continue };
+            let source = Arc::clone(&self.plan.inputs[input].source);
+            for record in part.iter() {
+                let queued = schemas.read(&source, &record).await?;
+                self.task(record.partition()).add(input, queued);
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells each task which of its topics have more records to fetch.
+    fn update_has_more(&mut self, consumer: &Consumer) {
+        for partition in consumer.assignment() {
+            let has_more = consumer.current_lag(&partition).is_none_or(|lag| lag > 0);
+            if let Some(input) = self.plan.readers(&partition.topic).first().copied() {
+                self.task(partition.partition).set_has_more(input, has_more);
+            }
+        }
+    }
+
+    /// Takes all rows of the result, or one batch with the answers of models.
+    async fn next_results(&mut self, models: &Arc<Models>, asker: &Arc<Asker>) -> Result<Vec<Row>, RunError> {
+        let calls = &self.plan.models;
+        if calls.is_empty() {
+            return Ok(self.results.drain(..).collect());
+        }
+        let partition = self.results.front().map_or(0, |row| row.partition);
+        let of_partition = self.results.iter().take_while(|row| row.partition == partition);
+        let count = of_partition.take(rows_at_once(calls)).count();
+        let rows: Vec<Row> = self.results.drain(..count).collect();
+        let asker = Arc::new(Asker { partition, ..Asker::clone(asker) });
+        let answered = models.answer(&asker, &Arc::new(Recent::default()), calls, rows).await?;
+        // Texts that cannot be answered leave a null.
+        Ok(answered.into_iter().map(|(row, _)| row).collect())
+    }
+
+    /// Processes all records that do not have to wait.
+    fn run(&mut self) -> Result<(), RunError> {
+        let (pace, now) = (&self.pace, Instant::now());
+        let time = self.tasks.values().flat_map(Task::times).min().unwrap_or(i64::MAX);
+        if pace.must_publish(0, time, false, now) {
+            pace.publish(0, time, false, now);
+        }
+        let lead = pace.lead.filter(|_| !pace.is_stuck(0, now)).unwrap_or(i64::MAX);
+        loop {
+            let times = self.tasks.iter().flat_map(|(number, task)| {
+                // `i64::MAX` adds tasks without a time.
+                task.times().chain([i64::MAX]).map(|time| (time, *number))
+            });
+            let mut moved = Vec::new();
+            let mut has_run = false;
+            for (number, until) in schedule(times.collect(), lead, i64::MAX) {
+                let task = self.task(number);
+                let (mut rows, mut has_stepped) = (Vec::new(), false);
+                while task.step(until).map_err(|failure| RunError::Query(failure.to_string()))?.is_some() {
+                    rows.append(&mut task.rows);
+                    moved.append(&mut task.outputs);
+                    has_stepped = true;
+                }
+                task.problems.clear();
+                if has_stepped {
+                    let time = task.stream_time();
+                    task.state.commit(time)?;
+                    self.results.extend(rows);
+                    has_run = true;
+                    if self.pace.lead.is_some() {
+                        break;
+                    }
+                }
+            }
+            if !has_run {
+                return Ok(());
+            }
+            for output in moved {
+                self.add_repartitioned(output);
+            }
+        }
+    }
+
+    /// Closes the windows that wait only for quiet partitions.
+    fn check_quiet_partitions(&mut self, now: Instant) -> Result<(), RunError> {
+        let Some(check) = &mut self.quiet_check else {
+            let stages = waiting_stages(&self.tasks);
+            let inputs = 0..self.plan.inputs.len() + self.plan.repartitions.len();
+            let queues = inputs.flat_map(|input| self.tasks.keys().map(move |number| (input, *number)));
+            if !stages.is_empty() {
+                self.quiet_check =
+                    Some(QuietCheck { stages, due: now + QUIET_AFTER, queues: queues.collect() });
+            }
+            return Ok(());
+        };
+        while let Some((input, number)) = check.queues.front() {
+            if now < check.due || !self.tasks[number].is_drained(*input) {
+                return Ok(());
+            }
+            check.queues.pop_front();
+        }
+        for (stage, times) in self.quiet_check.take().into_iter().flat_map(|check| check.stages) {
+            for (number, time) in times {
+                self.task(number).advance(stage, time);
+            }
+            // The rows that this stage has held back must reach the next one before its windows close.
+            self.run()?;
+        }
+        Ok(())
+    }
+
+    /// Adds a repartitioned record to the queue of the next task.
+    fn add_repartitioned(&mut self, output: OutputRecord) {
+        let Destination::Repartition(number) = output.to else { return };
+        let input = self.plan.inputs.len() + number;
+        let partition =
+            partition_of_key(output.key.as_deref().unwrap_or_default(), self.repartitions[number] as usize);
+        let (key, value) = (output.key.map(Into::into), output.value.map(Into::into));
+        let offset = self.next_offset;
+        self.next_offset += 1;
+        self.task(partition).add(
+            input,
+            QueuedRecord {
+                key,
+                value,
+                time: output.time,
+                partition,
+                offset,
+                headers: output.headers,
+                ..QueuedRecord::default()
+            },
+        );
+    }
+}

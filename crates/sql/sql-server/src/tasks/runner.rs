@@ -1,0 +1,505 @@
+//! The threads of a persistent query. Each has a consumer, a transactional producer, and the tasks of the partitions
+//! that the group assigns to it.
+//!
+//! After any error, the thread closes both clients and restarts from the committed offsets. If the owner of the query has lost a
+//! right, the thread first waits until that is back.
+
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords, Listening, RebalanceListener};
+use ottla_client::producer::{ProduceError, Producer, TransactionError};
+use ottla_client::{ClientError, ConfigError, TopicPartition};
+use ottla_io::Backoff;
+use ottla_service::KafkaLogin;
+use ottla_sql::models::{Models, Recent, Unanswered, rows_at_once};
+use ottla_sql::parser::STACK_BYTES;
+use ottla_sql::plan::{Plan, Source};
+use ottla_sql::predictions::load_all;
+use ottla_sql::state::{StateDirectory, StoreError};
+use serde_json::json;
+use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
+
+use super::budget::{Budget, Share};
+use super::pace::Pace;
+use super::partitions::CopartitionAssignor;
+use super::runner_tasks::RunnerTasks;
+use super::schemas::{SchemaError, SchemaStore};
+use super::status::{Status, Stores};
+use super::task::PlanOutput;
+use super::upstream::Upstream;
+use crate::rights::{Forbidden, Needs, Rights};
+
+/// The first transaction timeout. Consumers wait this long for records after the open transaction of a dead process.
+/// After a timeout, the next transaction has twice the time.
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The maximum transaction timeout, for single rows that join with very many others.
+const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(120);
+
+/// How long a poll waits for records.
+const POLL: Duration = Duration::from_millis(50);
+
+/// A runner that has read everything polls again after this time at the earliest, so that one fetch brings the records of
+/// several batches. This hardly delays results: they are visible only after the next commit.
+const GATHER: Duration = Duration::from_millis(10);
+
+/// How many times a runner polls between two commits at least.
+const POLLS_PER_COMMIT: u32 = 8;
+
+/// How long the producer waits for more records, unless the runner commits.
+const LINGER: Duration = Duration::from_millis(25);
+
+/// The maximum time between two polls, without the time for answers of models.
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(300);
+
+/// The pause after a failure. It is the shortest again after an attempt that has outlasted the longest.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), BACKOFF_MAX);
+const BACKOFF_MAX: Duration = Duration::from_secs(20);
+
+/// How often a runner looks whether the owner has its rights back.
+const RIGHTS_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The timeout for closing a client.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What a query needs to run.
+#[derive(Debug)]
+pub(crate) struct Job {
+    pub(crate) query_id: String,
+    /// `ksql.service.id`
+    pub(crate) service: String,
+    pub(crate) plan: Arc<Plan>,
+    /// The result, or the `SOURCE TABLE` whose store the query fills.
+    pub(crate) sink: Arc<Source>,
+    /// Has the rights of the owner, and grants for the query's internal topics, group and transactional ids.
+    pub(crate) login: KafkaLogin,
+    pub(crate) owner: Rights,
+    pub(crate) needs: Needs,
+    pub(crate) group: String,
+    /// The name of this process, which stays the same after a restart.
+    pub(crate) process: String,
+    /// `HOST:PORT` at which other servers reach this one, if it knows its name.
+    pub(crate) address: Option<String>,
+    /// The transactional id of each runner.
+    pub(crate) transactional_ids: Vec<String>,
+    /// The topics of the plan's inputs, then the repartition topics.
+    pub(crate) topics: Vec<String>,
+    /// The changelog topics of the plan's stores.
+    pub(crate) changelogs: Vec<String>,
+    pub(crate) processing_log: String,
+    pub(crate) regions: ottla_service::Regions,
+    /// The topic for rows without an answer of a model.
+    pub(crate) dead_letters: String,
+    /// Whether streams are read from their latest offset, according to `auto.offset.reset`.
+    pub(crate) from_latest: bool,
+    pub(crate) commit_interval: Duration,
+    pub(crate) status: Status,
+    pub(crate) stores: Stores,
+    /// The state of queries on disk.
+    pub(crate) directory: Arc<StateDirectory>,
+    pub(crate) budget: Arc<Budget>,
+    pub(crate) schemas: SchemaStore,
+    pub(crate) models: Arc<Models>,
+    /// The answers of models for rows that are not committed.
+    pub(crate) recent: Arc<Recent>,
+    pub(crate) pace: Pace,
+    pub(crate) upstream: Arc<Upstream>,
+}
+
+/// The `group.instance.id` of a runner. It stays the same after a restart.
+pub(crate) fn member_name(process: &str, runner: usize) -> String {
+    format!("{process}.{runner}")
+}
+
+/// The process that a member of a query's group belongs to.
+pub(crate) fn process_of(member_name: &str) -> &str {
+    member_name.rsplit_once('.').map_or(member_name, |(process, _)| process)
+}
+
+/// The address of the server that a member of a query's group has put at the end of its client id. The id of a member without one
+/// ends with the name of its process, so the name of a query, which a user chooses, never counts as an address.
+pub(crate) fn address_of(client_id: &str) -> Option<&str> {
+    let (_, address) = client_id.rsplit_once('@')?;
+    address.rsplit_once(':')?.1.parse::<u16>().ok().map(|_| address)
+}
+
+impl Job {
+    pub(super) fn client_id(&self) -> String {
+        format!("{}-{}", self.query_id, self.process)
+    }
+
+    /// Checks the rights of the owner. That takes no request, but is still too slow for each record.
+    pub(super) fn check_rights(&self) -> Result<(), Forbidden> {
+        self.owner.require_needs(&self.needs)
+    }
+
+    /// Loads the files of `ML_PREDICT`. After a start, all stored statements must have run, since one may replace a file.
+    async fn load_predictors(&self) -> Result<(), RunError> {
+        if !self.plan.predictors.is_empty() {
+            self.models.until_statements_have_run().await;
+        }
+        load_all(&self.plan.predictors).await.map_err(RunError::Query)
+    }
+
+    pub(super) fn input_of(&self, topic: &str) -> Option<usize> {
+        self.topics.iter().position(|other| other == topic)
+    }
+
+    /// Whether the topic is read from its latest offset. Tables and repartition topics are always read from the start.
+    pub(super) fn begins_at_latest(&self, topic: &str) -> bool {
+        let input = self.input_of(topic).and_then(|input| self.plan.inputs.get(input));
+        self.from_latest
+            && input.is_some_and(|input| input.source.kind == ottla_sql::parser::ast::SourceKind::Stream)
+    }
+
+    /// A record of the processing log.
+    pub(super) fn log_record(&self, message: &str) -> String {
+        let problem = json!({ "errorMessage": message, "record": null, "cause": [] });
+        let message = json!({ "type": 1, "recordProcessingError": problem });
+        json!({ "level": "ERROR", "logger": format!("processing.{}", self.query_id), "message": message })
+            .to_string()
+    }
+}
+
+/// Why a query must restart.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RunError {
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error(transparent)]
+    Consumer(#[from] ConsumerError),
+    #[error(transparent)]
+    Produce(#[from] ProduceError),
+    #[error(transparent)]
+    Transaction(#[from] TransactionError),
+    #[error(transparent)]
+    State(#[from] StoreError),
+    #[error(transparent)]
+    Schema(#[from] SchemaError),
+    #[error(transparent)]
+    Forbidden(#[from] Forbidden),
+    #[error(transparent)]
+    Pull(#[from] super::PullError),
+    /// A changelog topic has records of another program.
+    #[error("{0}")]
+    Store(String),
+    #[error("{0}")]
+    Query(String),
+    /// A model gives no answers until its server allows it, or a person acts.
+    #[error(transparent)]
+    Model(#[from] Unanswered),
+}
+
+/// What the runners of a query must do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Run,
+    /// The runners stay in the group and keep their partitions.
+    Pause,
+    Stop,
+}
+
+/// The threads of a running query. After a restart, they continue from the committed offsets.
+#[derive(Debug)]
+pub(crate) struct Runners {
+    order: watch::Sender<Order>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Runners {
+    /// Runs a query with this number of threads.
+    pub(crate) fn start(job: Job, threads: usize, is_paused: bool) -> std::io::Result<Self> {
+        let (order, _) = watch::channel(if is_paused { Order::Pause } else { Order::Run });
+        let mut runners = Self { order, threads: Vec::new() };
+        let job = Arc::new(job);
+        for number in 0..threads {
+            let (job, orders) = (Arc::clone(&job), runners.order.subscribe());
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let work = move || {
+                runtime.block_on(run(&job, number, orders));
+                runtime.shutdown_background();
+            };
+            let thread = std::thread::Builder::new().name("sql-query".to_owned()).stack_size(STACK_BYTES);
+            runners.threads.push(thread.spawn(work)?);
+        }
+        Ok(runners)
+    }
+
+    /// Pauses or resumes the query.
+    pub(crate) fn pause(&self, is_paused: bool) {
+        self.order.send_replace(if is_paused { Order::Pause } else { Order::Run });
+    }
+
+    /// Tells the threads to commit and end, without waiting for them.
+    pub(crate) fn stop(&self) {
+        self.order.send_replace(Order::Stop);
+    }
+}
+
+impl Drop for Runners {
+    fn drop(&mut self) {
+        self.stop();
+        for thread in self.threads.drain(..) {
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Runs one thread, and restarts it after errors until the query is stopped.
+async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) {
+    let mut failures = 0;
+    let share = Arc::new(job.budget.add_runner());
+    let mut transaction_timeout = TRANSACTION_TIMEOUT;
+    // The other runners must wait until this one has its partitions.
+    job.pace.publish(number, i64::MIN, false, std::time::Instant::now());
+    loop {
+        let started = Instant::now();
+        let ended = tokio::select! {
+            ended = attempt(job, number, &share, &mut transaction_timeout, orders.clone()) => ended,
+            () = stop_deadline(orders.clone()) => Ok(()),
+        };
+        job.stores.clear(number);
+        let Err(error) = ended else {
+            job.pace.remove(number);
+            return;
+        };
+        // A broker's refusal does not say which right is missing.
+        let error = job.check_rights().err().map_or(error, RunError::from);
+        tracing::warn!(query = job.query_id, %error, "the query restarts after an error");
+        job.status.set_error(number, error.to_string());
+        failures = if started.elapsed() > BACKOFF_MAX { 1 } else { failures + 1 };
+        let pause = async {
+            match &error {
+                RunError::Model(unanswered) => job.models.until_open(unanswered).await,
+                RunError::Forbidden(_) => until_allowed(job).await,
+                _ => tokio::time::sleep(BACKOFF.after(failures)).await,
+            }
+        };
+        tokio::select! {
+            () = pause => {}
+            _ = orders.wait_for(|order| *order == Order::Stop) => {
+                job.pace.remove(number);
+                return;
+            }
+        }
+    }
+}
+
+/// Waits until the owner has all rights that the query needs.
+async fn until_allowed(job: &Job) {
+    loop {
+        tokio::time::sleep(RIGHTS_CHECK_INTERVAL).await;
+        if job.owner.meets(&job.needs) {
+            return;
+        }
+    }
+}
+
+/// Ends some time after the query was told to stop, in case it does not stop by itself.
+async fn stop_deadline(mut orders: watch::Receiver<Order>) {
+    let _ = orders.wait_for(|order| *order == Order::Stop).await;
+    tokio::time::sleep(2 * CLOSE_TIMEOUT).await;
+}
+
+/// Runs until the query is stopped or an error occurs. After a transaction timeout, the next one is longer.
+async fn attempt(
+    job: &Arc<Job>,
+    number: usize,
+    share: &Arc<Share>,
+    transaction_timeout: &mut Duration,
+    orders: watch::Receiver<Order>,
+) -> Result<(), RunError> {
+    job.check_rights()?;
+    job.load_predictors().await?;
+    let output = match job.sink.is_source {
+        true => PlanOutput::Nothing,
+        false => PlanOutput::Records(Arc::new(job.schemas.with_registered_schemas(&job.sink).await?)),
+    };
+    let producer = new_producer(job, number, *transaction_timeout)?;
+    // Aborts the open transaction of a killed process with the same name.
+    producer.init_transactions().await?;
+    let admin = job.login.admin(&[("client.id", &job.client_id())])?;
+    let mut consumer = new_consumer(job, number)?;
+    let share = Arc::clone(share);
+    let tasks =
+        RunnerTasks::new(Arc::clone(job), output, number, share, admin, producer, *transaction_timeout);
+    let tasks = Arc::new(Mutex::new(tasks));
+    consumer.set_listener(Listener { tasks: Arc::clone(&tasks) });
+    consumer.subscribe(job.topics.iter().map(String::as_str)).await?;
+    let result = process_until_stopped(job, number, &mut consumer, &tasks, orders).await;
+    let tasks = tasks.lock().await;
+    if result.is_err() && tasks.has_timed_out() {
+        *transaction_timeout = (*transaction_timeout * 2).min(TRANSACTION_TIMEOUT_MAX);
+    }
+    tasks.close(CLOSE_TIMEOUT).await;
+    drop(tasks);
+    let _ = consumer.close(CLOSE_TIMEOUT).await;
+    result
+}
+
+fn new_producer(job: &Job, number: usize, transaction_timeout: Duration) -> Result<Producer, ConfigError> {
+    job.login.producer(&[
+        ("client.id", &job.client_id()),
+        ("transactional.id", &job.transactional_ids[number]),
+        ("transaction.timeout.ms", &transaction_timeout.as_millis().to_string()),
+        ("linger.ms", &LINGER.as_millis().to_string()),
+        ("batch.size", "32768"),
+        ("buffer.memory", "8388608"),
+    ])
+}
+
+fn new_consumer(job: &Job, number: usize) -> Result<Consumer, ConfigError> {
+    let models = &job.plan.models;
+    // For the brokers, the host of this member is that of the owner. So other servers need the address from here.
+    let address = job.address.as_ref().map_or_else(String::new, |address| format!("@{address}"));
+    let mut config = job.login.consumer_config(&[
+        ("client.id", &format!("{}{address}", job.client_id())),
+        ("group.id", &job.group),
+        ("group.instance.id", &member_name(&job.process, number)),
+        ("enable.auto.commit", "false"),
+        ("isolation.level", "read_committed"),
+        ("auto.offset.reset", "none"),
+        ("session.timeout.ms", "10000"),
+        ("fetch.max.wait.ms", "100"),
+        ("metadata.max.age.ms", "10000"),
+        // Models answer for each row between two polls.
+        ("max.poll.records", &if models.is_empty() { 2000 } else { rows_at_once(models) }.to_string()),
+        ("max.poll.interval.ms", &(POLL_INTERVAL_MAX + job.models.duration_max()).as_millis().to_string()),
+        ("fetch.max.bytes", "8388608"),
+    ])?;
+    config.assignors = vec![Box::new(CopartitionAssignor)];
+    Ok(Consumer::new(config))
+}
+
+/// Polls and processes records, and commits regularly.
+async fn process_until_stopped(
+    job: &Job,
+    number: usize,
+    consumer: &mut Consumer,
+    tasks: &Mutex<RunnerTasks>,
+    mut orders: watch::Receiver<Order>,
+) -> Result<(), RunError> {
+    let mut next_commit = Instant::now() + job.commit_interval;
+    let gather = GATHER.min(job.commit_interval / POLLS_PER_COMMIT);
+    let mut next_poll = Instant::now();
+    let mut other_times = job.pace.changes();
+    loop {
+        let order = *orders.borrow_and_update();
+        if order == Order::Stop {
+            return tasks.lock().await.commit(consumer.group_metadata()?).await;
+        }
+        tasks.lock().await.pause_partitions(consumer, order == Order::Pause)?;
+        let mut wait = POLL;
+        if tasks.lock().await.is_waiting {
+            let _ = tokio::time::timeout(POLL, other_times.changed()).await;
+            wait = Duration::ZERO;
+        }
+        let polled = tokio::select! {
+            polled = poll_from(next_poll.min(next_commit), consumer, wait) => polled,
+            // Records that are written after a pause must not be processed before it.
+            _ = orders.changed() => continue,
+        };
+        next_poll = Instant::now();
+        let mut tasks = tasks.lock().await;
+        if let Some(error) = tasks.failure.take() {
+            return Err(error);
+        }
+        let polled = polled?;
+        job.check_rights()?;
+        job.load_predictors().await?;
+        tasks.process(consumer, &polled).await?;
+        if !polled.is_empty() && !tasks.is_waiting && tasks.has_read_all(consumer) {
+            next_poll += gather;
+        }
+        if Instant::now() >= next_commit || tasks.is_commit_due(std::time::Instant::now()) {
+            tasks.skip_markers(consumer).await?;
+            tasks.commit(consumer.group_metadata()?).await?;
+            tasks.purge(std::time::Instant::now());
+            next_commit = Instant::now() + job.commit_interval;
+        }
+        // With several servers, the group may have no partition for this runner.
+        if tasks.has_partitions() || consumer.group_metadata()?.generation_id >= 0 {
+            job.status.clear_error(number);
+        }
+    }
+}
+
+/// Polls from this time on.
+async fn poll_from(
+    start: Instant,
+    consumer: &mut Consumer,
+    wait: Duration,
+) -> Result<ConsumerRecords, ConsumerError> {
+    if start > Instant::now() {
+        tokio::time::sleep_until(start).await;
+    }
+    consumer.poll(wait).await
+}
+
+/// Adds and removes tasks when partitions are assigned or revoked.
+struct Listener {
+    tasks: Arc<Mutex<RunnerTasks>>,
+}
+
+impl RebalanceListener for Listener {
+    fn assigned<'a>(
+        &'a mut self,
+        consumer: &'a mut Consumer,
+        partitions: &'a [TopicPartition],
+    ) -> Listening<'a> {
+        Box::pin(async move {
+            let mut tasks = self.tasks.lock().await;
+            if let Err(error) = tasks.assigned(consumer, partitions).await {
+                tasks.failure = Some(error);
+            }
+        })
+    }
+
+    fn revoked<'a>(
+        &'a mut self,
+        consumer: &'a mut Consumer,
+        partitions: &'a [TopicPartition],
+    ) -> Listening<'a> {
+        Box::pin(async move {
+            let group = consumer.group_metadata();
+            let mut tasks = self.tasks.lock().await;
+            let revoked = match group {
+                Ok(group) => tasks.revoked(group, partitions).await,
+                Err(error) => Err(error.into()),
+            };
+            if let Err(error) = revoked {
+                tasks.failure = Some(error);
+            }
+        })
+    }
+
+    fn lost<'a>(&'a mut self, _: &'a mut Consumer, _: &'a [TopicPartition]) -> Listening<'a> {
+        Box::pin(async move {
+            let message = "the partitions were assigned to another process".to_owned();
+            self.tasks.lock().await.failure = Some(RunError::Query(message));
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn process_of_member() {
+        let member = member_name("host.example-8088", 3);
+        assert_eq!((member.as_str(), process_of(&member)), ("host.example-8088.3", "host.example-8088"));
+    }
+
+    #[test]
+    fn address_is_never_from_the_name_of_a_query() {
+        assert_eq!(address_of("CTAS_A_1-host-8088@[::1]:8088"), Some("[::1]:8088"));
+        assert_eq!(address_of("CTAS_A@other:80_1-host-8088@host:8088"), Some("host:8088"));
+        assert_eq!(address_of("CTAS_A@other:80_1-host-8088"), None);
+    }
+}

@@ -1,0 +1,770 @@
+//! The tasks of a runner and the transaction that they share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use ottla_client::admin::OffsetSpec;
+use ottla_client::consumer::{Consumer, ConsumerGroupMetadata, ConsumerRecords, Offsets};
+use ottla_client::partitioner::partition_of_key;
+use ottla_client::producer::{Producer, ProducerRecord, TransactionError};
+use ottla_client::{Admin, OffsetAndMetadata, TopicPartition};
+use ottla_record::{Header, Offset, Timestamp};
+use ottla_sql::models::{Asker, rows_at_once};
+use ottla_sql::operators::{Problem, Row};
+use ottla_sql::state::KeyValues;
+use ottla_sql::topics::{list_offsets, partitions_of};
+
+use super::budget::Share;
+use super::pace::schedule;
+use super::purge::Purge;
+use super::quiet::QuietChecks;
+use super::restore::restore;
+use super::revoked::Revoked;
+use super::runner::{Job, RunError};
+use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
+
+/// The timeout of a commit. After it, the query restarts.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Rows are processed during this fraction of the transaction timeout. The rest is for sending and the commit.
+const PROCESSING_FRACTION: u32 = 4;
+
+/// How often processing yields, so that heartbeats and responses of the cluster are handled.
+const YIELD_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A task processes up to this many records before the runner sends their output and checks the time. If that takes
+/// longer than [`YIELD_INTERVAL`], it goes on record by record.
+const STEPS_AT_ONCE: usize = 8;
+
+/// With this much output, a task stops earlier.
+const OUTPUTS_AT_ONCE: usize = 256;
+
+/// How often to look whether a model keeps rows waiting.
+const OBSTACLE_CHECK: Duration = Duration::from_secs(2);
+
+/// The maximum number of tasks that are restored at the same time. Each has a few MiB of records in memory.
+const RESTORED_AT_ONCE: usize = 8;
+
+/// Why a task has stopped processing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stopped {
+    /// Its output must be sent first.
+    Output,
+    /// Its uncommitted changes use too much memory.
+    Full,
+    /// No record is left that does not have to wait.
+    Done,
+}
+
+/// What the steps of a task have done.
+struct Taken {
+    /// The next offset of each topic whose records they have processed.
+    next_offsets: Vec<Option<i64>>,
+    has_steps: bool,
+}
+
+/// The tasks of a runner, with its producer and transaction.
+pub(super) struct RunnerTasks {
+    job: Arc<Job>,
+    /// Has the sink of the job, with registered schemas.
+    output: PlanOutput,
+    /// The runner's number.
+    number: usize,
+    share: Arc<Share>,
+    admin: Admin,
+    producer: Producer,
+    /// The tasks by partition.
+    tasks: BTreeMap<i32, Task>,
+    /// Tasks whose partitions were revoked in the current rebalance. Most are assigned again at its end.
+    revoked: Revoked<Task>,
+    /// The next offset of each input partition.
+    offsets: BTreeMap<TopicPartition, i64>,
+    /// The number of partitions of each output topic.
+    partitions: BTreeMap<Destination, usize>,
+    has_changes: bool,
+    /// The transaction timeout of the producer.
+    transaction_timeout: Duration,
+    /// The start of the open transaction.
+    transaction: Option<Instant>,
+    /// Increases whenever a task processes records.
+    steps: u64,
+    /// All rows before this time have arrived in their topics.
+    arrived: i64,
+    purge: Purge,
+    quiet_checks: QuietChecks,
+    /// Whether records wait for other partitions that have earlier ones.
+    pub(super) is_waiting: bool,
+    /// An error during a rebalance.
+    pub(super) failure: Option<RunError>,
+}
+
+impl RunnerTasks {
+    pub(super) fn new(
+        job: Arc<Job>,
+        output: PlanOutput,
+        number: usize,
+        share: Arc<Share>,
+        admin: Admin,
+        producer: Producer,
+        transaction_timeout: Duration,
+    ) -> Self {
+        Self {
+            job,
+            output,
+            number,
+            share,
+            admin,
+            producer,
+            tasks: BTreeMap::new(),
+            revoked: Revoked::new(),
+            offsets: BTreeMap::new(),
+            partitions: BTreeMap::new(),
+            has_changes: false,
+            transaction_timeout,
+            transaction: None,
+            steps: 0,
+            arrived: i64::MIN,
+            purge: Purge::new(Instant::now()),
+            quiet_checks: QuietChecks::default(),
+            is_waiting: false,
+            failure: None,
+        }
+    }
+
+    /// Adds the tasks of assigned partitions, with their committed state, stream times and offsets.
+    pub(super) async fn assigned(
+        &mut self,
+        consumer: &mut Consumer,
+        partitions: &[TopicPartition],
+    ) -> Result<(), RunError> {
+        if self.job.pace.lead.is_some() {
+            // Other runners must not start reading while this one still restores its tasks.
+            self.job.pace.publish(self.number, i64::MIN, false, Instant::now());
+        }
+        let group = consumer.group_metadata()?;
+        let committed = self.admin.list_group_offsets(&group.group_id, Some(partitions), true).await?;
+        let mut missing = BTreeSet::new();
+        for number in partitions.iter().map(|partition| partition.partition) {
+            match self.revoked.take(number, group.generation_id) {
+                Some(task) => self.add_task(number, task),
+                None if self.tasks.contains_key(&number) => {}
+                None => {
+                    missing.insert(number);
+                }
+            }
+        }
+        // This comes first, since some of these may be restored now.
+        for (number, task) in self.revoked.drain() {
+            self.job.stores.remove(number, self.number);
+            task.committed().leave(Instant::now());
+        }
+        let (job, output, admin) = (&self.job, &self.output, &self.admin);
+        let count = if missing.is_empty() { 0 } else { partitions_of(admin, &job.topics[0]).await?.len() };
+        let restored =
+            stream::iter(missing).map(|number| open_task(job, output, admin, Partition { number, count }));
+        let restored: Vec<(i32, Task)> = restored.buffer_unordered(RESTORED_AT_ONCE).try_collect().await?;
+        for (number, task) in restored {
+            self.add_task(number, task);
+        }
+        let mut new = Vec::new();
+        let mut answered = BTreeMap::new();
+        for partition in partitions {
+            let number = partition.partition;
+            match committed.get(partition).cloned().transpose()?.flatten() {
+                Some(committed) => {
+                    answered
+                        .insert(partition.clone(), (committed.offset.0, answers_since(&committed.metadata)));
+                    if let Some(task) = self.tasks.get_mut(&number) {
+                        task.load_times(&committed.metadata);
+                    }
+                    self.offsets.insert(partition.clone(), committed.offset.0);
+                    consumer.seek_to(partition, &committed)?;
+                }
+                None => new.push(partition.clone()),
+            }
+        }
+        if !self.job.plan.models.is_empty() {
+            self.find_answers(consumer, answered).await?;
+        }
+        self.commit_first_offsets(consumer, new).await
+    }
+
+    /// Looks for answers of models whose rows were not committed. `partitions` has the committed offset of each partition, and since when
+    /// the audit topic may have such answers.
+    async fn find_answers(
+        &mut self,
+        consumer: &mut Consumer,
+        partitions: BTreeMap<TopicPartition, (i64, Option<i64>)>,
+    ) -> Result<(), RunError> {
+        let names: Vec<TopicPartition> = partitions.keys().cloned().collect();
+        let ends = list_offsets(&self.admin, &names, OffsetSpec::Latest).await?;
+        let mut from: BTreeMap<i32, i64> = BTreeMap::new();
+        let mut has_all = true;
+        for (partition, (committed, since)) in partitions {
+            let Some(since) = since else {
+                has_all = false;
+                continue;
+            };
+            if ends.get(&partition).is_some_and(|end| end.0 > committed) {
+                let first = from.entry(partition.partition).or_insert(since);
+                *first = since.min(*first);
+            }
+        }
+        let found = self.job.models.find_answers(&self.job.query_id, from).await;
+        self.job.recent.load(found.map_err(RunError::Query)?);
+        if has_all {
+            return Ok(());
+        }
+        // Before the first question, the position in the audit topic must be committed.
+        self.has_changes = true;
+        self.commit(consumer.group_metadata()?).await
+    }
+
+    fn add_task(&mut self, number: i32, task: Task) {
+        self.job.stores.insert(number, self.number, task.committed());
+        self.tasks.insert(number, task);
+    }
+
+    /// Commits the first offsets of new partitions before they are read, so that a crash does not change them.
+    async fn commit_first_offsets(
+        &mut self,
+        consumer: &mut Consumer,
+        new: Vec<TopicPartition>,
+    ) -> Result<(), RunError> {
+        if new.is_empty() {
+            return Ok(());
+        }
+        let (latest, earliest): (Vec<_>, Vec<_>) =
+            new.into_iter().partition(|partition| self.job.begins_at_latest(&partition.topic));
+        let mut starts = list_offsets(&self.admin, &latest, OffsetSpec::Latest).await?;
+        starts.extend(list_offsets(&self.admin, &earliest, OffsetSpec::Earliest).await?);
+        for (partition, offset) in starts {
+            consumer.seek(&partition, offset)?;
+            self.offsets.insert(partition, offset.0);
+        }
+        self.has_changes = true;
+        self.commit(consumer.group_metadata()?).await
+    }
+
+    /// Commits, and removes the tasks of revoked partitions.
+    pub(super) async fn revoked(
+        &mut self,
+        group: ConsumerGroupMetadata,
+        partitions: &[TopicPartition],
+    ) -> Result<(), RunError> {
+        let generation = group.generation_id;
+        self.commit(group).await?;
+        for partition in partitions {
+            self.offsets.remove(partition);
+            if let Some(mut task) = self.tasks.remove(&partition.partition) {
+                // Queued records are fetched again.
+                task.clear_queues();
+                self.revoked.insert(partition.partition, generation, task);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds records to the queues of the tasks, and runs the tasks.
+    pub(super) async fn process(
+        &mut self,
+        consumer: &Consumer,
+        records: &ConsumerRecords,
+    ) -> Result<(), RunError> {
+        for part in records.partitions() {
+            let (topic, number) = (&*part.partition().topic, part.partition().partition);
+            let (Some(input), Some(task)) = (self.job.input_of(topic), self.tasks.get_mut(&number)) else {
+                continue;
+            };
+            let source = self.job.plan.inputs.get(input).map(|input| &*input.source);
+            if source.is_some() {
+                self.job.status.add_records(part.len());
+            }
+            let with_schemas = source.filter(|source| source.has_schemas());
+            for record in part.iter() {
+                let queued = match with_schemas {
+                    Some(source) => self.job.schemas.read(source, &record).await?,
+                    None => QueuedRecord::new(&record, source),
+                };
+                task.add(input, queued);
+            }
+        }
+        self.update_has_more(consumer);
+        self.has_changes |= self.quiet_checks.poll(&self.job, &self.admin, &mut self.tasks);
+        if self.job.pace.lead.is_some() {
+            return self.run_in_time_order(consumer).await;
+        }
+        let numbers: Vec<i32> = self.tasks.keys().copied().collect();
+        for number in numbers {
+            self.run_task(consumer, number, i64::MAX).await?;
+        }
+        Ok(())
+    }
+
+    /// Tells each task which of its topics may have more records to fetch. If the lag is still unknown, the topic may.
+    fn update_has_more(&mut self, consumer: &Consumer) {
+        if self.job.topics.len() == 1 {
+            return;
+        }
+        for partition in self.offsets.keys() {
+            let task = self.tasks.get_mut(&partition.partition);
+            if let Some((task, input)) = task.zip(self.job.input_of(&partition.topic)) {
+                task.set_has_more(input, consumer.current_lag(partition).is_none_or(|lag| lag > 0));
+            }
+        }
+    }
+
+    /// The times of the tasks for [`schedule`].
+    fn times(&self) -> Vec<(i64, i32)> {
+        let of_task = |(number, task): (&i32, &Task)| {
+            let mut times: Vec<(i64, i32)> = task.times().map(|time| (time, *number)).collect();
+            if times.is_empty() {
+                times.push((i64::MAX, *number));
+            }
+            times
+        };
+        self.tasks.iter().flat_map(of_task).collect()
+    }
+
+    /// The earliest time of any task.
+    fn earliest_time(&self) -> i64 {
+        self.times().into_iter().map(|(time, _)| time).min().unwrap_or(i64::MAX)
+    }
+
+    /// Runs the tasks so that none gets too far ahead in time of the others, here or in other runners.
+    async fn run_in_time_order(&mut self, consumer: &Consumer) -> Result<(), RunError> {
+        let job = Arc::clone(&self.job);
+        let (pace, now) = (&job.pace, Instant::now());
+        if self.tasks.is_empty() && consumer.group_metadata()?.generation_id < 0 {
+            // The group has not assigned partitions yet.
+            return Ok(());
+        }
+        let before = self.earliest_time();
+        pace.publish_earlier(self.number, before, now);
+        self.arrived = self.arrived.min(before);
+        let is_stuck = pace.is_stuck(self.number, now);
+        let lead = pace.lead.filter(|_| !is_stuck).unwrap_or(i64::MAX);
+        loop {
+            let steps = self.steps;
+            for (number, until) in schedule(self.times(), lead, pace.time_limit(self.number, Instant::now()))
+            {
+                self.run_task(consumer, number, until).await?;
+                if self.steps != steps {
+                    break;
+                }
+            }
+            if self.steps == steps {
+                break;
+            }
+        }
+        let (time, now) = (self.earliest_time(), Instant::now());
+        self.is_waiting =
+            time > pace.time_limit(self.number, now) && self.tasks.values().any(Task::has_records);
+        if pace.must_publish(self.number, time, self.is_waiting, now) {
+            let must_flush = if time == i64::MAX {
+                pace.has_waiting_runner()
+            } else {
+                pace.must_flush(self.arrived, time)
+            };
+            if must_flush {
+                self.producer.flush().await;
+                self.arrived = time;
+            }
+            pace.publish(self.number, time, self.is_waiting, now);
+        }
+        Ok(())
+    }
+
+    /// Processes the queued records of a task, with as many commits as necessary.
+    async fn run_task(&mut self, consumer: &Consumer, number: i32, until: i64) -> Result<(), RunError> {
+        if !self.job.plan.models.is_empty() {
+            // Models may take longer than the transaction timeout, so no transaction is open while they answer.
+            self.commit(consumer.group_metadata()?).await?;
+        }
+        while !self.run_until_full(number, until).await? {
+            self.commit(consumer.group_metadata()?).await?;
+        }
+        Ok(())
+    }
+
+    /// Processes the queued records of a task. Returns `false` if it stopped early because it must commit first.
+    async fn run_until_full(&mut self, number: i32, until: i64) -> Result<bool, RunError> {
+        let bytes_max = self.share.bytes() / self.tasks.len().max(1);
+        let mut taken = Taken { next_offsets: vec![None; self.job.topics.len()], has_steps: false };
+        let rows_max = rows_at_once(&self.job.plan.models);
+        let mut is_full = false;
+        let mut last_yield = Instant::now();
+        let mut last_steps = last_yield;
+        loop {
+            let now = Instant::now();
+            let is_due = self.is_commit_due(now);
+            let is_slow = now.duration_since(last_steps) > YIELD_INTERVAL;
+            if now.duration_since(last_yield) > YIELD_INTERVAL {
+                tokio::task::yield_now().await;
+                last_yield = now;
+            }
+            last_steps = now;
+            let Some(task) = self.tasks.get_mut(&number) else { break };
+            let steps = if is_due || is_slow { 1 } else { STEPS_AT_ONCE };
+            let stopped = take_steps(task, (steps, rows_max), until, bytes_max, &mut taken)?;
+            is_full = stopped == Stopped::Full || is_due && stopped == Stopped::Output;
+            let is_last = is_full || stopped == Stopped::Done;
+            let rows = task.rows.len();
+            let has_batch = rows >= rows_max || rows > 0 && is_last;
+            if has_batch {
+                let rows = std::mem::take(&mut task.rows);
+                self.write_with_answers(number, rows).await?;
+                // Answers take long, so they are committed before the next batch.
+                is_full = true;
+            }
+            if has_batch || is_last || self.job.plan.models.is_empty() {
+                self.send_outputs(number).await?;
+            }
+            if is_full || is_last {
+                break;
+            }
+        }
+        for (topic, offset) in self.job.topics.iter().zip(taken.next_offsets) {
+            if let Some(offset) = offset {
+                self.offsets.insert(TopicPartition::new(topic.as_str(), number), offset);
+            }
+        }
+        if taken.has_steps {
+            self.has_changes = true;
+            self.steps += 1;
+        }
+        Ok(!is_full)
+    }
+
+    /// Requests the answers of models, and adds the output records. Rows without an answer become dead letters.
+    async fn write_with_answers(&mut self, number: i32, rows: Vec<Row>) -> Result<(), RunError> {
+        let job = Arc::clone(&self.job);
+        job.check_rights()?;
+        let asker = Arc::new(Asker {
+            service: job.service.clone(),
+            query: job.query_id.clone(),
+            topic: Some(job.topics[0].clone()).filter(|_| job.topics.len() == 1),
+            partition: number,
+        });
+        let answered = job.models.answer(&asker, &job.recent, &job.plan.models, rows);
+        tokio::pin!(answered);
+        let answered = loop {
+            tokio::select! {
+                answered = &mut answered => break answered?,
+                () = tokio::time::sleep(OBSTACLE_CHECK) => match job.models.obstacle(&job.plan.models) {
+                    Some(obstacle) => job.status.set_error(self.number, obstacle),
+                    None => job.status.clear_error(self.number),
+                },
+            }
+        };
+        let Some(task) = self.tasks.get_mut(&number) else { return Ok(()) };
+        for (row, failure) in answered {
+            match failure {
+                None => task.write(row),
+                Some(error) => task.write_dead_letter(row, &error),
+            }
+        }
+        Ok(())
+    }
+
+    async fn send_outputs(&mut self, number: i32) -> Result<(), RunError> {
+        let Some(task) = self.tasks.get_mut(&number) else { return Ok(()) };
+        let (outputs, problems) = (std::mem::take(&mut task.outputs), std::mem::take(&mut task.problems));
+        for output in outputs {
+            self.send(&output).await?;
+        }
+        for problem in problems {
+            self.log(&problem).await?;
+        }
+        Ok(())
+    }
+
+    /// Pauses the partitions with long queues, or all partitions while the query is paused.
+    pub(super) fn pause_partitions(&self, consumer: &mut Consumer, is_paused: bool) -> Result<(), RunError> {
+        let paused = consumer.paused();
+        if !is_paused && paused.is_empty() && self.job.topics.len() == 1 {
+            return Ok(());
+        }
+        let bytes_max = self.share.bytes() / self.tasks.len().max(1) / self.job.topics.len();
+        let is_full = |partition: &TopicPartition| {
+            let input = self.job.input_of(&partition.topic);
+            let waiting =
+                self.tasks.get(&partition.partition).zip(input).map(|(task, input)| task.queued_bytes(input));
+            waiting.is_some_and(|waiting| waiting > bytes_max)
+        };
+        let (to_pause, to_resume): (Vec<_>, Vec<_>) =
+            consumer.assignment().into_iter().partition(|partition| is_paused || is_full(partition));
+        let changed = |partitions: Vec<TopicPartition>, is_paused: bool| -> Vec<TopicPartition> {
+            partitions.into_iter().filter(|partition| paused.contains(partition) != is_paused).collect()
+        };
+        consumer.pause(&changed(to_pause, true))?;
+        consumer.resume(&changed(to_resume, false))?;
+        Ok(())
+    }
+
+    /// Begins a transaction if none is open.
+    fn begin(&mut self) -> Result<(), RunError> {
+        if self.transaction.is_none() {
+            self.producer.begin_transaction()?;
+            self.transaction = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, output: &OutputRecord) -> Result<(), RunError> {
+        self.begin()?;
+        let topic = match output.to {
+            Destination::Sink => self.job.sink.topic.as_str(),
+            Destination::DeadLetters => self.job.dead_letters.as_str(),
+            Destination::Repartition(number) => self.job.topics[self.job.plan.inputs.len() + number].as_str(),
+        };
+        let partitions = match self.partitions.get(&output.to) {
+            Some(partitions) => *partitions,
+            None => {
+                let partitions = self.producer.topic(topic).await?.partitions.len();
+                self.partitions.insert(output.to, partitions);
+                partitions
+            }
+        };
+        let key = output.key.as_deref();
+        let partition_by = key.zip(output.partition_by).map(|(key, length)| &key[..length]);
+        let headers = output.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() });
+        let headers: Vec<Header<'_>> = headers.collect();
+        let record = ProducerRecord {
+            topic,
+            partition: partition_by.map(|key| partition_of_key(key, partitions)),
+            timestamp: Some(Timestamp(output.time.max(0))),
+            key,
+            value: output.value.as_deref(),
+            headers: &headers,
+        };
+        // Records that must wait for memory let the producer's tasks run.
+        if self.producer.try_send(&record)?.is_none() {
+            self.producer.send(&record).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes a problem to the processing log, as part of the transaction.
+    async fn log(&mut self, problem: &Problem) -> Result<(), RunError> {
+        self.begin()?;
+        self.job.status.add_problem(problem);
+        // A message may quote a value, and all queries share the log.
+        let value = match self
+            .job
+            .regions
+            .check_copy(&self.job.plan.input_topics(), &self.job.processing_log)
+            .await
+        {
+            Ok(()) => self.job.log_record(&problem.message),
+            Err(error) => self.job.log_record(&format!(
+                "the message is left out, and SHOW QUERIES has the query's last one: {error}"
+            )),
+        };
+        self.producer.send(&ProducerRecord::value(&self.job.processing_log, value.as_bytes())).await?;
+        Ok(())
+    }
+
+    /// Commits output, changelogs and offsets in one transaction, and then the changes to the stores.
+    pub(super) async fn commit(&mut self, group: ConsumerGroupMetadata) -> Result<(), RunError> {
+        if !self.has_changes {
+            return Ok(());
+        }
+        // A record may have been skipped only because the registry has hidden its schema from the owner.
+        self.job.check_rights()?;
+        self.begin()?;
+        // The offset of the last record in each changelog becomes the checkpoint of its store.
+        let mut deliveries = BTreeMap::new();
+        for (number, task) in &mut self.tasks {
+            for (store, key, value) in task.state.changes() {
+                let record = ProducerRecord {
+                    topic: &self.job.changelogs[store],
+                    partition: Some(*number),
+                    key: Some(key),
+                    value,
+                    ..ProducerRecord::default()
+                };
+                let delivery = match self.producer.try_send(&record)? {
+                    Some(delivery) => delivery,
+                    None => self.producer.send(&record).await?,
+                };
+                deliveries.insert((*number, store), delivery);
+            }
+        }
+        let offsets: Offsets = self
+            .offsets
+            .iter()
+            .map(|(partition, offset)| {
+                let mut times =
+                    self.tasks.get(&partition.partition).map(Task::times_text).unwrap_or_default();
+                if !self.job.plan.models.is_empty() {
+                    times.push_str(&format!("{ANSWERS}{}", self.job.models.position()));
+                }
+                let offset =
+                    OffsetAndMetadata { metadata: times.into(), ..OffsetAndMetadata::new(Offset(*offset)) };
+                (partition.clone(), offset)
+            })
+            .collect();
+        self.producer.send_offsets_to_transaction(offsets, &group).await?;
+        self.end_transaction().await?;
+        let now = ottla_io::now_ms();
+        for ((number, store), delivery) in deliveries {
+            let written = delivery.done().await?;
+            if let Some(task) = self.tasks.get_mut(&number) {
+                // A retried record may have no offset in the response. Then the next start reads a few records again.
+                task.state.set_changelog_offset(store, written.offset.0 + 1, now);
+            }
+        }
+        for (number, task) in &mut self.tasks {
+            let time = task.stream_time();
+            task.state.commit(time)?;
+            self.job.recent.committed(*number);
+        }
+        self.has_changes = false;
+        Ok(())
+    }
+
+    /// Moves the offsets of partitions without queued records to the consumer's positions, which are behind markers and
+    /// aborted records. Otherwise the group has a lag for ever. Committing only offsets writes no marker to these
+    /// partitions, so an idle query comes to rest.
+    pub(super) async fn skip_markers(&mut self, consumer: &mut Consumer) -> Result<(), RunError> {
+        for (partition, offset) in &mut self.offsets {
+            let queue = self.tasks.get(&partition.partition).zip(self.job.input_of(&partition.topic));
+            let is_processed = queue.is_some_and(|(task, input)| task.queued_bytes(input) == 0);
+            // With a lag, the position is known, so asking for it does not wait.
+            if !is_processed || consumer.current_lag(partition).is_none() {
+                continue;
+            }
+            let position = consumer.position(partition).await?.0;
+            if position > *offset {
+                *offset = position;
+                self.has_changes = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Commits the transaction. After a timeout of the producer, calling commit again continues to wait.
+    async fn end_transaction(&mut self) -> Result<(), RunError> {
+        let all = async {
+            loop {
+                match self.producer.commit_transaction().await {
+                    Err(TransactionError::TimedOut { .. }) => {}
+                    other => return other,
+                }
+            }
+        };
+        let late = |_| RunError::Query("the commit has timed out".to_owned());
+        tokio::time::timeout(COMMIT_TIMEOUT, all).await.map_err(late)??;
+        self.transaction = None;
+        Ok(())
+    }
+
+    /// Deletes the committed records of repartition topics now and then.
+    pub(super) fn purge(&mut self, now: Instant) {
+        if self.has_changes {
+            return;
+        }
+        let repartitions = &self.job.topics[self.job.plan.inputs.len()..];
+        let is_repartition = |topic: &str| repartitions.iter().any(|other| other == topic);
+        let committed = self.offsets.iter().filter(|(partition, _)| is_repartition(&partition.topic));
+        self.purge.poll(&self.admin, committed, now);
+    }
+
+    /// Whether the transaction must be committed now, even if records are left. Otherwise it could time out each time.
+    pub(super) fn is_commit_due(&self, now: Instant) -> bool {
+        self.transaction
+            .is_some_and(|began| now.duration_since(began) >= self.transaction_timeout / PROCESSING_FRACTION)
+    }
+
+    /// Whether the open transaction has exceeded its timeout, so that the cluster aborts it.
+    pub(super) fn has_timed_out(&self) -> bool {
+        self.transaction.is_some_and(|began| began.elapsed() >= self.transaction_timeout)
+    }
+
+    /// Whether the consumer has returned all records up to the end offsets that it knows.
+    pub(super) fn has_read_all(&self, consumer: &Consumer) -> bool {
+        self.offsets.keys().all(|partition| consumer.current_lag(partition) == Some(0))
+    }
+
+    /// Whether partitions are assigned to the runner.
+    pub(super) fn has_partitions(&self) -> bool {
+        !self.offsets.is_empty()
+    }
+
+    /// Closes the producer. An open transaction is aborted.
+    pub(super) async fn close(&self, limit: Duration) {
+        self.producer.close(limit).await;
+    }
+}
+
+/// Separates the stream times in the metadata of an offset from the position in the audit topic. Releases without one ignore it.
+const ANSWERS: &str = ",a";
+
+/// The position in the audit topic that was committed with an offset. Later answers belong to rows that were not committed.
+fn answers_since(metadata: &str) -> Option<i64> {
+    metadata.rsplit_once(ANSWERS)?.1.parse().ok()
+}
+
+/// Processes up to `steps` queued records of a task, or until this many rows wait for the answers of models.
+fn take_steps(
+    task: &mut Task,
+    (steps, rows_max): (usize, usize),
+    until: i64,
+    bytes_max: usize,
+    taken: &mut Taken,
+) -> Result<Stopped, RunError> {
+    for _ in 0..steps {
+        let stepped = task.step(until).map_err(|failure| RunError::Query(failure.to_string()))?;
+        let Some(stepped) = stepped else { return Ok(Stopped::Done) };
+        taken.has_steps = true;
+        if let Stepped::Record { input, next_offset } = stepped {
+            taken.next_offsets[input] = Some(next_offset);
+        }
+        if task.state.buffered_bytes() > bytes_max {
+            return Ok(Stopped::Full);
+        }
+        if task.outputs.len() >= OUTPUTS_AT_ONCE || task.rows.len() >= rows_max {
+            break;
+        }
+    }
+    Ok(Stopped::Output)
+}
+
+/// Opens a task with its committed state.
+async fn open_task(
+    job: &Job,
+    output: &PlanOutput,
+    admin: &Admin,
+    partition: Partition,
+) -> Result<(i32, Task), RunError> {
+    let number = partition.number;
+    let entries = open_entries(job, number).await?;
+    let mut task = Task::new(Arc::clone(&job.plan), output.clone(), partition, entries);
+    restore(job, admin, number, &mut task).await?;
+    Ok((number, task))
+}
+
+/// Opens the local entries of a task. The first task of a process also opens the database, which takes seconds after a
+/// crash. A separate thread does this, so that heartbeats continue and the group keeps this member.
+async fn open_entries(job: &Job, number: i32) -> Result<Arc<dyn KeyValues>, RunError> {
+    let (directory, name) = (Arc::clone(&job.directory), format!("{}/{number}", job.group));
+    let opened = tokio::task::spawn_blocking(move || directory.task(&name)).await;
+    Ok(opened.map_err(|error| RunError::Query(format!("cannot open the state: {error}")))??)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn position_of_answers_in_metadata() {
+        assert_eq!(answers_since(&format!("1:17{ANSWERS}5")), Some(5));
+        // Offsets of earlier releases, and those that a statement has committed.
+        for without in ["1:17,18", "1:", ""] {
+            assert_eq!(answers_since(without), None, "{without}");
+        }
+    }
+}

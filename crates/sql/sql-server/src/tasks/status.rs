@@ -1,0 +1,90 @@
+//! The parts of a running query that requests read: its errors and its stores.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_sql::operators::Problem;
+use ottla_sql::state::Committed;
+use parking_lot::{Mutex, RwLock};
+
+/// The errors of a query.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Health {
+    /// The errors of runners that have stopped, by the number of the runner.
+    errors: BTreeMap<usize, String>,
+    /// The number of records that the query has read from its sources.
+    pub(crate) records: u64,
+    /// The number of rows that were skipped, or have a null because an expression failed.
+    pub(crate) problems: u64,
+    /// How many of these rows were late.
+    pub(crate) late: u64,
+    pub(crate) last_problem: Option<String>,
+}
+
+impl Health {
+    /// Why the query does not run; `None` if it runs.
+    pub(crate) fn error(&self) -> Option<&str> {
+        self.errors.values().next().map(String::as_str)
+    }
+}
+
+/// The health of a query, shared between its runners and requests.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Status {
+    health: Arc<Mutex<Health>>,
+}
+
+impl Status {
+    pub(crate) fn health(&self) -> Health {
+        self.health.lock().clone()
+    }
+
+    pub(crate) fn set_error(&self, runner: usize, error: String) {
+        self.health.lock().errors.insert(runner, error);
+    }
+
+    pub(crate) fn clear_error(&self, runner: usize) {
+        self.health.lock().errors.remove(&runner);
+    }
+
+    pub(crate) fn add_records(&self, count: usize) {
+        self.health.lock().records += count as u64;
+    }
+
+    pub(crate) fn add_problem(&self, problem: &Problem) {
+        let mut health = self.health.lock();
+        health.problems += 1;
+        health.late += u64::from(problem.is_late);
+        health.last_problem = Some(problem.message.clone());
+    }
+}
+
+/// The committed stores of the partitions in this process.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Stores {
+    /// Each store, with the number of its runner. A runner may remove a partition only after the next runner has added
+    /// it, and then must not remove the new store.
+    partitions: Arc<RwLock<BTreeMap<i32, (usize, Committed)>>>,
+}
+
+impl Stores {
+    pub(crate) fn insert(&self, partition: i32, runner: usize, store: Committed) {
+        self.partitions.write().insert(partition, (runner, store));
+    }
+
+    pub(crate) fn remove(&self, partition: i32, runner: usize) {
+        let mut partitions = self.partitions.write();
+        if partitions.get(&partition).is_some_and(|(owner, _)| *owner == runner) {
+            partitions.remove(&partition);
+        }
+    }
+
+    /// Removes all stores of a runner.
+    pub(crate) fn clear(&self, runner: usize) {
+        self.partitions.write().retain(|_, (owner, _)| *owner != runner);
+    }
+
+    pub(crate) fn all(&self) -> BTreeMap<i32, Committed> {
+        self.partitions.read().iter().map(|(partition, (_, store))| (*partition, store.clone())).collect()
+    }
+}
