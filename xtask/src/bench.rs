@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: builds the benchmarks as a release and runs them.
+//! `cargo xtask bench`: builds the benchmarks as a release, and runs them with the binary that users get.
 
 use clap::Args;
 
@@ -37,7 +37,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     if arguments.first().is_some_and(is_side_by_side)
         && !arguments.iter().any(|text| text.starts_with("--ottla"))
     {
-        let ottla = programs::ottla(For::Person)?;
+        let ottla = programs::ottla_for_users()?;
         arguments.push(format!("--ottla={}", ottla.display()));
     }
     shell::run(programs::release("ottla-bench", For::Person)?.args(&arguments))

@@ -18,6 +18,7 @@ mod package;
 mod programs;
 mod shell;
 mod sim;
+mod site;
 mod tidy;
 
 use clap::{Parser, Subcommand};
@@ -46,6 +47,8 @@ enum Command {
     Sim(sim::Options),
     /// Write the reference pages from the code
     Docs,
+    /// Build the documentation as a site
+    Site,
     /// Build the Debian package
     Package(package::Options),
     /// Build the container image
@@ -71,6 +74,7 @@ fn main() -> anyhow::Result<()> {
         Command::Fuzz(options) => fuzz::run(&options),
         Command::Sim(options) => sim::run(&options),
         Command::Docs => docs::run(),
+        Command::Site => site::run(),
         Command::Package(options) => package::run(&options),
         Command::Image(options) => image::run(&options),
         Command::Dist(options) => dist::run(&options),

@@ -24,7 +24,7 @@ pub(crate) fn smoke() -> anyhow::Result<()> {
     ask(For::Ci, &["data", "written", "dump"])
 }
 
-fn ask(product: For, arguments: &[impl AsRef<OsStr>]) -> anyhow::Result<()> {
+pub(crate) fn ask(product: For, arguments: &[impl AsRef<OsStr>]) -> anyhow::Result<()> {
     let ottla = programs::ottla(product)?;
     let mut oracle = programs::release("ottla-oracle", product)?;
     oracle.arg("--work").arg(shell::target_dir().join("oracle")).arg("--ottla").arg(ottla);

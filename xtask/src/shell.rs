@@ -47,6 +47,11 @@ pub(crate) fn output(command: &mut Command) -> anyhow::Result<String> {
         .with_context(|| format!("{} wrote bytes that are not UTF-8", line(command)))
 }
 
+/// The standard output of git with these arguments.
+pub(crate) fn git(arguments: &[&str]) -> anyhow::Result<String> {
+    output(Command::new("git").current_dir(root()).args(arguments))
+}
+
 /// The command as one would type it.
 pub(crate) fn line(command: &Command) -> String {
     let mut line =

@@ -1,5 +1,7 @@
 //! `cargo xtask sim`: builds and runs the simulators.
 
+use std::process::Command;
+
 use clap::Args;
 
 use crate::programs::{self, For};
@@ -44,5 +46,7 @@ pub(crate) fn smoke() -> anyhow::Result<()> {
 }
 
 fn simulate<'a>(product: For, arguments: impl IntoIterator<Item = &'a str>) -> anyhow::Result<()> {
-    shell::run(programs::release("ottla-sim", product)?.args(arguments))
+    let simulator = programs::release("ottla-sim", product)?;
+    // In the gate it runs beside real clients, which must not wait for it.
+    shell::run(Command::new("nice").arg(simulator.get_program()).args(arguments).current_dir(shell::root()))
 }

@@ -1,6 +1,5 @@
 //! `cargo xtask tidy`: checks the rules that no compiler checks. A test of this crate runs the same table.
 
-mod floors;
 mod fuzz_targets;
 mod licences;
 mod links;
@@ -9,9 +8,12 @@ mod purity;
 mod text;
 mod tree;
 mod unrun_tests;
+mod versions;
+mod wings;
 
 use anyhow::bail;
-use tree::Tree;
+pub(crate) use tree::{Member, Tree};
+pub(crate) use wings::WINGS;
 
 /// A rule: returns a line for each violation, starting with the file.
 type Rule = fn(&Tree) -> anyhow::Result<Vec<String>>;
@@ -19,12 +21,14 @@ type Rule = fn(&Tree) -> anyhow::Result<Vec<String>>;
 const RULES: &[(&str, Rule)] = &[
     ("text", text::check),
     ("crate headers", text::check_headers),
-    ("floors", floors::check),
+    ("wings", wings::check),
+    ("versions", versions::check),
     ("manifests", manifests::check),
     ("tests that never run", unrun_tests::check),
     ("purity", purity::check),
     ("licences and bans", licences::check),
     ("links", links::check),
+    ("contents", links::check_contents),
     ("fuzz targets", fuzz_targets::check),
 ];
 

@@ -75,8 +75,8 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
 }
 
 /// Builds the package and checks it. Its three copies of a large binary do not stay.
-pub(crate) fn smoke() -> anyhow::Result<()> {
-    check(&build(&programs::ottla(For::Ci)?, 1, "none", None)?.file)?;
+pub(crate) fn smoke(product: For) -> anyhow::Result<()> {
+    check(&build(&programs::ottla(product)?, 1, "none", None)?.file)?;
     Ok(fs::remove_dir_all(work_dir())?)
 }
 

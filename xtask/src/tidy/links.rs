@@ -20,6 +20,14 @@ pub(crate) fn check(tree: &Tree) -> anyhow::Result<Vec<String>> {
     Ok(found)
 }
 
+/// The site has only the pages that its table of contents names. Those directly in `docs` are its index, or lead to a moved page.
+pub(crate) fn check_contents(tree: &Tree) -> anyhow::Result<Vec<String>> {
+    let contents = tree.file("docs/SUMMARY.md").map_or("", |file| &file.text);
+    let pages = tree.with_extension("md").filter_map(|page| page.path.strip_prefix("docs/"));
+    let missing = pages.filter(|page| page.contains('/') && !links(contents).any(|link| link == *page));
+    Ok(missing.map(|page| format!("docs/{page}: add it to docs/SUMMARY.md")).collect())
+}
+
 /// The targets of `[text](target)`.
 fn links(line: &str) -> impl Iterator<Item = &str> {
     line.split("](").skip(1).filter_map(|rest| rest.split(')').next())

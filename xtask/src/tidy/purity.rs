@@ -1,5 +1,9 @@
 //! Deterministic crates get files, time and randomness as arguments, so that a simulator can replace them.
 
+use std::path::Path;
+
+use anyhow::Context;
+
 use super::tree::Tree;
 
 const PURE: &[&str] = &[
@@ -13,11 +17,11 @@ const PURE: &[&str] = &[
     "config",
     "connect-core",
     "connect-data",
-    "erasure",
+    "forget",
     "log",
     "mqtt",
     "mirror",
-    "remote",
+    "tiered",
     "balance",
     "residency",
     "controller",
@@ -46,8 +50,16 @@ const FORBIDDEN: &[(&str, &str)] = &[
 
 pub(crate) fn check(tree: &Tree) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
+    let members = tree.members();
+    let is_pure = |folder: &Path| PURE.iter().any(|name| folder.ends_with(name));
     for name in PURE {
-        let sources = format!("crates/{name}/src/");
+        let member = members.iter().find(|member| member.folder.ends_with(name));
+        let member = member.with_context(|| format!("no crate is called {name}"))?;
+        // `io` has the traits by which they get disks and clocks.
+        for used in member.uses.iter().filter(|used| !is_pure(used) && !used.ends_with("io")) {
+            found.push(format!("{}: uses {}, which may do IO", member.folder.display(), used.display()));
+        }
+        let sources = format!("{}/src/", member.folder.display());
         for file in tree.with_extension("rs").filter(|file| file.path.starts_with(&sources)) {
             for (index, line) in file.text.lines().enumerate() {
                 if let Some((word, instead)) = FORBIDDEN.iter().find(|(word, _)| has_word(line, word)) {

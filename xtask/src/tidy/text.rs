@@ -46,13 +46,7 @@ pub(crate) fn check(tree: &Tree) -> anyhow::Result<Vec<String>> {
 }
 
 pub(crate) fn check_headers(tree: &Tree) -> anyhow::Result<Vec<String>> {
-    let is_root = |path: &str| {
-        let parts: Vec<&str> = path.split('/').collect();
-        matches!(
-            parts[..],
-            ["crates" | "judges", _, "src", "lib.rs" | "main.rs"] | ["xtask", "src", "main.rs"]
-        )
-    };
+    let is_root = |path: &str| path.ends_with("/src/lib.rs") || path.ends_with("/src/main.rs");
     let roots = tree.files.iter().filter(|file| is_root(&file.path));
     let bare = roots.filter(|file| !file.text.starts_with("//! "));
     Ok(bare.map(|file| format!("{}: begin by saying what the crate does", file.path)).collect())

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Context;
 use serde_json::Value;
@@ -23,11 +22,19 @@ pub(crate) struct TextFile {
     pub(crate) text: String,
 }
 
+/// A crate of this workspace. Folders are paths from the root.
+pub(crate) struct Member {
+    pub(crate) name: String,
+    pub(crate) folder: PathBuf,
+    /// The folders of our crates that it depends on.
+    pub(crate) uses: Vec<PathBuf>,
+    /// The folders of our crates that its tests depend on.
+    pub(crate) tests_use: Vec<PathBuf>,
+}
+
 impl Tree {
     pub(crate) fn read(root: &Path) -> anyhow::Result<Self> {
-        let mut git = Command::new("git");
-        git.current_dir(root).args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
-        let listing = shell::output(&mut git)?;
+        let listing = shell::git(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?;
         let mut paths: Vec<&str> = listing.split_terminator('\0').collect();
         paths.sort_unstable();
         paths.dedup();
@@ -65,7 +72,22 @@ impl Tree {
     }
 
     /// The packages of this workspace.
-    pub(crate) fn members(&self) -> impl Iterator<Item = &Value> {
-        self.packages().filter(|package| package["source"].is_null())
+    pub(crate) fn members(&self) -> Vec<Member> {
+        let relative =
+            |path: &Value| Some(Path::new(path.as_str()?).strip_prefix(&self.root).ok()?.to_owned());
+        let member = |package: &Value| {
+            let used = |by_tests: bool| {
+                let all = package["dependencies"].as_array().into_iter().flatten();
+                let of_kind = all.filter(|dependency| (dependency["kind"] == "dev") == by_tests);
+                of_kind.filter_map(|dependency| relative(&dependency["path"])).collect()
+            };
+            Some(Member {
+                name: package["name"].as_str()?.to_owned(),
+                folder: relative(&package["manifest_path"])?.parent()?.to_owned(),
+                uses: used(false),
+                tests_use: used(true),
+            })
+        };
+        self.packages().filter(|package| package["source"].is_null()).filter_map(member).collect()
     }
 }

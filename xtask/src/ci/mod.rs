@@ -1,0 +1,168 @@
+//! `cargo xtask ci`: the checks before a commit, the gate that a change must pass, and the long run.
+
+mod changes;
+mod long;
+mod test_programs;
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use clap::Args;
+
+use crate::programs::{self, For};
+use crate::{chaos, conformance, differential, oracle, package, shell, sim, site, tidy};
+use changes::Changes;
+
+#[derive(Debug, Args)]
+pub(crate) struct Options {
+    /// Only lint and test the crates that have changed, and the crates that use them
+    #[arg(long, conflicts_with_all = ["long", "only"])]
+    changed: bool,
+    /// What changes are counted from [default for --changed: HEAD]; the gate then adds the scenarios of changed wings
+    #[arg(long, value_name = "COMMIT", conflicts_with = "long")]
+    since: Option<String>,
+    /// Run the checks that are too long for the gate, and write their results to judges/long-run.tsv
+    #[arg(long)]
+    long: bool,
+    /// Leave out the steps that need Java and the network
+    #[arg(long, alias = "without-oracle")]
+    without_kafka: bool,
+    /// Run only these steps
+    #[arg(long, value_name = "STEP", value_delimiter = ',')]
+    only: Vec<String>,
+    /// Remove the programs of the tests once they have passed, which frees several GB
+    #[arg(long)]
+    save_disk: bool,
+}
+
+struct Step {
+    name: &'static str,
+    /// Whether it needs Java or the network.
+    downloads: bool,
+    run: fn(&Options) -> anyhow::Result<()>,
+}
+
+const fn local(name: &'static str, run: fn(&Options) -> anyhow::Result<()>) -> Step {
+    Step { name, downloads: false, run }
+}
+
+const fn downloading(name: &'static str, run: fn(&Options) -> anyhow::Result<()>) -> Step {
+    Step { name, downloads: true, run }
+}
+
+const FMT: Step = local("fmt", |_| shell::run(shell::cargo().args(["fmt", "--all", "--", "--check"])));
+const TIDY: Step = local("tidy", |_| tidy::run());
+const CLIPPY: Step = local("clippy", |_| programs::build_all());
+
+const BEFORE_COMMIT: &[Step] = &[FMT, TIDY, CLIPPY, local("test", test_changed)];
+
+/// Cheap steps that are likely to fail come first.
+const GATE: &[Step] = &[
+    FMT,
+    TIDY,
+    downloading("site", |_| site::run()),
+    CLIPPY,
+    local("test", test),
+    local(IN_BACKGROUND, |_| sim::smoke()),
+    downloading("conformance", |_| conformance::judge(For::Ci, &["--quick", "--gate"])),
+    downloading("differential", |_| differential::compare(For::Ci, &["--quick"])),
+    downloading("wings", changed_wings),
+];
+
+/// This step only computes, so it runs beside the later ones, which mostly wait.
+const IN_BACKGROUND: &str = "sim";
+
+pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
+    if options.long {
+        return long::run(&selected(long::STEPS, options)?, options);
+    }
+    let steps = selected(if options.changed { BEFORE_COMMIT } else { GATE }, options)?;
+    let start = Instant::now();
+    let mut ended = Vec::new();
+    thread::scope(|scope| {
+        let mut background = None;
+        for step in steps {
+            if step.name == IN_BACKGROUND {
+                background = Some(scope.spawn(|| step.timed(options)));
+            } else if ended.push_mut(step.timed(options)).outcome.is_err() {
+                break;
+            }
+        }
+        ended.extend(background.map(|thread| thread.join().expect("a step does not panic")));
+    });
+    eprintln!("== seconds");
+    for (name, time) in ended.iter().map(|step| (step.name, step.time)).chain([("all", start.elapsed())]) {
+        eprintln!("{name:>12} {:7.1}", time.as_secs_f64());
+    }
+    ended.into_iter().try_for_each(|step| step.outcome)
+}
+
+fn selected(steps: &'static [Step], options: &Options) -> anyhow::Result<Vec<&'static Step>> {
+    let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
+    for name in &options.only {
+        ensure!(
+            names.contains(&name.as_str()),
+            "this run has no step {name}, but {}; the gate and --long have different steps",
+            names.join(", ")
+        );
+    }
+    let is_wanted = |step: &&Step| {
+        let is_named = options.only.is_empty() || options.only.iter().any(|name| name == step.name);
+        is_named && !(options.without_kafka && step.downloads)
+    };
+    let steps: Vec<&Step> = steps.iter().filter(is_wanted).collect();
+    ensure!(!steps.is_empty(), "no step was left to run");
+    Ok(steps)
+}
+
+struct EndedStep {
+    name: &'static str,
+    time: Duration,
+    outcome: anyhow::Result<()>,
+}
+
+impl Step {
+    fn timed(&self, options: &Options) -> EndedStep {
+        eprintln!("== {}", self.name);
+        let start = Instant::now();
+        let outcome = (self.run)(options).with_context(|| format!("ci step {} failed", self.name));
+        EndedStep { name: self.name, time: start.elapsed(), outcome }
+    }
+}
+
+fn test(options: &Options) -> anyhow::Result<()> {
+    shell::run(programs::linting_cargo().args(["test", "--locked", "--workspace"]))?;
+    if options.save_disk {
+        test_programs::all()?.iter().try_for_each(|test| std::fs::remove_file(&test.program))?;
+    }
+    Ok(())
+}
+
+fn test_changed(options: &Options) -> anyhow::Result<()> {
+    let folders = Changes::since(options.since.as_deref().unwrap_or("HEAD"))?.crates_to_test()?;
+    if folders.is_empty() {
+        eprintln!("no crate has changed; --since COMMIT counts changes that are committed");
+    }
+    let tests = test_programs::all()?;
+    tests.iter().filter(|test| folders.contains(&test.folder)).try_for_each(|test| test.run())
+}
+
+/// The quick forms of the checks that the gate leaves to the long run, as far as they concern changed wings.
+fn changed_wings(options: &Options) -> anyhow::Result<()> {
+    let Some(commit) = &options.since else { return Ok(()) };
+    let wings = Changes::since(commit)?.wings();
+    if !wings.is_empty() {
+        conformance::judge(For::Ci, &["--quick", "--wings", &wings.join(",")])?;
+    }
+    if wings.contains(&"packaging") {
+        package::smoke(For::Ci)?;
+    }
+    if wings.contains(&"storage") {
+        oracle::smoke()?;
+    }
+    if wings.contains(&"storage") || wings.contains(&"kafka") {
+        chaos::judge(For::Ci, &["--quick"])?;
+    }
+    Ok(())
+}
