@@ -80,3 +80,37 @@ impl ScalarUDFImpl for Check {
         Ok(ColumnarValue::Scalar(true.into()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use datafusion::execution::SessionStateBuilder;
+    use datafusion::physical_plan::collect;
+
+    use super::*;
+    use crate::planning::physical_rules;
+
+    #[tokio::test]
+    async fn each_kind_of_join_sees_the_cancellation() {
+        let state = SessionStateBuilder::new()
+            .with_default_features()
+            .with_physical_optimizer_rules(physical_rules())
+            .build();
+        let cancellation = Cancellation::default();
+        cancellation.cancel();
+        for join in [
+            "cross join range(9) b",
+            "join range(9) b on a.value = b.value",
+            "left join range(9) b on a.value < b.value",
+            "full join range(9) b on a.value = b.value where a.value is null",
+        ] {
+            let logical = state
+                .create_logical_plan(&format!("select sum(a.value + b.value) from range(9) a {join}"))
+                .await
+                .unwrap();
+            let watched = cancellation.watch(state.optimize(&logical).unwrap()).unwrap();
+            let physical = state.query_planner().create_physical_plan(&watched, &state).await.unwrap();
+            let error = collect(physical, state.task_ctx()).await.unwrap_err();
+            assert_eq!(QueryError::from(error).code, code::CANCELLED, "{join}");
+        }
+    }
+}

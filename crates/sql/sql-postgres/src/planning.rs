@@ -17,6 +17,8 @@ use datafusion::execution::{
     SendableRecordBatchStream, SessionState, SessionStateBuilder, SessionStateDefaults,
 };
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::execute_stream;
 use datafusion::prelude::SessionConfig;
 use datafusion::sql::parser::Statement as FusionStatement;
@@ -243,6 +245,7 @@ impl Planner {
             .with_runtime_env(Arc::clone(&self.shared.environment))
             .with_catalog_list(Arc::new(catalogs))
             .with_optimizer_rules(dialect::optimizer_rules())
+            .with_physical_optimizer_rules(physical_rules())
             .with_expr_planners(planners)
             .with_type_planner(dialect::types(zone))
             .with_scalar_functions(
@@ -277,6 +280,14 @@ impl Plan {
         }
         is_worth
     }
+}
+
+/// DataFusion's rules, without those that move filters. They find a filter's columns by name, and after a join two columns can have
+/// the same one. Nothing is lost: the logical plan has moved its filters already, and a scan takes no others.
+pub(crate) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
+    let mut rules = PhysicalOptimizer::new().rules;
+    rules.retain(|rule| !rule.name().starts_with("FilterPushdown"));
+    rules
 }
 
 async fn logical_plan(state: &SessionState, statement: ast::Statement) -> Result<LogicalPlan> {

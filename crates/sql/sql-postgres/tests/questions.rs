@@ -367,3 +367,30 @@ async fn no_question_writes_or_reads_a_file() {
     }
     assert_eq!(file.as_file().metadata().unwrap().len(), 0);
 }
+
+#[tokio::test]
+async fn conditions_after_joins_tell_columns_of_one_name_apart() {
+    let shop = Shop::with(&[
+        (0, 1, "", r#"{"id":1,"city":"Köln"}"#),
+        (0, 1, "", r#"{"id":2,"city":"Rome","boss":1}"#),
+        (1, 1, "", r#"{"id":3,"city":"Rome","boss":2}"#),
+    ])
+    .await;
+    for (column, side, rest, expected) in [
+        ("a.id", "left", "where a.city is distinct from b.city", "1 2"),
+        ("count(*)", "left", "where b.id is null or a.id > 2", "2"),
+        ("b.id", "right", "where a.id is null", "3"),
+        ("count(*)", "full", "where a.id is null or b.id is null", "2"),
+        (
+            "a.id",
+            "left",
+            "left join shop.stock c on b.boss = c.id where c.id is null and coalesce(b.id, 9) < a.id",
+            "2",
+        ),
+    ] {
+        let question = format!(
+            "select {column} from shop.stock a {side} join shop.stock b on a.boss = b.id {rest} order by 1"
+        );
+        assert_eq!(shop.answer(&question).await.unwrap()[1..].join(" "), expected, "{question}");
+    }
+}
