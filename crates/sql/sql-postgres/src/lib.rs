@@ -5,6 +5,7 @@
 //! Where to start:
 //! - An [`Engine`] has the threads and the memory. A [`Session`] asks it [`Question`]s for one caller, and gets [`Answer`]s.
 //! - `planning` turns a question into DataFusion's plan. `dialect` mends what DataFusion would read otherwise than PostgreSQL.
+//! - `sizes` limits the values that functions build.
 //! - `topics` finds the columns of topics, and reads them.
 //! - `catalog` has `pg_catalog` and `information_schema`.
 //! - [`postgres`] is the listener for PostgreSQL's clients.
@@ -20,6 +21,7 @@ mod notices;
 mod planning;
 pub mod postgres;
 mod settings;
+mod sizes;
 mod statement;
 mod times;
 mod topics;

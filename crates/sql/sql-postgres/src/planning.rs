@@ -36,6 +36,7 @@ use crate::engine::Shared;
 use crate::error::{QueryError, Result, code};
 use crate::notices::Notices;
 use crate::settings::Settings;
+use crate::sizes::SizeLimits;
 use crate::statement::{Question, TYPE_LOOKUP};
 use crate::topics::{Cluster, Extras, Moment, View};
 
@@ -52,6 +53,7 @@ pub(crate) struct Plan {
     state: SessionState,
     logical: LogicalPlan,
     notices: Notices,
+    sizes: SizeLimits,
     cancellation: Cancellation,
 }
 
@@ -195,6 +197,7 @@ impl Planner {
                 state,
                 logical,
                 notices: self.moment.notices.clone(),
+                sizes: self.sizes(),
                 cancellation: self.cancellation.clone(),
             },
             OpenParameters { times: open_times, arrays },
@@ -208,6 +211,7 @@ impl Planner {
             state: state.clone(),
             logical,
             notices: Notices::default(),
+            sizes: self.sizes(),
             cancellation: self.cancellation.clone(),
         };
         let batches: Vec<_> = plan.execute().await?.try_collect().await?;
@@ -217,6 +221,10 @@ impl Planner {
             Some(Cell::Instant(instant)) => Ok(instant),
             _ => Err(QueryError::new(code::DATA, "the time of latest() is null")),
         }
+    }
+
+    fn sizes(&self) -> SizeLimits {
+        SizeLimits::new(self.shared.limits.memory_bytes)
     }
 
     /// It has no formats of files and no factories of tables, so nothing but topics can be read.
@@ -244,6 +252,7 @@ impl Planner {
             .with_config(config)
             .with_runtime_env(Arc::clone(&self.shared.environment))
             .with_catalog_list(Arc::new(catalogs))
+            .with_analyzer_rule(Arc::new(self.sizes()))
             .with_optimizer_rules(dialect::optimizer_rules())
             .with_physical_optimizer_rules(physical_rules())
             .with_expr_planners(planners)
@@ -264,8 +273,11 @@ impl Planner {
 impl Plan {
     pub(crate) async fn execute(&self) -> Result<SendableRecordBatchStream> {
         let watched = self.cancellation.watch(self.state.optimize(&self.logical)?)?;
-        let physical = self.state.query_planner().create_physical_plan(&watched, &self.state).await?;
-        Ok(execute_stream(physical, self.state.task_ctx())?)
+        let mut state = self.state.clone();
+        let batch_rows = self.sizes.check_constants(&watched)?.min(state.config().batch_size());
+        *state.config_mut() = state.config().clone().with_batch_size(batch_rows);
+        let physical = state.query_planner().create_physical_plan(&watched, &state).await?;
+        Ok(execute_stream(physical, state.task_ctx())?)
     }
 
     /// Joins by hashes are faster, but cannot spill. Returns whether it is worth another run.

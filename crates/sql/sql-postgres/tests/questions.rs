@@ -394,3 +394,69 @@ async fn conditions_after_joins_tell_columns_of_one_name_apart() {
         assert_eq!(shop.answer(&question).await.unwrap()[1..].join(" "), expected, "{question}");
     }
 }
+
+async fn shop_with_long_text() -> Shop {
+    Shop::with(&[(0, 1, "k", &format!(r#"{{"s":"{}"}}"#, "x".repeat(60_000)))]).await
+}
+
+#[tokio::test]
+async fn values_past_the_limits_fail_their_question() {
+    let shop = shop_with_long_text().await;
+    let letters = "string_to_array(s, null)";
+    let many: Vec<_> = (0..10).map(|number| format!("repeat(s, 20{number})")).collect();
+    let values = [
+        "length(replace(s, 'x', s))",
+        "length(replace(repeat('x', 60000), 'x', repeat('y', 60000)))",
+        "(select max(replace(s, 'x', s)) from shop.stock)",
+        "regexp_replace(s, 'x', s, 'g')",
+        r"regexp_replace(s, '(.+)', repeat('\1', 60000))",
+        "lpad(s, 2000000000)",
+        "null::int[2000000000]",
+        "string_agg(s, repeat('x', 60000))",
+        &format!("array_to_string({letters}, s)"),
+        &format!("array_replace_all({letters}, 'x', s)"),
+        &format!("concat_ws(s{})", ", 'a'".repeat(400)),
+        &format!("concat('a', 'b'{})", ", s".repeat(400)),
+        &format!("{}s{}", "encode(".repeat(16), "::bytea, 'hex')".repeat(16)),
+        &many.join(", "),
+    ]
+    .map(|value| format!("select {value} from shop.stock"));
+    let doubled = ["s", "array[s]"].map(|first| format!("with recursive t(v, n) as (select {first}, 1 from shop.stock union all select v || v, n + 1 from t where n < 40) select count(v) from t"));
+    let window = "select array_agg(n) over () from generate_series(1, 60000) n".to_owned();
+    for question in values.iter().chain(&doubled).chain([&window]) {
+        let error = shop.answer(question).await.map(drop).expect_err(question);
+        assert_eq!(error.code, "54000", "{question:.80}: {error}");
+    }
+    let planned = "select * from range(length(replace(repeat('x', 60000), 'x', repeat('y', 60000))))";
+    assert_eq!(shop.answer(planned).await.unwrap_err().code, "0A000");
+}
+
+#[tokio::test]
+async fn values_within_the_limits_are_built() {
+    let shop = shop_with_long_text().await;
+    for (question, expected) in [
+        (
+            "select length(replace(s || 'y', 'y', s)), length(regexp_replace(s || 'y', 'y', s, 'g')) from shop.stock",
+            "120000 | 120000",
+        ),
+        (
+            "select length(regexp_replace(s, 'x', s)), _key || null, 1 || _key from shop.stock",
+            "119999 | null | 1k",
+        ),
+        (
+            "select case when _key = 'k' then 'short' else repeat('x', 2000000000) end from shop.stock",
+            "short",
+        ),
+        (
+            "select upper(_key) || '!', count(*) filter (where _key || 'a' = 'ka') from shop.stock group by rollup(1) order by 1",
+            "K! | 1",
+        ),
+        ("select sum(octet_length(n || repeat('x', 60000))) from generate_series(1000, 2999) n", "120008000"),
+        (
+            "select array_agg(n) over (order by n rows 1 preceding) from generate_series(1, 5000) n order by n desc limit 1",
+            "{4999,5000}",
+        ),
+    ] {
+        assert_eq!(shop.answer(question).await.expect(question)[1], expected, "{question}");
+    }
+}

@@ -35,8 +35,16 @@ use crate::topics::{Extras, Moment, View};
 const SAMPLED_AT_ONCE: usize = 8;
 
 /// DataFusion's functions that questions do not get. Some make values of any size, which the limit of memory does not see.
-const WITHHELD: [&str; 6] =
-    ["array_repeat", "array_resize", "range", "generate_series", "to_char", "version"];
+const WITHHELD: [&str; 8] = [
+    "array_repeat",
+    "array_resize",
+    "arrow_cast",
+    "arrow_try_cast",
+    "range",
+    "generate_series",
+    "to_char",
+    "version",
+];
 
 /// What all sessions share, and is slow to make.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use datafusion::arrow::array::{
 };
 use datafusion::arrow::compute::kernels::numeric;
 use datafusion::arrow::datatypes::{
-    DataType, Decimal128Type, Field, Float64Type, Int64Type, IntervalMonthDayNano, IntervalUnit,
+    DataType, Decimal128Type, Field, Float64Type, IntervalMonthDayNano, IntervalUnit,
 };
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
@@ -29,7 +29,6 @@ pub(super) const ADD: &str = "checked_add";
 pub(super) const SUBTRACT: &str = "checked_subtract";
 pub(super) const MULTIPLY: &str = "checked_multiply";
 pub(super) const DIVISOR: &str = "checked_divisor";
-pub(super) const CHECKED_COUNT: &str = "checked_count";
 pub(super) const SUMMAND: &str = "as_summand";
 pub(super) const AVERAGED: &str = "as_averaged";
 pub(super) const ROUNDED: &str = "as_rounded";
@@ -51,9 +50,6 @@ pub(super) const SPAN_OVER: &str = "interval_divide";
 const NUMERIC_SCALE: i8 = 10;
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
-
-/// The bytes that `repeat`, `lpad` or `rpad` may make for one batch of rows. The limit of memory does not see them.
-const REPEATED_BYTES_MAX: i64 = 16 << 20;
 
 /// A call for many rows.
 pub(super) struct Call<'a> {
@@ -79,12 +75,11 @@ const fn define(
     Definition { name, arity, result, run }
 }
 
-static DEFINITIONS: [Definition; 36] = [
+static DEFINITIONS: [Definition; 35] = [
     define(ADD, 2, wider_integer, |call| call.checked(numeric::add)),
     define(SUBTRACT, 2, wider_integer, |call| call.checked(numeric::sub)),
     define(MULTIPLY, 2, wider_integer, |call| call.checked(numeric::mul)),
     define(DIVISOR, 1, |_, _| DataType::Float64, divisor),
-    define(CHECKED_COUNT, 2, |_, _| DataType::Int64, checked_count),
     define(SUMMAND, 1, summand_type, |call| call.converted(0)),
     define(AVERAGED, 1, averaged_type, |call| call.converted(0)),
     define(ROUNDED, 1, rounded_type, rounded),
@@ -352,24 +347,6 @@ fn divisor(call: &Call<'_>) -> Result<ArrayRef> {
         return Err(ArrowError::DivideByZero.into());
     }
     Ok(values)
-}
-
-/// Returns the counts, unless that many copies of the texts are too large.
-fn checked_count(call: &Call<'_>) -> Result<ArrayRef> {
-    let (counts, texts) = (call.converted(0)?, call.cells(1)?);
-    let bytes = |(count, text): (Option<i64>, Cell<'_>)| {
-        count.unwrap_or(0).max(0).saturating_mul(if let Cell::Text(text) = text {
-            text.len() as i64
-        } else {
-            1
-        })
-    };
-    if counts.as_primitive::<Int64Type>().iter().zip(texts.iter()).map(bytes).fold(0, i64::saturating_add)
-        > REPEATED_BYTES_MAX
-    {
-        return Err(QueryError::new(code::LIMIT, "the repeated or padded texts are too long"));
-    }
-    Ok(counts)
 }
 
 fn to_text(call: &Call<'_>) -> Result<ArrayRef> {

@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     DataType, Expr, Ident, JoinConstraint, ObjectName, ObjectNamePart, Select, SelectItem, Statement,
-    TableAlias, TableFactor, TableWithJoins, VisitMut, VisitorMut,
+    TableAlias, TableFactor, TableWithJoins, VisitMut, VisitorMut, visit_expressions,
 };
 
+use super::functions::{TO_INSTANT, TO_TIMESTAMP};
 use super::syntax::{expressions, folded, last_name, text_of};
 use crate::error::{QueryError, Result, code};
 use crate::topics::View;
@@ -47,6 +48,7 @@ pub(crate) fn name_tables(statement: &mut Statement, database: &str) -> Result<R
         type Break = QueryError;
 
         fn post_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<QueryError> {
+            refuse_computed_arguments(table)?;
             let TableFactor::Table { name, alias, args, .. } = table else {
                 return ControlFlow::Continue(());
             };
@@ -99,6 +101,25 @@ pub(crate) fn name_tables(statement: &mut Statement, database: &str) -> Result<R
     }
     let mut tables = Tables(References::default(), database);
     statement.visit(&mut tables).break_value().map_or(Ok(tables.0), Err)
+}
+
+/// DataFusion computes the arguments of its table functions while it plans, before [`crate::sizes`] guards their calls.
+fn refuse_computed_arguments(table: &TableFactor) -> ControlFlow<QueryError> {
+    let (TableFactor::Table { name, .. } | TableFactor::Function { name, .. }) = table else {
+        return ControlFlow::Continue(());
+    };
+    let mut parts = name.0.iter().filter_map(ObjectNamePart::as_ident).map(folded);
+    if !parts.any(|part| part != "unnest" && is_table_function(&part)) {
+        return ControlFlow::Continue(());
+    }
+    visit_expressions(table, |expr| match expr {
+        Expr::Function(call) if !["now", TO_INSTANT, TO_TIMESTAMP].contains(&&*last_name(&call.name)) => {
+            let message =
+                format!("the arguments of {name} cannot call functions here; SELECT generate_series(…) can");
+            ControlFlow::Break(QueryError::new(code::UNSUPPORTED, message))
+        }
+        _ => ControlFlow::Continue(()),
+    })
 }
 
 fn table_call(function: &str, arguments: &[&Expr], index: usize) -> Result<TableCall> {

@@ -13,10 +13,14 @@ use datafusion::sql::sqlparser::ast::{self, BinaryOperator as Op, TimezoneInfo};
 use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
 
 use super::functions::{self as own, function};
+use crate::error::{QueryError, code};
 use crate::times::{LOCAL, Zone};
 
 /// The digits after the point that a dividend has at least. Arrow's quotient has four more.
 const DIVIDEND_SCALE: i8 = 10;
+
+/// The items of a type such as `int[3]`. Even a null of that type has room for all of them.
+const FIXED_ITEMS_MAX: u64 = 4096;
 
 #[derive(Debug)]
 struct Postgres(Zone);
@@ -166,8 +170,22 @@ fn scale(data_type: &DataType) -> Option<i8> {
     }
 }
 
+fn fixed_items(sql_type: &ast::DataType) -> u64 {
+    match sql_type {
+        ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(item, length)) => {
+            fixed_items(item).saturating_mul(length.unwrap_or(1))
+        }
+        _ => 1,
+    }
+}
+
 impl TypePlanner for Postgres {
     fn plan_type_field(&self, sql_type: &ast::DataType) -> Result<Option<FieldRef>> {
+        if fixed_items(sql_type) > FIXED_ITEMS_MAX {
+            let message =
+                format!("an array type may have {FIXED_ITEMS_MAX} items; write [] without a length");
+            return Err(QueryError::new(code::LIMIT, message).into());
+        }
         let data_type = match sql_type {
             ast::DataType::Timestamp(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => self.0.data_type(),
             ast::DataType::Timestamp(..) => LOCAL,

@@ -422,12 +422,11 @@ impl Translator<'_> {
                     [copy(value), text(format::for_parsing(text_of(pattern).ok_or_else(unsupported)?)?)],
                 )
             }
-            ("repeat", [value, _]) if is_long(value) || value.to_string().contains(own::CHECKED_COUNT) => {
+            ("repeat", [value, _]) if value.to_string().contains("repeat(") => {
                 return Err(too_complex("the text of repeat"));
             }
             ("repeat" | "lpad" | "rpad", [value, count, fill @ ..]) => {
-                let unit = if name == "repeat" { copy(value) } else { text(" ") };
-                let arguments = [copy(value), call(own::CHECKED_COUNT, [copy(count), unit])];
+                let arguments = [copy(value), cast(copy(count), "bigint")?];
                 call(&name, arguments.into_iter().chain(fill.iter().copied().cloned()))
             }
             ("generate_series", [first, last, step @ ..]) if step.len() <= 1 => {
