@@ -15,6 +15,7 @@ pub mod operators;
 pub mod parser;
 pub mod plan;
 pub mod predictions;
+pub mod size;
 pub mod state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

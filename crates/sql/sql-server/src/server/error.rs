@@ -49,6 +49,8 @@ impl From<PullError> for ApiError {
             PullError::Store(_) | PullError::OtherPlan => 50000,
             PullError::NotMaterialized
             | PullError::TooMany
+            | PullError::TooLarge
+            | PullError::Value(_)
             | PullError::NoHistory { .. }
             | PullError::Aggregate(_) => 40001,
         };

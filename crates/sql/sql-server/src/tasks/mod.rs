@@ -21,6 +21,8 @@ mod schemas;
 mod search;
 #[cfg(test)]
 mod search_tests;
+#[cfg(test)]
+mod size_tests;
 mod sorted_rows;
 #[cfg(test)]
 mod standing_tests;

@@ -1,21 +1,23 @@
 //! Pull queries that read the rows of a table from the committed store of its query.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
-use std::sync::Arc;
+use std::ops::{Range};
+use std::sync::{Arc};
 
-use ottla_client::partitioner::partition_of_key;
-use ottla_sql::formats::Layout;
+use ottla_client::partitioner::{partition_of_key};
+use ottla_sql::formats::{Layout};
+use ottla_sql::functions::{Fault};
 use ottla_sql::operators::{Context, Failure, Progress, Row};
 use ottla_sql::plan::{Plan, Pull, Search, Step};
-use ottla_sql::state::codec::write_values;
+use ottla_sql::size::{RESULT_BYTES_MAX, bytes_of};
 use ottla_sql::state::{Committed, State, StoreError, StoreId, Stored};
-use ottla_sql::types::Value;
+use ottla_sql::state::codec::{write_values};
+use ottla_sql::types::{Value};
 
-use super::budget::Exhausted;
-use super::search::search_partition;
-use super::status::Stores;
-use super::summary::Summary;
+use super::budget::{Exhausted};
+use super::search::{search_partition};
+use super::status::{Stores};
+use super::summary::{Summary};
 
 /// The maximum number of rows in the result of a pull query, since all are in memory.
 pub(super) const ROWS_MAX: usize = 1_000_000;
@@ -27,6 +29,10 @@ pub(crate) enum PullError {
     NotMaterialized,
     #[error("the result has more than {ROWS_MAX} rows; use WHERE, LIMIT or EMIT CHANGES")]
     TooMany,
+    #[error("the result has more than {} MiB; use WHERE, LIMIT or EMIT CHANGES", RESULT_BYTES_MAX >> 20)]
+    TooLarge,
+    #[error(transparent)]
+    Value(#[from] Fault),
     #[error(
         "pull queries may keep {} MiB of groups and rows in memory, and this one needs more. Use a narrower WHERE, fewer groups, or a LIMIT \
          after ORDER BY; or keep the result by CREATE TABLE … AS SELECT; or raise ottla.sql.memory, of which this is half",
@@ -155,6 +161,7 @@ pub(crate) fn pull(
     let missing = wanted.keys().filter(|partition| !owned.contains_key(partition)).copied().collect();
     let mut pulled = Pulled { rows: Vec::new(), partitions: reported, missing, warnings: Vec::new() };
     let limit = query.limit.filter(|_| summary.is_none()).map_or(usize::MAX, |limit| limit as usize);
+    let mut bytes = 0;
     for (partition, entries) in owned {
         if let (Some(search), Some(summary), None) = (&query.search, &mut summary, &query.keys) {
             pulled.warnings.extend(search_partition(&table, &entries, query, search, summary)?);
@@ -166,12 +173,18 @@ pub(crate) fn pull(
             table.store,
             (&wanted[&partition], query.source.window.is_some()),
             &mut |key, stored| {
-                match (
-                    table.row(key, stored).and_then(|row| Some((query.select(&row)?, row.time))),
-                    &mut summary,
-                ) {
-                    (Some((values, time)), Some(summary)) => added = summary.add(values, time),
-                    (selected, _) => rows.extend(selected.map(|(values, _)| values)),
+                let Some(row) = table.row(key, stored) else { return true };
+                match (query.select(&row), &mut summary) {
+                    (Err(fault), _) => added = Err(fault.into()),
+                    (Ok(None), _) => {}
+                    (Ok(Some(values)), Some(summary)) => added = summary.add(values, row.time),
+                    (Ok(Some(values)), None) => {
+                        bytes += bytes_of(&values);
+                        rows.push(values);
+                        if bytes > RESULT_BYTES_MAX {
+                            added = Err(PullError::TooLarge);
+                        }
+                    }
                 }
                 added.is_ok() && rows.len() < limit.min(ROWS_MAX + 1)
             },

@@ -357,3 +357,16 @@ fn spellings_of_postgresql() {
         check(&format!("SELECT DISTINCT {expression} FROM moves;"), |_| vec![json!([expected])]);
     }
 }
+
+#[test]
+fn value_past_the_limit_fails_a_pull_query() {
+    let length = "LEN(REPLACE(LPAD('', 60000, 'x'), 'x', LPAD('', 60000, 'y')))";
+    for text in [
+        format!("SELECT COUNT({length}) FROM moves;"),
+        format!("SELECT COUNT(*) FROM moves WHERE {length} > 0;"),
+    ] {
+        let random = &mut Random(0);
+        let error = read(&planned(&text).unwrap(), &moves(random), |_| true, random).unwrap_err();
+        assert_eq!(error.to_string(), ottla_sql::size::TOO_LARGE);
+    }
+}

@@ -2,32 +2,33 @@
 //! directly to the next task instead of a topic.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc};
 use std::time::{Duration, Instant};
 
-use ottla_client::admin::OffsetSpec;
-use ottla_client::consumer::{Consumer, ConsumerRecords};
-use ottla_client::partitioner::partition_of_key;
 use ottla_client::{Admin, TopicPartition};
-use ottla_service::KafkaLogin;
+use ottla_client::admin::{OffsetSpec};
+use ottla_client::consumer::{Consumer, ConsumerRecords};
+use ottla_client::partitioner::{partition_of_key};
+use ottla_service::{KafkaLogin};
 use ottla_sql::models::{Asker, Models, Recent, rows_at_once};
-use ottla_sql::operators::Row;
-use ottla_sql::parser::ast::SourceKind;
+use ottla_sql::operators::{Row};
+use ottla_sql::parser::ast::{SourceKind};
 use ottla_sql::plan::{Plan, Planned};
-use ottla_sql::predictions::load_all;
-use ottla_sql::state::Memory;
+use ottla_sql::predictions::{load_all};
+use ottla_sql::size::{RESULT_BYTES_MAX, TOO_LARGE};
+use ottla_sql::state::{Memory};
 use ottla_sql::topics::{list_offsets, offsets_since, partitions_of};
-use ottla_sql::types::Value;
-use tokio::sync::mpsc;
+use ottla_sql::types::{Value};
+use tokio::sync::{mpsc};
 
-use super::pace::{Pace, schedule};
-use super::partitions::repartition_sizes;
-use super::quiet::{QUIET_AFTER, Times, waiting_stages};
-use super::runner::RunError;
-use super::schemas::SchemaStore;
-use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Task};
-use super::upstream::Upstream;
 use crate::rights::{Needs, Rights};
+use super::pace::{Pace, schedule};
+use super::partitions::{repartition_sizes};
+use super::quiet::{QUIET_AFTER, Times, waiting_stages};
+use super::runner::{RunError};
+use super::schemas::{SchemaStore};
+use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Task};
+use super::upstream::{Upstream};
 
 const POLL: Duration = Duration::from_millis(50);
 
@@ -274,6 +275,7 @@ impl Tasks {
             pace.publish(0, time, false, now);
         }
         let lead = pace.lead.filter(|_| !pace.is_stuck(0, now)).unwrap_or(i64::MAX);
+        let mut bytes = 0;
         loop {
             let times = self.tasks.iter().flat_map(|(number, task)| {
                 // `i64::MAX` adds tasks without a time.
@@ -285,11 +287,23 @@ impl Tasks {
                 let task = self.task(number);
                 let (mut rows, mut has_stepped) = (Vec::new(), false);
                 while task.step(until).map_err(|failure| RunError::Query(failure.to_string()))?.is_some() {
+                    bytes += std::mem::take(&mut task.output_bytes);
+                    if bytes > RESULT_BYTES_MAX {
+                        return Err(RunError::Query(format!(
+                            "the rows for one fetch have more than {} MiB; select less, or use CREATE … AS SELECT",
+                            RESULT_BYTES_MAX >> 20
+                        )));
+                    }
+                    // A push query has no log in which its client would see why a value is null.
+                    if let Some(problem) =
+                        task.problems.drain(..).find(|problem| problem.message.ends_with(TOO_LARGE))
+                    {
+                        return Err(RunError::Query(problem.message));
+                    }
                     rows.append(&mut task.rows);
                     moved.append(&mut task.outputs);
                     has_stepped = true;
                 }
-                task.problems.clear();
                 if has_stepped {
                     let time = task.stream_time();
                     task.state.commit(time)?;

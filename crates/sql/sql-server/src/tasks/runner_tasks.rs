@@ -1,27 +1,28 @@
 //! The tasks of a runner and the transaction that they share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc};
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use ottla_client::admin::OffsetSpec;
-use ottla_client::consumer::{Consumer, ConsumerGroupMetadata, ConsumerRecords, Offsets};
-use ottla_client::partitioner::partition_of_key;
-use ottla_client::producer::{Producer, ProducerRecord, TransactionError};
 use ottla_client::{Admin, OffsetAndMetadata, TopicPartition};
+use ottla_client::admin::{OffsetSpec};
+use ottla_client::consumer::{Consumer, ConsumerGroupMetadata, ConsumerRecords, Offsets};
+use ottla_client::partitioner::{partition_of_key};
+use ottla_client::producer::{Producer, ProducerRecord, TransactionError};
 use ottla_record::{Header, Offset, Timestamp};
 use ottla_sql::models::{Asker, rows_at_once};
 use ottla_sql::operators::{Problem, Row};
-use ottla_sql::state::KeyValues;
+use ottla_sql::size::{ROW_BYTES_MAX};
+use ottla_sql::state::{KeyValues};
 use ottla_sql::topics::{list_offsets, partitions_of};
 
-use super::budget::Share;
-use super::pace::schedule;
-use super::purge::Purge;
-use super::quiet::QuietChecks;
-use super::restore::restore;
-use super::revoked::Revoked;
+use super::budget::{Share};
+use super::pace::{schedule};
+use super::purge::{Purge};
+use super::quiet::{QuietChecks};
+use super::restore::{restore};
+use super::revoked::{Revoked};
 use super::runner::{Job, RunError};
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
 
@@ -716,6 +717,7 @@ fn take_steps(
     bytes_max: usize,
     taken: &mut Taken,
 ) -> Result<Stopped, RunError> {
+    task.output_bytes = 0;
     for _ in 0..steps {
         let stepped = task.step(until).map_err(|failure| RunError::Query(failure.to_string()))?;
         let Some(stepped) = stepped else { return Ok(Stopped::Done) };
@@ -726,7 +728,10 @@ fn take_steps(
         if task.state.buffered_bytes() > bytes_max {
             return Ok(Stopped::Full);
         }
-        if task.outputs.len() >= OUTPUTS_AT_ONCE || task.rows.len() >= rows_max {
+        if task.outputs.len() >= OUTPUTS_AT_ONCE
+            || task.rows.len() >= rows_max
+            || task.output_bytes > ROW_BYTES_MAX
+        {
             break;
         }
     }

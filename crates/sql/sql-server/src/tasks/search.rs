@@ -31,8 +31,8 @@ pub(super) fn search_partition(
         VectorIndex::new(table.store, column, Arc::clone(&memory), Box::new(read_vector))
     });
     let add = |summary: &mut Summary, key: &[u8], stored: Stored| {
-        let selected = table.row(key, stored).and_then(|row| Some((query.select(&row)?, row.time)));
-        selected.map_or(Ok(()), |(values, time)| summary.add(values, time))
+        let Some(row) = table.row(key, stored) else { return Ok(()) };
+        query.select(&row)?.map_or(Ok(()), |values| summary.add(values, row.time))
     };
     let mut read: HashSet<Vec<u8>> = HashSet::new();
     let is_complete = index.search(entries, (&search.vector, search.metric), |nearest| {

@@ -1,33 +1,17 @@
 //! The rows of a pull query in the order of its result. With `LIMIT`, only that many are kept.
 
-use std::cmp::Ordering;
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-use std::sync::Arc;
+use std::cmp::{Ordering};
+use std::collections::{BTreeMap};
+use std::collections::btree_map::{Entry};
+use std::sync::{Arc};
 
-use ottla_sql::parser::ast::Direction;
-use ottla_sql::plan::Pull;
-use ottla_sql::types::Value;
+use ottla_sql::parser::ast::{Direction};
+use ottla_sql::plan::{Pull};
+use ottla_sql::size::{bytes_of};
+use ottla_sql::types::{Value};
 
-use super::budget::Reservation;
+use super::budget::{Reservation};
 use super::pull::{PullError, ROWS_MAX};
-
-/// About how much memory values use besides their vector.
-pub(super) fn bytes_of(values: &[Value]) -> usize {
-    /// The counters of an `Arc`, and what the allocator adds.
-    const ALLOCATION: usize = 32;
-    let inside = |value: &Value| match value {
-        Value::Text(text) => ALLOCATION + text.len(),
-        Value::Bytes(bytes) => ALLOCATION + bytes.len(),
-        Value::Array(items) | Value::Struct(items) => ALLOCATION + bytes_of(items),
-        Value::Map(entries) => {
-            let side = |value| bytes_of(std::slice::from_ref(value));
-            ALLOCATION + entries.iter().map(|(key, value)| side(key) + side(value)).sum::<usize>()
-        }
-        _ => 0,
-    };
-    size_of_val(values) + values.iter().map(inside).sum::<usize>()
-}
 
 /// A total order of the values of one type. As in PostgreSQL, NaN is above all numbers.
 fn compare(left: &Value, right: &Value, direction: Direction) -> Ordering {

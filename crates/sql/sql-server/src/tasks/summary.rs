@@ -1,19 +1,20 @@
 //! Groups, sorts and limits the rows of a pull query, in bounded memory. Each server summarizes its own partitions, and the one
 //! that was asked merges their parts.
 
-use std::sync::Arc;
+use std::sync::{Arc};
 
 use hashbrown::{HashMap, HashSet};
-use ottla_sql::expressions::Cells;
+use ottla_sql::expressions::{Cells};
 use ottla_sql::operators::{AggregateColumn, identity};
 use ottla_sql::plan::{Groups, Pull};
-use ottla_sql::state::Stored;
+use ottla_sql::size::{bytes_of};
+use ottla_sql::state::{Stored};
 use ottla_sql::state::codec::{Reader, read_record, record};
-use ottla_sql::types::Value;
+use ottla_sql::types::{Value};
 
 use super::budget::{Budget, Reservation};
-use super::pull::PullError;
-use super::sorted_rows::{SortedRows, bytes_of};
+use super::pull::{PullError};
+use super::sorted_rows::{SortedRows};
 
 /// What a hash table adds to each entry, with the room into which it grows.
 const ENTRY_BYTES: usize = 64;
@@ -185,9 +186,13 @@ impl Summary {
                     reader.values(2).ok().and_then(|bounds| bounds[0].as_whole().zip(bounds[1].as_whole()));
                 let value = AggregateColumn::finish(&plan.aggregates, &group.states);
                 memory.shrink(group.bytes);
-                if let Some(values) =
-                    plan.select(&Cells { key: &key, value: &value, window, time: group.time, ..Cells::EMPTY })
-                {
+                if let Some(values) = plan.select(&Cells {
+                    key: &key,
+                    value: &value,
+                    window,
+                    time: group.time,
+                    ..Cells::EMPTY
+                })? {
                     rows.add(&query, values, &mut memory)?;
                 }
             }

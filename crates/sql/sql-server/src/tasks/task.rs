@@ -1,19 +1,20 @@
 //! Processes one partition of a query.
 
-use std::collections::VecDeque;
-use std::sync::Arc;
+use std::collections::{VecDeque};
+use std::sync::{Arc};
 
-use bytes::Bytes;
-use ottla_client::consumer::ConsumerRecord;
+use bytes::{Bytes};
+use ottla_client::consumer::{ConsumerRecord};
 use ottla_sql::formats::{Format, FormatError, Layout, WriterSchema};
-use ottla_sql::operators::{Context, Failure, Key, Operator, Problem, Progress, Row};
+use ottla_sql::operators::{Context, Failure, FlatMap, Key, Operator, Problem, Progress, Row};
 use ottla_sql::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
-use ottla_sql::state::codec::{read_record, record};
+use ottla_sql::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
 use ottla_sql::state::{Committed, KeyValues, TaskState};
-use ottla_sql::types::Value;
-use serde_json::json;
+use ottla_sql::state::codec::{read_record, record};
+use ottla_sql::types::{Value};
+use serde_json::{json};
 
-use super::pace::grace_periods;
+use super::pace::{grace_periods};
 use super::watermarks::{Origin, Watermarks};
 
 /// A record that has not been processed yet.
@@ -174,6 +175,8 @@ pub(crate) struct Task {
     /// The queues of the plan's inputs, then those of its repartition topics.
     queues: Vec<Queue>,
     pub(crate) outputs: Vec<OutputRecord>,
+    /// About the size of the rows that have left the plan since the caller has set this to 0.
+    pub(crate) output_bytes: usize,
     /// Rows at the end of the plan, for [`PlanOutput::Rows`] or if a model must still answer.
     pub(crate) rows: Vec<Row>,
     pub(crate) problems: Vec<Problem>,
@@ -233,6 +236,7 @@ impl Task {
             records_since_closing: 0,
             keeps_old: (0..plan.nodes.len()).map(|node| plan.uses_old_after(node)).collect(),
             outputs: Vec::new(),
+            output_bytes: 0,
             rows: Vec::new(),
             problems: Vec::new(),
             key: Vec::new(),
@@ -480,11 +484,50 @@ impl Task {
     /// Runs the plan on a row, up to the next repartition or the end.
     fn run_plan(&mut self, plan: &Plan, port: Port, row: Row) -> Result<(), Failure> {
         match &plan.nodes[port.node].step {
+            Step::Run(operator) if let Some(functions) = operator.as_flat_map() => {
+                self.run_flat_map(plan, port.node, functions, row)
+            }
             Step::Run(operator) => {
                 self.run_node(plan, port.node, |context| operator.on_row(context, port.input, row))
             }
             Step::Repartition(number) => self.write_repartition(*number, row),
         }
+    }
+
+    /// Runs the rest of the plan on a row that a node sends.
+    fn run_after(&mut self, plan: &Plan, node: usize, row: Row) -> Result<(), Failure> {
+        match plan.nodes[node].next {
+            Some(next) => self.run_plan(plan, next, row)?,
+            None => self.finish(row),
+        }
+        Ok(())
+    }
+
+    /// Runs the rest of the plan on each row of table functions. If the results are too large, none of them is written.
+    fn run_flat_map(
+        &mut self,
+        plan: &Plan,
+        node: usize,
+        functions: &FlatMap,
+        row: Row,
+    ) -> Result<(), Failure> {
+        let (outputs, results, bytes) = (self.outputs.len(), self.rows.len(), self.output_bytes);
+        let rows = functions.rows(row).map_err(|message| self.problems.push(Problem::new(message)));
+        for row in rows.into_iter().flatten() {
+            self.run_after(plan, node, row)?;
+            if self.output_bytes - bytes > EXPLODED_BYTES_MAX {
+                self.outputs.truncate(outputs);
+                self.rows.truncate(results);
+                self.problems.push(Problem::new(format!("a row is skipped: {TOO_LARGE}")));
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn count_output(&mut self, row: &Row) {
+        self.output_bytes +=
+            size_of::<Row>() + bytes_of(&row.key.values) + row.new.as_deref().map_or(0, bytes_of);
     }
 
     /// Calls the operator of a node, and runs the rest of the plan on the rows that it sends.
@@ -505,10 +548,7 @@ impl Task {
             problems: &mut self.problems,
         })?;
         for row in out.drain(..) {
-            match plan.nodes[node].next {
-                Some(next) => self.run_plan(plan, next, row)?,
-                None => self.finish(row),
-            }
+            self.run_after(plan, node, row)?;
         }
         self.spare_rows.push(out);
         Ok(result)
@@ -517,6 +557,7 @@ impl Task {
     /// Adds an output record for a repartition topic. Its values are the old and the new row, and before a window also the
     /// partition and time of its [`Origin`]. The start and end of a windowed key follow them. Earlier releases ignore all but the rows.
     fn write_repartition(&mut self, number: usize, row: Row) -> Result<(), Failure> {
+        self.count_output(&row);
         let key = self.plan.repartitions[number].key.encode(&row.key.values);
         let key = key.map_err(|error| Failure(error.to_string()))?;
         let side = |values: Option<Vec<Value>>| values.map_or(Value::Null, Value::Struct);
@@ -552,6 +593,7 @@ impl Task {
     }
 
     fn finish(&mut self, row: Row) {
+        self.count_output(&row);
         match self.plan_output {
             PlanOutput::Nothing => {}
             PlanOutput::Records(_) if self.plan.models.is_empty() => self.write(row),

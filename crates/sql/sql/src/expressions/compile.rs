@@ -3,6 +3,7 @@
 mod intervals;
 mod members;
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use crate::functions::{self, Call, Fault};
 use crate::parser::expression::{Expr, ExprKind, Operator};
 use crate::parser::{Result, StatementError};
 use crate::predictions;
+use crate::size::{bytes_inside, bytes_of, check_row, check_text, field_bytes};
 use crate::types::{Decimal, SqlType, Value, cast, is_castable, parse_date, parse_time, parse_timestamp};
 
 /// Computes the value of an expression for a row.
@@ -61,17 +63,57 @@ impl Compiled {
         if let Work::Column(slot) = &self.work { Some(*slot) } else { None }
     }
 
+    /// The value, which counts towards the [limits](crate::size) of the row until the expression around it has its own.
     pub(crate) fn eval(&self, cells: &Cells<'_>) -> std::result::Result<Value, Fault> {
-        match &self.work {
-            Work::Constant(value) => Ok(value.clone()),
-            Work::Column(slot) => Ok(cells.get(*slot)),
-            Work::Call(work) => work(cells),
-        }
+        let Some(held) = cells.held else { return self.eval(&Cells { held: Some(&Cell::new(0)), ..*cells }) };
+        let before = held.get();
+        let value = match &self.work {
+            Work::Constant(value) => value.clone(),
+            Work::Column(slot) => cells.get(*slot),
+            Work::Call(work) => {
+                let value = work(cells);
+                held.set(before);
+                match &value {
+                    Ok(Value::Text(text)) => check_text(text.len())?,
+                    Ok(Value::Bytes(bytes)) => check_text(bytes.len())?,
+                    _ => {}
+                }
+                value?
+            }
+        };
+        let names = self.sql_type.as_ref().map_or(0, |own| field_bytes(&value, own, own));
+        let after = before + bytes_inside(&value) + names;
+        check_row(after)?;
+        held.set(after);
+        Ok(value)
+    }
+
+    /// The values of the columns of one row, which share its limit.
+    pub(crate) fn eval_row<'a>(
+        columns: impl IntoIterator<Item = &'a Self>,
+        cells: Cells<'a>,
+    ) -> impl Iterator<Item = std::result::Result<Value, Fault>> {
+        let held = Cell::new(0);
+        columns.into_iter().map(move |column| column.eval(&Cells { held: Some(&held), ..cells }))
+    }
+
+    /// The value of a lambda's body for these parameters.
+    pub(super) fn apply(&self, cells: &Cells<'_>, parameters: &[Value]) -> std::result::Result<Value, Fault> {
+        let own = Cell::new(0);
+        let held = cells.held.unwrap_or(&own);
+        // Each lambda within another one copies the parameters of those around it.
+        let copied = bytes_of(cells.locals);
+        check_row(held.get() + copied)?;
+        held.set(held.get() + copied);
+        let value =
+            self.eval(&Cells { locals: &[cells.locals, parameters].concat(), held: Some(held), ..*cells });
+        held.set(held.get() - copied);
+        value
     }
 
     /// The value, or null if it fails, so that the expression around it still has a value.
-    fn or_null(&self, cells: &Cells<'_>) -> Value {
-        self.eval(cells).unwrap_or(Value::Null)
+    fn or_null(&self, cells: &Cells<'_>) -> std::result::Result<Value, Fault> {
+        self.eval(cells).or_else(Fault::into_null)
     }
 
     /// The same expression, but null for a row without value columns.
@@ -108,7 +150,9 @@ impl Compiled {
                 let (from, to) = (from.clone(), to.clone());
                 let target = to.clone();
                 Self::new(target, move |cells| {
-                    cast(&self.eval(cells)?, &from, &to).map_err(|error| Fault::new(error.to_string()))
+                    let value = self.eval(cells)?;
+                    check_row(field_bytes(&value, &from, &to))?;
+                    cast(&value, &from, &to).map_err(|error| Fault::new(error.to_string()))
                 })
             }
         }
@@ -250,8 +294,12 @@ fn in_list(of: &Expr, list: &[Expr], negated: bool, scope: &Scope, at: usize) ->
     }
     Ok(Compiled::new(SqlType::Boolean, move |cells| {
         let of = of.eval(cells)?;
-        let is_equal = |item: &Compiled| !of.is_null() && item.or_null(cells).equals(&of);
-        Ok(Value::Boolean(items.iter().any(is_equal) != negated))
+        for item in &items {
+            if !of.is_null() && item.or_null(cells)?.equals(&of) {
+                return Ok(Value::Boolean(!negated));
+            }
+        }
+        Ok(Value::Boolean(negated))
     }))
 }
 
@@ -277,11 +325,19 @@ fn like(of: &Expr, pattern: &Expr, escape: Option<char>, negated: bool, scope: &
     }))
 }
 
+fn all_or_null(items: &[Compiled], cells: &Cells<'_>) -> std::result::Result<Vec<Value>, Fault> {
+    let mut values = Vec::with_capacity(items.len());
+    for item in items {
+        values.push(item.or_null(cells)?);
+    }
+    Ok(values)
+}
+
 fn array(items: &[Expr], scope: &Scope, at: usize) -> Result<Compiled> {
     let items = coercion::unified(items, scope, at)?;
     let item_type = items.first().map_or(SqlType::Varchar, Compiled::type_or_text);
     Ok(Compiled::new(SqlType::Array(Box::new(item_type)), move |cells| {
-        Ok(Value::Array(items.iter().map(|item| item.or_null(cells)).collect()))
+        Ok(Value::Array(all_or_null(&items, cells)?))
     }))
 }
 
@@ -298,7 +354,7 @@ fn map(entries: &[(Expr, Expr)], scope: &Scope, at: usize) -> Result<Compiled> {
             let key = key.eval(cells)?;
             // Of equal keys, the last counts.
             entries.retain(|(other, _)| *other != key);
-            entries.push((key, value.or_null(cells)));
+            entries.push((key, value.or_null(cells)?));
         }
         Ok(Value::Map(entries))
     }))
@@ -314,7 +370,7 @@ fn structure(fields: &[(String, Expr)], scope: &Scope, at: usize) -> Result<Comp
     let values = fields.iter().map(|(_, value)| compile(value, scope)).collect::<Result<Vec<_>>>()?;
     let typed = fields.iter().zip(&values).map(|((name, _), value)| (name.clone(), value.type_or_text()));
     Ok(Compiled::new(SqlType::Struct(typed.collect()), move |cells| {
-        Ok(Value::Struct(values.iter().map(|value| value.or_null(cells)).collect()))
+        Ok(Value::Struct(all_or_null(&values, cells)?))
     }))
 }
 
@@ -447,7 +503,7 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
     let parameters = found.parameters;
     Ok(Compiled::new(found.result, move |cells| {
         // An argument that fails is null, so that functions such as IFNULL can replace it.
-        let values: Vec<Value> = compiled.iter().map(|argument| argument.or_null(cells)).collect();
+        let values = all_or_null(&compiled, cells)?;
         match function.call {
             Call::Strict(_) if values.iter().any(Value::is_null) => Ok(Value::Null),
             Call::Strict(work) | Call::Lenient(work) => work(&values),

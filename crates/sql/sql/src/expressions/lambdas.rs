@@ -1,5 +1,6 @@
 //! `TRANSFORM`, `FILTER` and `REDUCE`: functions that take lambdas.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use super::compile::{Compiled, compile, condition};
@@ -8,6 +9,7 @@ use crate::formats::json_text;
 use crate::functions::Fault;
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
+use crate::size::bytes_inside;
 use crate::types::{SqlType, Value};
 
 /// The names of these functions.
@@ -51,10 +53,7 @@ fn transform_array(collection: Compiled, body: Compiled) -> Compiled {
     let result = SqlType::Array(Box::new(body.type_or_text()));
     Compiled::new(result, move |cells| {
         let Value::Array(items) = collection.eval(cells)? else { return Ok(Value::Null) };
-        let item = |item: &Value| {
-            let locals = [cells.locals, std::slice::from_ref(item)].concat();
-            body.eval(&Cells { locals: &locals, ..*cells })
-        };
+        let item = |item: &Value| body.apply(cells, std::slice::from_ref(item));
         Ok(Value::Array(items.iter().map(item).collect::<std::result::Result<_, Fault>>()?))
     })
 }
@@ -65,9 +64,8 @@ fn transform_map(collection: Compiled, key: Compiled, value: Compiled) -> Compil
     Compiled::new(result, move |cells| {
         let Value::Map(entries) = collection.eval(cells)? else { return Ok(Value::Null) };
         let entry = |(old_key, old): &(Value, Value)| {
-            let locals = [cells.locals, &[old_key.clone(), old.clone()][..]].concat();
-            let cells = Cells { locals: &locals, ..*cells };
-            Ok((key.eval(&cells)?, value.eval(&cells)?))
+            let entry = [old_key.clone(), old.clone()];
+            Ok((key.apply(cells, &entry)?, value.apply(cells, &entry)?))
         };
         let entries = entries.iter().map(entry).collect::<std::result::Result<Vec<_>, Fault>>()?;
         let mut keys = BTreeSet::new();
@@ -84,10 +82,7 @@ fn transform_map(collection: Compiled, key: Compiled, value: Compiled) -> Compil
 fn filter(collection: Compiled, condition: Compiled) -> Compiled {
     let result = collection.type_or_text();
     Compiled::new(result, move |cells| {
-        let holds = |items: &[Value]| {
-            let locals = [cells.locals, items].concat();
-            condition.holds(&Cells { locals: &locals, ..*cells })
-        };
+        let holds = |items: &[Value]| Ok(condition.apply(cells, items)? == Value::Boolean(true));
         // If the condition fails for one entry, the whole call fails.
         Ok(match collection.eval(cells)? {
             Value::Array(items) => Value::Array(kept(items, |item| holds(std::slice::from_ref(item)))?),
@@ -108,9 +103,11 @@ fn reduce(collection: Compiled, start: Compiled, step: Compiled) -> Compiled {
             Value::Map(entries) => entries.into_iter().map(|(key, value)| vec![key, value]).collect(),
             _ => return Ok(state),
         };
-        for group in groups {
-            let locals = [cells.locals, &[state][..], group.as_slice()].concat();
-            state = step.eval(&Cells { locals: &locals, ..*cells })?;
+        for mut group in groups {
+            // Each state replaces the one before, so they do not add up.
+            let held = Cell::new(cells.held.map_or(0, Cell::get) + bytes_inside(&state));
+            group.insert(0, state);
+            state = step.apply(&Cells { held: Some(&held), ..*cells }, &group)?;
         }
         Ok(state)
     })

@@ -3,6 +3,7 @@
 use super::{Cells, Scope, compile};
 use crate::formats::json_text;
 use crate::parser::parse_expression;
+use crate::size::TOO_LARGE;
 
 /// The value of an expression without columns as JSON, or its error.
 fn outcome(text: &str) -> String {
@@ -41,4 +42,51 @@ fn distance_of_near_places_keeps_its_digits() {
 #[test]
 fn map_has_each_key_once() {
     assert_eq!(outcome("MAP('a' := 1, 'b' := 2, LCASE('A') := 3)"), r#"{"b":2,"a":3}"#);
+}
+
+/// `outcome` with a text `s` of 60,000 letters.
+fn outcome_with_text(expression: &str) -> String {
+    outcome(&format!("TRANSFORM(ARRAY[LPAD('', 60000, 'x')], s => {expression})[1]"))
+}
+
+#[test]
+fn values_past_the_limits_are_faults() {
+    let fields: Vec<String> = (0..100).map(|number| format!("f{number} INT")).collect();
+    let large = "TRANSFORM(GENERATE_SERIES(1, 500), n => s)";
+    for expression in [
+        "LEN(REPLACE(s, 'x', s))",
+        "IFNULL(REPLACE(s, '', s), 'hidden')",
+        "'a' IN (REPLACE(s, 'x', s))",
+        "REGEXP_REPLACE(s, 'x', s)",
+        "REGEXP_REPLACE(s, '.+', REPLACE(s, 'x', '$0'))",
+        "ARRAY_JOIN(GENERATE_SERIES(1, 60000), s)",
+        "SPLIT(ARRAY_JOIN(GENERATE_SERIES(1, 200), s), '')",
+        "TRANSFORM(GENERATE_SERIES(1, 60000), n => s)",
+        "TRANSFORM(GENERATE_SERIES(1, 60000), n => GENERATE_SERIES(1, 60000))",
+        "REDUCE(GENERATE_SERIES(1, 40), s, (t, n) => t + t)",
+        "REDUCE(GENERATE_SERIES(1, 40), ARRAY[s], (t, n) => ARRAY_CONCAT(t, t))",
+        &format!("ARRAY_LENGTH(ARRAY_EXCEPT({large}, ARRAY_EXCEPT({large}, {large})))"),
+        &format!("CONCAT_WS(s{})", ", 'a'".repeat(400)),
+        &format!("TRANSFORM(GENERATE_SERIES(1, 60000), n => STRUCT({} := n))", "a".repeat(60000)),
+        &format!(
+            "CAST(TRANSFORM(GENERATE_SERIES(1, 20000), n => STRUCT(a := n)) AS ARRAY<STRUCT<{}>>)",
+            fields.join(", ")
+        ),
+    ] {
+        let outcome = outcome_with_text(expression);
+        assert!(outcome == TOO_LARGE, "{expression:.100}: {outcome:.100}");
+    }
+}
+
+#[test]
+fn values_that_are_no_longer_in_use_do_not_count() {
+    for (expression, expected) in [
+        ("LEN(REDUCE(GENERATE_SERIES(1, 2000), s, (t, n) => t + 'x'))", "62000"),
+        ("ARRAY_LENGTH(FILTER(GENERATE_SERIES(1, 2000), n => s + s <> s))", "2000"),
+        ("ARRAY_LENGTH(GENERATE_SERIES(1, 1048576))", "1048576"),
+        ("LEN(REPLACE(s + 'y', 'y', s))", "120000"),
+        ("LEN(REGEXP_REPLACE(s + 'y', '(y)', s + '$1'))", "120001"),
+    ] {
+        assert_eq!(outcome_with_text(expression), expected, "{expression}");
+    }
 }

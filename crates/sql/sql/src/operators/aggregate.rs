@@ -3,11 +3,15 @@
 use super::distinct::GroupValues;
 use super::{Context, Failure, Key, Operator, Row, Windows};
 use crate::functions;
+use crate::size::{bytes_inside, bytes_of, check_row};
 use crate::state::{StoreId, Stored, key_behind};
 use crate::types::{SqlType, Value};
 
 /// How many closed sessions the search for open ones skips: an open session may have grown around them.
 const CLOSED_SESSIONS_PASSED: usize = 8;
+
+/// A state takes long to measure, and a list of 1,000 smaller arguments is far from the limit.
+const MEASURED_FROM_BYTES: usize = 16 << 10;
 
 /// An aggregate function, with the range of its arguments in the columns of the rows.
 #[derive(Debug, Clone)]
@@ -34,6 +38,9 @@ impl Column {
     pub fn step(&self, step: functions::Step, state: &mut Value, arguments: &[Value]) -> Result<(), Failure> {
         *state =
             step(std::mem::replace(state, Value::Null), arguments).map_err(|fault| self.failure(&fault))?;
+        if bytes_of(arguments) >= MEASURED_FROM_BYTES {
+            check_row(bytes_inside(state)).map_err(|fault| self.failure(&fault))?;
+        }
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use super::{Context, Failure, Operator, Row};
 use crate::expressions::Compiled;
 use crate::functions::{Fault, TableFunction};
+use crate::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
 use crate::types::Value;
 
 /// Appends a column for each function. The row is repeated for each value of the longest result.
@@ -29,26 +30,41 @@ impl TableCall {
     }
 }
 
-impl Operator for FlatMap {
-    fn on_row(&self, context: &mut Context<'_>, _: usize, row: Row) -> Result<(), Failure> {
-        let Some(values) = &row.new else { return Ok(()) };
-        let mut columns = Vec::with_capacity(self.calls.len());
+impl FlatMap {
+    /// The rows for one row, or the message that says why it is skipped.
+    pub(crate) fn rows(&self, mut row: Row) -> Result<impl Iterator<Item = Row> + use<>, String> {
+        let values = row.new.take();
+        let (mut columns, mut bytes) = (Vec::with_capacity(self.calls.len()), 0);
         for call in &self.calls {
-            match call.rows(&row, values) {
-                Ok(rows) => columns.push(rows.into_iter()),
-                Err(fault) => {
-                    context.problem(format!("a row is skipped: {} fails: {fault}", call.text));
-                    return Ok(());
-                }
+            let Some(values) = &values else { break };
+            let skipped = |fault| format!("a row is skipped: {} fails: {fault}", call.text);
+            let rows = call.rows(&row, values).map_err(skipped)?;
+            bytes += bytes_of(&rows);
+            if bytes > EXPLODED_BYTES_MAX {
+                return Err(skipped(Fault::new(TOO_LARGE)));
             }
+            columns.push(rows.into_iter());
         }
         let length = columns.iter().map(ExactSizeIterator::len).max().unwrap_or(0);
-        for _ in 0..length {
+        let values = values.unwrap_or_default();
+        Ok((0..length).map(move |_| {
             let next = columns.iter_mut().map(|column| column.next().unwrap_or(Value::Null));
-            let new = values.iter().cloned().chain(next).collect();
-            context.out.push(Row { new: Some(new), ..row.clone() });
+            Row { new: Some(values.iter().cloned().chain(next).collect()), ..row.clone() }
+        }))
+    }
+}
+
+impl Operator for FlatMap {
+    fn on_row(&self, context: &mut Context<'_>, _: usize, row: Row) -> Result<(), Failure> {
+        match self.rows(row) {
+            Ok(rows) => context.out.extend(rows),
+            Err(message) => context.problem(message),
         }
         Ok(())
+    }
+
+    fn as_flat_map(&self) -> Option<&FlatMap> {
+        Some(self)
     }
 
     fn describe(&self) -> String {

@@ -13,6 +13,7 @@
 
 use super::{Context, Failure, Key, Operator, Row};
 use crate::expressions::Compiled;
+use crate::functions::Fault;
 use crate::state::codec::write_values;
 use crate::state::{State, StoreId, Stored, key_behind};
 use crate::types::Value;
@@ -108,13 +109,13 @@ pub(crate) struct Subscribe {
 impl Subscribe {
     fn evaluated(&self, context: &mut Context<'_>, row: &Row, values: &[Value]) -> (Value, Vec<Value>) {
         let cells = row.cells(values);
-        let mut value = |column: &Compiled| {
-            column.eval(&cells).unwrap_or_else(|fault| {
+        let mut value = |result: Result<Value, Fault>| {
+            result.unwrap_or_else(|fault| {
                 context.problem(format!("{} is null: {fault}", self.text));
                 Value::Null
             })
         };
-        (value(&self.foreign_key), self.columns.iter().map(value).collect())
+        (value(self.foreign_key.eval(&cells)), Compiled::eval_row(&self.columns, cells).map(value).collect())
     }
 
     /// The requests to the old and to the new foreign key. A key is `None` if there is no row, and null if the row has none.

@@ -117,6 +117,7 @@ impl Row {
             partition: self.partition,
             offset: self.offset,
             locals: &[],
+            held: None,
         }
     }
 }
@@ -211,6 +212,11 @@ pub struct Failure(pub String);
 pub trait Operator: fmt::Debug + Send + Sync {
     /// Handles a row from one of its inputs.
     fn on_row(&self, context: &mut Context<'_>, input: usize, row: Row) -> Result<(), Failure>;
+
+    /// For table functions, whose rows a task takes one at a time: each has a copy of the whole input row.
+    fn as_flat_map(&self) -> Option<&FlatMap> {
+        None
+    }
 
     /// Whether it holds rows back until their windows close.
     fn holds_rows(&self) -> bool {

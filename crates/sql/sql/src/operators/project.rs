@@ -2,6 +2,7 @@
 
 use super::{Context, Failure, Operator, Row};
 use crate::expressions::{Compiled, Slot};
+use crate::functions::Fault;
 use crate::types::Value;
 
 /// Computes new value columns; the key stays.
@@ -16,14 +17,14 @@ impl Project {
         if self.is_whole_row(values.len()) {
             return values;
         }
-        let cells = row.cells(&values);
-        let column = |(name, column): &(String, Compiled)| {
-            column.eval(&cells).unwrap_or_else(|fault| {
+        let results = Compiled::eval_row(self.columns.iter().map(|(_, column)| column), row.cells(&values));
+        let column = |((name, _), result): (&(String, Compiled), Result<Value, Fault>)| {
+            result.unwrap_or_else(|fault| {
                 context.problem(format!("column {name} is null: {fault}"));
                 Value::Null
             })
         };
-        self.columns.iter().map(column).collect()
+        self.columns.iter().zip(results).map(column).collect()
     }
 
     /// Whether the result has the columns of a row as they are.

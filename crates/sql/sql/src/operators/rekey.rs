@@ -2,6 +2,7 @@
 
 use super::{Context, Failure, Key, Operator, Row};
 use crate::expressions::{Compiled, Slot};
+use crate::functions::Fault;
 use crate::types::Value;
 
 /// Computes a new key, and the value columns that the next operators need.
@@ -61,13 +62,13 @@ impl Rekey {
         out: &mut Vec<Value>,
     ) {
         let cells = row.cells(values);
-        let value = |column: &Compiled| {
-            column.eval(&cells).unwrap_or_else(|fault| {
+        let value = |result: Result<Value, Fault>| {
+            result.unwrap_or_else(|fault| {
                 context.problem(format!("{} is null: {fault}", self.text));
                 Value::Null
             })
         };
-        out.extend(columns.iter().map(value));
+        out.extend(Compiled::eval_row(columns, cells).map(value));
     }
 }
 

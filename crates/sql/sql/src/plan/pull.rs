@@ -1,22 +1,23 @@
 //! Pull queries: `SELECT` without `EMIT`, which reads one stream or table and ends.
 
-use std::sync::Arc;
+use std::sync::{Arc};
 
+use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, slot_of};
+use crate::formats::{Column};
+use crate::functions::{Fault};
+use crate::operators::{AggregateColumn, Row, Windows};
+use crate::parser::{Result, StatementError};
+use crate::parser::ast::{Direction, Query, SourceKind};
+use crate::parser::expression::{Expr, ExprKind};
+use crate::predictions::{Predictor, bind};
+use crate::types::{SqlType, Value};
+use super::{Catalogue, Source, TimeRange};
 use super::grouping::{Grouped, Grouping, is_grouped};
 use super::keys::{has_one_key, keys_of};
 use super::projection::{Item, Projection, item_at, qualified, with_resolved_groups, without_aliases};
-use super::search::Search;
+use super::search::{Search};
 use super::select::{refuse_without_group, skip_unused_columns, where_condition};
-use super::table_functions::has_table_function;
-use super::{Catalogue, Source, TimeRange};
-use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, slot_of};
-use crate::formats::Column;
-use crate::operators::{AggregateColumn, Row, Windows};
-use crate::parser::ast::{Direction, Query, SourceKind};
-use crate::parser::expression::{Expr, ExprKind};
-use crate::parser::{Result, StatementError};
-use crate::predictions::{Predictor, bind};
-use crate::types::{SqlType, Value};
+use super::table_functions::{has_table_function};
 
 /// The aggregate functions whose result is the same for all orders of the rows.
 const UNORDERED: [&str; 7] = ["COUNT", "COUNT_DISTINCT", "SUM", "SUM_LIST", "AVG", "MIN", "MAX"];
@@ -63,19 +64,29 @@ pub struct Groups {
     columns: Vec<Compiled>,
 }
 
-fn evaluate(filter: Option<&Compiled>, columns: &[Compiled], cells: &Cells<'_>) -> Option<Vec<Value>> {
-    if filter.is_some_and(|filter| !filter.holds(cells).unwrap_or(false)) {
-        return None;
+/// The columns of a row; none if the condition is not true. Only a value that is too large is an error.
+type Selected = std::result::Result<Option<Vec<Value>>, Fault>;
+
+fn evaluate(filter: Option<&Compiled>, columns: &[Compiled], cells: &Cells<'_>) -> Selected {
+    if let Some(filter) = filter
+        && filter.eval(cells).or_else(Fault::into_null)? != Value::Boolean(true)
+    {
+        return Ok(None);
     }
-    Some(columns.iter().map(|column| column.eval(cells).unwrap_or(Value::Null)).collect())
+    let mut values = Vec::with_capacity(columns.len());
+    for value in Compiled::eval_row(columns, *cells) {
+        values.push(value.or_else(Fault::into_null)?);
+    }
+    Ok(Some(values))
 }
 
 impl Pull {
     /// The inputs of a row, if the condition is true.
-    pub fn select(&self, row: &Row) -> Option<Vec<Value>> {
-        let cells = row.cells(row.new.as_ref()?);
+    pub(crate) fn select(&self, row: &Row) -> Selected {
+        let Some(values) = &row.new else { return Ok(None) };
+        let cells = row.cells(values);
         let values = evaluate(self.filter.as_ref(), &self.inputs, &cells)?;
-        self.search.as_ref().is_none_or(|search| search.admits(&values, &cells)).then_some(values)
+        Ok(values.filter(|values| self.search.as_ref().is_none_or(|search| search.admits(values, &cells))))
     }
 
     /// The time as of which a table is read, if not now. Its current rows would lack all that have changed since.
@@ -107,7 +118,7 @@ impl Pull {
 
 impl Groups {
     /// The columns of a group, if `HAVING` is true.
-    pub fn select(&self, cells: &Cells<'_>) -> Option<Vec<Value>> {
+    pub(crate) fn select(&self, cells: &Cells<'_>) -> Selected {
         evaluate(self.having.as_ref(), &self.columns, cells)
     }
 }

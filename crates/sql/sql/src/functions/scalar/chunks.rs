@@ -6,6 +6,7 @@
 use unicode_segmentation::UnicodeSegmentation as _;
 
 use super::super::{Call, Fault, Function};
+use crate::size::array_of_texts;
 use crate::types::Value;
 
 /// How good a place is for the end of a chunk, the worst first.
@@ -140,7 +141,7 @@ fn text_chunks(values: &[Value]) -> Result<Value, Fault> {
     let overlap =
         overlap.ok_or_else(|| Fault::new("the overlap of chunks must be from 0 to half their size"))?;
     let chunks = chunks(values[0].as_text().unwrap_or_default(), size, overlap);
-    Ok(Value::Array(chunks.into_iter().map(Value::text).collect()))
+    array_of_texts(chunks)
 }
 
 pub(super) const ALL: &[Function] = &[Function {

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use super::super::{Call, Fault, Function};
+use crate::size::joined;
 use crate::types::{SqlType, Value, cast};
 
 fn items(value: &Value) -> &[Value] {
@@ -173,7 +174,7 @@ pub(super) const ALL: &[Function] = &[
                 Err(error) => Err(Fault::new(error.to_string())),
             };
             let texts = items.iter().map(text).collect::<Result<Vec<_>, _>>()?;
-            Ok(Value::text(texts.join(delimiter)))
+            joined(&texts.iter().map(String::as_str).collect::<Vec<_>>(), delimiter)
         }),
     },
     Function {

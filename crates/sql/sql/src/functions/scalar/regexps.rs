@@ -3,7 +3,11 @@
 use ottla_java::regex::{JavaMatch, JavaRegex, JavaRegexError, Replacement, UnknownGroup};
 
 use super::super::{Call, Fault, Function};
+use crate::size::{TEXT_BYTES_MAX, array_of, array_of_texts, check_row, check_text};
 use crate::types::Value;
+
+/// The parser needs a hundred times the size of a pattern.
+const PATTERN_BYTES_MAX: usize = 1 << 20;
 
 fn text(value: &Value) -> &str {
     value.as_text().unwrap_or_default()
@@ -11,6 +15,9 @@ fn text(value: &Value) -> &str {
 
 fn regex(value: &Value) -> Result<JavaRegex, Fault> {
     let pattern = text(value);
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return Err(Fault::new(format!("a pattern may have {PATTERN_BYTES_MAX} bytes")));
+    }
     JavaRegex::new(pattern)
         .map_err(|error| Fault::new(format!("'{pattern}' is not a valid pattern: {error}")))
 }
@@ -28,13 +35,14 @@ fn group(values: &[Value], regex: &JavaRegex) -> Result<Option<usize>, Fault> {
 
 /// The parts between matches. A pattern that matches the empty text splits between all characters: then, as in Java, there are no empty
 /// parts at the start and the end.
-fn split(all: &str, regex: &JavaRegex) -> Result<Vec<Value>, Fault> {
+fn split(all: &str, regex: &JavaRegex) -> Result<Value, Fault> {
     let matches_empty = regex.is_match("").map_err(failed)?;
     let (mut parts, mut start) = (Vec::new(), 0);
     for found in regex.matches(all) {
         let found = found.map_err(failed)?;
         if !(matches_empty && found.end() == 0) {
             parts.push(&all[start..found.start()]);
+            check_row(parts.len() * size_of::<Value>())?;
             start = found.end();
         }
     }
@@ -42,7 +50,25 @@ fn split(all: &str, regex: &JavaRegex) -> Result<Vec<Value>, Fault> {
     while matches_empty && parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
         parts.pop();
     }
-    Ok(parts.into_iter().map(Value::text).collect())
+    array_of_texts(parts)
+}
+
+/// Checks the length of a text with all matches replaced. Each `$` counts as the longest group, which a lookahead makes longer
+/// than the match.
+fn check_replaced(all: &str, regex: &JavaRegex, replacement: &str) -> Result<(), Fault> {
+    let references = replacement.matches('$').count();
+    let replaced = |longest: usize| replacement.len() + references * longest;
+    if (all.len() + 1).saturating_mul(replaced(all.len()) + 1) <= TEXT_BYTES_MAX {
+        return Ok(());
+    }
+    let mut bytes = 0;
+    for found in regex.matches(all) {
+        let found = found.map_err(failed)?;
+        let groups = (0..=regex.groups()).filter_map(|group| found.group(group));
+        bytes += replaced(groups.map(str::len).max().unwrap_or(0));
+        check_text(bytes)?;
+    }
+    Ok(())
 }
 
 pub(super) const ALL: &[Function] = &[
@@ -74,10 +100,9 @@ pub(super) const ALL: &[Function] = &[
             let regex = regex(&values[0])?;
             let Some(group) = group(values, &regex)? else { return Ok(Value::Null) };
             let part = |found: Result<JavaMatch<'_>, JavaRegexError>| {
-                found.map(|found| found.group(group).map_or(Value::Null, Value::text))
+                found.map(|found| found.group(group).map_or(Value::Null, Value::text)).map_err(failed)
             };
-            let parts = regex.matches(text(&values[1])).map(part).collect::<Result<_, _>>();
-            parts.map(Value::Array).map_err(failed)
+            array_of(regex.matches(text(&values[1])).map(part))
         }),
     },
     Function {
@@ -93,6 +118,7 @@ pub(super) const ALL: &[Function] = &[
             let regex = regex(&values[1])?;
             let replacement =
                 Replacement::new(text(&values[2]), &regex, UnknownGroup::Refused).map_err(failed)?;
+            check_replaced(text(&values[0]), &regex, text(&values[2]))?;
             regex.replace_all(text(&values[0]), &replacement).map(Value::text).map_err(failed)
         }),
     },
@@ -106,6 +132,6 @@ pub(super) const ALL: &[Function] = &[
             ("REGEXP_SPLIT_TO_ARRAY('abc', '')", "[\"a\",\"b\",\"c\"]"),
             ("REGEXP_SPLIT_TO_ARRAY('axbc', 'x*')", "[\"a\",\"\",\"b\",\"c\"]"),
         ],
-        call: Call::Strict(|values| split(text(&values[0]), &regex(&values[1])?).map(Value::Array)),
+        call: Call::Strict(|values| split(text(&values[0]), &regex(&values[1])?)),
     },
 ];

@@ -1,6 +1,7 @@
 //! Functions of text.
 
 use super::super::{Call, Fault, Function};
+use crate::size::{array_of_texts, check_text, joined};
 use crate::types::{SqlType, Value};
 
 fn text(value: &Value) -> &str {
@@ -110,7 +111,7 @@ pub(super) const ALL: &[Function] = &[
             let all = bytes_as_text(values, |values| {
                 let Some(separator) = values[0].as_text() else { return Ok(Value::Null) };
                 let parts: Vec<&str> = values[1..].iter().filter_map(Value::as_text).collect();
-                Ok(Value::text(parts.join(separator)))
+                joined(&parts, separator)
             })?;
             Ok(of_type(all, &types[0]))
         }),
@@ -147,7 +148,11 @@ pub(super) const ALL: &[Function] = &[
         signatures: &["(VARCHAR, VARCHAR, VARCHAR) VARCHAR"],
         examples: &[("REPLACE('a-b-c', '-', '+')", "\"a+b+c\"")],
         call: Call::Strict(|values| {
-            Ok(Value::text(text(&values[0]).replace(text(&values[1]), text(&values[2]))))
+            let [all, old, new] = [0, 1, 2].map(|index| text(&values[index]));
+            if new.len() > old.len() {
+                check_text(all.len() + all.matches(old).count() * (new.len() - old.len()))?;
+            }
+            Ok(Value::text(all.replace(old, new)))
         }),
     },
     Function {
@@ -231,12 +236,11 @@ pub(super) const ALL: &[Function] = &[
         call: Call::Strict(|values| {
             bytes_as_text(values, |values| {
                 let (all, delimiter) = (text(&values[0]), text(&values[1]));
-                let parts: Vec<Value> = match delimiter {
-                    _ if all.is_empty() => vec![Value::text("")],
-                    "" => all.chars().map(|character| Value::text(character.to_string())).collect(),
-                    _ => all.split(delimiter).map(Value::text).collect(),
-                };
-                Ok(Value::Array(parts))
+                match delimiter {
+                    _ if all.is_empty() => array_of_texts([""]),
+                    "" => array_of_texts(all.chars().map(String::from)),
+                    _ => array_of_texts(all.split(delimiter)),
+                }
             })
         }),
     },

@@ -1,6 +1,7 @@
 //! `CUBE_EXPLODE`
 
 use super::super::{Fault, TableFunction};
+use crate::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
 use crate::types::Value;
 
 /// The most items: each item doubles the number of rows.
@@ -18,6 +19,11 @@ pub(super) const CUBE_EXPLODE: TableFunction = TableFunction {
         let Value::Array(items) = &arguments[0] else { return Ok(Vec::new()) };
         if items.len() > ITEMS_MAX {
             return Err(Fault::new(format!("the array has {} items, {ITEMS_MAX} are allowed", items.len())));
+        }
+        // Each item is in half of the rows.
+        let rows = 1 << items.iter().filter(|item| !item.is_null()).count();
+        if bytes_of(items) * rows / 2 > EXPLODED_BYTES_MAX {
+            return Err(Fault::new(TOO_LARGE));
         }
         let choice = |chosen: usize| {
             let is_chosen = |index: usize| chosen >> (items.len() - 1 - index) & 1 == 1;
