@@ -20,7 +20,7 @@ use super::group::{Group, Rebalance};
 use super::heartbeat::leave_group;
 use super::listener::RebalanceListener;
 use super::membership::Membership;
-use super::offset_reset::OffsetReset;
+use super::offset_reset::{AutoReset, OffsetReset};
 use super::position::{Leader, Position};
 use super::subscription::{SubscriptionPattern, SubscriptionState};
 use super::{TopicPartition, events};
@@ -375,6 +375,12 @@ impl Consumer {
     /// Whether polls have passed offsets whose records compaction has removed. Markers and aborted records are no such gap.
     pub fn has_met_gap(&self) -> bool {
         self.fetcher.has_met_gap
+    }
+
+    /// The assigned partitions whose position `auto.offset.reset` has chosen since the last call. Ask after each poll to learn of
+    /// records that retention has removed before they were read. Several resets of a partition are returned as one.
+    pub fn take_auto_resets(&mut self) -> Vec<(TopicPartition, AutoReset)> {
+        self.subscription.take_auto_resets()
     }
 
     /// The position of a partition, if it is known without a request.

@@ -40,7 +40,7 @@ pub(crate) use group::random_uuid;
 pub use handle::{Consumer, ConsumerGroupMetadata, Waker};
 pub(crate) use heartbeat::call_coordinator;
 pub use listener::{Listening, RebalanceListener};
-pub use offset_reset::OffsetReset;
+pub use offset_reset::{AutoReset, OffsetReset};
 pub use records::{ConsumerRecord, ConsumerRecords, PartitionRecords};
 pub use requests::{OffsetAndTimestamp, Offsets};
 pub use subscription::SubscriptionPattern;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_record::Timestamp;
+use ottla_record::{Offset, Timestamp};
 
 /// Where to start if there is no position or it is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +15,17 @@ pub enum OffsetReset {
     ByDuration(Duration),
     /// Nowhere: return an error.
     None,
+}
+
+/// A position that `auto.offset.reset` has chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AutoReset {
+    /// The position that was out of range; `None` if the partition had no committed offset.
+    pub from: Option<Offset>,
+    /// The new position.
+    pub to: Offset,
+    /// The value of `auto.offset.reset`.
+    pub policy: OffsetReset,
 }
 
 /// The accepted values, for error messages.

@@ -3,7 +3,7 @@
 use ottla_record::{LeaderEpoch, Offset};
 use tokio::time::Instant;
 
-use super::offset_reset::OffsetReset;
+use super::offset_reset::{AutoReset, OffsetReset};
 
 /// The leader of a partition, as far as the client knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,6 +59,12 @@ pub(crate) struct PartitionState {
     pub(crate) preferred_replica: Option<(i32, Instant)>,
     /// No request for its position is sent before this time.
     pub(crate) retry_at: Option<Instant>,
+    /// While a reset is awaited: whether the policy has begun it, and not a seek.
+    is_auto_reset: bool,
+    /// The position before that reset.
+    reset_from: Option<Offset>,
+    /// The reset by the policy that the user has not taken yet.
+    pub(crate) auto_reset: Option<AutoReset>,
 }
 
 impl Default for PartitionState {
@@ -72,6 +78,9 @@ impl Default for PartitionState {
             log_start_offset: None,
             preferred_replica: None,
             retry_at: None,
+            is_auto_reset: false,
+            reset_from: None,
+            auto_reset: None,
         }
     }
 }
@@ -114,7 +123,23 @@ impl PartitionState {
         };
     }
 
+    /// Begins a reset because there is no position, or it is out of range.
+    pub(crate) fn reset_by_policy(&mut self, policy: OffsetReset) {
+        self.reset_from = self.position().map(|position| position.offset);
+        self.reset(policy);
+        self.is_auto_reset = true;
+    }
+
+    pub(crate) fn complete_reset(&mut self, policy: OffsetReset, to: Position) {
+        if self.is_auto_reset {
+            let from = self.auto_reset.map_or(self.reset_from, |earlier| earlier.from);
+            self.auto_reset = Some(AutoReset { from, to: to.offset, policy });
+        }
+        self.seek_unvalidated(to);
+    }
+
     pub(crate) fn reset(&mut self, to: OffsetReset) {
+        self.is_auto_reset = false;
         self.phase = PartitionPhase::AwaitingReset(to);
         self.preferred_replica = None;
         self.retry_at = None;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::TopicPartition;
 use super::error::ConsumerError;
-use super::offset_reset::OffsetReset;
+use super::offset_reset::{AutoReset, OffsetReset};
 use super::position::{Leader, PartitionPhase, PartitionState, Position};
 
 /// A regular expression in the syntax of RE2, which the brokers evaluate (KIP-848). It must match whole topic names.
@@ -325,7 +325,7 @@ impl SubscriptionState {
                     state.retry_at = None;
                     lost.push(partition.clone());
                 }
-                reset => state.reset(reset),
+                reset => state.reset_by_policy(reset),
             }
         }
         if lost.is_empty() { Ok(()) } else { Err(ConsumerError::NoOffset(lost)) }
@@ -336,8 +336,15 @@ impl SubscriptionState {
         if let Some(state) = self.assignment.get_mut(partition)
             && state.phase == PartitionPhase::AwaitingReset(asked)
         {
-            state.seek_unvalidated(to);
+            state.complete_reset(asked, to);
         }
+    }
+
+    pub(crate) fn take_auto_resets(&mut self) -> Vec<(TopicPartition, AutoReset)> {
+        let states = self.assignment.iter_mut();
+        states
+            .filter_map(|(partition, state)| state.auto_reset.take().map(|reset| (partition.clone(), reset)))
+            .collect()
     }
 
     /// Handles a new leader's response about the end of an epoch, unless the position has changed.
@@ -358,7 +365,7 @@ impl SubscriptionState {
                 return Validation::Truncated { position: asked, diverging };
             }
             Some(end) => state.seek_validated(Position { leader: asked.leader, ..end }),
-            None => state.reset(reset),
+            None => state.reset_by_policy(reset),
         }
         Validation::Done
     }

@@ -276,7 +276,7 @@ impl Fetcher {
                     return Err(ConsumerError::OutOfRange { partition, offset: position.offset });
                 }
                 tracing::info!(%partition, offset = position.offset.0, "fetch position is out of range, resetting");
-                state.reset(reset);
+                state.reset_by_policy(reset);
                 return Ok(());
             }
             code => {
