@@ -53,6 +53,11 @@ pub fn due_statuses(connectors: &Connectors, statuses: &Statuses, teller: Teller
             connector: connector(),
             status: None,
         }));
+        due.extend(known.reset_starts.keys().map(|partition| StatusRecord::Reset {
+            connector: connector(),
+            partition: partition.clone(),
+            start: None,
+        }));
         due.extend(statuses.clear_incidents(name));
         due.extend(
             known

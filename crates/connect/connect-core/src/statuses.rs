@@ -24,6 +24,8 @@ pub struct ConnectorStatuses {
     pub topics: BTreeMap<String, u32>,
     /// The warnings that last until the user clears them, by their keys.
     pub incidents: BTreeMap<String, Incident>,
+    /// For sinks: the start offset that each partition had when the user last reset its offset. Records before it are no loss.
+    pub reset_starts: BTreeMap<(String, i32), i64>,
 }
 
 impl Statuses {
@@ -55,6 +57,13 @@ impl Statuses {
                 match status {
                     Some(status) => topics.insert(topic, status.task),
                     None => topics.remove(&topic),
+                };
+            }
+            StatusRecord::Reset { connector, partition, start } => {
+                let starts = &mut self.connectors.entry(connector).or_default().reset_starts;
+                match start {
+                    Some(start) => starts.insert(partition, start),
+                    None => starts.remove(&partition),
                 };
             }
             StatusRecord::Incident { connector, key, incident } => {
@@ -104,7 +113,7 @@ impl Statuses {
     }
 
     /// What is known of a connector, even if it has no state of its own.
-    pub(crate) fn find(&self, connector: &str) -> Option<&ConnectorStatuses> {
+    pub fn find(&self, connector: &str) -> Option<&ConnectorStatuses> {
         self.connectors.get(connector)
     }
 

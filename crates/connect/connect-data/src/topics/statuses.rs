@@ -10,6 +10,7 @@ const TASK: &str = "status-task-";
 const TOPIC: &str = "status-topic-";
 const TOPIC_CONNECTOR: &str = ":connector-";
 const INCIDENT: &str = "ottla-incident-";
+const RESET: &str = "ottla-reset-";
 
 /// A record of the topic. Without a status it deletes its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +48,15 @@ pub enum StatusRecord {
         key: String,
         /// What has happened.
         incident: Option<Incident>,
+    },
+    /// `ottla-reset-T:connector-N-0`: the user has set or deleted the offset of a sink. Apache's worker ignores the record.
+    Reset {
+        /// The connector.
+        connector: String,
+        /// The topic and the partition.
+        partition: (String, i32),
+        /// The start offset of the partition at that time.
+        start: Option<i64>,
     },
 }
 
@@ -172,6 +182,9 @@ impl StatusRecord {
             Self::Connector { connector, .. } => format!("{CONNECTOR}{connector}"),
             Self::Task { connector, task, .. } => format!("{TASK}{connector}-{task}"),
             Self::Topic { topic, connector, .. } => format!("{TOPIC}{topic}{TOPIC_CONNECTOR}{connector}"),
+            Self::Reset { connector, partition: (topic, index), .. } => {
+                format!("{RESET}{topic}{TOPIC_CONNECTOR}{connector}-{index}")
+            }
             // Both names may have any character.
             Self::Incident { connector, key, .. } => {
                 let names = Value::Array(vec![connector.as_str().into(), key.as_str().into()]);
@@ -194,6 +207,7 @@ impl StatusRecord {
                 ]);
                 object([("topic", fields)])
             }
+            Self::Reset { start, .. } => object([("start", (*start)?.into())]),
             Self::Incident { incident, .. } => {
                 let Incident { task, text } = incident.as_ref()?;
                 object([("task", i64::from(*task).into()), ("text", text.as_str().into())])
@@ -229,6 +243,14 @@ impl StatusRecord {
             let incident =
                 value.as_ref().map(|value| read(value).ok_or_else(|| lacks("text"))).transpose()?;
             return Ok(Self::Incident { connector, key: name, incident });
+        }
+        if let Some(names) = key.strip_prefix(RESET) {
+            let (topic, rest) = names.split_once(TOPIC_CONNECTOR).ok_or_else(wrong_key)?;
+            let (connector, index) = task_id(rest).ok_or_else(wrong_key)?;
+            let partition = (topic.to_owned(), index.try_into().map_err(|_| wrong_key())?);
+            let start =
+                value.as_ref().map(|value| number_member(value, "start").ok_or_else(|| lacks("start")));
+            return Ok(Self::Reset { connector, partition, start: start.transpose()? });
         }
         let names = key.strip_prefix(TOPIC).and_then(|names| names.split_once(TOPIC_CONNECTOR));
         let (topic, connector) = names.ok_or_else(wrong_key)?;

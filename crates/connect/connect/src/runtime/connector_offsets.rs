@@ -2,20 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, ClientError, OffsetAndMetadata, TopicPartition};
 use ottla_connect_core::{ConnectorKind, TaskError};
-use ottla_connect_data::topics::{OffsetKey, Settings, offset_value};
+use ottla_connect_data::topics::{OffsetKey, Settings, StatusRecord, offset_value};
 use ottla_connect_data::{SourceOffset, Value};
 use ottla_record::Offset;
 use ottla_wire::{ErrorCode, KafkaString};
+use tokio::time::timeout;
 
 use super::clients::Clients;
 use super::offsets::read_offsets;
 use super::rights::{Owner, Remains, group_of};
 use super::source_writer::offsets_topic;
+use super::state::statuses;
 use super::worker::Worker;
 use ottla_client::producer::ProducerRecord;
+
+/// How long a reset waits for the start offsets of its partitions.
+const STARTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A partition with its offset, as users see them.
 type Shown = (SourceOffset, SourceOffset);
@@ -94,7 +101,7 @@ impl<'a> ConnectorOffsets<'a> {
                     first_error(altered.map_err(|error| self.in_use(&error))?.into_values())
                         .map_err(|error| self.in_use(&error))?;
                 }
-                Ok(())
+                self.note_reset(set.into_keys().chain(deleted).collect()).await
             }
         }
     }
@@ -108,13 +115,38 @@ impl<'a> ConnectorOffsets<'a> {
             }
             ConnectorKind::Sink => {
                 let group: KafkaString = group_of(self.name).into();
+                let committed = self.read().await?;
+                let partitions = committed
+                    .iter()
+                    .map(|(partition, _)| topic_partition(partition))
+                    .collect::<Result<_, _>>()?;
                 let deleted = self.admin()?.delete_groups(std::slice::from_ref(&group)).await;
                 match first_error(deleted.into_values()) {
                     Err(error) if error.code() != ErrorCode::GroupIdNotFound => Err(self.in_use(&error)),
-                    _ => Ok(()),
+                    _ => self.note_reset(partitions).await,
                 }
             }
         }
+    }
+
+    /// Notes where these partitions start now. A sink could not tell the user's reset from offsets that have expired, and would warn
+    /// of a [gap](super::gaps).
+    async fn note_reset(&self, partitions: Vec<TopicPartition>) -> Result<(), String> {
+        let asked = partitions.into_iter().map(|partition| (partition, OffsetSpec::Earliest)).collect();
+        let admin = self.admin()?;
+        // A topic that is missing or offline must not hold up the answer. At worst the sink warns.
+        let starts =
+            timeout(STARTS_TIMEOUT, admin.list_offsets(asked, IsolationLevel::ReadUncommitted)).await;
+        let mut records = Vec::new();
+        for (TopicPartition { topic, partition }, start) in starts.unwrap_or_default() {
+            if let Ok(start) = start
+                && start.offset.0 > 0
+            {
+                let (connector, partition) = (self.name.to_owned(), (topic.to_string(), partition));
+                records.push(StatusRecord::Reset { connector, partition, start: Some(start.offset.0) });
+            }
+        }
+        self.worker.statuses.write(&statuses(&records)).await
     }
 
     fn in_use(&self, error: &ClientError) -> String {

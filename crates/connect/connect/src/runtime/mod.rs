@@ -16,6 +16,7 @@ mod config;
 mod connector_offsets;
 mod dead_letters;
 mod deliveries;
+mod gaps;
 mod herder;
 mod http;
 mod java;

@@ -16,11 +16,12 @@ use ottla_connect_data::topics::Settings;
 use ottla_record::Offset;
 use ottla_wire::KafkaString;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::clients::Clients;
 use super::dead_letters::DeadLetters;
 use super::deliveries::KeptRecords;
+use super::gaps;
 use super::memory::Memory;
 use super::pipeline::{Failure, Pipeline, Refusal};
 use super::rights::group_of;
@@ -174,6 +175,9 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
             writing.is_paused = order != Order::Run;
             if writing.is_paused {
                 writing.hold().await;
+                // An offset before a marker would look like a gap once retention has removed the marker.
+                gaps::report(&task.worker, &task.id, consumer).await?;
+                writing.pass_markers(consumer);
                 writing.flush(Some(task), consumer, Sealing::Last).await?;
             }
             writing.resume();
@@ -198,6 +202,7 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
             return Err(failure);
         }
         let polled = polled.map_err(|error| consumer_error(&error))?;
+        gaps::report(&task.worker, &task.id, consumer).await?;
         if !polled.is_empty() {
             let records: Vec<ConsumerRecord<'_>> = polled.iter().collect();
             for partition in polled.partitions() {
@@ -222,7 +227,7 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
         let has_letters = writing.letters.as_ref().is_some_and(DeadLetters::has_open);
         if is_full || has_sealed || has_letters || Instant::now() >= next_flush {
             let start = Instant::now();
-            writing.pass_markers(consumer).await;
+            writing.pass_markers(consumer);
             let sealing = if is_full { Sealing::Full } else { Sealing::Tick };
             task.watched(writing.flush(Some(task), consumer, sealing)).await?;
             task.meter.note(|metrics, now| metrics.handle_commit(0, start.elapsed(), now));
@@ -340,11 +345,10 @@ impl Writing {
         }
     }
 
-    /// Notes the positions of the consumer, all of whose records were put.
-    async fn pass_markers(&mut self, consumer: &mut Consumer) {
+    /// Notes the positions of the consumer, all of whose records were put and all of whose gaps were reported.
+    fn pass_markers(&mut self, consumer: &Consumer) {
         for partition in consumer.assignment() {
-            // Without time to wait, only a position counts that the consumer knows already.
-            if let Ok(Ok(offset)) = timeout(Duration::ZERO, consumer.position(&partition)).await {
+            if let Some(offset) = consumer.known_position(&partition) {
                 let name = (ByteString::from(partition.topic.as_str()), partition.partition);
                 self.positions.read_up_to(&name, offset.0);
                 if let Some(batches) = self.sink.batches() {
