@@ -68,6 +68,11 @@ impl Arguments {
         all.saturating_sub(largest).saturating_add(added)
     }
 
+    /// The text of one argument in each row.
+    pub(super) fn texts(&self, index: usize) -> impl Iterator<Item = &str> {
+        (0..self.rows).map(move |row| self.text(index, row))
+    }
+
     /// What the matches of the second argument in the first one add.
     fn matched_bytes(&self, function: &str) -> usize {
         if function == "replace" {

@@ -5,6 +5,7 @@
 
 mod estimate;
 mod guard;
+mod parsed;
 mod window;
 
 use std::sync::Arc;
@@ -87,7 +88,11 @@ impl AnalyzerRule for SizeLimits {
             let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
             plan.map_expressions(|expr| {
                 let name = names.save(&expr);
-                let expr = expr.transform_up(|expr| Ok(guarded(expr, &schema, &account)))?;
+                let expr = expr.transform_up(|mut expr| {
+                    let has_checks = parsed::guard_operands(&mut expr);
+                    Transformed::new_transformed(expr, has_checks)
+                        .transform_data(|expr| Ok(guarded(expr, &schema, &account)))
+                })?;
                 Ok(expr.update_data(|expr| name.restore(expr)))
             })
         });

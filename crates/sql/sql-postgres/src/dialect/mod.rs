@@ -35,6 +35,9 @@ use crate::catalog::Library;
 use crate::error::Result;
 use crate::statement::{Question, refusal};
 
+/// The functions that build a tree of a whole JSON text.
+pub(crate) const JSON_TREE_FUNCTIONS: [&str; 4] = [json::TYPE, json::KEYS, json::HAS_KEY, json::CONTAINS];
+
 pub(crate) fn parse(question: &Question, library: &Library) -> Result<Statement> {
     // That parser replaces subqueries which DataFusion cannot run by null. That serves tools, but would falsify an answer.
     let mut statements = if question.is_about_catalog() {
