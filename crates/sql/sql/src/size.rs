@@ -37,6 +37,16 @@ pub(crate) fn check_row(bytes: usize) -> Result<(), Fault> {
     if bytes > ROW_BYTES_MAX { Err(Fault::new(TOO_LARGE)) } else { Ok(()) }
 }
 
+/// Checks the trees that a parser would build of these JSON texts.
+pub(crate) fn check_json(texts: &[Value]) -> Result<(), Fault> {
+    const VALUE_BYTES: usize = 64;
+    if bytes_of(texts) * VALUE_BYTES <= ROW_BYTES_MAX {
+        return Ok(());
+    }
+    let values = texts.iter().filter_map(Value::as_text).flat_map(|text| text.matches([',', '[', '{']));
+    check_row(values.count() * VALUE_BYTES)
+}
+
 /// The parts with a separator between them.
 pub(crate) fn joined(parts: &[&str], separator: &str) -> Result<Value, Fault> {
     let separators = separator.len().saturating_mul(parts.len().saturating_sub(1));

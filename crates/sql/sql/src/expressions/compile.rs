@@ -14,7 +14,7 @@ use crate::functions::{self, Call, Fault};
 use crate::parser::expression::{Expr, ExprKind, Operator};
 use crate::parser::{Result, StatementError};
 use crate::predictions;
-use crate::size::{bytes_inside, bytes_of, check_row, check_text, field_bytes};
+use crate::size::{bytes_inside, bytes_of, check_json, check_row, check_text, field_bytes};
 use crate::types::{Decimal, SqlType, Value, cast, is_castable, parse_date, parse_time, parse_timestamp};
 
 /// Computes the value of an expression for a row.
@@ -501,9 +501,13 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
     compiled =
         compiled.into_iter().zip(&found.parameters).map(|(argument, to)| argument.cast_to(to)).collect();
     let parameters = found.parameters;
+    let parses_json = name.contains("JSON") && name != "TO_JSON_STRING";
     Ok(Compiled::new(found.result, move |cells| {
         // An argument that fails is null, so that functions such as IFNULL can replace it.
         let values = all_or_null(&compiled, cells)?;
+        if parses_json {
+            check_json(&values)?;
+        }
         match function.call {
             Call::Strict(_) if values.iter().any(Value::is_null) => Ok(Value::Null),
             Call::Strict(work) | Call::Lenient(work) => work(&values),

@@ -58,6 +58,8 @@ fn values_past_the_limits_are_faults() {
         "IFNULL(REPLACE(s, '', s), 'hidden')",
         "'a' IN (REPLACE(s, 'x', s))",
         "REGEXP_REPLACE(s, 'x', s)",
+        "JSON_ARRAY_LENGTH('[' + REPLACE(s, 'x', LPAD('', 40, '1,')) + '1]')",
+        "('[' + REPLACE(s, 'x', LPAD('', 40, '1,')) + '1]') ->> 0",
         "REGEXP_REPLACE(s, '.+', REPLACE(s, 'x', '$0'))",
         "ARRAY_JOIN(GENERATE_SERIES(1, 60000), s)",
         "SPLIT(ARRAY_JOIN(GENERATE_SERIES(1, 200), s), '')",

@@ -7,6 +7,7 @@ use crate::expressions::Scope;
 use crate::formats::json_text;
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
+use crate::size::check_json;
 use crate::types::{SqlType, Value};
 
 /// Compiles the member with a name, or the item at a position. Positions count from 0, or from the end if they are negative.
@@ -46,6 +47,7 @@ fn of_json(text: Compiled, key: &Expr, as_text: bool, scope: &Scope) -> Result<C
     }
     Ok(Compiled::new(SqlType::Varchar, move |cells| {
         let (text, key) = (text.eval(cells)?, compiled.eval(cells)?);
+        check_json(std::slice::from_ref(&text))?;
         let json = text.as_text().and_then(|text| Json::parse(text, Comments::Refused).ok());
         Ok(match json.as_ref().and_then(|json| find(json, &key)) {
             None => Value::Null,
