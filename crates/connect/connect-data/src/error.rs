@@ -1,5 +1,7 @@
 //! The error of values that do not suit a schema or a format.
 
+use ottla_decimal::DecimalError;
+
 use crate::Value;
 
 /// Why a value cannot be converted: Connect's `DataException`, with its message.
@@ -14,6 +16,12 @@ impl DataError {
     /// An error with this message.
     pub fn new(message: impl Into<String>) -> Self {
         Self(message.into())
+    }
+}
+
+impl From<DecimalError> for DataError {
+    fn from(error: DecimalError) -> Self {
+        Self(error.to_string())
     }
 }
 

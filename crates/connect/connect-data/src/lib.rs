@@ -8,7 +8,6 @@
 //! Start with [`Schema`] and [`Value`].
 
 mod converter;
-mod decimal;
 mod error;
 mod hash_map;
 mod header;
@@ -26,11 +25,11 @@ pub mod vector;
 pub use bytes::Bytes;
 pub use bytestring::ByteString;
 pub use converter::{Converter, PlainConverter, converter, converter_classes, full_class};
-pub use decimal::Decimal;
 pub use error::{DataError, java_class};
 pub use hash_map::{copied_capacity, sort_as_hash_map, sort_as_hash_map_of, with_distinct_keys};
 pub use header::{header_text, parse_header};
 pub use name_uuid::name_uuid;
+pub use ottla_decimal::BigDecimal as Decimal;
 pub use recent::Recent;
 pub use record::{
     Header, Headers, Record, SchemaAndValue, SinkRecord, SourceOffset, SourceRecord, TimestampType,

@@ -15,15 +15,6 @@ use super::warnings::TopicWarnings;
 /// The version of schemas in the registry, as the cases have it.
 const VERSION: Option<i32> = Some(1);
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(text: &str) -> Vec<u8> {
-    let digits = text.as_bytes().chunks(2).map(|pair| std::str::from_utf8(pair).unwrap());
-    digits.map(|pair| u8::from_str_radix(pair, 16).unwrap()).collect()
-}
-
 /// A text in which `\\n` stands for a line break.
 fn unescape(text: &str) -> String {
     let parts = text.split("\\\\").map(|part| part.replace("\\n", "\n"));
@@ -43,7 +34,9 @@ pub(super) fn check<F: Format>(cases: &str, count: usize) {
         let setting = |key: &str| settings.iter().find_map(|set| set.strip_prefix(key)?.strip_prefix('='));
         let format = F::new(&setting).unwrap();
         let text = unescape(line("schema").unwrap_or_default());
-        let encoded = line("bytes").map(unhex).or_else(|| Some(line("text")?.as_bytes().to_vec()));
+        let encoded = line("bytes")
+            .map(|digits| hex::decode(digits).unwrap())
+            .or_else(|| Some(line("text")?.as_bytes().to_vec()));
         let parsed = match line("in") {
             None => {
                 let references = case.lines().filter_map(|line| line.strip_prefix("ref ")?.split_once(": "));
@@ -64,7 +57,7 @@ pub(super) fn check<F: Format>(cases: &str, count: usize) {
                     .expect(name);
                 let mut bytes = Vec::new();
                 format.write(&writer, schema, &input.value, &mut bytes).expect(name);
-                assert_eq!(Some(hex(&bytes)), encoded.as_deref().map(hex), "{name}");
+                assert_eq!(Some(hex::encode(&bytes)), encoded.as_deref().map(hex::encode), "{name}");
                 ParsedSchema::parse(F::TYPE, &text, &[]).unwrap()
             }
         };

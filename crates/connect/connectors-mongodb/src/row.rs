@@ -2,7 +2,7 @@
 
 #![allow(dead_code, reason = "only the sinks for tables read events, and they have features of their own")]
 
-use ottla_connect_core::transforms::extended_json::{self, Bson, Document, UUID, hex};
+use ottla_connect_core::transforms::extended_json::{self, Bson, Document, UUID};
 use ottla_connect_data::Value;
 
 use super::source::iso_time;
@@ -33,9 +33,9 @@ fn plain(value: Bson<'_>) -> Value {
         Bson::Text(text) | Bson::Symbol(text) | Bson::Decimal(text) | Bson::Code(text, _) => {
             text.into_owned().into()
         }
-        Bson::ObjectId(id) => hex(&id).into(),
+        Bson::ObjectId(id) => hex::encode(id).into(),
         Bson::Binary(UUID, bytes) if bytes.len() == 16 => {
-            [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&bytes[part])).join("-").into()
+            [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&bytes[part])).join("-").into()
         }
         Bson::Binary(_, bytes) => bytes.into(),
         Bson::Date(millis) => format!("{}.{:03}Z", iso_time(millis), millis.rem_euclid(1000)).into(),
@@ -44,7 +44,7 @@ fn plain(value: Bson<'_>) -> Value {
         }
         Bson::Regex(pattern, options) => format!("/{pattern}/{options}").into(),
         Bson::Pointer(collection, id) => {
-            Value::Map(vec![("$ref".into(), (&*collection).into()), ("$id".into(), hex(&id).into())])
+            Value::Map(vec![("$ref".into(), (&*collection).into()), ("$id".into(), hex::encode(id).into())])
         }
         Bson::MinKey => "MinKey".into(),
         Bson::MaxKey => "MaxKey".into(),

@@ -9,7 +9,7 @@ use ottla_schema::Form;
 use serde_json::{Value, json};
 
 use super::chosen_schema::ChosenSchema;
-use crate::core::content::{Content, hex};
+use crate::core::content::Content;
 use crate::core::dead_letter::origin;
 use crate::core::filter::{Filter, RawHeader};
 use crate::core::masks::Mask;
@@ -184,7 +184,7 @@ impl DecodedRecord<'_> {
             shown["headersLeftOut"] = (record.headers.len() - headers_max).into();
         }
         if let Some(key) = record.key.filter(|key| self.shows_key_bytes && key.len() <= limit / 2) {
-            shown["key"]["hex"] = hex(key).into();
+            shown["key"]["hex"] = hex::encode(key).into();
             shown["key"]["size"] = key.len().into();
         }
         if let Some(Window { start, end }) = self.window {

@@ -50,7 +50,7 @@ impl<'a> Content<'a> {
             Self::Null => String::new(),
             Self::Text(text) => text.to_owned(),
             Self::Decoded { json, .. } => json,
-            Self::Binary(bytes) => hex(bytes),
+            Self::Binary(bytes) => hex::encode(bytes),
         }
     }
 
@@ -87,7 +87,7 @@ impl<'a> Content<'a> {
             Self::Binary(bytes) => {
                 let shown = &bytes[..bytes.len().min(limit / 2)];
                 let is_cut = shown.len() < bytes.len();
-                let mut part = json!({"hex": hex(shown), "size": bytes.len(), "isCut": is_cut});
+                let mut part = json!({"hex": hex::encode(shown), "size": bytes.len(), "isCut": is_cut});
                 if let Some(number) = number(bytes) {
                     // As text, since numbers beyond 2^53 are inexact in a browser.
                     part["number"] = json!(number.to_string());
@@ -114,15 +114,6 @@ fn is_unprintable(character: char) -> bool {
 
 fn beginning(text: &str, limit: usize) -> Cow<'_, str> {
     Cow::Borrowed(&text[..text.floor_char_boundary(limit)])
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
 }
 
 /// The number in four or eight bytes, as Kafka's serializers write it.

@@ -2,6 +2,8 @@
 
 use std::str::FromStr;
 
+use ottla_json::{Dialect, Tokenizer};
+
 use super::content::{Content, is_json};
 
 /// What a hidden field has for a value.
@@ -125,12 +127,13 @@ impl Mask {
         // The path of the current field, and the length of that of each open object.
         let (mut path, mut objects) = (String::new(), Vec::new());
         let (mut at, mut copied) = (0, 0);
+        let tokens = |start: usize| Tokenizer::new(&json[start..], Dialect::Strict);
         while let Some(start) = json[at..].find(['"', '{', '}']).map(|found| at + found) {
             at = start + 1;
             match json.as_bytes()[start] {
                 b'{' => objects.push(path.len()),
                 b'}' => path.truncate(objects.pop().unwrap_or_default()),
-                _ => at = string_end(json, start),
+                _ => at = tokens(start).skip_value().map_or(json.len(), |text| start + text.len()),
             }
             let Some(value) = json[at..].trim_start().strip_prefix(':') else { continue };
             let name: String = serde_json::from_str(&json[start..at]).unwrap_or_default();
@@ -144,7 +147,7 @@ impl Mask {
             shown.push('"');
             shown.push_str(HIDDEN);
             shown.push('"');
-            at = value_end(json, value);
+            at = tokens(value).skip_unchecked().map_or(json.len(), |text| value + text.len());
             copied = at;
         }
         shown.push_str(&json[copied..]);
@@ -155,36 +158,6 @@ impl Mask {
 /// Whether a text is a JSON object or array.
 fn has_fields(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && is_json(text)
-}
-
-/// The position behind the string that begins here.
-fn string_end(json: &str, start: usize) -> usize {
-    let bytes = json.as_bytes();
-    let mut at = start + 1;
-    while at < bytes.len() && bytes[at] != b'"' {
-        at += if bytes[at] == b'\\' { 2 } else { 1 };
-    }
-    (at + 1).min(bytes.len())
-}
-
-/// The position behind a field's value: that of the comma or bracket that follows.
-fn value_end(json: &str, start: usize) -> usize {
-    let bytes = json.as_bytes();
-    let (mut at, mut depth) = (start, 0_usize);
-    while at < bytes.len() {
-        match bytes[at] {
-            b'"' => {
-                at = string_end(json, at);
-                continue;
-            }
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' | b',' if depth == 0 => break,
-            b'}' | b']' => depth -= 1,
-            _ => {}
-        }
-        at += 1;
-    }
-    at
 }
 
 #[cfg(test)]

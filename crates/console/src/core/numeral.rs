@@ -2,7 +2,8 @@
 
 use std::cmp::Ordering;
 
-use serde_json::value::RawValue;
+use ottla_decimal::Number;
+use ottla_json::{Dialect, Kind, Tokenizer};
 
 /// The maximum number of digits for a floating-point number: 0.3 may be written as 0.29999999999999999. Longer numbers are exact.
 const DOUBLE_DIGITS_MAX: usize = 17;
@@ -17,37 +18,14 @@ const ZEROS_MAX: i64 = 40;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Numeral {
     text: String,
-    is_negative: bool,
-    /// The digits without leading and trailing zeros; empty for 0.
-    digits: String,
-    /// The position of the decimal point in the digits; negative if zeros follow the point.
-    point: i64,
 }
 
 impl Numeral {
     /// Parses a JSON number.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let is_number = text.starts_with(|first: char| first == '-' || first.is_ascii_digit())
-            && serde_json::from_str::<&RawValue>(text).is_ok_and(|raw| raw.get().len() == text.len());
-        if !is_number {
-            return None;
-        }
-        let (is_negative, rest) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
-        let (mantissa, exponent) = rest.split_once(['e', 'E']).unwrap_or((rest, "0"));
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let all = format!("{whole}{fraction}");
-        let digits = all.trim_start_matches('0');
-        let zeros = all.len() - digits.len();
-        // An exponent beyond 32 bits counts as the largest one.
-        let limit = i64::from(i32::MAX);
-        let far = if exponent.starts_with('-') { -limit } else { limit };
-        let exponent = exponent.parse::<i64>().unwrap_or(far).clamp(-limit, limit);
-        Some(Self {
-            text: text.to_owned(),
-            is_negative,
-            digits: digits.trim_end_matches('0').to_owned(),
-            point: whole.len() as i64 - zeros as i64 + exponent,
-        })
+        let mut tokens = Tokenizer::new(text, Dialect::Strict);
+        let is_number = matches!(tokens.value(), Ok((Kind::Integer | Kind::Fraction, 0)));
+        (is_number && tokens.offset() == text.len()).then(|| Self { text: text.to_owned() })
     }
 
     /// The original text.
@@ -58,7 +36,9 @@ impl Numeral {
     /// Texts of which each spelling of an equal number contains at least one, unless it has an exponent.
     pub(crate) fn beginnings(&self) -> Vec<String> {
         let Some(number) = self.binary_fraction() else {
-            return vec![plain(&self.digits, self.point)];
+            let number = Number::new(&self.text);
+            let digits: String = number.digits().map(|digit| char::from(b'0' + digit)).collect();
+            return vec![plain(&digits, number.order())];
         };
         let mut texts: Vec<String> = Vec::new();
         for neighbour in [number.next_up(), number.next_down()] {
@@ -75,13 +55,10 @@ impl Numeral {
         texts
     }
 
-    fn is_whole(&self) -> bool {
-        self.digits.len() as i64 <= self.point || self.digits.is_empty()
-    }
-
     /// The number in floating point; none for integers, and for numbers with more digits than floating point needs.
     fn binary_fraction(&self) -> Option<f64> {
-        if self.is_whole() || self.digits.len() > DOUBLE_DIGITS_MAX {
+        let number = Number::new(&self.text);
+        if number.is_integer() || number.precision() > DOUBLE_DIGITS_MAX {
             return None;
         }
         self.text.parse().ok().filter(|number: &f64| number.is_normal())
@@ -94,25 +71,7 @@ impl Numeral {
         {
             return Ordering::Equal;
         }
-        let is_below_zero = |number: &Self| number.is_negative && !number.digits.is_empty();
-        let order = self.size().cmp(&other.size());
-        match (is_below_zero(self), is_below_zero(other)) {
-            (false, false) => order,
-            (true, true) => order.reverse(),
-            (is_below, _) => {
-                if is_below {
-                    Ordering::Less
-                } else {
-                    Ordering::Greater
-                }
-            }
-        }
-    }
-
-    /// A key that orders absolute values: whether the number is not 0, the position of the point, and the digits.
-    fn size(&self) -> (bool, i64, &str) {
-        let point = if self.digits.is_empty() { 0 } else { self.point };
-        (!self.digits.is_empty(), point, &self.digits)
+        Number::new(&self.text).cmp(&Number::new(&other.text))
     }
 }
 

@@ -10,7 +10,6 @@ mod data;
 mod difference;
 mod json;
 pub mod json_schema;
-pub mod members;
 pub mod protobuf;
 mod schema;
 #[cfg(test)]

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
+use ottla_decimal::Decimal;
 use ottla_schema::Json;
 
 /// The first day of Unix time, from which Parquet and SQL count.
@@ -84,12 +85,7 @@ pub enum Cell<'a> {
 impl<'a> Cell<'a> {
     /// The number `unscaled` / 10^`scale`.
     pub fn decimal(unscaled: i128, scale: u8) -> Self {
-        let scale = usize::from(scale);
-        let mut digits = format!("{:0width$}", unscaled.unsigned_abs(), width = scale + 1);
-        if scale > 0 {
-            digits.insert(digits.len() - scale, '.');
-        }
-        Self::Number(if unscaled < 0 { format!("-{digits}") } else { digits }.into())
+        Self::Number(Decimal { digits: unscaled, scale: scale.into() }.to_string().into())
     }
 
     /// The day that is this many days after 1970-01-01; `None` beyond the year 9999.

@@ -12,6 +12,7 @@ use datafusion::arrow::datatypes::{
 };
 use datafusion::arrow::error::ArrowError;
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
+use ottla_decimal::Decimal;
 use pgwire::api::Type;
 
 use crate::times::{self, DAY, Zone};
@@ -170,13 +171,7 @@ impl Cell<'_> {
             Self::Integer(value) => drop(write!(out, "{value}")),
             Self::Real(value) => write_float(out, value, 6),
             Self::Double(value) => write_float(out, value, 15),
-            Self::Decimal(digits, scale) => {
-                let scale = usize::from(scale);
-                let text = format!("{:0>1$}", digits.unsigned_abs(), scale + 1);
-                let (whole, fraction) = text.split_at(text.len() - scale);
-                let (sign, point) = (if digits < 0 { "-" } else { "" }, if scale > 0 { "." } else { "" });
-                out.extend([sign, whole, point, fraction]);
-            }
+            Self::Decimal(digits, scale) => drop(write!(out, "{}", Decimal { digits, scale: scale.into() })),
             Self::Text(text) => out.push_str(text),
             Self::Bytes(bytes) => write_hex(out, bytes),
             Self::Date(days) => times::write_date(out, i64::from(days).saturating_mul(DAY)),
@@ -192,10 +187,7 @@ impl Cell<'_> {
 }
 
 pub(crate) fn write_hex(out: &mut String, bytes: &[u8]) {
-    out.push_str("\\x");
-    for byte in bytes {
-        let _ = write!(out, "{byte:02x}");
-    }
+    out.extend(["\\x", &hex::encode(bytes)]);
 }
 
 /// Writes an array, such as `{a,"b c",NULL}`.

@@ -1,7 +1,7 @@
 //! `Cast`: changes the type of fields, or of a whole key or value.
 
 use ottla_connect_data::logical::{Logical, scale};
-use ottla_connect_data::{Decimal, Field, Kind, Schema, SchemaAndValue, Value, header_text};
+use ottla_connect_data::{DataError, Decimal, Field, Kind, Schema, SchemaAndValue, Value, header_text};
 use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
 
 use super::chain::{Change, OnPart, Part, Transform};
@@ -174,7 +174,7 @@ fn cast(schema: Option<&Schema>, value: Value, to: &Kind) -> Outcome<Value> {
         _ if *to == Kind::String => Ok(header_text(schema, &value).into()),
         Value::Bytes(bytes) => match (schema, logical) {
             (Some(schema), Some(Logical::Decimal)) => {
-                decimal_to(&Decimal::from_unscaled(bytes, scale(schema)?)?, to)
+                decimal_to(&Decimal::from_unscaled(bytes, scale(schema)?).map_err(DataError::from)?, to)
             }
             _ => Err(Failure::data("Unexpected type in Cast transformation: class [B")),
         },
@@ -221,7 +221,7 @@ fn from_float(wide: f64, narrow: f32, to: &Kind) -> Outcome<Value> {
 /// The number without its fraction, or the nearest floating-point number.
 pub(super) fn decimal_to(number: &Decimal, to: &Kind) -> Outcome<Value> {
     let text = number.to_string();
-    let unscaled = Decimal::from_unscaled(&number.unscaled(), 0)?.to_string();
+    let unscaled = [number.sign(), number.digits()].concat();
     let value = match to {
         Kind::Float32 => text.parse().ok().filter(|float: &f32| float.is_finite()).map(Value::Float32),
         Kind::Float64 => text.parse().ok().filter(|float: &f64| float.is_finite()).map(Value::Float64),

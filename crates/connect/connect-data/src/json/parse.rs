@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use ottla_json::{Dialect, HalfPairs, Kind, Problem, Tokenizer};
+
 /// Deeper values are refused, as by Jackson.
-const DEPTH_MAX: usize = 1000;
+const DEPTH_MAX: u16 = 1000;
 
 /// Objects with more members are checked for repeated names through a map.
 const FEW: usize = 16;
@@ -26,10 +28,13 @@ pub(super) type Member<'a> = (Cow<'a, str>, Json<'a>);
 
 /// What is wrong in a text, and where.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{problem} at byte {at}")]
-pub(super) struct SyntaxError {
-    problem: &'static str,
-    at: usize,
+#[error("{} at byte {}", describe(.0.problem), .0.at)]
+pub(super) struct SyntaxError(ottla_json::SyntaxError);
+
+impl From<ottla_json::SyntaxError> for SyntaxError {
+    fn from(error: ottla_json::SyntaxError) -> Self {
+        Self(error)
+    }
 }
 
 type Result<T> = std::result::Result<T, SyntaxError>;
@@ -44,261 +49,90 @@ pub(super) struct Envelope<'a> {
 /// Reads the only value of a text. Nothing but space may follow it: Jackson would silently leave out further
 /// values.
 pub(super) fn parse(text: &str) -> Result<Json<'_>> {
-    let mut parser = Parser::new(text);
-    let value = parser.value(0)?;
-    parser.end()?;
+    let mut tokens = tokenizer(text);
+    let value = read(&mut tokens, 0)?;
+    tokens.end()?;
     Ok(value)
 }
 
 /// Reads an envelope, or returns none if the text is something else.
 pub(super) fn parse_envelope(text: &str) -> Result<Option<Envelope<'_>>> {
-    let mut parser = Parser::new(text);
-    if parser.peek() != Some(b'{') {
+    let mut tokens = tokenizer(text);
+    if tokens.value()?.0 != Kind::Object {
         return parse(text).map(|_| None);
     }
     let (mut schema, mut payload) = (None, None);
-    let mut is_envelope = true;
-    parser.separated(b'}', |parser| {
-        let name = parser.name()?;
+    let (mut is_envelope, mut is_first) = (true, true);
+    while let Some(name) = tokens.key(is_first, HalfPairs::Replaced)? {
+        is_first = false;
         match &*name {
-            "schema" => schema = Some(parser.skipped()?),
-            "payload" => payload = Some(parser.value(1)?),
+            "schema" => schema = Some(tokens.skip_unchecked()?),
+            "payload" => payload = Some(read(&mut tokens, 1)?),
             _ => {
                 is_envelope = false;
-                parser.value(1)?;
+                read(&mut tokens, 1)?;
             }
         }
-        Ok(())
-    })?;
-    parser.end()?;
+    }
+    tokens.end()?;
     let both = schema.zip(payload).filter(|_| is_envelope);
     Ok(both.map(|(schema, payload)| Envelope { schema, payload }))
 }
 
-struct Parser<'a> {
-    text: &'a str,
-    at: usize,
+fn tokenizer(text: &str) -> Tokenizer<'_> {
+    Tokenizer::new(text.strip_prefix('\u{feff}').unwrap_or(text), Dialect::LeadingZeros)
 }
 
-impl<'a> Parser<'a> {
-    fn new(text: &'a str) -> Self {
-        Self { text: text.strip_prefix('\u{feff}').unwrap_or(text), at: 0 }
+fn read<'a>(tokens: &mut Tokenizer<'a>, depth: u16) -> Result<Json<'a>> {
+    if depth > DEPTH_MAX {
+        return Err(
+            ottla_json::SyntaxError { problem: Problem::TooDeep(DEPTH_MAX), at: tokens.offset() }.into()
+        );
     }
-
-    fn error<T>(&self, problem: &'static str) -> Result<T> {
-        Err(SyntaxError { problem, at: self.at })
-    }
-
-    fn byte(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
-    }
-
-    /// The next byte that is no space.
-    fn peek(&mut self) -> Option<u8> {
-        while matches!(self.byte(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
-            self.at += 1;
-        }
-        self.byte()
-    }
-
-    fn end(&mut self) -> Result<()> {
-        if self.peek().is_none() { Ok(()) } else { self.error("more text follows the value") }
-    }
-
-    fn value(&mut self, depth: usize) -> Result<Json<'a>> {
-        if depth > DEPTH_MAX {
-            return self.error("values are nested more than 1000 deep");
-        }
-        match self.peek() {
-            Some(b'{') => self.object(depth),
-            Some(b'[') => {
-                let mut elements = Vec::new();
-                self.separated(b']', |parser| {
-                    elements.push(parser.value(depth + 1)?);
-                    Ok(())
-                })?;
-                Ok(Json::Array(elements))
-            }
-            Some(b'"') => self.string().map(Json::String),
-            Some(b'-' | b'0'..=b'9') => self.number().map(Json::Number),
-            Some(_) => self.word(),
-            None => self.error("a value is missing"),
-        }
-    }
-
-    fn word(&mut self) -> Result<Json<'a>> {
-        for (word, value) in
-            [("null", Json::Null), ("true", Json::Boolean(true)), ("false", Json::Boolean(false))]
-        {
-            if self.text[self.at..].starts_with(word) {
-                self.at += word.len();
-                return Ok(value);
+    let mut value = begin(tokens)?;
+    match &mut value {
+        Json::Array(elements) => {
+            while tokens.next_item(elements.is_empty())? {
+                elements.push(read(tokens, depth + 1)?);
             }
         }
-        self.error("no value begins")
-    }
-
-    /// Reads parts between the current bracket and `last`, with commas between them.
-    fn separated(&mut self, last: u8, mut part: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
-        self.at += 1;
-        if self.peek() == Some(last) {
-            self.at += 1;
-            return Ok(());
-        }
-        loop {
-            part(self)?;
-            match self.peek() {
-                Some(b',') => self.at += 1,
-                Some(byte) if byte == last => {
-                    self.at += 1;
-                    return Ok(());
-                }
-                _ => return self.error("a comma or the closing bracket is missing"),
+        Json::Object(members) => {
+            while let Some(name) = tokens.key(members.is_empty(), HalfPairs::Replaced)? {
+                members.push((name, read(tokens, depth + 1)?));
             }
+            *members = with_distinct_names(std::mem::take(members));
         }
+        _ => {}
     }
+    Ok(value)
+}
 
-    fn object(&mut self, depth: usize) -> Result<Json<'a>> {
-        let mut members = Vec::new();
-        self.separated(b'}', |parser| {
-            let name = parser.name()?;
-            members.push((name, parser.value(depth + 1)?));
-            Ok(())
-        })?;
-        Ok(Json::Object(with_distinct_names(members)))
-    }
+/// The next value; an array or object is still empty. This keeps the stack frame of [`read`] small.
+fn begin<'a>(tokens: &mut Tokenizer<'a>) -> Result<Json<'a>> {
+    let (kind, start) = tokens.value()?;
+    Ok(match kind {
+        Kind::Null => Json::Null,
+        Kind::Boolean => Json::Boolean(tokens.since(start) == "true"),
+        Kind::Integer | Kind::Fraction => Json::Number(tokens.since(start)),
+        Kind::String => Json::String(tokens.string(HalfPairs::Replaced)?),
+        Kind::Array => Json::Array(Vec::new()),
+        Kind::Object => Json::Object(Vec::new()),
+    })
+}
 
-    fn name(&mut self) -> Result<Cow<'a, str>> {
-        if self.peek() != Some(b'"') {
-            return self.error("a name in quotes is missing");
-        }
-        let name = self.string()?;
-        if self.peek() != Some(b':') {
-            return self.error("a colon is missing");
-        }
-        self.at += 1;
-        Ok(name)
-    }
-
-    fn number(&mut self) -> Result<&'a str> {
-        let start = self.at;
-        if self.byte() == Some(b'-') {
-            self.at += 1;
-        }
-        self.digits()?;
-        if self.byte() == Some(b'.') {
-            self.at += 1;
-            self.digits()?;
-        }
-        if matches!(self.byte(), Some(b'e' | b'E')) {
-            self.at += 1;
-            if matches!(self.byte(), Some(b'+' | b'-')) {
-                self.at += 1;
-            }
-            self.digits()?;
-        }
-        Ok(&self.text[start..self.at])
-    }
-
-    fn digits(&mut self) -> Result<()> {
-        let start = self.at;
-        while matches!(self.byte(), Some(b'0'..=b'9')) {
-            self.at += 1;
-        }
-        if self.at == start { self.error("a digit is missing") } else { Ok(()) }
-    }
-
-    fn string(&mut self) -> Result<Cow<'a, str>> {
-        self.at += 1;
-        let mut start = self.at;
-        let mut unescaped = String::new();
-        loop {
-            match self.byte() {
-                Some(b'"') => break,
-                Some(b'\\') => {
-                    unescaped.push_str(&self.text[start..self.at]);
-                    self.at += 1;
-                    unescaped.push(self.escaped()?);
-                    start = self.at;
-                }
-                Some(0..b' ') => return self.error("a control character in a text is not escaped"),
-                Some(_) => self.at += 1,
-                None => return self.error("the closing quote is missing"),
-            }
-        }
-        let rest = &self.text[start..self.at];
-        self.at += 1;
-        if unescaped.is_empty() {
-            return Ok(Cow::Borrowed(rest));
-        }
-        unescaped.push_str(rest);
-        Ok(Cow::Owned(unescaped))
-    }
-
-    fn escaped(&mut self) -> Result<char> {
-        let letter = match self.byte() {
-            Some(letter @ (b'"' | b'\\' | b'/')) => char::from(letter),
-            Some(b'b') => '\u{8}',
-            Some(b'f') => '\u{c}',
-            Some(b'n') => '\n',
-            Some(b'r') => '\r',
-            Some(b't') => '\t',
-            Some(b'u') => return self.unicode(),
-            _ => return self.error("no known escape follows the backslash"),
-        };
-        self.at += 1;
-        Ok(letter)
-    }
-
-    /// The character of one `\u` escape or two. Half a pair becomes U+FFFD.
-    fn unicode(&mut self) -> Result<char> {
-        let unit = self.unit()?;
-        if (0xd800..0xdc00).contains(&unit) && self.text[self.at..].starts_with("\\u") {
-            let before = self.at;
-            self.at += 1;
-            if let Some(Ok(pair)) = char::decode_utf16([unit, self.unit()?]).next() {
-                return Ok(pair);
-            }
-            self.at = before;
-        }
-        Ok(char::from_u32(unit.into()).unwrap_or(char::REPLACEMENT_CHARACTER))
-    }
-
-    /// The letter `u` and four digits.
-    fn unit(&mut self) -> Result<u16> {
-        let digits = self.text.get(self.at + 1..self.at + 5).filter(|digits| !digits.starts_with('+'));
-        let Some(Ok(unit)) = digits.map(|digits| u16::from_str_radix(digits, 16)) else {
-            return self.error("four hexadecimal digits must follow \\u");
-        };
-        self.at += 5;
-        Ok(unit)
-    }
-
-    /// The text of a value whose brackets and quotes match; all else is unchecked.
-    fn skipped(&mut self) -> Result<&'a str> {
-        self.peek();
-        let start = self.at;
-        let mut depth = 0_usize;
-        loop {
-            match self.byte() {
-                Some(b'"') => {
-                    self.string()?;
-                }
-                Some(b'{' | b'[') => {
-                    depth += 1;
-                    self.at += 1;
-                }
-                Some(b'}' | b']') if depth > 0 => {
-                    depth -= 1;
-                    self.at += 1;
-                }
-                Some(b',' | b'}') if depth == 0 => break,
-                Some(_) => self.at += 1,
-                None => return self.error("the closing bracket is missing"),
-            }
-        }
-        Ok(&self.text[start..self.at])
-    }
+/// The words that dead letters and traces have for a problem.
+fn describe(problem: Problem) -> Cow<'static, str> {
+    Cow::Borrowed(match problem {
+        Problem::MissingValue => "a value is missing",
+        Problem::UnknownWord => "no value begins",
+        Problem::MissingKey => "a name in quotes is missing",
+        Problem::MissingColon => "a colon is missing",
+        Problem::UnclosedArray | Problem::UnclosedObject => "a comma or the closing bracket is missing",
+        Problem::UnclosedString => "the closing quote is missing",
+        Problem::ControlCharacter => "a control character in a text is not escaped",
+        Problem::UnknownEscape => "no known escape follows the backslash",
+        _ => return problem.to_string().into(),
+    })
 }
 
 fn with_distinct_names<'a>(members: Vec<Member<'a>>) -> Vec<Member<'a>> {

@@ -17,13 +17,8 @@ const CASES: usize = 29;
 /// The version of schemas in the registry, as the cases have it.
 const VERSION: Option<i32> = Some(3);
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn unhex(text: &str) -> Bytes {
-    let digits = text.as_bytes().chunks(2).map(|pair| std::str::from_utf8(pair).unwrap());
-    digits.map(|pair| u8::from_str_radix(pair, 16).unwrap()).collect()
+    hex::decode(text).unwrap().into()
 }
 
 #[test]
@@ -55,7 +50,7 @@ fn as_confluents_converter() {
                         &mut bytes,
                     )
                     .unwrap();
-                    assert_eq!(Some(&*hex(&bytes)), line("bytes"), "{name}");
+                    assert_eq!(Some(&*hex::encode(&bytes)), line("bytes"), "{name}");
                 }
                 parsed
             }
@@ -109,7 +104,7 @@ async fn schemas_are_registered_and_found_again() {
     let (_server, mut converter) = start(&[]);
     let value = row(&[("id", 7)]);
     let bytes = written(&mut converter, &value).await.unwrap().unwrap();
-    assert_eq!(hex(&bytes), "00000000010e");
+    assert_eq!(hex::encode(&bytes), "00000000010e");
     let read = converter.read("orders", |_| None, Some(&bytes)).await.unwrap();
     assert_eq!(read.value.as_struct().unwrap().get("id"), Some(&7.into()));
     assert_eq!(read.schema.unwrap().version(), Some(1));
@@ -158,7 +153,7 @@ async fn latest_version_decides_on_the_fields() {
     let mut converter =
         converter(&url, &[("auto.register.schemas", "false"), ("use.latest.version", "true")]);
     let bytes = written(&mut converter, &row(&[("id", 7), ("more", 1)])).await.unwrap().unwrap();
-    assert_eq!(hex(&bytes), "0000000001000e");
+    assert_eq!(hex::encode(&bytes), "0000000001000e");
     let missing = written(&mut converter, &row(&[("more", 1)])).await;
     assert_eq!(missing, Err(DataError::new("the field 'id' is missing").into()));
 }

@@ -120,8 +120,7 @@ impl Writer {
             (Type::Decimal(scale), Value::Bytes(bytes)) => {
                 let number = Decimal::from_unscaled(bytes, *scale)?;
                 put(1, Raw::Bytes(&number.unscaled()), out);
-                let digits = Decimal::from_unscaled(bytes, 0)?.to_string();
-                put(2, Raw::Varint(digits.trim_start_matches('-').len() as u64), out);
+                put(2, Raw::Varint(number.digits().len() as u64), out);
                 if *scale != 0 {
                     put(3, Raw::Varint(i64::from(*scale) as u64), out);
                 }

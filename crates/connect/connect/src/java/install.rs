@@ -339,9 +339,9 @@ fn checksum(folder: &Path) -> Result<String, InstallError> {
         let path = folder.join(&name);
         let mut one = Sha256::new();
         at(&path, File::open(&path).and_then(|mut file| io::copy(&mut file, &mut HashWriter(&mut one))))?;
-        all.update(format!("{}  {name}\n", hex(&one.finalize())));
+        all.update(format!("{}  {name}\n", hex::encode(one.finalize())));
     }
-    Ok(hex(&all.finalize()))
+    Ok(hex::encode(all.finalize()))
 }
 
 struct HashWriter<'a>(&'a mut Sha256);
@@ -355,10 +355,6 @@ impl io::Write for HashWriter<'_> {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn unpack_all(files: &Path, content: &Path) -> Result<(), InstallError> {

@@ -264,9 +264,7 @@ impl Digits {
     pub(super) fn of(text: &str) -> Option<Self> {
         let number = text.parse::<Decimal>().ok()?.without_trailing_zeros();
         let scale = i64::from(number.scale());
-        let shown = number.to_string();
-        let mantissa = shown.split('E').next().unwrap_or_default().trim_start_matches(['-', '0', '.']);
-        match mantissa.bytes().filter(u8::is_ascii_digit).count() as i64 {
+        match number.digits().trim_start_matches('0').len() as i64 {
             0 => Some(Self { whole: i32::MIN.into(), scale: i32::MIN.into() }),
             count => Some(Self { whole: count - scale, scale }),
         }

@@ -1,7 +1,5 @@
 //! Geometric values, which records have as well-known binary (WKB).
 
-use std::fmt::Write;
-
 /// In the type of PostGIS's extended WKB: a spatial reference system follows.
 const HAS_SRID: u32 = 0x2000_0000;
 const LINE_STRING: u32 = 2;
@@ -81,12 +79,8 @@ pub(super) fn points(wkb: &[u8]) -> Option<Vec<[f64; 2]>> {
 }
 
 /// Bytes in hexadecimal digits.
-pub fn hexadecimal(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        let _never_fails = write!(text, "{byte:02x}");
-    }
-    text
+pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
+    hex::encode(bytes)
 }
 
 #[cfg(test)]

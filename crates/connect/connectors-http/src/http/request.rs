@@ -1,7 +1,5 @@
 //! Requests made of records.
 
-use std::fmt::Write as _;
-
 use md5::{Digest as _, Md5};
 use ottla_connect_data::json::JsonConverter;
 use ottla_connect_data::{Bytes, SinkRecord, Value};
@@ -51,11 +49,7 @@ pub(super) fn idempotency_key<'a>(records: impl Iterator<Item = &'a SinkRecord>)
     if keys.len() == 1 {
         return keys.remove(0);
     }
-    let mut digits = String::with_capacity(32);
-    for byte in Md5::digest(keys.join(" ")) {
-        let _ = write!(digits, "{byte:02x}");
-    }
-    digits
+    hex::encode(Md5::digest(keys.join(" ")))
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ fn convert<'a>(schema: Option<&'a Schema>, value: &'a Value, depth: usize) -> Re
         (Value::Int32(millis), Some(Logical::Time)) => Bson::Date((*millis).into()),
         (Value::Int64(millis), Some(Logical::Timestamp)) => Bson::Date(*millis),
         (Value::Bytes(bytes), Some(Logical::Decimal)) if let Some(schema) = schema => {
-            let number = logical::scale(schema).and_then(|scale| Decimal::from_unscaled(bytes, scale));
+            let number = logical::scale(schema).and_then(|scale| Ok(Decimal::from_unscaled(bytes, scale)?));
             Bson::Decimal(number.map_err(|error| error.to_string())?.to_string().into())
         }
         (Value::Null, _) => Bson::Null,

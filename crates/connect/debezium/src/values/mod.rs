@@ -2,11 +2,11 @@
 
 pub mod schema;
 
-use std::sync::Arc;
+use std::sync::{Arc};
 
-use base64::Engine as _;
+use base64::{Engine as _};
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
-use bytes::Bytes;
+use bytes::{Bytes};
 use ottla_connect_data::{Schema, Struct, Value};
 
 use super::modes::{BinaryMode, TimeMode};
@@ -53,11 +53,8 @@ pub fn timestamp(timestamp: DateTime, digits: i32, mode: TimeMode) -> Option<Val
     })
 }
 
-pub fn hexadecimal(text: &str) -> Option<Bytes> {
-    let digit = |digit: u8| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-    let (pairs, rest) = text.as_bytes().as_chunks::<2>();
-    let bytes = pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?));
-    rest.is_empty().then(|| bytes.collect::<Option<Vec<u8>>>()).flatten().map(Bytes::from)
+pub(crate) fn hexadecimal(text: &str) -> Option<Bytes> {
+    hex::decode(text).ok().map(Bytes::from)
 }
 
 pub fn binary(bytes: Bytes, mode: BinaryMode) -> Value {

@@ -6,12 +6,12 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
 
 use indexmap::IndexMap;
+use ottla_decimal::Number;
 use ottla_schema::Json;
 
 use super::format::Format;
 use super::names::Names;
 use super::node::{ANY_KIND, Members, Node, NodeId, Property, Rule, TYPES, Values};
-use super::number::Number;
 use super::pattern::Pattern;
 use super::resolve::{Draft, Place, Resources};
 use super::tape::{Kind, Tape};
@@ -145,7 +145,8 @@ impl<'a> Compiler<'a> {
             }
         }
         if let Some(text) = self.number("multipleOf")? {
-            let divisor = Number::new(text.as_bytes()).as_divisor();
+            let number = Number::new(text);
+            let divisor = number.as_divisor().filter(|_| !text.starts_with('-') && number.precision() <= 18);
             let divisor = divisor
                 .ok_or_else(|| format!("'multipleOf' must be above 0 with at most 18 digits, not {text}"))?;
             self.rules.push(Rule::MultipleOf(divisor, text.to_owned()));
@@ -344,10 +345,7 @@ impl<'a> Compiler<'a> {
 
     fn count(&self, keyword: &str) -> Result<Option<usize>> {
         let Some(text) = self.number(keyword)? else { return Ok(None) };
-        let count = text
-            .parse::<f64>()
-            .ok()
-            .filter(|count| *count >= 0.0 && Number::new(text.as_bytes()).is_integer());
+        let count = text.parse::<f64>().ok().filter(|count| *count >= 0.0 && Number::new(text).is_integer());
         let count = count.ok_or_else(|| format!("'{keyword}' must be a whole number from 0, not {text}"))?;
         Ok(Some(count as usize))
     }

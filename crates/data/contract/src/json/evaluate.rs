@@ -1,8 +1,9 @@
 //! Applies the rules of a schema to the tokens of a record, within a budget of steps.
 
+use ottla_decimal::Number;
+
 use super::failure::{Cause, Failure};
 use super::node::{Members, Node, NodeId, Rule, Values};
-use super::number::Number;
 use super::tape::{Kind, Tape};
 
 pub(super) const STEPS_PER_BYTE: usize = 256;
@@ -76,7 +77,7 @@ impl<'a> Run<'a> {
         if node.kinds & kind as u8 == 0 {
             let is_whole = kind == Kind::Fraction
                 && node.takes_whole_fractions
-                && Number::new(self.read(at)?.as_bytes()).is_integer();
+                && Number::new(self.read(at)?).is_integer();
             if !is_whole {
                 return Err(Failure { at, cause: Cause::Type(node) });
             }
@@ -159,11 +160,11 @@ impl<'a> Run<'a> {
             (Rule::Values(values), _) => self.is_among(values, at)?,
             (Rule::Bound { limit, side, is_exclusive }, Kind::Integer | Kind::Fraction) => {
                 self.spend(limit.len() / 4, at)?;
-                let order = Number::new(self.read(at)?.as_bytes()).compare(&Number::new(limit.as_bytes()));
+                let order = Number::new(self.read(at)?).cmp(&Number::new(limit));
                 order == *side || order.is_eq() && !is_exclusive
             }
             (Rule::MultipleOf(divisor, _), Kind::Integer | Kind::Fraction) => {
-                Number::new(self.read(at)?.as_bytes()).is_multiple_of(*divisor)
+                Number::new(self.read(at)?).is_multiple_of(*divisor)
             }
             // A character has one to four bytes, so most strings need no counting.
             (Rule::Size { kind: Kind::String, min, max }, Kind::String) => {

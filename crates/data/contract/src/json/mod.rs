@@ -7,7 +7,6 @@ mod format;
 mod infer;
 mod names;
 mod node;
-mod number;
 mod pattern;
 mod resolve;
 mod tape;

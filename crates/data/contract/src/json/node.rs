@@ -2,9 +2,10 @@
 
 use std::cmp::Ordering;
 
+use ottla_decimal::Divisor;
+
 use super::format::Format;
 use super::names::Names;
-use super::number::Divisor;
 use super::pattern::Pattern;
 use super::tape::Kind;
 

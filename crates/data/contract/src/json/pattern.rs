@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
+use ottla_json::{HalfPairs, escape};
 use regex::{Regex, RegexBuilder};
-
-use super::tape::escape;
 
 /// The size of a compiled expression. The worst time for a character grows with it.
 const COMPILED_BYTES_MAX: usize = 4 << 20;
@@ -200,7 +199,8 @@ impl Atom {
                 (atom, end + 1)
             }
             'b' | 'f' | 'n' | 'r' | 't' | 'u' => {
-                let (character, length) = escape(text.as_bytes()).ok_or_else(invalid)?;
+                let (character, length) =
+                    escape(text.as_bytes(), HalfPairs::Replaced).map_err(|_| invalid())?;
                 if character == char::REPLACEMENT_CHARACTER && !after[..4].eq_ignore_ascii_case("fffd") {
                     return Err("half of a surrogate pair is not supported".to_owned());
                 }

@@ -1,7 +1,10 @@
 //! Parses JSON into one flat list of tokens that point into the text.
 
+use ottla_decimal::Number;
+pub(super) use ottla_json::Kind;
+use ottla_json::{Dialect, HalfPairs, Problem, SyntaxError, Tokenizer};
+
 use super::names::hash;
-use super::number::Number;
 use crate::NESTING_MAX;
 use crate::violation::{Violation, shortened};
 
@@ -10,21 +13,6 @@ pub(super) const KEY_SHOWN: usize = 40;
 
 /// Larger objects are sorted to find a key that is there twice.
 const SMALL_OBJECT: usize = 64;
-
-/// Each is a bit, so that a set of them is a byte.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
-pub(super) enum Kind {
-    Null = 1,
-    Boolean = 2,
-    /// A number without a fraction or an exponent.
-    Integer = 4,
-    /// Any other number, even `1.0`.
-    Fraction = 8,
-    String = 16,
-    Array = 32,
-    Object = 64,
-}
 
 /// A value or a key. The items of an array follow it; the members of an object follow it as key and value.
 #[derive(Debug, Clone, Copy)]
@@ -56,11 +44,10 @@ impl<'a> Tape<'a> {
             .map_err(|error| malformed(error.valid_up_to(), "the text is not UTF-8"))?;
         let tokens = Vec::with_capacity((payload.len() / 6).min(4096) + 4);
         let mut tape = Self { source, unescaped: String::new(), tokens };
-        let end = tape.value(0, 0)?;
-        match tape.next(end) {
-            (at, _) if at == payload.len() => Ok(tape),
-            (at, _) => Err(malformed(at, "more text follows the value")),
-        }
+        let mut json = Tokenizer::new(source, Dialect::Strict);
+        tape.value(&mut json, 0)?;
+        json.end().map_err(|error| tape.explain(error))?;
+        Ok(tape)
     }
 
     pub(super) const fn size(&self) -> usize {
@@ -141,7 +128,7 @@ impl<'a> Tape<'a> {
         let Token { kind, length, .. } = self.tokens[at];
         if matches!(kind, Kind::Integer | Kind::Fraction) {
             out.push(Kind::Integer as u8);
-            return Number::new(self.bytes(at)).write_canonical(out);
+            return Number::new(self.text(at)).write_canonical(out);
         }
         out.push(kind as u8);
         out.extend_from_slice(&length.to_le_bytes());
@@ -163,86 +150,52 @@ impl<'a> Tape<'a> {
         keys
     }
 
-    /// The place and the byte after white space; 0 at the end.
     #[inline]
-    fn next(&self, mut at: usize) -> (usize, u8) {
-        loop {
-            match self.source.as_bytes().get(at) {
-                Some(b' ' | b'\n' | b'\t' | b'\r') => at += 1,
-                byte => return (at, byte.copied().unwrap_or(0)),
-            }
-        }
-    }
-
-    #[inline]
-    fn push(&mut self, kind: Kind, start: usize, end: usize) -> usize {
+    fn push(&mut self, kind: Kind, is_unescaped: bool, start: usize, end: usize) {
         let link = self.tokens.len() as u32 + 1;
         self.tokens.push(Token {
             kind,
-            is_unescaped: false,
+            is_unescaped,
             start: start as u32,
             length: (end - start) as u32,
             link,
         });
-        end
     }
 
-    /// Parses a value, and returns the place after it.
-    #[inline]
-    fn value(&mut self, at: usize, depth: usize) -> Result<usize, Violation> {
-        let (at, byte) = self.next(at);
-        let is_word = |word: &[u8]| self.source.as_bytes()[at..].starts_with(word);
-        match byte {
-            b'"' => self.string(at + 1),
-            b'-' | b'0'..=b'9' => self.number(at),
-            b'{' | b'[' if depth == NESTING_MAX => Err(Violation::too_deep(NESTING_MAX)),
-            b'{' => self.object(at, depth + 1),
-            b'[' => self.array(at, depth + 1),
-            b't' if is_word(b"true") => Ok(self.push(Kind::Boolean, at, at + 4)),
-            b'f' if is_word(b"false") => Ok(self.push(Kind::Boolean, at, at + 5)),
-            b'n' if is_word(b"null") => Ok(self.push(Kind::Null, at, at + 4)),
-            _ => Err(self.expected(at, "a value")),
+    #[inline(always)]
+    fn value(&mut self, json: &mut Tokenizer<'_>, depth: usize) -> Result<(), Violation> {
+        let (kind, start) = json.value().map_err(|error| self.explain(error))?;
+        if kind == Kind::String {
+            return self.string(json);
+        }
+        self.push(kind, false, start, json.offset());
+        match kind {
+            Kind::Array | Kind::Object if depth == NESTING_MAX => Err(Violation::too_deep(NESTING_MAX)),
+            Kind::Array => self.array(json, depth + 1),
+            Kind::Object => self.object(json, depth + 1),
+            _ => Ok(()),
         }
     }
 
     #[inline(never)]
-    fn array(&mut self, start: usize, depth: usize) -> Result<usize, Violation> {
-        let array = self.tokens.len();
-        self.push(Kind::Array, start, start);
-        let (mut at, mut byte) = self.next(start + 1);
-        let mut length = 0;
-        while byte != b']' {
-            if length > 0 && byte != b',' {
-                return Err(self.expected(at, "',' or ']'"));
-            }
-            let end = self.value(at + usize::from(length > 0), depth)?;
-            (at, byte) = self.next(end);
+    fn array(&mut self, json: &mut Tokenizer<'_>, depth: usize) -> Result<(), Violation> {
+        let (array, mut length) = (self.tokens.len() - 1, 0);
+        while json.next_item(length == 0).map_err(|error| self.explain(error))? {
+            self.value(json, depth)?;
             length += 1;
         }
         self.close(array, length);
-        Ok(at + 1)
+        Ok(())
     }
 
     #[inline(never)]
-    fn object(&mut self, start: usize, depth: usize) -> Result<usize, Violation> {
-        let object = self.tokens.len();
-        self.push(Kind::Object, start, start);
-        let (mut at, mut byte) = self.next(start + 1);
-        let mut length = 0;
+    fn object(&mut self, json: &mut Tokenizer<'_>, depth: usize) -> Result<(), Violation> {
+        let (object, mut length) = (self.tokens.len() - 1, 0);
         // A bit for each hash, so that most keys are known to be new at once.
         let mut hashes = [0_u64; 8];
-        while byte != b'}' {
-            if length > 0 {
-                if byte != b',' {
-                    return Err(self.expected(at, "',' or '}'"));
-                }
-                (at, byte) = self.next(at + 1);
-            }
-            if byte != b'"' {
-                return Err(self.expected(at, "a key in double quotes"));
-            }
+        while json.next_key(length == 0).map_err(|error| self.explain(error))? {
             let key = self.tokens.len();
-            let end = self.string(at + 1)?;
+            self.string(json)?;
             let hash = hash(self.bytes(key));
             self.tokens[key].link = hash;
             let (word, bit) = (&mut hashes[hash as usize / 64 % 8], 1 << (hash % 64));
@@ -253,12 +206,8 @@ impl<'a> Tape<'a> {
                 }
             }
             *word |= bit;
-            (at, byte) = self.next(end);
-            if byte != b':' {
-                return Err(self.expected(at, "':'"));
-            }
-            let end = self.value(at + 1, depth)?;
-            (at, byte) = self.next(end);
+            json.colon().map_err(|error| self.explain(error))?;
+            self.value(json, depth)?;
             length += 1;
         }
         self.close(object, length);
@@ -268,7 +217,7 @@ impl<'a> Tape<'a> {
         {
             return Err(self.twice(pair[0]));
         }
-        Ok(at + 1)
+        Ok(())
     }
 
     fn close(&mut self, container: usize, length: usize) {
@@ -281,62 +230,29 @@ impl<'a> Tape<'a> {
         self.key_hash(one) == self.key_hash(other) && self.bytes(one) == self.bytes(other)
     }
 
-    #[inline]
-    fn number(&mut self, start: usize) -> Result<usize, Violation> {
-        let bytes = self.source.as_bytes();
-        let digits = |at: usize| match bytes[at..].iter().take_while(|byte| byte.is_ascii_digit()).count() {
-            0 => Err(self.expected(at, "a digit")),
-            count => Ok(at + count),
-        };
-        let first = start + usize::from(bytes[start] == b'-');
-        let whole = if bytes.get(first) == Some(&b'0') { first + 1 } else { digits(first)? };
-        let mut at = whole;
-        if bytes.get(at) == Some(&b'.') {
-            at = digits(at + 1)?;
+    #[inline(always)]
+    fn string(&mut self, json: &mut Tokenizer<'_>) -> Result<(), Violation> {
+        let (start, unescaped_start) = (json.offset(), self.unescaped.len());
+        match json.unescape(HalfPairs::Replaced, Some(&mut self.unescaped)) {
+            Ok(false) => self.push(Kind::String, false, start, json.offset() - 1),
+            Ok(true) => self.push(Kind::String, true, unescaped_start, self.unescaped.len()),
+            Err(error) => return Err(self.explain(error)),
         }
-        if matches!(bytes.get(at), Some(b'e' | b'E')) {
-            at = digits(at + 1 + usize::from(matches!(bytes.get(at + 1), Some(b'+' | b'-'))))?;
-        }
-        Ok(self.push(if at == whole { Kind::Integer } else { Kind::Fraction }, start, at))
-    }
-
-    #[inline]
-    fn string(&mut self, start: usize) -> Result<usize, Violation> {
-        let end = plain_end(self.source.as_bytes(), start);
-        if self.source.as_bytes().get(end) == Some(&b'"') {
-            return Ok(self.push(Kind::String, start, end) + 1);
-        }
-        self.escaped_string(start)
-    }
-
-    #[inline(never)]
-    fn escaped_string(&mut self, mut at: usize) -> Result<usize, Violation> {
-        let (source, start) = (self.source, self.unescaped.len());
-        loop {
-            let end = plain_end(source.as_bytes(), at);
-            self.unescaped.push_str(&source[at..end]);
-            match source.as_bytes().get(end) {
-                Some(b'"') => {
-                    let token = self.tokens.len();
-                    self.push(Kind::String, start, self.unescaped.len());
-                    self.tokens[token].is_unescaped = true;
-                    return Ok(end + 1);
-                }
-                Some(b'\\') => {
-                    let escape = escape(&source.as_bytes()[end..]);
-                    let (character, length) =
-                        escape.ok_or_else(|| malformed(end, "the escape is invalid"))?;
-                    self.unescaped.push(character);
-                    at = end + length;
-                }
-                Some(_) => return Err(malformed(end, "a control character in a string is not escaped")),
-                None => return Err(self.expected(end, "'\"'")),
-            }
-        }
+        Ok(())
     }
 
     #[cold]
-    fn expected(&self, at: usize, what: &str) -> Violation {
+    fn explain(&self, SyntaxError { problem, at }: SyntaxError) -> Violation {
+        let what = match problem {
+            Problem::MissingValue | Problem::UnknownWord => "a value",
+            Problem::MissingKey => "a key in double quotes",
+            Problem::MissingColon => "':'",
+            Problem::MissingDigit => "a digit",
+            Problem::UnclosedArray => "',' or ']'",
+            Problem::UnclosedObject => "',' or '}'",
+            Problem::UnclosedString => "'\"'",
+            _ => return malformed(at, &problem.to_string()),
+        };
         if at == self.source.len() {
             return malformed(at, &format!("the text ends where {what} should follow"));
         }
@@ -355,48 +271,4 @@ impl<'a> Tape<'a> {
 #[cold]
 fn malformed(at: usize, problem: &str) -> Violation {
     Violation::new(format_args!("not JSON at byte {at}: {problem}"))
-}
-
-/// The place of the next quote, backslash or control character, or the end. It tests eight bytes at once.
-#[inline]
-fn plain_end(bytes: &[u8], mut at: usize) -> usize {
-    const ONES: u64 = u64::MAX / 255;
-    // Sets the high bit of the first byte that is below the limit; later bytes may be wrong.
-    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES * 0x80);
-    while let Some(word) = bytes[at..].first_chunk() {
-        let word = u64::from_le_bytes(*word);
-        let found = below(word, 0x20) | below(word ^ (ONES * 0x22), 1) | below(word ^ (ONES * 0x5c), 1);
-        if found != 0 {
-            return at + found.trailing_zeros() as usize / 8;
-        }
-        at += 8;
-    }
-    at + bytes[at..].iter().take_while(|byte| !matches!(byte, b'"' | b'\\' | ..0x20)).count()
-}
-
-/// The character of the escape that the bytes begin with, and the escape's length. Half of a surrogate pair is valid JSON, and counts
-/// as the replacement character.
-pub(super) fn escape(bytes: &[u8]) -> Option<(char, usize)> {
-    let unit = |at: usize| {
-        let digits = bytes.get(at..at + 6)?.strip_prefix(b"\\u")?;
-        digits.iter().try_fold(0, |value, digit| Some(value << 4 | char::from(*digit).to_digit(16)?))
-    };
-    let character = match bytes.get(1)? {
-        byte @ (b'"' | b'\\' | b'/') => char::from(*byte),
-        b'b' => '\u{8}',
-        b'f' => '\u{c}',
-        b'n' => '\n',
-        b'r' => '\r',
-        b't' => '\t',
-        _ => {
-            let (code, length) = match (unit(0)?, unit(6)) {
-                (high @ 0xd800..0xdc00, Some(low @ 0xdc00..0xe000)) => {
-                    (0x10000 + ((high & 0x3ff) << 10 | low & 0x3ff), 12)
-                }
-                (code, _) => (code, 6),
-            };
-            return Some((char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER), length));
-        }
-    };
-    Some((character, 2))
 }

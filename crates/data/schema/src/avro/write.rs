@@ -1,9 +1,10 @@
 //! Writes the canonical text of an Avro schema: the output of Avro's Java library, by which Confluent's registry compares schemas.
 
 use indexmap::IndexMap;
+use ottla_java::json::write_string;
 
 use super::{Avro, Field, Kind, Name, Named};
-use crate::json::{Json, write_string};
+use crate::json::Json;
 
 /// The form of the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +44,7 @@ impl Writer<'_> {
         let ty = &schema.types[id];
         if let Some(named) = ty.kind.named() {
             if self.written[id] {
-                write_string(&named.name.within(enclosing), &mut self.out);
+                write_string(&mut self.out, &named.name.within(enclosing));
                 return;
             }
             self.written[id] = true;
@@ -59,11 +60,11 @@ impl Writer<'_> {
         }
         let is_bare = !matches!(ty.kind, Kind::Array(_) | Kind::Map(_)) && ty.kind.named().is_none();
         if is_bare && ty.own.is_empty() {
-            write_string(ty.kind.word(), &mut self.out);
+            write_string(&mut self.out, ty.kind.word());
             return;
         }
         self.out.push_str("{\"type\":");
-        write_string(ty.kind.word(), &mut self.out);
+        write_string(&mut self.out, ty.kind.word());
         match &ty.kind {
             Kind::Array(items) => {
                 self.key("items");
@@ -114,7 +115,7 @@ impl Writer<'_> {
         for (index, field) in fields.iter().enumerate() {
             self.comma(index);
             self.out.push_str("{\"name\":");
-            write_string(&field.name, &mut self.out);
+            write_string(&mut self.out, &field.name);
             self.key("type");
             self.schema(field.schema, namespace);
             self.text("doc", field.doc.as_deref());
@@ -165,7 +166,7 @@ impl Writer<'_> {
         self.out.push('[');
         for (index, text) in texts.iter().enumerate() {
             self.comma(index);
-            write_string(text, &mut self.out);
+            write_string(&mut self.out, text);
         }
         self.out.push(']');
     }
@@ -173,13 +174,13 @@ impl Writer<'_> {
     fn text(&mut self, key: &str, text: Option<&str>) {
         if let Some(text) = text {
             self.key(key);
-            write_string(text, &mut self.out);
+            write_string(&mut self.out, text);
         }
     }
 
     fn key(&mut self, key: &str) {
         self.out.push(',');
-        write_string(key, &mut self.out);
+        write_string(&mut self.out, key);
         self.out.push(':');
     }
 

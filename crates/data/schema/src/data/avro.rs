@@ -2,9 +2,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use ottla_decimal::{PRECISION_MAX, twos_complement};
 
 use super::binary::{AvroReader, put_avro_bytes, put_avro_long};
-use super::decimal::{SCALE_MAX, digits_of, from_digits, signed_bytes, to_digits};
+use super::decimal::{from_bytes, to_digits};
 use super::{Data, Form, InvalidData, Result, entries_of, entry, float, integer, nested};
 use crate::avro::{Avro, Field, Kind, Type};
 use crate::json::Json;
@@ -187,7 +188,7 @@ fn text(json: &Json) -> Result<&str> {
 pub(super) fn decimal_scale(ty: &Type) -> Option<u32> {
     let is_decimal = ty.own.get("logicalType").and_then(Json::as_str) == Some("decimal");
     let scale = ty.own.get("scale").map_or(Some(0), |scale| integer(scale, "a scale").ok());
-    scale.filter(|scale| is_decimal && *scale <= SCALE_MAX)
+    scale.filter(|scale| is_decimal && *scale <= PRECISION_MAX)
 }
 
 /// Reads bytes from a string of characters with the same codes. In plain JSON they are base64, or a number for a decimal.
@@ -195,7 +196,7 @@ fn bytes(json: &Json, ty: &Type, form: Form) -> Result<Vec<u8>> {
     if form == Form::Plain {
         return match (decimal_scale(ty), json) {
             (Some(scale), Json::Number(number) | Json::String(number)) => {
-                Ok(signed_bytes(to_digits(number, scale)?))
+                Ok(twos_complement::encode(to_digits(number, scale)?))
             }
             _ => STANDARD
                 .decode(text(json)?)
@@ -310,7 +311,7 @@ impl<'a> Reader<'a> {
 fn bytes_to_data<'a>(bytes: &'a [u8], ty: &Type, form: Form) -> Result<Data<'a>> {
     Ok(match (form, decimal_scale(ty)) {
         (Form::Own, _) => Data::Text(bytes.iter().map(|byte| char::from(*byte)).collect()),
-        (Form::Plain, Some(scale)) => Data::Number(from_digits(digits_of(bytes)?, scale)),
+        (Form::Plain, Some(scale)) => Data::Number(from_bytes(bytes, scale)?),
         (Form::Plain, None) => Data::Bytes(bytes),
     })
 }

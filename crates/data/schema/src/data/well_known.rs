@@ -3,9 +3,10 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use indexmap::IndexMap;
+use ottla_decimal::{PRECISION_MAX, twos_complement};
 use ottla_java::date::{civil_date, day_of};
 
-use super::decimal::{SCALE_MAX, digits_of, from_digits, signed_bytes, to_digits};
+use super::decimal::{from_bytes, to_digits};
 use super::{Form, InvalidData, Result, float, float_to_json, integer};
 use crate::json::Json;
 use crate::protobuf::{Raw, put, take};
@@ -122,7 +123,7 @@ fn put_number(name: &str, json: &Json, out: &mut Vec<u8>) -> Result<bool> {
             let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len() as u32);
             let digits = to_digits(text, scale)?;
             let precision = digits.unsigned_abs().to_string().len() as u64;
-            put(1, Raw::Bytes(&signed_bytes(digits)), out);
+            put(1, Raw::Bytes(&twos_complement::encode(digits)), out);
             put(2, Raw::Varint(precision), out);
             put(3, Raw::Varint(u64::from(scale)), out);
         }
@@ -148,9 +149,9 @@ fn plain_number(name: &str, values: &IndexMap<u32, Raw<'_>>) -> Result<Option<St
             (((hours * 60 + minutes) * 60 + seconds) * 1000 + nanos / 1_000_000).to_string()
         }
         "confluent.type.Decimal" => {
-            let scale = u32::try_from(number(3)).ok().filter(|scale| *scale <= SCALE_MAX);
+            let scale = u32::try_from(number(3)).ok().filter(|scale| *scale <= PRECISION_MAX);
             let scale = scale.ok_or_else(|| InvalidData::new("a decimal has more than 38 digits"))?;
-            from_digits(digits_of(values.get(&1).map_or(&[][..], |value| value.bytes()))?, scale)
+            from_bytes(values.get(&1).map_or(&[][..], |value| value.bytes()), scale)?
         }
         _ => return Ok(None),
     }))

@@ -1,6 +1,7 @@
 //! Checks whether a JSON Schema accepts all documents of another one, by the rules of Confluent's registry.
 
-use super::decimal::Decimal;
+use ottla_decimal::Number;
+
 use super::object;
 use super::shape::{Array, Criterion, Kind, Rest, Shape, Shapes};
 use crate::difference::{Difference, Found, Pairs, Sides, Walk, within};
@@ -225,9 +226,8 @@ impl Comparison<'_> {
         }
         match (limit(old, "multipleOf"), limit(new, "multipleOf")) {
             (None, Some(_)) => found.push(self.changed("MULTIPLE_OF_ADDED", "multipleOf")),
-            (Some(was), Some(is)) if !was.is_multiple_of(&is) => {
-                let kind =
-                    if is.is_multiple_of(&was) { "MULTIPLE_OF_EXPANDED" } else { "MULTIPLE_OF_CHANGED" };
+            (Some(was), Some(is)) if !is_multiple(was, is) => {
+                let kind = if is_multiple(is, was) { "MULTIPLE_OF_EXPANDED" } else { "MULTIPLE_OF_CHANGED" };
                 found.push(self.changed(kind, "multipleOf"));
             }
             _ => {}
@@ -255,8 +255,8 @@ impl Comparison<'_> {
     fn array(&mut self, old: (&Array, &Json), new: (&Array, &Json)) -> Vec<Difference> {
         let ((old, was), (new, is)) = (old, new);
         let mut found = self.limits(was, is, &["maxItems", "maxContains"], &["minItems"]);
-        let contains = |array: &Array, json: &Json| {
-            array.contains_min.map(Decimal::new).or_else(|| limit(json, "minContains"))
+        let contains = |array: &Array, json| {
+            array.contains_min.map(Number::new).or_else(|| limit(json, "minContains"))
         };
         match (contains(old, was), contains(new, is)) {
             (None, Some(_)) => found.push(self.changed("MIN_CONTAINS_ADDED", "minContains")),
@@ -336,13 +336,17 @@ impl Array {
     }
 }
 
-fn limit(json: &Json, keyword: &str) -> Option<Decimal> {
+fn is_multiple(number: Number<'_>, divisor: Number<'_>) -> bool {
+    divisor.as_divisor().map_or_else(|| number == divisor, |divisor| number.is_multiple_of(divisor))
+}
+
+fn limit<'a>(json: &'a Json, keyword: &str) -> Option<Number<'a>> {
     match json.get(keyword)? {
-        Json::Number(text) => Some(Decimal::new(text)),
+        Json::Number(text) => Some(Number::new(text)),
         // Draft 4 writes `exclusiveMaximum: true` beside `maximum`.
         Json::Bool(true) => {
             match json.get(if keyword.ends_with("Maximum") { "maximum" } else { "minimum" })? {
-                Json::Number(text) => Some(Decimal::new(text)),
+                Json::Number(text) => Some(Number::new(text)),
                 _ => None,
             }
         }

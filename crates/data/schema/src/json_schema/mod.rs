@@ -1,7 +1,6 @@
 //! JSON Schemas of draft 4 to 2020-12: parses, writes and compares them as Confluent's registry does.
 
 mod compare;
-mod decimal;
 mod object;
 mod resolve;
 mod shape;

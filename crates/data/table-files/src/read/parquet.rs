@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
+use ottla_decimal::twos_complement;
 use ottla_schema::{Comments, Json};
 use parquet::basic::{Compression, ConvertedType, LogicalType, TimeType, TimeUnit, TimestampType};
 use parquet::data_type::Decimal;
@@ -166,9 +167,7 @@ fn float(text: String, options: &ReadOptions) -> Result<Json, String> {
 }
 
 fn decimal(value: &Decimal) -> Option<Cell<'static>> {
-    let sign = if *value.data().first()? >= 0x80 { -1 } else { 0 };
-    let add = |sum: i128, byte: &u8| sum.checked_mul(256)?.checked_add((*byte).into());
-    Some(Cell::decimal(value.data().iter().try_fold(sign, add)?, value.scale().try_into().ok()?))
+    Some(Cell::decimal(twos_complement::decode(value.data())?, value.scale().try_into().ok()?))
 }
 
 fn uuid(bytes: &[u8]) -> String {

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use jiff::civil::Time;
+use ottla_decimal::Decimal;
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::{ByteArray, FixedLenByteArray};
@@ -144,7 +145,8 @@ impl Chunk {
             (ColumnType::Json, cell) => return push_bytes(cell.to_json().to_string().into_bytes()),
             (ColumnType::Bytes, Cell::Bytes(bytes)) => return push_bytes(bytes.to_vec()),
             (ColumnType::Decimal { precision, scale }, Cell::Number(_) | Cell::Integer(_)) => {
-                let unscaled = unscaled(&cell.to_json().to_string(), precision, scale)?;
+                let number = Decimal::parse_exact(&cell.to_json().to_string(), scale.into())?;
+                let unscaled = number.rescaled(precision.into(), scale.into())?.digits;
                 values.decimals.push(unscaled.to_be_bytes().to_vec().into());
                 return Some(ALLOCATION);
             }
@@ -165,14 +167,6 @@ impl Chunk {
         }
         Some(10)
     }
-}
-
-/// A number times 10^`scale`, if that loses no digit.
-fn unscaled(number: &str, precision: u8, scale: u8) -> Option<i128> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let (fraction, width) = (fraction.trim_end_matches('0'), usize::from(scale));
-    let unscaled: i128 = format!("{whole}{fraction:0<width$}").parse().ok()?;
-    (fraction.len() <= width && unscaled.unsigned_abs() < 10_u128.pow(precision.into())).then_some(unscaled)
 }
 
 impl Values {

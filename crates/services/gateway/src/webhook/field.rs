@@ -7,7 +7,6 @@ use aws_lc_rs::digest;
 
 use super::json_path::{JsonPath, ParseJsonPathError};
 use super::request::Request;
-use super::signature::hex;
 use super::source::{ParseSourceError, Source};
 
 /// A part of a request.
@@ -69,7 +68,7 @@ impl Field {
     pub fn of(&self, request: &Request<'_>) -> Option<String> {
         let found = match self {
             Self::None => None,
-            Self::Body => Some(hex(digest::digest(&digest::SHA256, request.body).as_ref())),
+            Self::Body => Some(hex::encode(digest::digest(&digest::SHA256, request.body).as_ref())),
             Self::Header(source) => source.value(request.headers).map(str::to_owned),
             Self::Form(name) => request.form_field(name),
             // GitHub and Slack put the JSON into a form's field `payload`. Slack's commands are forms with the names of its events.

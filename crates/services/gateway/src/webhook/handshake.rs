@@ -7,7 +7,6 @@ use serde_json::json;
 use super::json_path::JsonPath;
 use super::refusal::Refusal;
 use super::request::{Request, form_fields};
-use super::signature::hex;
 
 /// The text that the vendor wants to read in the answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +46,7 @@ pub fn answer_zoom(request: &Request<'_>, secret: &str) -> Option<String> {
     let text = |path: &str| path.parse::<JsonPath>().ok()?.find(request.body);
     let token = (text("event")? == "endpoint.url_validation").then(|| text("payload.plainToken"))??;
     let signed = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()), token.as_bytes());
-    Some(json!({"plainToken": token, "encryptedToken": hex(signed.as_ref())}).to_string())
+    Some(json!({"plainToken": token, "encryptedToken": hex::encode(signed.as_ref())}).to_string())
 }
 
 #[cfg(test)]

@@ -119,19 +119,14 @@ impl Hash {
 impl Encoding {
     fn encode(self, bytes: &[u8]) -> String {
         match self {
-            Self::Hex => hex(bytes),
+            Self::Hex => hex::encode(bytes),
             Self::Base64 => STANDARD.encode(bytes),
         }
     }
 
     fn decode(self, text: &str) -> Option<Vec<u8>> {
         match self {
-            Self::Hex => {
-                let digits: Option<Vec<u8>> =
-                    text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
-                let digits = digits.filter(|digits| digits.len() % 2 == 0)?;
-                Some(digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect())
-            }
+            Self::Hex => hex::decode(text).ok(),
             Self::Base64 => STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok(),
         }
     }
@@ -289,11 +284,6 @@ fn check_body_hash(request: &Request<'_>) -> Result<(), Refusal> {
         None if request.body.is_empty() => Ok(()),
         _ => Err(Refusal::WrongBody),
     }
-}
-
-/// Bytes as hexadecimal digits.
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

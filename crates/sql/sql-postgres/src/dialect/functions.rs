@@ -357,20 +357,11 @@ fn to_text(call: &Call<'_>) -> Result<ArrayRef> {
 }
 
 fn to_bytes(call: &Call<'_>) -> Result<ArrayRef> {
-    let byte = |digits: &[u8]| {
-        u8::from_str_radix(std::str::from_utf8(digits).ok().filter(|digits| digits.len() == 2)?, 16).ok()
-    };
     let bytes = |cell: Cell<'_>| match cell {
         Cell::Null => Ok(None),
         Cell::Bytes(bytes) => Ok(Some(bytes.to_vec())),
         Cell::Text(text) => match text.strip_prefix("\\x") {
-            Some(hex) => hex
-                .as_bytes()
-                .chunks(2)
-                .map(byte)
-                .collect::<Option<_>>()
-                .map(Some)
-                .ok_or_else(|| wrong(&cell, "bytea")),
+            Some(digits) => hex::decode(digits).map(Some).map_err(|_| wrong(&cell, "bytea")),
             None => Ok(Some(text.into())),
         },
         other => Err(wrong(&other, "bytea")),

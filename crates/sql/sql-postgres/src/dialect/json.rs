@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, BooleanArray, Int32Array, ListBuilder, StringArray, StringBuilder};
-use ottla_schema::members::{self, text_of};
+use ottla_json::members::{self, text_of};
 use serde_json::Value;
 use serde_json::value::RawValue;
 

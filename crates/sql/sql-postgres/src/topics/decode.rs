@@ -7,7 +7,7 @@ use std::sync::Arc;
 use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use ottla_client::consumer::ConsumerRecord;
-use ottla_schema::members::{self, member};
+use ottla_json::members::{self, member};
 use serde_json::Value;
 
 use super::declared::Window;

@@ -12,7 +12,8 @@ use datafusion::arrow::array::{
 use datafusion::arrow::compute::kernels::cast_utils::parse_decimal;
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, TimeUnit};
 use datafusion::arrow::error::ArrowError;
-use ottla_schema::members::text_of;
+use ottla_decimal::twos_complement;
+use ottla_json::members::text_of;
 
 use crate::cells::{Cell, convert};
 use crate::times::{DAY, LOCAL, WrittenTime, Zone};
@@ -294,9 +295,7 @@ fn micros(text: &str, unit: i64) -> Option<i64> {
 
 /// An integer in two's complement, most significant byte first.
 fn base64_digits(text: &str) -> Option<i128> {
-    let bytes = BASE64_STANDARD.decode(text).ok().filter(|bytes| bytes.len() <= 16)?;
-    let sign = if bytes.first()? & 0x80 == 0 { 0 } else { -1 };
-    Some(bytes.iter().fold(sign, |digits, byte| digits << 8 | i128::from(*byte)))
+    twos_complement::decode(&BASE64_STANDARD.decode(text).ok()?)
 }
 
 #[cfg(test)]

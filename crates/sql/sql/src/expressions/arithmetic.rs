@@ -117,11 +117,11 @@ fn decimals(
     Compiled::new(SqlType::Decimal { precision, scale }, move |cells: &Cells<'_>| {
         let (left, right) = (number(&left.eval(cells)?)?, number(&right.eval(cells)?)?);
         let result = match operator {
-            Operator::Add => left.add(right),
-            Operator::Subtract => left.subtract(right),
-            Operator::Multiply => left.multiply(right),
+            Operator::Add => left.checked_add(right),
+            Operator::Subtract => left.checked_sub(right),
+            Operator::Multiply => left.checked_mul(right),
             Operator::Divide => left.divide(right, scale),
-            _ => left.modulo(right),
+            _ => left.checked_rem(right),
         };
         let result = result.and_then(|result| result.rescaled(precision.min(PRECISION_MAX), scale));
         let error = || Fault::new(format!("{left} {} {right} has no exact value", operator.symbol()));

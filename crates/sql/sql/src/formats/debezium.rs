@@ -2,6 +2,7 @@
 
 use std::cell::LazyCell;
 
+use ottla_decimal::twos_complement;
 use serde_json::Value as Json;
 
 use super::members::{self, is_upper_case_of, text_of};
@@ -169,10 +170,7 @@ fn decimal_of(raw: &str, schema: &Json) -> Option<Decimal> {
     } else {
         (raw, schema["parameters"]["scale"].as_str()?)
     };
-    let (bytes, scale) = (from_base64(&text_of(digits)?)?, scale.parse::<i32>().ok()?);
-    let mut wide = [if *bytes.first()? < 0x80 { 0_u8 } else { 0xff }; 16];
-    wide[16_usize.checked_sub(bytes.len())?..].copy_from_slice(&bytes);
-    Decimal::parse(&format!("{}e{}", i128::from_be_bytes(wide), scale.checked_neg()?))
+    Decimal::new(twos_complement::decode(&from_base64(&text_of(digits)?)?)?, scale.parse().ok()?)
 }
 
 fn value(raw: &str, sql_type: &SqlType) -> Option<Value> {

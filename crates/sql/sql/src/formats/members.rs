@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-pub(super) use ottla_schema::members::{is_plain, text_of};
+pub(super) use ottla_json::is_plain;
+pub(super) use ottla_json::members::text_of;
 
 /// The member that belongs to a column or field.
 #[derive(Debug, Clone, Default)]
@@ -21,7 +22,7 @@ pub(super) fn find<'a, 'n>(
     names: impl ExactSizeIterator<Item = &'n str> + Clone,
 ) -> Option<Vec<Member<'a>>> {
     let mut found = vec![Member::default(); names.len()];
-    ottla_schema::members::each(text, |name, value| {
+    ottla_json::members::each(text, |name, value| {
         let is_ascii = name.is_ascii();
         for (wanted, member) in names.clone().zip(&mut found) {
             // Only other characters may have more or fewer bytes in upper case. Most columns are passed over here.

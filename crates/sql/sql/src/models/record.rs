@@ -43,7 +43,7 @@ pub(crate) struct Call {
 pub(crate) fn hash_of(request: &Request) -> String {
     let digest =
         Sha256::new().chain_update(&request.path).chain_update("\n").chain_update(&request.body).finalize();
-    digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&digest[..16])
 }
 
 /// What the audit topic has for a call.

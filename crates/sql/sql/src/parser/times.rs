@@ -87,7 +87,7 @@ fn parse_interval(text: &str) -> Option<(i32, i64)> {
         let (_, unit_months, unit_milliseconds) = unit(word).or_else(|| unit(word.strip_suffix('s')?))?;
         let number = Decimal::parse(number.trim())?;
         let times = |unit: i64| {
-            let product = number.multiply(Decimal::from(unit))?;
+            let product = number.checked_mul(Decimal::from(unit))?;
             i64::try_from(product.whole())
                 .ok()
                 .filter(|whole| Decimal::from(*whole).compare(&product).is_eq())

@@ -42,7 +42,7 @@ fn read(path: &str) -> std::result::Result<(String, Model), String> {
     let read = File::open(path).and_then(|file| file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes));
     read.map_err(|error| unreadable(&error))?;
     let model = Model::parse(&bytes).map_err(|error| format!("{path}: {error}"))?;
-    Ok((Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect(), model))
+    Ok((hex::encode(Sha256::digest(&bytes)), model))
 }
 
 impl ModelFile {

@@ -1,7 +1,6 @@
 //! SQL's types and values.
 
 mod cast;
-mod decimal;
 mod pattern;
 mod text;
 mod time;
@@ -9,8 +8,9 @@ mod value;
 
 use std::fmt;
 
+pub(crate) use ottla_decimal::{Decimal, PRECISION_MAX};
+
 pub(crate) use self::cast::{cast, is_castable, parse_value};
-pub(crate) use self::decimal::{Decimal, PRECISION_MAX};
 pub(crate) use self::pattern::{Pattern, time_zone};
 pub(crate) use self::text::double_text;
 pub use self::text::{base64, from_base64};

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::decimal::Decimal;
+use super::Decimal;
 
 /// Compares by the digits of the double, as ksqlDB does: a double could not hold all digits of the decimal.
 fn compare_decimal(double: f64, decimal: &Decimal) -> Option<Ordering> {

@@ -7,7 +7,7 @@ use ottla_connect_data::{Field, Kind, Schema, Struct, Value, logical};
 
 use super::super::data::checked;
 use super::super::failure::{Failure, Outcome};
-use super::extended_json::{Bson, Document, hex};
+use super::extended_json::{Bson, Document};
 use crate::avro_name;
 
 const REGEX: &str = "io.debezium.mongodb.regex";
@@ -151,7 +151,7 @@ fn value(schema: &Arc<Schema>, found: Bson<'_>) -> Value {
         (Bson::Timestamp(seconds, _), _) => (i64::from(seconds) * 1000).into(),
         (Bson::Double(number), _) => number.into(),
         (Bson::Binary(_, bytes), _) => bytes.into(),
-        (Bson::ObjectId(id), _) => hex(&id).into(),
+        (Bson::ObjectId(id), _) => hex::encode(id).into(),
         (Bson::Text(text) | Bson::Symbol(text) | Bson::Decimal(text) | Bson::Code(text, _), _) => {
             text.into_owned().into()
         }

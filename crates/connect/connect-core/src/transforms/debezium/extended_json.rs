@@ -7,7 +7,9 @@ use std::borrow::Cow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hex::FromHex;
 use ottla_java::date::day_of;
+use ottla_json::{HalfPairs, escape};
 
 /// MongoDB stores no deeper documents.
 pub const DEPTH_MAX: usize = 180;
@@ -94,12 +96,6 @@ pub fn field<'a, 'b>(document: &'a Document<'b>, name: &str) -> Option<&'a Bson<
     document.iter().find(|(known, _)| known == name).map(|(_, value)| value)
 }
 
-/// Bytes as small hexadecimal digits, as an ObjectId is shown.
-pub fn hex(bytes: &[u8]) -> String {
-    let digit = |number: u8| char::from(b"0123456789abcdef"[usize::from(number)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
-}
-
 type Read<T> = Result<T, &'static str>;
 
 struct Reader<'a> {
@@ -176,39 +172,17 @@ impl<'a> Reader<'a> {
         loop {
             let end = self.rest.bytes().position(|byte| byte == quote || byte == b'\\');
             text += self.take(end.ok_or("a text has no end")?);
-            if self.take(1) != "\\" {
-                return Ok(text);
-            }
-            text.to_mut().push(self.escape().ok_or("an escape is invalid")?);
-        }
-    }
-
-    fn escape(&mut self) -> Option<char> {
-        let sign = self.rest.bytes().next().filter(u8::is_ascii)?;
-        self.take(1);
-        Some(match sign {
-            b'"' | b'\'' | b'\\' | b'/' => sign.into(),
-            b'b' => '\x08',
-            b'f' => '\x0c',
-            b'n' => '\n',
-            b'r' => '\r',
-            b't' => '\t',
-            b'u' => {
-                let first = self.unit()?;
-                if let Some(whole) = char::from_u32(first.into()) {
-                    return Some(whole);
+            let (character, length) = match self.rest.as_bytes() {
+                [b'\\', b'\'', ..] => ('\'', 2),
+                rest @ [b'\\', ..] => escape(rest, HalfPairs::Refused).map_err(|_| "an escape is invalid")?,
+                _ => {
+                    self.take(1);
+                    return Ok(text);
                 }
-                self.rest = self.rest.strip_prefix("\\u")?;
-                char::decode_utf16([first, self.unit()?]).next()?.ok()?
-            }
-            _ => return None,
-        })
-    }
-
-    fn unit(&mut self) -> Option<u16> {
-        let unit = u16::from_be_bytes(from_hex(self.rest.get(..4)?)?);
-        self.take(4);
-        Some(unit)
+            };
+            self.take(length);
+            text.to_mut().push(character);
+        }
     }
 
     fn regex(&mut self) -> Read<Bson<'a>> {
@@ -276,7 +250,7 @@ fn typed(fields: Document<'_>) -> Read<Bson<'_>> {
         ("$minKey", 1) => Some(Bson::MinKey),
         ("$maxKey", 1) => Some(Bson::MaxKey),
         ("$uuid", 1) => {
-            let bytes = first.text().and_then(|text| from_hex::<16>(&text.replace('-', "")));
+            let bytes = first.text().and_then(|text| <[u8; 16]>::from_hex(text.replace('-', "")).ok());
             bytes.map(|bytes| Bson::Binary(UUID, bytes.into()))
         }
         ("$timestamp", 1) => first.fields().and_then(|parts| {
@@ -327,7 +301,7 @@ impl<'a> Bson<'a> {
     }
 
     fn object_id(&self) -> Option<[u8; 12]> {
-        if let Self::ObjectId(id) = self { Some(*id) } else { from_hex(&self.text()?) }
+        if let Self::ObjectId(id) = self { Some(*id) } else { FromHex::from_hex(&*self.text()?).ok() }
     }
 }
 
@@ -337,15 +311,6 @@ fn text_in<'a>(fields: &Document<'a>, name: &str) -> Option<Cow<'a, str>> {
 
 fn binary(base64: &str, subtype: &str) -> Option<Bson<'static>> {
     Some(Bson::Binary(u8::from_str_radix(subtype, 16).ok()?, STANDARD.decode(base64).ok()?))
-}
-
-fn from_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let digit = |at: usize| char::from(text.as_bytes()[at]).to_digit(16);
-    let mut bytes = (text.len() == 2 * N).then_some([0; N])?;
-    for (at, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::try_from(digit(2 * at)? * 16 + digit(2 * at + 1)?).ok()?;
-    }
-    Some(bytes)
 }
 
 /// Milliseconds since 1970 of a date such as `2020-01-31`, which may have a time and a zone behind it.

@@ -88,15 +88,11 @@ mod tests {
         ),
     ];
 
-    fn hexadecimal(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-    }
-
     #[test]
     fn proofs_are_those_of_the_servers_clients() {
         let salt = b"abcdefghijklmnopqrst";
         for (method, expected) in PROOFS {
-            assert_eq!(hexadecimal(&method.proof("secret", salt)), expected, "{method:?}");
+            assert_eq!(hex::encode(method.proof("secret", salt)), expected, "{method:?}");
         }
         assert_eq!(Method::Native.proof("", salt), [0; 0]);
     }

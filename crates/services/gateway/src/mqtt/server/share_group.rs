@@ -173,7 +173,7 @@ fn name(filter: &Filter, personal: Option<&Filter>) -> String {
         hash.update(b"\0");
         hash.update(personal.as_str().as_bytes());
     }
-    let hash: String = hash.finish().as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let hash = hex::encode(&hash.finish().as_ref()[..8]);
     format!("mqtt-{}-{hash}", filter.share().unwrap_or_default())
 }
 

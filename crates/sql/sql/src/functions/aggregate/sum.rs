@@ -53,7 +53,7 @@ fn add(state: Value, value: &Value, sign: i32) -> Result<Value, Fault> {
         (Value::Double(sum), Value::Double(value)) => Value::Double(sum + value * f64::from(sign)),
         (Value::Decimal(sum), Value::Decimal(value)) => {
             let signed = Decimal { digits: value.digits * i128::from(sign), ..*value };
-            Value::Decimal(sum.add(signed).ok_or_else(|| Fault::new("the sum has too many digits"))?)
+            Value::Decimal(sum.checked_add(signed).ok_or_else(|| Fault::new("the sum has too many digits"))?)
         }
         _ => state,
     })

@@ -17,18 +17,11 @@ fn unknown(encoding: &str) -> Fault {
     Fault::new(format!("{encoding} is not an encoding: use hex, utf8, ascii or base64"))
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Parses hexadecimal digits, also as `0x…` or `X'…'`. After `0x` a leading zero may be missing.
 fn from_hex(text: &str) -> Option<Vec<u8>> {
     let quoted = || text.strip_prefix(['x', 'X'])?.strip_prefix('\'')?.strip_suffix('\'');
     let number = text.strip_prefix("0x").map(|digits| "0".repeat(digits.len() % 2) + digits);
-    let digits = number.as_deref().or_else(quoted).unwrap_or(text).as_bytes();
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    let is_hex = digits.len().is_multiple_of(2) && digits.iter().all(u8::is_ascii_hexdigit);
-    is_hex.then(|| digits.chunks(2).map(byte).collect())?
+    hex::decode(number.as_deref().or_else(quoted).unwrap_or(text)).ok()
 }
 
 fn decode(text: &str, encoding: &str) -> Result<Vec<u8>, Fault> {
@@ -44,7 +37,7 @@ fn decode(text: &str, encoding: &str) -> Result<Vec<u8>, Fault> {
 
 fn encode(bytes: &[u8], encoding: &str) -> Result<String, Fault> {
     match encoding.to_ascii_lowercase().as_str() {
-        "hex" => Ok(hex(bytes)),
+        "hex" => Ok(hex::encode(bytes)),
         "base64" => Ok(base64(bytes)),
         "utf8" => Ok(String::from_utf8_lossy(bytes).into_owned()),
         "ascii" => Ok(bytes
@@ -86,7 +79,7 @@ pub(super) const ALL: &[Function] = &[
         examples: &[("FROM_BYTES(TO_BYTES('ab', 'utf8'), 'hex')", "\"6162\"")],
         call: Call::Strict(|values| match text(&values[1]) {
             encoding if encoding.eq_ignore_ascii_case("hex") => {
-                Ok(Value::text(hex(bytes(&values[0])).to_uppercase()))
+                Ok(Value::text(hex::encode_upper(bytes(&values[0]))))
             }
             encoding => encode(bytes(&values[0]), encoding).map(Value::text),
         }),
@@ -108,7 +101,7 @@ pub(super) const ALL: &[Function] = &[
         help: "The MD5 digest of a text, in hexadecimal digits.",
         signatures: &["(VARCHAR) VARCHAR"],
         examples: &[("MD5('')", "\"d41d8cd98f00b204e9800998ecf8427e\"")],
-        call: Call::Strict(|values| Ok(Value::text(hex(&Md5::digest(text(&values[0])))))),
+        call: Call::Strict(|values| Ok(Value::text(hex::encode(Md5::digest(text(&values[0])))))),
     },
     Function {
         name: "INT_FROM_BYTES",

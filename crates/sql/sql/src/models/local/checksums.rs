@@ -20,7 +20,7 @@ pub(super) fn fingerprint(folder: &Path) -> Result<String, LoadError> {
             Err(_) => {}
         }
     }
-    Ok(hex(&all.finalize()[..16]))
+    Ok(hex::encode(&all.finalize()[..16]))
 }
 
 /// Adds a file to a digest, and finishes it.
@@ -33,14 +33,10 @@ pub(super) fn of_file(mut digest: impl Digest, path: &Path) -> io::Result<String
     loop {
         let part = reader.fill_buf()?;
         if part.is_empty() {
-            return Ok(hex(&digest.finalize()));
+            return Ok(hex::encode(digest.finalize()));
         }
         digest.update(part);
         let length = part.len();
         reader.consume(length);
     }
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 use sha2::Digest as _;
 use tempfile::tempdir;
 
-use super::checksums::{fingerprint, hex};
+use super::checksums::fingerprint;
 use super::hub::Hub;
 use super::*;
 use crate::expressions::ModelCall;
@@ -70,9 +70,10 @@ impl Mock {
         let bytes_of = |file: &str| fs::read(Path::new(TINY).join(file)).unwrap();
         let entry = |file: &str| {
             let (bytes, size) = (bytes_of(file), bytes_of(file).len());
-            let blob = hex(&sha1::Sha1::digest([format!("blob {size}\0").as_bytes(), &bytes].concat()));
-            let large =
-                (file == WEIGHTS).then(|| json!({ "oid": hex(&sha2::Sha256::digest(&bytes)), "size": size }));
+            let blob =
+                hex::encode(sha1::Sha1::digest([format!("blob {size}\0").as_bytes(), &bytes].concat()));
+            let large = (file == WEIGHTS)
+                .then(|| json!({ "oid": hex::encode(sha2::Sha256::digest(&bytes)), "size": size }));
             json!({ "path": file, "oid": blob, "size": size, "lfs": large })
         };
         let ok = |json: serde_json::Value| ("200 -".to_owned(), json.to_string().into_bytes());

@@ -3,17 +3,21 @@
 use std::cmp::Ordering;
 use std::fmt;
 
+use crate::text::{Literal, write_plain};
+
 /// The most digits that 128 bits can hold.
-pub(crate) const PRECISION_MAX: u32 = 38;
+pub const PRECISION_MAX: u32 = 38;
 
 /// `digits / 10^scale`
 ///
-/// Packed, so that a [`Value`](super::Value) has 32 bytes instead of 48.
+/// Packed, so that a value of SQL has 32 bytes instead of 48.
 #[repr(Rust, packed(8))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Decimal {
-    pub(crate) digits: i128,
-    pub(crate) scale: u32,
+    /// The unscaled integer.
+    pub digits: i128,
+    /// The number of decimal places.
+    pub scale: u32,
 }
 
 impl From<i64> for Decimal {
@@ -28,18 +32,23 @@ fn power(exponent: u32) -> Option<i128> {
 
 impl Decimal {
     /// Reads `-12.50` or `1.25E3`; `None` if it is no number or has too many digits.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        let (number, exponent) = match text.split_once(['e', 'E']) {
-            Some((number, exponent)) => (number, exponent.parse::<i32>().ok()?),
-            None => (text, 0),
-        };
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let has_digits = whole.bytes().chain(fraction.bytes()).any(|byte| byte.is_ascii_digit());
-        if !has_digits || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
-            return None;
-        }
-        let digits: i128 = format!("{whole}{fraction}").parse().ok()?;
-        let scale = i32::try_from(fraction.len()).ok()?.checked_sub(exponent)?;
+    pub fn parse(text: &str) -> Option<Self> {
+        let literal = Literal::split(text);
+        Self::new(literal.unscaled()?, literal.scale()?)
+    }
+
+    /// Reads a number without an exponent, and gives it `scale` decimal places; `None` if that would lose digits.
+    pub fn parse_exact(text: &str, scale: u32) -> Option<Self> {
+        let literal = Literal::split(text);
+        literal.scale().filter(|_| literal.suffix.is_empty())?;
+        let (fraction, dropped) = literal.fraction.split_at(literal.fraction.len().min(scale as usize));
+        let digits =
+            Literal { fraction, ..literal }.unscaled()?.checked_mul(power(scale - fraction.len() as u32)?)?;
+        dropped.iter().all(|digit| *digit == b'0').then_some(Self { digits, scale })
+    }
+
+    /// `digits / 10^scale` for a scale that may be negative; `None` if it has too many digits.
+    pub fn new(digits: i128, scale: i32) -> Option<Self> {
         if scale >= 0 {
             return (scale as u32 <= PRECISION_MAX).then_some(Self { digits, scale: scale as u32 });
         }
@@ -47,7 +56,7 @@ impl Decimal {
     }
 
     /// The number with `scale` decimal places, rounded half up; `None` if it has more than `precision` digits.
-    pub(crate) fn rescaled(self, precision: u32, scale: u32) -> Option<Self> {
+    pub fn rescaled(self, precision: u32, scale: u32) -> Option<Self> {
         let digits = if scale >= self.scale {
             self.digits.checked_mul(power(scale - self.scale)?)?
         } else {
@@ -69,32 +78,37 @@ impl Decimal {
         Some((left, other.digits.checked_mul(power(scale - other.scale)?)?, scale))
     }
 
-    pub(crate) fn add(self, other: Self) -> Option<Self> {
+    /// The sum; `None` on overflow.
+    pub fn checked_add(self, other: Self) -> Option<Self> {
         let (left, right, scale) = self.aligned(other)?;
         Some(Self { digits: left.checked_add(right)?, scale })
     }
 
-    pub(crate) fn subtract(self, other: Self) -> Option<Self> {
-        self.add(Self { digits: -other.digits, ..other })
+    /// The difference; `None` on overflow.
+    pub fn checked_sub(self, other: Self) -> Option<Self> {
+        self.checked_add(Self { digits: -other.digits, ..other })
     }
 
-    pub(crate) fn multiply(self, other: Self) -> Option<Self> {
+    /// The product; `None` on overflow.
+    pub fn checked_mul(self, other: Self) -> Option<Self> {
         Some(Self { digits: self.digits.checked_mul(other.digits)?, scale: self.scale + other.scale })
     }
 
-    pub(crate) fn modulo(self, other: Self) -> Option<Self> {
+    /// The remainder; `None` on overflow, or if `other` is 0.
+    pub fn checked_rem(self, other: Self) -> Option<Self> {
         let (left, right, scale) = self.aligned(other)?;
         Some(Self { digits: left.checked_rem(right)?, scale })
     }
 
     /// The quotient with `scale` decimal places; `None` if it needs more.
-    pub(crate) fn divide(self, other: Self, scale: u32) -> Option<Self> {
+    pub fn divide(self, other: Self, scale: u32) -> Option<Self> {
         let (left, right, _) = self.aligned(other)?;
         let dividend = left.checked_mul(power(scale)?)?;
         (dividend.checked_rem(right)? == 0).then_some(Self { digits: dividend / right, scale })
     }
 
-    pub(crate) fn compare(&self, other: &Self) -> Ordering {
+    /// Orders by value: `1.0` equals `1.00`.
+    pub fn compare(&self, other: &Self) -> Ordering {
         match self.aligned(*other) {
             Some((left, right, _)) => left.cmp(&right),
             // One of them is so large that decimal places do not matter.
@@ -102,26 +116,21 @@ impl Decimal {
         }
     }
 
-    pub(crate) fn to_f64(self) -> f64 {
+    /// The nearest floating-point number.
+    pub fn to_f64(self) -> f64 {
         self.to_string().parse().unwrap_or(f64::NAN)
     }
 
     /// The integer part.
-    pub(crate) fn whole(self) -> i128 {
+    pub fn whole(self) -> i128 {
         power(self.scale).map_or(0, |unit| self.digits / unit)
     }
 }
 
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sign, digits) = (if self.digits < 0 { "-" } else { "" }, self.digits.unsigned_abs().to_string());
-        let scale = self.scale as usize;
-        if scale == 0 {
-            return write!(f, "{sign}{digits}");
-        }
-        let digits = format!("{digits:0>width$}", width = scale + 1);
-        let (whole, fraction) = digits.split_at(digits.len() - scale);
-        write!(f, "{sign}{whole}.{fraction}")
+        let sign = if self.digits < 0 { "-" } else { "" };
+        write_plain(f, sign, &self.digits.unsigned_abs().to_string(), self.scale as usize)
     }
 }
 

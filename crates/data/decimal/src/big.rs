@@ -3,7 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::DataError;
+use crate::text::{Literal, write_plain};
+use crate::twos_complement;
 
 /// More digits are refused: reading and writing them takes quadratic time. PostgreSQL's longest number has
 /// 147,455.
@@ -15,28 +16,33 @@ const PIECE: usize = 9;
 
 /// A number, which is an integer divided by ten to the power of the scale.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Decimal {
+pub struct BigDecimal {
     is_negative: bool,
     /// The integer without its sign and without zeros in front, but at least one digit.
     digits: String,
     scale: i32,
 }
 
-impl Decimal {
+/// A text or bytes that are no [`BigDecimal`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct DecimalError(String);
+
+impl BigDecimal {
     /// The number with this unscaled integer, in big-endian two's complement.
     ///
     /// # Errors
     ///
     /// There are no bytes or too many.
-    pub fn from_unscaled(bytes: &[u8], scale: i32) -> Result<Self, DataError> {
+    pub fn from_unscaled(bytes: &[u8], scale: i32) -> Result<Self, DecimalError> {
         if bytes.is_empty() || bytes.len() > BYTES_MAX {
             let length = bytes.len();
-            return Err(DataError::new(format!(
+            return Err(DecimalError(format!(
                 "a decimal has 1 to {BYTES_MAX} bytes, but this one has {length}"
             )));
         }
         let is_negative = bytes[0] >= 0x80;
-        let digits = match small_integer(bytes) {
+        let digits = match twos_complement::decode(bytes) {
             Some(integer) => integer.unsigned_abs().to_string(),
             None => digits_of(magnitude(bytes, is_negative)),
         };
@@ -45,16 +51,22 @@ impl Decimal {
 
     /// The unscaled integer in the shortest big-endian two's complement.
     pub fn unscaled(&self) -> Vec<u8> {
-        let sign = if self.is_negative { "-" } else { "" };
-        let bytes = match format!("{sign}{}", self.digits).parse::<i128>() {
-            Ok(integer) => integer.to_be_bytes().to_vec(),
-            Err(_) => complement(bytes_of(&self.digits), self.is_negative),
-        };
-        let is_needed = |index: usize| {
-            bytes.get(index + 1).is_none_or(|next| !matches!((bytes[index], next >> 7), (0, 0) | (0xff, 1)))
-        };
-        let start = (0..bytes.len()).find(|index| is_needed(*index)).unwrap_or_default();
-        bytes[start..].to_vec()
+        match self.digits.parse::<i128>() {
+            Ok(size) => twos_complement::encode(if self.is_negative { -size } else { size }),
+            Err(_) => {
+                twos_complement::shortest(&complement(bytes_of(&self.digits), self.is_negative)).to_vec()
+            }
+        }
+    }
+
+    /// The unscaled integer without its sign.
+    pub fn digits(&self) -> &str {
+        &self.digits
+    }
+
+    /// `-`, or nothing.
+    pub const fn sign(&self) -> &'static str {
+        if self.is_negative { "-" } else { "" }
     }
 
     /// The number of digits behind the point; negative if zeros are left out in front of it.
@@ -99,63 +111,38 @@ impl Decimal {
 
 /// As Java's `toString`: without an exponent, unless more than five zeros would follow the point or digits
 /// are left out in front of it.
-impl fmt::Display for Decimal {
+impl fmt::Display for BigDecimal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let sign = if self.is_negative { "-" } else { "" };
-        let (digits, scale) = (&*self.digits, i64::from(self.scale));
+        let (sign, digits, scale) = (self.sign(), &*self.digits, i64::from(self.scale));
         let exponent = digits.len() as i64 - 1 - scale;
-        if scale == 0 {
-            return write!(out, "{sign}{digits}");
-        }
         if scale < 0 || exponent < -6 {
             let (first, rest) = digits.split_at(1);
             let point = if rest.is_empty() { "" } else { "." };
             return write!(out, "{sign}{first}{point}{rest}E{exponent:+}");
         }
-        let width = scale as usize + 1;
-        let padded = format!("{digits:0>width$}");
-        let (whole, fraction) = padded.split_at(padded.len() - scale as usize);
-        write!(out, "{sign}{whole}.{fraction}")
+        write_plain(out, sign, digits, scale as usize)
     }
 }
 
-impl FromStr for Decimal {
-    type Err = DataError;
+impl FromStr for BigDecimal {
+    type Err = DecimalError;
 
     /// Reads numbers such as `12.50`, `+.5` and `-1e-7`.
-    fn from_str(text: &str) -> Result<Self, DataError> {
+    fn from_str(text: &str) -> Result<Self, DecimalError> {
         parse(text).ok_or_else(|| {
             let shown: String = text.chars().take(40).collect();
-            DataError::new(format!("{shown:?} is no decimal number of at most {DIGITS_MAX} digits"))
+            DecimalError(format!("{shown:?} is no decimal number of at most {DIGITS_MAX} digits"))
         })
     }
 }
 
-fn parse(text: &str) -> Option<Decimal> {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-    let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
-        Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
-        None => (unsigned, 0),
-    };
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits = format!("{whole}{fraction}");
-    if digits.is_empty() || digits.len() > DIGITS_MAX || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
-        return None;
-    }
-    let scale = i32::try_from(fraction.len() as i64 - i64::from(exponent)).ok()?;
-    let digits = match digits.trim_start_matches('0') {
-        "" => "0".to_owned(),
-        trimmed => trimmed.to_owned(),
-    };
-    Some(Decimal { is_negative: text.starts_with('-') && digits != "0", digits, scale })
-}
-
-fn small_integer(bytes: &[u8]) -> Option<i128> {
-    let sign = if bytes[0] >= 0x80 { 0xff } else { 0 };
-    let mut all = [sign; size_of::<i128>()];
-    let start = all.len().checked_sub(bytes.len())?;
-    all[start..].copy_from_slice(bytes);
-    Some(i128::from_be_bytes(all))
+fn parse(text: &str) -> Option<BigDecimal> {
+    let literal = Literal::split(text);
+    let length = literal.whole.len() + literal.fraction.len();
+    let scale = literal.scale().filter(|_| length <= DIGITS_MAX)?;
+    let mut digits = String::from_utf8([literal.whole, literal.fraction].concat()).ok()?;
+    digits.drain(..length - digits.trim_start_matches('0').len().max(1));
+    Some(BigDecimal { is_negative: literal.is_negative && digits != "0", digits, scale })
 }
 
 /// The absolute value in limbs of 32 bits, the highest first.
@@ -221,7 +208,7 @@ fn bytes_of(digits: &str) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    fn decimal(text: &str) -> Decimal {
+    fn decimal(text: &str) -> BigDecimal {
         text.parse().unwrap()
     }
 
@@ -245,7 +232,7 @@ mod tests {
             assert_eq!(decimal(text).to_string(), expected, "{text}");
         }
         for wrong in ["", ".", "-", "1.2.3", "1e", "0x1", "NaN", " 1", "1e99999999999", "--1", "1_0"] {
-            assert!(wrong.parse::<Decimal>().is_err(), "{wrong}");
+            assert!(wrong.parse::<BigDecimal>().is_err(), "{wrong}");
         }
     }
 
@@ -266,9 +253,9 @@ mod tests {
         ] {
             let number = decimal(text);
             assert_eq!(number.unscaled(), bytes, "{text}");
-            assert_eq!(Decimal::from_unscaled(bytes, number.scale()).unwrap(), number);
+            assert_eq!(BigDecimal::from_unscaled(bytes, number.scale()).unwrap(), number);
         }
-        assert!(Decimal::from_unscaled(&[], 0).is_err());
+        assert!(BigDecimal::from_unscaled(&[], 0).is_err());
     }
 
     #[test]
@@ -277,10 +264,10 @@ mod tests {
             for sign in ["", "-"] {
                 let text = format!("{sign}{}.75", "9081726354".repeat(length / 10 + 1));
                 let number = decimal(&text);
-                assert_eq!(Decimal::from_unscaled(&number.unscaled(), 2).unwrap().to_string(), text);
+                assert_eq!(BigDecimal::from_unscaled(&number.unscaled(), 2).unwrap().to_string(), text);
             }
         }
-        assert!("1".repeat(DIGITS_MAX + 1).parse::<Decimal>().is_err());
+        assert!("1".repeat(DIGITS_MAX + 1).parse::<BigDecimal>().is_err());
     }
 
     #[test]
@@ -294,5 +281,16 @@ mod tests {
         assert_eq!(scaled("1e999999999", 0), None);
         assert_eq!(decimal("1200.00").without_trailing_zeros().to_string(), "1.2E+3");
         assert_eq!(decimal("0.000").without_trailing_zeros().to_string(), "0");
+    }
+
+    #[test]
+    fn zero_in_more_than_16_bytes() {
+        assert_eq!(BigDecimal::from_unscaled(&[0; 17], 0), Ok(decimal("0")));
+    }
+
+    #[test]
+    fn more_than_65535_decimal_places() {
+        let text = format!("0.{}", "7".repeat(70_000));
+        assert_eq!(decimal(&text).to_string(), text);
     }
 }
