@@ -1,4 +1,4 @@
-//! The reference page `docs/tools.md`, generated from the table of tools.
+//! The reference page `docs/reference/tools.md`, generated from the table of tools.
 
 use std::fmt::Write;
 

@@ -127,6 +127,6 @@ fn advance_aborts_transactions() {
 
 #[test]
 fn page_has_the_test_that_runs_here() {
-    let page = include_str!("../../../docs/testing.md");
-    assert!(page.contains(include_str!("orders.rs")), "docs/testing.md differs from tests/orders.rs");
+    let page = include_str!("../../../docs/build/testing.md");
+    assert!(page.contains(include_str!("orders.rs")), "docs/build/testing.md differs from tests/orders.rs");
 }

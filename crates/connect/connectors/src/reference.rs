@@ -1,4 +1,4 @@
-//! The reference page of all settings, `docs/connect-settings.md`.
+//! The reference page of all settings, `docs/reference/connect-settings.md`.
 
 use ottla_connect_core::{BuiltIn, COMMON_KEYS, ConfigKey, DefaultValue, SINK_KEYS, SOURCE_KEYS, Validator};
 use ottla_connectors_databases::{jdbc, mysql, postgres};
@@ -10,7 +10,7 @@ use crate::{CONNECTORS, file, redis};
 
 const INTRODUCTION: &str = "# Settings of connectors
 
-The settings of each built-in [connector](connect.md). `ottla connector create` takes them as `KEY=VALUE`, and the REST API as `config`. \
+The settings of each built-in [connector](../build/connect.md). `ottla connector create` takes them as `KEY=VALUE`, and the REST API as `config`. \
 Types and defaults are those of the class; the short names that begin with `debezium-`, `jdbc`, `pgvector` and `qdrant` change some defaults. Times whose keys \
 end with `.ms` are in milliseconds. `cargo xtask docs` writes this page from the code.
 
@@ -55,7 +55,7 @@ const fn chapter(title: &'static str, about: &'static str, connectors: &'static 
 
 #[rustfmt::skip]
 const CHAPTERS: &[Chapter] = &[
-    shared("All connectors", "Converters and transforms have [settings of their own](connect-formats.md).", COMMON_KEYS),
+    shared("All connectors", "Converters and transforms have [settings of their own](../build/connect-formats.md).", COMMON_KEYS),
     shared("All sources", "Connectors that write to topics.", SOURCE_KEYS),
     shared("All sinks", "Connectors that read topics. Each needs `topics` or `topics.regex`.", SINK_KEYS),
     Chapter {
@@ -66,41 +66,41 @@ const CHAPTERS: &[Chapter] = &[
     Chapter {
         ignored: &[postgres::keys::WITHOUT_EFFECT],
         java: postgres::keys::JAVA,
-        ..chapter("Changes of PostgreSQL", "[PostgreSQL to topics](connect-postgres.md). It also has the keys of [all databases](#changes-of-all-databases).", &[postgres::BUILT_IN])
+        ..chapter("Changes of PostgreSQL", "[PostgreSQL to topics](../build/connect-postgres.md). It also has the keys of [all databases](#changes-of-all-databases).", &[postgres::BUILT_IN])
     },
     Chapter {
         ignored: &[mysql::keys::WITHOUT_EFFECT],
         java: mysql::keys::JAVA,
-        ..chapter("Changes of MySQL and MariaDB", "[MySQL and MariaDB to topics](connect-mysql.md). They also have the keys of [all databases](#changes-of-all-databases).", &[mysql::MYSQL, mysql::MARIADB])
+        ..chapter("Changes of MySQL and MariaDB", "[MySQL and MariaDB to topics](../build/connect-mysql.md). They also have the keys of [all databases](#changes-of-all-databases).", &[mysql::MYSQL, mysql::MARIADB])
     },
     Chapter {
         ignored: &[ottla_connectors_mongodb::source::keys::WITHOUT_EFFECT],
         java: ottla_connectors_mongodb::source::keys::JAVA,
-        ..chapter("Changes of MongoDB", "[MongoDB to topics](connect-mongodb.md). Of the keys of [all databases](#changes-of-all-databases) it has `topic.prefix`, `topic.delimiter`, `topic.heartbeat.*`, `heartbeat.interval.ms`, `snapshot.include.collection.list`, `tombstones.on.delete`, `skipped.operations`, `extended.headers.enabled` and `schema.name.adjustment.mode`, and those without effect or for Java.", &[ottla_connectors_mongodb::SOURCE])
+        ..chapter("Changes of MongoDB", "[MongoDB to topics](../build/connect-mongodb.md). Of the keys of [all databases](#changes-of-all-databases) it has `topic.prefix`, `topic.delimiter`, `topic.heartbeat.*`, `heartbeat.interval.ms`, `snapshot.include.collection.list`, `tombstones.on.delete`, `skipped.operations`, `extended.headers.enabled` and `schema.name.adjustment.mode`, and those without effect or for Java.", &[ottla_connectors_mongodb::SOURCE])
     },
-    Chapter { java: ottla_connectors_mongodb::sink::keys::JAVA, ..chapter("MongoDB sink", "[Topics to collections](connect-mongodb.md#topics-to-collections). `topic.override.TOPIC.KEY` sets a key other than `connection.uri` for one topic. Other classes than those listed need Java.", &[ottla_connectors_mongodb::SINK]) },
-    Chapter { java: jdbc::source::keys::JAVA, ..chapter("JDBC source", "[Tables to topics by queries](connect-queries.md).", &[jdbc::SOURCE]) },
-    Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "[Topics to tables](connect-sinks.md#topics-to-postgresql-mysql-and-mariadb), with Debezium's keys. [`pgvector`](connect-vectors.md#pgvector) is this class, too.", &[jdbc::DEBEZIUM]) },
+    Chapter { java: ottla_connectors_mongodb::sink::keys::JAVA, ..chapter("MongoDB sink", "[Topics to collections](../build/connect-mongodb.md#topics-to-collections). `topic.override.TOPIC.KEY` sets a key other than `connection.uri` for one topic. Other classes than those listed need Java.", &[ottla_connectors_mongodb::SINK]) },
+    Chapter { java: jdbc::source::keys::JAVA, ..chapter("JDBC source", "[Tables to topics by queries](../build/connect-queries.md).", &[jdbc::SOURCE]) },
+    Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "[Topics to tables](../build/connect-sinks.md#topics-to-postgresql-mysql-and-mariadb), with Debezium's keys. [`pgvector`](../build/connect-vectors.md#pgvector) is this class, too.", &[jdbc::DEBEZIUM]) },
     Chapter { java: jdbc::keys::CONFLUENT_JAVA, ..chapter("JDBC sink of Confluent", "The same sink with Confluent's keys.", &[jdbc::CONFLUENT]) },
-    chapter("Elasticsearch", "[Topics to documents](connect-sinks.md#elasticsearch-and-opensearch).", &[elasticsearch::ELASTICSEARCH]),
+    chapter("Elasticsearch", "[Topics to documents](../build/connect-sinks.md#elasticsearch-and-opensearch).", &[elasticsearch::ELASTICSEARCH]),
     chapter("OpenSearch", "The same sink with Aiven's keys. Its class has two spellings.", &[elasticsearch::OPENSEARCH, elasticsearch::OPENSEARCH_4]),
-    chapter("HTTP", "[Topics to a URL](connect-sinks.md#http), one request after another.", &[http::BUILT_IN]),
-    chapter("Webhooks", "[Signed requests](webhooks-out.md) to the servers of others.", &[webhook::BUILT_IN]),
-    chapter("Redis", "[Topics to Redis](connect-sinks.md#redis).", &[redis::BUILT_IN]),
-    chapter("Qdrant", "[Topics to points](connect-vectors.md#qdrant).", &[qdrant::BUILT_IN]),
-    chapter("PubSub source", "[A subscription of Google Pub/Sub to a topic](connect-cloud.md#pubsub-to-a-topic).", &[ottla_connectors_http::pubsub::SOURCE]),
-    chapter("PubSub sink", "[Topics to Google Pub/Sub](connect-cloud.md#topics-to-pubsub).", &[ottla_connectors_http::pubsub::SINK]),
-    chapter("Salesforce rows", "[Objects of Salesforce to topics](connect-cloud.md#salesforce-objects-to-topics), as whole rows.", &[ottla_connectors_http::salesforce::ROWS]),
-    chapter("Salesforce events", "[Change events and platform events](connect-cloud.md#salesforce-events-to-a-topic), with Confluent's keys. Logins with a password, and `http.proxy`, need Confluent's class in Java.", &[ottla_connectors_http::salesforce::CHANGE_EVENTS, ottla_connectors_http::salesforce::PLATFORM_EVENTS]),
-    chapter("Object stores", "[Topics to files](connect-objects.md) in S3, Google Cloud Storage and Azure Blob Storage. Other formats, partitioners and codecs need Java, as do proxies, tags, canned ACLs, Hive, and files for keys and headers.", &[objects::S3, objects::GCS, objects::AZURE]),
-    Chapter { ignored: &[clickhouse::keys::WITHOUT_EFFECT], java: clickhouse::keys::JAVA, ..chapter("ClickHouse", "[Topics to tables](connect-warehouses.md#clickhouse).", &[clickhouse::BUILT_IN]) },
-    Chapter { ignored: &[snowflake::keys::WITHOUT_EFFECT], java: snowflake::keys::JAVA, ..chapter("Snowflake", "[Topics to tables](connect-warehouses.md#snowflake).", &[snowflake::BUILT_IN]) },
-    Chapter { ignored: &[bigquery::keys::WITHOUT_EFFECT], java: bigquery::keys::JAVA, ..chapter("BigQuery", "[Topics to tables](connect-warehouses.md#bigquery).", &[bigquery::BUILT_IN]) },
-    Chapter { ignored: &[redshift::keys::WITHOUT_EFFECT], java: redshift::keys::JAVA, ..chapter("Redshift", "[Topics to tables](connect-warehouses.md#redshift).", &[redshift::BUILT_IN]) },
+    chapter("HTTP", "[Topics to a URL](../build/connect-sinks.md#http), one request after another.", &[http::BUILT_IN]),
+    chapter("Webhooks", "[Signed requests](../build/webhooks-out.md) to the servers of others.", &[webhook::BUILT_IN]),
+    chapter("Redis", "[Topics to Redis](../build/connect-sinks.md#redis).", &[redis::BUILT_IN]),
+    chapter("Qdrant", "[Topics to points](../build/connect-vectors.md#qdrant).", &[qdrant::BUILT_IN]),
+    chapter("PubSub source", "[A subscription of Google Pub/Sub to a topic](../build/connect-cloud.md#pubsub-to-a-topic).", &[ottla_connectors_http::pubsub::SOURCE]),
+    chapter("PubSub sink", "[Topics to Google Pub/Sub](../build/connect-cloud.md#topics-to-pubsub).", &[ottla_connectors_http::pubsub::SINK]),
+    chapter("Salesforce rows", "[Objects of Salesforce to topics](../build/connect-cloud.md#salesforce-objects-to-topics), as whole rows.", &[ottla_connectors_http::salesforce::ROWS]),
+    chapter("Salesforce events", "[Change events and platform events](../build/connect-cloud.md#salesforce-events-to-a-topic), with Confluent's keys. Logins with a password, and `http.proxy`, need Confluent's class in Java.", &[ottla_connectors_http::salesforce::CHANGE_EVENTS, ottla_connectors_http::salesforce::PLATFORM_EVENTS]),
+    chapter("Object stores", "[Topics to files](../build/connect-objects.md) in S3, Google Cloud Storage and Azure Blob Storage. Other formats, partitioners and codecs need Java, as do proxies, tags, canned ACLs, Hive, and files for keys and headers.", &[objects::S3, objects::GCS, objects::AZURE]),
+    Chapter { ignored: &[clickhouse::keys::WITHOUT_EFFECT], java: clickhouse::keys::JAVA, ..chapter("ClickHouse", "[Topics to tables](../build/connect-warehouses.md#clickhouse).", &[clickhouse::BUILT_IN]) },
+    Chapter { ignored: &[snowflake::keys::WITHOUT_EFFECT], java: snowflake::keys::JAVA, ..chapter("Snowflake", "[Topics to tables](../build/connect-warehouses.md#snowflake).", &[snowflake::BUILT_IN]) },
+    Chapter { ignored: &[bigquery::keys::WITHOUT_EFFECT], java: bigquery::keys::JAVA, ..chapter("BigQuery", "[Topics to tables](../build/connect-warehouses.md#bigquery).", &[bigquery::BUILT_IN]) },
+    Chapter { ignored: &[redshift::keys::WITHOUT_EFFECT], java: redshift::keys::JAVA, ..chapter("Redshift", "[Topics to tables](../build/connect-warehouses.md#redshift).", &[redshift::BUILT_IN]) },
     Chapter {
         ignored: &[ottla_connectors_warehouses::iceberg::keys::WITHOUT_EFFECT],
         java: ottla_connectors_warehouses::iceberg::keys::JAVA,
-        ..chapter("Apache Iceberg", "[Topics to tables](connect-iceberg.md) of a REST catalog. A key in the table counts before a `*` below it.", &[ottla_connectors_warehouses::iceberg::BUILT_IN])
+        ..chapter("Apache Iceberg", "[Topics to tables](../build/connect-iceberg.md) of a REST catalog. A key in the table counts before a `*` below it.", &[ottla_connectors_warehouses::iceberg::BUILT_IN])
     },
     chapter("Files", "Lines of a file of the node to a topic, and records to lines.", &[file::SOURCE, file::SINK]),
 ];

@@ -14,7 +14,7 @@ use ottla_connectors_warehouses::objects;
 
 #[test]
 fn page_is_up_to_date() {
-    expect_file!["../../../../docs/connect-settings.md"].assert_eq(&reference_page());
+    expect_file!["../../../../docs/reference/connect-settings.md"].assert_eq(&reference_page());
 }
 
 #[test]

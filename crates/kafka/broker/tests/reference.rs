@@ -4,7 +4,7 @@ use expect_test::expect_file;
 
 #[test]
 fn page_is_up_to_date() {
-    expect_file!["../../../../docs/metrics.md"].assert_eq(&ottla_broker::metrics_reference_page());
+    expect_file!["../../../../docs/reference/metrics.md"].assert_eq(&ottla_broker::metrics_reference_page());
 }
 
 #[test]

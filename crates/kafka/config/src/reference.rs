@@ -1,4 +1,4 @@
-//! The reference page of all keys, `docs/configs.md`.
+//! The reference page of all keys, `docs/reference/configs.md`.
 
 use std::fmt::Write as _;
 
@@ -92,12 +92,12 @@ fn write_own_keys(page: &mut String) {
     );
     write_own_rows(page, Definition::BROKER);
     page.push_str(
-        "\nOf a share group, as [queues.md](queues.md) explains them:\n\n\
+        "\nOf a share group, as [queues.md](../build/queues.md) explains them:\n\n\
          | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
     );
     write_own_rows(page, Definition::GROUP);
     page.push_str(
-        "\nOf a topic, as [governance.md](governance.md) explains them:\n\n\
+        "\nOf a topic, as [governance.md](../operating/governance.md) explains them:\n\n\
          | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
     );
     write_own_rows(page, Definition::TOPIC);

@@ -192,10 +192,10 @@ section! {
         confluent_value_subject_name_strategy: String =
             Key::string("confluent.value.subject.name.strategy", STRATEGIES[0]).one_of(STRATEGIES).internal(),
 
-        /// Whether the broker refuses (`enforce`) or only counts (`warn`) records whose key breaks its [schema](governance.md#contracts).
+        /// Whether the broker refuses (`enforce`) or only counts (`warn`) records whose key breaks its [schema](../operating/governance.md#contracts).
         key_contract: String = Key::string("ottla.key.contract", "off").one_of(CONTRACTS).internal(),
 
-        /// Whether the broker refuses (`enforce`) or only counts (`warn`) records whose value breaks its [schema](governance.md#contracts).
+        /// Whether the broker refuses (`enforce`) or only counts (`warn`) records whose value breaks its [schema](../operating/governance.md#contracts).
         value_contract: String = Key::string("ottla.value.contract", "off").one_of(CONTRACTS).internal(),
 
         /// The racks that may hold the topic, separated by commas; a `*` at the end of one stands for any text. Empty for all brokers.

@@ -9,7 +9,7 @@ use ottla_config::{Definition, Effect, PlatformConfig};
 
 #[test]
 fn reference_page_is_up_to_date() {
-    expect_file!["../../../../docs/configs.md"].assert_eq(&ottla_config::reference_page());
+    expect_file!["../../../../docs/reference/configs.md"].assert_eq(&ottla_config::reference_page());
 }
 
 /// All source files below a directory, without tests.

@@ -22,7 +22,7 @@ pub mod testing;
 pub mod topics;
 pub mod types;
 
-/// The text of `docs/sql-functions.md`.
+/// The text of `docs/reference/sql-functions.md`.
 pub fn reference_page() -> String {
     functions::page()
 }

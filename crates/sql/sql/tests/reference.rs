@@ -4,5 +4,5 @@ use expect_test::expect_file;
 
 #[test]
 fn page_is_up_to_date() {
-    expect_file!["../../../../docs/sql-functions.md"].assert_eq(&ottla_sql::reference_page());
+    expect_file!["../../../../docs/reference/sql-functions.md"].assert_eq(&ottla_sql::reference_page());
 }

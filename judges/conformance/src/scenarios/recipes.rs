@@ -1,4 +1,4 @@
-//! The recipes of `docs/testing.md`: tests in several languages, each of which starts a node by `ottla test-server`.
+//! The recipes of `docs/build/testing.md`: tests in several languages, each of which starts a node by `ottla test-server`.
 
 use std::ffi::OsString;
 use std::os::unix::fs::symlink;
@@ -18,13 +18,13 @@ use crate::test_bed::TestBed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "test-server",
-    about: "the tests of docs/testing.md, each with its own node from ottla test-server",
+    about: "the tests of docs/build/testing.md, each with its own node from ottla test-server",
     is_of_our_tools: true,
     run,
 };
 
 /// The page, whose files run as they are.
-const PAGE: &str = include_str!("../../../../docs/testing.md");
+const PAGE: &str = include_str!("../../../../docs/build/testing.md");
 
 /// The packages that the recipes need.
 const PACKAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/recipes");
@@ -64,7 +64,7 @@ fn file_of_page(name: &str) -> anyhow::Result<String> {
         let (_language, code) = after.split_once('\n')?;
         Some(code.split_once("\n```\n")?.0)
     });
-    Ok(block.with_context(|| format!("docs/testing.md has no file {name}"))?.to_owned() + "\n")
+    Ok(block.with_context(|| format!("docs/build/testing.md has no file {name}"))?.to_owned() + "\n")
 }
 
 /// The variable `PATH` with a directory in front in which the tested binary is called `ottla`.

@@ -1,4 +1,4 @@
-//! `docs/sql-functions.md`: all functions with their examples.
+//! `docs/reference/sql-functions.md`: all functions with their examples.
 
 use std::fmt::Write as _;
 
@@ -9,11 +9,11 @@ const LAMBDAS: &str = "\
 `[2]`, `REDUCE(ARRAY[1, 2], 0, (sum, x) => sum + x)` is `3`. Maps take lambdas of key and value.";
 
 const MODELS: &str = "\
-`ML_PREDICT('model', feature, …)` runs [an ONNX model](ai.md#predictions).
+`ML_PREDICT('model', feature, …)` runs [an ONNX model](../build/ai.md#predictions).
 `AI_COMPLETE('model', text)` returns a model's answer to a text, `AI_EMBEDDING('model', text)` its embedding, an `ARRAY<DOUBLE>`. They fill a column
 of a stream: `SELECT id, AI_COMPLETE('small', 'Sum up: ' + text) AS summary FROM notes`. With a type such as
 `'STRUCT<total DOUBLE>'` as a third argument, the answer has this type. `AI_CLASSIFY('model', text, ARRAY['refund', 'praise'])` returns the
-label that fits best. [docs/sql.md](sql.md#models) explains how to create models.";
+label that fits best. [Streaming SQL](../build/sql.md#models) explains how to create models.";
 
 /// The page of the documentation.
 pub(crate) fn page() -> String {

@@ -1,4 +1,4 @@
-//! Runs the examples of `docs/sql-statements.md`. Each must have the result that the page shows.
+//! Runs the examples of `docs/reference/sql-statements.md`. Each must have the result that the page shows.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use crate::report::Report;
 use crate::sql_server::SqlServer;
 use crate::test_bed::TestBed;
 
-const PAGE: &str = include_str!("../../../../../docs/sql-statements.md");
+const PAGE: &str = include_str!("../../../../../docs/reference/sql-statements.md");
 
 /// Queries are repeated until they have the expected result, since inserted rows are counted a moment later.
 const QUERIES: [&str; 4] = ["SELECT", "SHOW", "DESCRIBE", "EXPLAIN"];

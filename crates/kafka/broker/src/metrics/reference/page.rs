@@ -1,4 +1,4 @@
-//! `docs/metrics.md`: a description of every metric.
+//! `docs/reference/metrics.md`: a description of every metric.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ A node's metrics for Prometheus, under the names that the usual exporter gives t
 
 | endpoint | access |
 | --- | --- |
-| `/metrics` of the [console](console.md): <http://localhost:8080/metrics> with `ottla` running | the console's users; if they sign in, with name and password (HTTP Basic) |
+| `/metrics` of the [console](../operating/console.md): <http://localhost:8080/metrics> with `ottla` running | the console's users; if they sign in, with name and password (HTTP Basic) |
 | `http://HOST:PORT/metrics` with `ottla.metrics.listener=HOST:PORT` in the node's file | all clients that can reach the address |
 
 The format is OpenMetrics if the `Accept` header asks for it, otherwise Prometheus' text format. For Prometheus:
@@ -25,8 +25,8 @@ scrape_configs:
     static_configs: [{targets: ['localhost:8080']}]
 ```
 
-- [`metrics/alerts.yml`](metrics/alerts.yml) has the [alerts](#alerts).
-- [`metrics/grafana.json`](metrics/grafana.json) is a dashboard: in Grafana, choose *Dashboards*, *New*, *Import*, and load the file.
+- [`metrics/alerts.yml`](../metrics/alerts.yml) has the [alerts](#alerts).
+- [`metrics/grafana.json`](../metrics/grafana.json) is a dashboard: in Grafana, choose *Dashboards*, *New*, *Import*, and load the file.
 ";
 
 /// The page, as Markdown.

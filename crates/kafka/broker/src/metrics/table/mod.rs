@@ -1,4 +1,4 @@
-//! All metrics of a node, each declared once. The exposition, `docs/metrics.md`, the dashboard and the alerts are generated from
+//! All metrics of a node, each declared once. The exposition, `docs/reference/metrics.md`, the dashboard and the alerts are generated from
 //! this table.
 //!
 //! Names are those that the usual exporter gives to Kafka's metrics; names of metrics that Kafka does not have begin with
