@@ -25,6 +25,7 @@ mod sizes;
 mod statement;
 mod times;
 mod topics;
+mod walk;
 
 pub use answer::{Answer, AnswerColumn, Rows};
 pub use cells::Cell;

@@ -11,15 +11,15 @@ use crate::types::{SqlType, Value};
 pub(crate) const TEXT_BYTES_MAX: usize = 16 << 20;
 
 /// The columns of a row, with the arguments that are in use. Also the state of an aggregate.
-pub(crate) const ROW_BYTES_MAX: usize = 64 << 20;
+pub const ROW_BYTES_MAX: usize = 64 << 20;
 
 /// The rows that table functions make of one row.
-pub(crate) const EXPLODED_BYTES_MAX: usize = 256 << 20;
+pub const EXPLODED_BYTES_MAX: usize = 256 << 20;
 
 /// The rows that wait for the client of a push or pull query.
-pub(crate) const RESULT_BYTES_MAX: usize = 1 << 30;
+pub const RESULT_BYTES_MAX: usize = 1 << 30;
 
-pub(crate) const TOO_LARGE: &str = "a value is too large: a text may have 16 MiB, a row 64 MiB, and the rows that \
+pub const TOO_LARGE: &str = "a value is too large: a text may have 16 MiB, a row 64 MiB, and the rows that \
     table functions make of one row 256 MiB; shorten the arguments with SUBSTRING or SLICE";
 
 impl Fault {
@@ -72,7 +72,7 @@ pub(crate) fn array_of_texts(texts: impl IntoIterator<Item = impl AsRef<str>>) -
 }
 
 /// About how much memory values use besides their vector. A shared text counts each time, as it does in a record.
-pub(crate) fn bytes_of(values: &[Value]) -> usize {
+pub fn bytes_of(values: &[Value]) -> usize {
     size_of_val(values) + values.iter().map(bytes_inside).sum::<usize>()
 }
 

@@ -79,7 +79,7 @@ pub(super) fn points(wkb: &[u8]) -> Option<Vec<[f64; 2]>> {
 }
 
 /// Bytes in hexadecimal digits.
-pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
+pub fn hexadecimal(bytes: &[u8]) -> String {
     hex::encode(bytes)
 }
 

@@ -2,11 +2,11 @@
 
 pub mod schema;
 
-use std::sync::{Arc};
+use std::sync::Arc;
 
-use base64::{Engine as _};
+use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
-use bytes::{Bytes};
+use bytes::Bytes;
 use ottla_connect_data::{Schema, Struct, Value};
 
 use super::modes::{BinaryMode, TimeMode};
@@ -53,7 +53,7 @@ pub fn timestamp(timestamp: DateTime, digits: i32, mode: TimeMode) -> Option<Val
     })
 }
 
-pub(crate) fn hexadecimal(text: &str) -> Option<Bytes> {
+pub fn hexadecimal(text: &str) -> Option<Bytes> {
     hex::decode(text).ok().map(Bytes::from)
 }
 

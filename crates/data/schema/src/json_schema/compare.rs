@@ -255,9 +255,8 @@ impl Comparison<'_> {
     fn array(&mut self, old: (&Array, &Json), new: (&Array, &Json)) -> Vec<Difference> {
         let ((old, was), (new, is)) = (old, new);
         let mut found = self.limits(was, is, &["maxItems", "maxContains"], &["minItems"]);
-        let contains = |array: &Array, json| {
-            array.contains_min.map(Number::new).or_else(|| limit(json, "minContains"))
-        };
+        let contains =
+            |array: &Array, json| array.contains_min.map(Number::new).or_else(|| limit(json, "minContains"));
         match (contains(old, was), contains(new, is)) {
             (None, Some(_)) => found.push(self.changed("MIN_CONTAINS_ADDED", "minContains")),
             (Some(was), Some(is)) if is > was => {

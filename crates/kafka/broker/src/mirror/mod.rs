@@ -9,7 +9,7 @@ pub mod records;
 mod requests;
 mod restore;
 mod source;
-mod status;
+pub mod status;
 mod survey;
 mod topics;
 

@@ -49,7 +49,7 @@ pub struct LinkState {
 }
 
 impl LinkState {
-    pub(super) fn new(name: &str, clock: &Arc<dyn Clock>) -> Self {
+    pub fn new(name: &str, clock: &Arc<dyn Clock>) -> Self {
         Self {
             name: name.to_owned(),
             clock: Arc::clone(clock),
@@ -121,7 +121,7 @@ pub(super) fn status_response(broker: &Broker) -> MirrorResponse {
 }
 
 /// The status of all mirrors. Waits for appends that are running.
-pub(crate) fn status(broker: &Broker) -> Vec<LinkStatus> {
+pub fn status(broker: &Broker) -> Vec<LinkStatus> {
     let image = Arc::clone(&broker.mirrors.image.borrow());
     let of_link = |(name, link): (&str, &Arc<Link>)| {
         let state = broker.mirrors.states.lock().get(name).cloned();

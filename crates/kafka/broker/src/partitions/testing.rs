@@ -1,5 +1,7 @@
 //! Replication without fetchers, for tests that decide the order of all fetches.
 
+#![expect(clippy::unwrap_used, reason = "only tests call it")]
+
 use ottla_log::log::{FetchIsolation, ReadOptions};
 use ottla_record::{Batches, Offset};
 use ottla_replica::{Answer, Follower, LeaderBounds, Step};

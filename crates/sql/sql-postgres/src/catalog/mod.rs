@@ -17,7 +17,7 @@ use datafusion::catalog::{
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::{ScalarUDF, TableType};
 use datafusion::prelude::SessionContext;
-use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Statement, Value, visit_expressions};
+use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Statement, Value};
 use datafusion_pg_catalog::pg_catalog::catalog_info::CatalogInfo;
 use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
 use datafusion_pg_catalog::pg_catalog::{PgCatalogSchemaProvider, PgCatalogStaticTables};
@@ -30,6 +30,7 @@ use crate::error::Result;
 use crate::settings::Settings;
 use crate::statement::Question;
 use crate::topics::{Extras, Moment, View};
+use crate::walk::walk_expressions;
 
 /// Topics whose columns are looked for at the same time.
 const SAMPLED_AT_ONCE: usize = 8;
@@ -196,7 +197,7 @@ fn only_table(statement: &Statement) -> Option<String> {
         .selection
         .as_ref()
         .filter(|condition| !condition.to_string().contains("SELECT"))?;
-    let _ = visit_expressions(condition, |expr| {
+    let _ = walk_expressions(&mut condition.clone(), |expr| {
         if let Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = expr
             && let Expr::Value(value) = &**right
             && let Value::SingleQuotedString(name) = &value.value

@@ -21,7 +21,7 @@ mod using;
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{Expr, Statement, visit_expressions_mut};
+use datafusion::sql::sqlparser::ast::{Expr, Statement};
 
 pub(crate) use self::dependencies::optimizer_rules;
 pub(crate) use self::functions::functions;
@@ -34,6 +34,7 @@ pub(crate) use self::translate::translate;
 use crate::catalog::Library;
 use crate::error::Result;
 use crate::statement::{Question, refusal};
+use crate::walk::walk_expressions;
 
 /// The functions that build a tree of a whole JSON text.
 pub(crate) const JSON_TREE_FUNCTIONS: [&str; 4] = [json::TYPE, json::KEYS, json::HAS_KEY, json::CONTAINS];
@@ -56,7 +57,7 @@ pub(crate) fn parse(question: &Question, library: &Library) -> Result<Statement>
 /// A question for the value of an expression, as a timestamp with time zone.
 pub(crate) fn select_instant(time: &Expr) -> Result<Statement> {
     let mut statement = syntax::statements("SELECT NULL")?.pop().ok_or_else(|| refusal(""))?;
-    let _ = visit_expressions_mut(&mut statement, |expr| {
+    let _ = walk_expressions(&mut statement, |expr| {
         *expr = syntax::call(functions::TO_INSTANT, [time.clone()]);
         ControlFlow::Break(())
     });

@@ -5,13 +5,14 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     DataType, Expr, Ident, JoinConstraint, ObjectName, ObjectNamePart, Select, SelectItem, Statement,
-    TableAlias, TableFactor, TableWithJoins, VisitMut, VisitorMut, visit_expressions,
+    TableAlias, TableFactor, TableWithJoins, VisitorMut,
 };
 
 use super::functions::{TO_INSTANT, TO_TIMESTAMP};
 use super::syntax::{expressions, folded, last_name, text_of};
 use crate::error::{QueryError, Result, code};
 use crate::topics::View;
+use crate::walk::{walk, walk_expressions};
 
 /// DataFusion wants unique names of columns. What follows this character in a name only serves that.
 const UNIQUE_MARK: char = '\u{1}';
@@ -100,7 +101,7 @@ pub(crate) fn name_tables(statement: &mut Statement, database: &str) -> Result<R
         }
     }
     let mut tables = Tables(References::default(), database);
-    statement.visit(&mut tables).break_value().map_or(Ok(tables.0), Err)
+    walk(statement, &mut tables).break_value().map_or(Ok(tables.0), Err)
 }
 
 /// DataFusion computes the arguments of its table functions while it plans, before [`crate::sizes`] guards their calls.
@@ -112,7 +113,7 @@ fn refuse_computed_arguments(table: &TableFactor) -> ControlFlow<QueryError> {
     if !parts.any(|part| part != "unnest" && is_table_function(&part)) {
         return ControlFlow::Continue(());
     }
-    visit_expressions(table, |expr| match expr {
+    walk_expressions(&mut table.clone(), |expr| match expr {
         Expr::Function(call) if !["now", TO_INSTANT, TO_TIMESTAMP].contains(&&*last_name(&call.name)) => {
             let message =
                 format!("the arguments of {name} cannot call functions here; SELECT generate_series(…) can");
@@ -194,7 +195,7 @@ pub(crate) fn match_case(statement: &mut Statement, columns: &[String]) {
         *known = known.filter(|known| known == column);
     }
     spellings.retain(|lower, spelling| spelling.is_some_and(|spelling| spelling != lower));
-    let _ = statement.visit(&mut Matcher(spellings));
+    let _ = walk(statement, &mut Matcher(spellings));
 }
 
 /// Names computed columns as PostgreSQL does, before their expressions are translated.
@@ -256,7 +257,7 @@ pub(crate) fn name_columns(statement: &mut Statement) {
             ControlFlow::Continue(())
         }
     }
-    let _ = statement.visit(&mut Namer);
+    let _ = walk(statement, &mut Namer);
 }
 
 /// A question with the same names of columns and no rows, if this one selects from indexes or constraints.

@@ -4,11 +4,12 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{Array, Expr, Statement, Value, visit_expressions_mut};
+use datafusion::sql::sqlparser::ast::{Array, Expr, Statement, Value};
 use pgwire::api::Type;
 
 use super::syntax::{self, array_items, cast, null, number, text};
 use crate::error::{QueryError, Result, code};
+use crate::walk::walk_expressions;
 
 const BOUND_BYTES_MAX: usize = 4 << 20;
 
@@ -46,7 +47,7 @@ impl Parameter {
 /// Leaves the parameters that are `None` open. Returns whether any value is missing, so that the statement can only be described.
 pub(crate) fn bind(statement: &mut Statement, parameters: &[Option<&Parameter>]) -> Result<bool> {
     let mut bytes = 0;
-    let bound = visit_expressions_mut(statement, |expr| {
+    let bound = walk_expressions(statement, |expr| {
         let Some(Value::Placeholder(name)) = syntax::value(expr) else { return ControlFlow::Continue(()) };
         let index = name.strip_prefix('$').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
         let text =
@@ -81,7 +82,7 @@ pub(crate) fn bind(statement: &mut Statement, parameters: &[Option<&Parameter>])
 /// Turns `= ANY($1)` with an open parameter into `= $1`, whose type DataFusion infers. Returns the names of these parameters.
 pub(crate) fn open_arrays(statement: &mut Statement) -> Vec<String> {
     let mut names = Vec::new();
-    let _ = visit_expressions_mut(statement, |expr| {
+    let _ = walk_expressions(statement, |expr| {
         if let Expr::AnyOp { left, compare_op, right, .. } | Expr::AllOp { left, compare_op, right } = expr
             && let Some(Value::Placeholder(name)) = syntax::value(right)
         {

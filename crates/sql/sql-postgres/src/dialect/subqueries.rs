@@ -10,6 +10,7 @@ use datafusion::sql::sqlparser::ast::{
 use super::functions::ONLY_VALUE;
 use super::syntax::{expression, is_long, too_complex};
 use crate::error::{QueryError, Result, code};
+use crate::walk::walk;
 
 /// The subquery is copied, so its size counts for each one around it.
 const TEXT_BYTES_MAX: usize = 20_000;
@@ -107,7 +108,7 @@ struct Scalars {
 
 impl Scalars {
     fn apply(mut self, node: &mut impl VisitMut) -> Result<()> {
-        node.visit(&mut self).break_value().map_or(Ok(()), Err)
+        walk(node, &mut self).break_value().map_or(Ok(()), Err)
     }
 }
 

@@ -4,13 +4,14 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CastKind, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, ObjectName, Statement, TableFactor, Value, ValueWithSpan, VisitMut, VisitorMut,
+    FunctionArguments, Ident, ObjectName, Statement, TableFactor, Value, ValueWithSpan, VisitorMut,
 };
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::Token;
 
 use super::grammar::Grammar;
 use crate::error::{QueryError, Result, code};
+use crate::walk::walk;
 
 /// Stands for `'` in texts while a statement is translated. Translations print parts and parse them again, and the printer does not
 /// escape all quotes. No text of PostgreSQL has this character.
@@ -51,7 +52,7 @@ pub(super) fn replace_in_texts(statement: &mut Statement, from: &str, to: &str) 
             ControlFlow::Continue(())
         }
     }
-    let _ = statement.visit(&mut Texts(from, to));
+    let _ = walk(statement, &mut Texts(from, to));
 }
 
 /// Whether an expression is too long to be copied. Copies within copies would grow exponentially.

@@ -7,7 +7,7 @@ use datafusion::sql::sqlparser::ast::{
     Array, BinaryOperator as Op, CharacterLength, DataType, DateTimeField, DuplicateTreatment,
     ExactNumberInfo, Expr, FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident, LimitClause,
     ObjectName, OrderByExpr, OrderByOptions, Query, Select, SelectItem, SetExpr, SetOperator, SetQuantifier,
-    Statement, TableFactor, TimezoneInfo, UnaryOperator, Value, VisitMut, VisitorMut,
+    Statement, TableFactor, TimezoneInfo, UnaryOperator, Value, VisitorMut,
 };
 
 use super::functions::{self as own};
@@ -19,6 +19,7 @@ use super::{calculations, format, from, json, series, subqueries, using};
 use crate::error::{QueryError, Result, code};
 use crate::settings::{SERVER_VERSION, Settings};
 use crate::statement::refusal;
+use crate::walk::walk;
 
 /// Operators within each other. DataFusion's time for a plan grows faster than that.
 const DEPTH_MAX: usize = 1000;
@@ -50,7 +51,7 @@ pub(crate) fn translate(
     is_about_catalog: bool,
 ) -> Result<()> {
     syntax::replace_in_texts(statement, "'", HIDDEN_QUOTE);
-    let flow = statement.visit(&mut Translator { settings, is_about_catalog, depth: 0, moved: Vec::new() });
+    let flow = walk(statement, &mut Translator { settings, is_about_catalog, depth: 0, moved: Vec::new() });
     syntax::replace_in_texts(statement, HIDDEN_QUOTE, "'");
     flow.break_value().map_or(Ok(()), Err)
 }

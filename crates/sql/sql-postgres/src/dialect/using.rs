@@ -5,11 +5,12 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator as Op, Expr, Ident, JoinConstraint, JoinOperator, Query, Select, SelectItem, TableFactor,
-    VisitMut, VisitorMut,
+    VisitorMut,
 };
 
 use super::syntax::{binary, call, folded};
 use crate::error::{QueryError, Result, code};
+use crate::walk::walk;
 
 /// Each shared column with those of the tables that have it.
 #[derive(Default)]
@@ -86,7 +87,7 @@ pub(super) fn merge_columns(select: &mut Select) -> Result<()> {
             _ => {}
         }
     }
-    let _ = select.visit(&mut shared);
+    let _ = walk(select, &mut shared);
     Ok(())
 }
 

@@ -1,23 +1,23 @@
 //! Pull queries that read the rows of a table from the committed store of its query.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Range};
-use std::sync::{Arc};
+use std::ops::Range;
+use std::sync::Arc;
 
-use ottla_client::partitioner::{partition_of_key};
-use ottla_sql::formats::{Layout};
-use ottla_sql::functions::{Fault};
+use ottla_client::partitioner::partition_of_key;
+use ottla_sql::formats::Layout;
+use ottla_sql::functions::Fault;
 use ottla_sql::operators::{Context, Failure, Progress, Row};
 use ottla_sql::plan::{Plan, Pull, Search, Step};
 use ottla_sql::size::{RESULT_BYTES_MAX, bytes_of};
+use ottla_sql::state::codec::write_values;
 use ottla_sql::state::{Committed, State, StoreError, StoreId, Stored};
-use ottla_sql::state::codec::{write_values};
-use ottla_sql::types::{Value};
+use ottla_sql::types::Value;
 
-use super::budget::{Exhausted};
-use super::search::{search_partition};
-use super::status::{Stores};
-use super::summary::{Summary};
+use super::budget::Exhausted;
+use super::search::search_partition;
+use super::status::Stores;
+use super::summary::Summary;
 
 /// The maximum number of rows in the result of a pull query, since all are in memory.
 pub(super) const ROWS_MAX: usize = 1_000_000;

@@ -2,33 +2,33 @@
 //! directly to the next task instead of a topic.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ottla_client::{Admin, TopicPartition};
-use ottla_client::admin::{OffsetSpec};
+use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerRecords};
-use ottla_client::partitioner::{partition_of_key};
-use ottla_service::{KafkaLogin};
+use ottla_client::partitioner::partition_of_key;
+use ottla_client::{Admin, TopicPartition};
+use ottla_service::KafkaLogin;
 use ottla_sql::models::{Asker, Models, Recent, rows_at_once};
-use ottla_sql::operators::{Row};
-use ottla_sql::parser::ast::{SourceKind};
+use ottla_sql::operators::Row;
+use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::plan::{Plan, Planned};
-use ottla_sql::predictions::{load_all};
+use ottla_sql::predictions::load_all;
 use ottla_sql::size::{RESULT_BYTES_MAX, TOO_LARGE};
-use ottla_sql::state::{Memory};
+use ottla_sql::state::Memory;
 use ottla_sql::topics::{list_offsets, offsets_since, partitions_of};
-use ottla_sql::types::{Value};
-use tokio::sync::{mpsc};
+use ottla_sql::types::Value;
+use tokio::sync::mpsc;
 
-use crate::rights::{Needs, Rights};
 use super::pace::{Pace, schedule};
-use super::partitions::{repartition_sizes};
+use super::partitions::repartition_sizes;
 use super::quiet::{QUIET_AFTER, Times, waiting_stages};
-use super::runner::{RunError};
-use super::schemas::{SchemaStore};
+use super::runner::RunError;
+use super::schemas::SchemaStore;
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Task};
-use super::upstream::{Upstream};
+use super::upstream::Upstream;
+use crate::rights::{Needs, Rights};
 
 const POLL: Duration = Duration::from_millis(50);
 

@@ -1,28 +1,28 @@
 //! The tasks of a runner and the transaction that they share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use ottla_client::{Admin, OffsetAndMetadata, TopicPartition};
-use ottla_client::admin::{OffsetSpec};
+use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerGroupMetadata, ConsumerRecords, Offsets};
-use ottla_client::partitioner::{partition_of_key};
+use ottla_client::partitioner::partition_of_key;
 use ottla_client::producer::{Producer, ProducerRecord, TransactionError};
+use ottla_client::{Admin, OffsetAndMetadata, TopicPartition};
 use ottla_record::{Header, Offset, Timestamp};
 use ottla_sql::models::{Asker, rows_at_once};
 use ottla_sql::operators::{Problem, Row};
-use ottla_sql::size::{ROW_BYTES_MAX};
-use ottla_sql::state::{KeyValues};
+use ottla_sql::size::ROW_BYTES_MAX;
+use ottla_sql::state::KeyValues;
 use ottla_sql::topics::{list_offsets, partitions_of};
 
-use super::budget::{Share};
-use super::pace::{schedule};
-use super::purge::{Purge};
-use super::quiet::{QuietChecks};
-use super::restore::{restore};
-use super::revoked::{Revoked};
+use super::budget::Share;
+use super::pace::schedule;
+use super::purge::Purge;
+use super::quiet::QuietChecks;
+use super::restore::restore;
+use super::revoked::Revoked;
 use super::runner::{Job, RunError};
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
 

@@ -1,16 +1,16 @@
 //! The rows of a pull query in the order of its result. With `LIMIT`, only that many are kept.
 
-use std::cmp::{Ordering};
-use std::collections::{BTreeMap};
-use std::collections::btree_map::{Entry};
-use std::sync::{Arc};
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
 
-use ottla_sql::parser::ast::{Direction};
-use ottla_sql::plan::{Pull};
-use ottla_sql::size::{bytes_of};
-use ottla_sql::types::{Value};
+use ottla_sql::parser::ast::Direction;
+use ottla_sql::plan::Pull;
+use ottla_sql::size::bytes_of;
+use ottla_sql::types::Value;
 
-use super::budget::{Reservation};
+use super::budget::Reservation;
 use super::pull::{PullError, ROWS_MAX};
 
 /// A total order of the values of one type. As in PostgreSQL, NaN is above all numbers.

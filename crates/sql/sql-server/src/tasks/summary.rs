@@ -1,20 +1,20 @@
 //! Groups, sorts and limits the rows of a pull query, in bounded memory. Each server summarizes its own partitions, and the one
 //! that was asked merges their parts.
 
-use std::sync::{Arc};
+use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
-use ottla_sql::expressions::{Cells};
+use ottla_sql::expressions::Cells;
 use ottla_sql::operators::{AggregateColumn, identity};
 use ottla_sql::plan::{Groups, Pull};
-use ottla_sql::size::{bytes_of};
-use ottla_sql::state::{Stored};
+use ottla_sql::size::bytes_of;
+use ottla_sql::state::Stored;
 use ottla_sql::state::codec::{Reader, read_record, record};
-use ottla_sql::types::{Value};
+use ottla_sql::types::Value;
 
 use super::budget::{Budget, Reservation};
-use super::pull::{PullError};
-use super::sorted_rows::{SortedRows};
+use super::pull::PullError;
+use super::sorted_rows::SortedRows;
 
 /// What a hash table adds to each entry, with the room into which it grows.
 const ENTRY_BYTES: usize = 64;

@@ -1,20 +1,20 @@
 //! Processes one partition of a query.
 
-use std::collections::{VecDeque};
-use std::sync::{Arc};
+use std::collections::VecDeque;
+use std::sync::Arc;
 
-use bytes::{Bytes};
-use ottla_client::consumer::{ConsumerRecord};
+use bytes::Bytes;
+use ottla_client::consumer::ConsumerRecord;
 use ottla_sql::formats::{Format, FormatError, Layout, WriterSchema};
 use ottla_sql::operators::{Context, Failure, FlatMap, Key, Operator, Problem, Progress, Row};
 use ottla_sql::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
 use ottla_sql::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
-use ottla_sql::state::{Committed, KeyValues, TaskState};
 use ottla_sql::state::codec::{read_record, record};
-use ottla_sql::types::{Value};
-use serde_json::{json};
+use ottla_sql::state::{Committed, KeyValues, TaskState};
+use ottla_sql::types::Value;
+use serde_json::json;
 
-use super::pace::{grace_periods};
+use super::pace::grace_periods;
 use super::watermarks::{Origin, Watermarks};
 
 /// A record that has not been processed yet.

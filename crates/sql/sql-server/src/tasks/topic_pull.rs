@@ -1,30 +1,30 @@
 //! Pull queries that read a topic: summaries of a stream, a table as of a time, and tables without a store.
 
-use std::cmp::{Reverse};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
-use std::ops::{Range};
-use std::sync::{Arc};
+use std::ops::Range;
+use std::sync::Arc;
 
-use hashbrown::{HashMap};
+use hashbrown::HashMap;
+use ottla_client::admin::OffsetSpec;
 use ottla_client::{Admin, TopicPartition};
-use ottla_client::admin::{OffsetSpec};
-use ottla_record::{Offset};
-use ottla_service::{KafkaLogin};
-use ottla_sql::operators::{Row};
-use ottla_sql::parser::ast::{SourceKind};
-use ottla_sql::plan::{Pull};
-use ottla_sql::size::{bytes_of};
+use ottla_record::Offset;
+use ottla_service::KafkaLogin;
+use ottla_sql::operators::Row;
+use ottla_sql::parser::ast::SourceKind;
+use ottla_sql::plan::Pull;
+use ottla_sql::size::bytes_of;
 use ottla_sql::topics::{has_all_offsets, list_offsets, offsets_since, partitions_of};
-use ottla_sql::types::{Value};
+use ottla_sql::types::Value;
 
+use super::budget::Budget;
+use super::pull::PullError;
+use super::runner::RunError;
+use super::scan::Scan;
+use super::schemas::SchemaStore;
+use super::summary::Summary;
+use super::task::QueuedRecord;
 use crate::rights::{Needs, Rights};
-use super::budget::{Budget};
-use super::pull::{PullError};
-use super::runner::{RunError};
-use super::scan::{Scan};
-use super::schemas::{SchemaStore};
-use super::summary::{Summary};
-use super::task::{QueuedRecord};
 
 /// A partition is paused while this many of its rows wait for other partitions.
 const WAITING_MAX: usize = 100;

@@ -1,8 +1,8 @@
 //! The columns that an expression may use, and their values in a row.
 
-use std::cell::{Cell};
+use std::cell::Cell;
 
-use crate::formats::{Column};
+use crate::formats::Column;
 use crate::parser::{Result, StatementError};
 use crate::types::{SqlType, Value};
 
@@ -116,21 +116,21 @@ impl Scope {
 
 /// The values of a row, for expressions.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Cells<'a> {
-    pub(crate) key: &'a [Value],
-    pub(crate) value: &'a [Value],
-    pub(crate) window: Option<(i64, i64)>,
-    pub(crate) time: i64,
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
-    pub(crate) locals: &'a [Value],
+pub struct Cells<'a> {
+    pub key: &'a [Value],
+    pub value: &'a [Value],
+    pub window: Option<(i64, i64)>,
+    pub time: i64,
+    pub partition: i32,
+    pub offset: i64,
+    pub locals: &'a [Value],
     /// The bytes of the values that are computed for the row and still in use; `None` outside of an evaluation.
-    pub(crate) held: Option<&'a Cell<usize>>,
+    pub held: Option<&'a Cell<usize>>,
 }
 
 impl Cells<'_> {
     /// A row without columns, for expressions that need none.
-    pub(crate) const EMPTY: Cells<'static> = Cells {
+    pub const EMPTY: Cells<'static> = Cells {
         key: &[],
         value: &[],
         window: None,

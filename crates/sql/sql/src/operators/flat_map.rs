@@ -8,7 +8,7 @@ use crate::types::Value;
 
 /// Appends a column for each function. The row is repeated for each value of the longest result.
 #[derive(Debug)]
-pub(crate) struct FlatMap {
+pub struct FlatMap {
     pub(crate) calls: Vec<TableCall>,
 }
 
@@ -32,7 +32,7 @@ impl TableCall {
 
 impl FlatMap {
     /// The rows for one row, or the message that says why it is skipped.
-    pub(crate) fn rows(&self, mut row: Row) -> Result<impl Iterator<Item = Row> + use<>, String> {
+    pub fn rows(&self, mut row: Row) -> Result<impl Iterator<Item = Row> + use<>, String> {
         let values = row.new.take();
         let (mut columns, mut bytes) = (Vec::with_capacity(self.calls.len()), 0);
         for call in &self.calls {

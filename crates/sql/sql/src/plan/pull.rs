@@ -1,23 +1,23 @@
 //! Pull queries: `SELECT` without `EMIT`, which reads one stream or table and ends.
 
-use std::sync::{Arc};
+use std::sync::Arc;
 
-use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, slot_of};
-use crate::formats::{Column};
-use crate::functions::{Fault};
-use crate::operators::{AggregateColumn, Row, Windows};
-use crate::parser::{Result, StatementError};
-use crate::parser::ast::{Direction, Query, SourceKind};
-use crate::parser::expression::{Expr, ExprKind};
-use crate::predictions::{Predictor, bind};
-use crate::types::{SqlType, Value};
-use super::{Catalogue, Source, TimeRange};
 use super::grouping::{Grouped, Grouping, is_grouped};
 use super::keys::{has_one_key, keys_of};
 use super::projection::{Item, Projection, item_at, qualified, with_resolved_groups, without_aliases};
-use super::search::{Search};
+use super::search::Search;
 use super::select::{refuse_without_group, skip_unused_columns, where_condition};
-use super::table_functions::{has_table_function};
+use super::table_functions::has_table_function;
+use super::{Catalogue, Source, TimeRange};
+use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, slot_of};
+use crate::formats::Column;
+use crate::functions::Fault;
+use crate::operators::{AggregateColumn, Row, Windows};
+use crate::parser::ast::{Direction, Query, SourceKind};
+use crate::parser::expression::{Expr, ExprKind};
+use crate::parser::{Result, StatementError};
+use crate::predictions::{Predictor, bind};
+use crate::types::{SqlType, Value};
 
 /// The aggregate functions whose result is the same for all orders of the rows.
 const UNORDERED: [&str; 7] = ["COUNT", "COUNT_DISTINCT", "SUM", "SUM_LIST", "AVG", "MIN", "MAX"];
@@ -82,7 +82,7 @@ fn evaluate(filter: Option<&Compiled>, columns: &[Compiled], cells: &Cells<'_>) 
 
 impl Pull {
     /// The inputs of a row, if the condition is true.
-    pub(crate) fn select(&self, row: &Row) -> Selected {
+    pub fn select(&self, row: &Row) -> Selected {
         let Some(values) = &row.new else { return Ok(None) };
         let cells = row.cells(values);
         let values = evaluate(self.filter.as_ref(), &self.inputs, &cells)?;
@@ -118,7 +118,7 @@ impl Pull {
 
 impl Groups {
     /// The columns of a group, if `HAVING` is true.
-    pub(crate) fn select(&self, cells: &Cells<'_>) -> Selected {
+    pub fn select(&self, cells: &Cells<'_>) -> Selected {
         evaluate(self.having.as_ref(), &self.columns, cells)
     }
 }

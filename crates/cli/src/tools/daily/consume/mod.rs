@@ -13,7 +13,7 @@ use ottla_cli_frame::{
     Service, Stop, StopSignal, StopSignals, Syntax, TIMEOUT, Tool, reader_gone,
 };
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
-use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError};
+use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::{Address, Admin, TopicPartition};
 use ottla_record::Offset;
 
