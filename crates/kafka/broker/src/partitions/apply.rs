@@ -251,8 +251,8 @@ impl Partitions {
                     let partition = self.new_partition(topic, index, log, directory);
                     self.resume_move(&partition);
                     partition.assign(&assignment.clone().without_placeholder());
-                    if found.is_none() {
-                        partition.note_new_log();
+                    if found.is_none() || assignment.directory == Some(Uuid::LOST_DIRECTORY) {
+                        partition.note_new_log(&assignment.candidates);
                     }
                     return Replica::Here(partition);
                 }

@@ -16,14 +16,15 @@
 //! With a `metadata.version` below 3.7, replicas have no directories in the metadata. The controller's choice then
 //! stands.
 
-use std::sync::Arc;
+use std::sync::{Arc};
 
-use ottla_controller::image::PartitionRegistration;
+use ottla_controller::image::{PartitionRegistration};
+use ottla_record::{Offset};
 use ottla_replica::{Brokers, Leader};
-use ottla_wire::Uuid;
+use ottla_wire::{Uuid};
 
-use super::directory::Directory;
 use super::{Partition, Partitions};
+use super::directory::{Directory};
 
 /// How recently a follower must have caught up to replace a leader without space. One that has not may be dead.
 const SUCCESSOR_LAG_MAX_MS: i64 = 3000;
@@ -33,7 +34,7 @@ const SUCCESSOR_LAG_MAX_MS: i64 = 3000;
 pub(super) enum IneligibleReason {
     /// Its volume is full.
     NoRoom,
-    /// It was the last in-sync replica, and has come back without its log.
+    /// It has come back without its log, and no other replica is sure to be elected instead.
     LostRecords,
 }
 
@@ -47,10 +48,12 @@ pub struct Candidates {
     /// Whether this replica is in sync.
     pub is_in_sync: bool,
     /// Whether no broker leads, and this replica is in the ISR or an eligible leader replica (KIP-966).
-    pub is_awaited: bool,
-    /// Whether no broker leads and only this replica should have all acknowledged records, while others that are not
-    /// being removed may have some of them.
-    pub is_last_holder: bool,
+    pub(super) is_awaited: bool,
+    /// Whether a broker leads.
+    pub(super) has_leader: bool,
+    /// Whether no broker leads and the next election may choose this replica, while others that are not being removed may have
+    /// records.
+    pub(super) may_displace_others: bool,
 }
 
 impl Candidates {
@@ -64,15 +67,21 @@ impl Candidates {
         let was_last_leader = registration.last_known_elr.contains(&node_id);
         let stays = |broker: &&i32| !registration.removing_replicas.contains(*broker);
         let has_others = registration.replicas.iter().filter(stays).any(|&broker| broker != node_id);
+        let has_no_other_holder = holders().all(|&broker| broker == node_id);
+        // If all replicas are empty, an unclean election needs one of them.
+        let staying = || registration.replicas.iter().filter(stays);
+        let is_last_resort = staying().all(|&broker| broker == node_id || !is_online(broker))
+            && staying().find(|broker| !registration.last_known_elr.contains(broker)) == Some(&node_id);
         Self {
             others: others.collect(),
             lost: registration.replicas.iter().copied().filter(|&broker| !is_online(broker)).collect(),
             is_in_sync: registration.isr.contains(&node_id),
             is_awaited,
-            is_last_holder: !registration.has_leader()
+            has_leader: registration.has_leader(),
+            // The controller elects the last leader as soon as the last other holder has returned from a crash.
+            may_displace_others: !registration.has_leader()
                 && has_others
-                && holders().all(|&broker| broker == node_id)
-                && (is_awaited || was_last_leader),
+                && (was_last_leader || has_no_other_holder && (is_awaited || !is_last_resort)),
         }
     }
 }
@@ -84,6 +93,8 @@ pub(super) struct Eligibility {
     ineligible: Option<IneligibleReason>,
     /// Whether it may lead again, and no broker has led since.
     is_returning: bool,
+    /// Whether its log is new, and has not been in sync with a leader since.
+    has_new_log: bool,
 }
 
 impl Partition {
@@ -92,24 +103,30 @@ impl Partition {
         let mut eligibility = self.eligibility.lock();
         eligibility.candidates = candidates.clone();
         eligibility.is_returning &= candidates.is_awaited;
-        // Another replica leads now, and this one copies its records; or no other replica is left.
-        if eligibility.ineligible == Some(IneligibleReason::LostRecords) && !candidates.is_last_holder {
-            eligibility.ineligible = None;
+        eligibility.has_new_log &= !(candidates.has_leader && candidates.is_in_sync);
+        let is_suspect = eligibility.has_new_log && candidates.may_displace_others;
+        drop(eligibility);
+        let has_lost_records = is_suspect && self.with_log(|log| log.log_end_offset()) == Offset(0);
+        let mut eligibility = self.eligibility.lock();
+        if !has_lost_records {
+            // Another replica leads now, and this one copies its records; or no other replica is left.
+            eligibility.ineligible.take_if(|reason| *reason == IneligibleReason::LostRecords);
+        } else if eligibility.ineligible.replace(IneligibleReason::LostRecords)
+            != Some(IneligibleReason::LostRecords)
+        {
+            tracing::error!(
+                partition = %self.name(),
+                "this replica has lost its records and must not lead: start the brokers of all replicas; if the partition \
+                 still has no leader, elect one that has records, by leader-election --election-type unclean"
+            );
         }
     }
 
-    /// Called if its log was missing and a new one was created. If this replica led, followers would truncate their
-    /// logs.
-    pub(super) fn note_new_log(&self) {
-        let mut eligibility = self.eligibility.lock();
-        if eligibility.candidates.is_last_holder {
-            eligibility.ineligible = Some(IneligibleReason::LostRecords);
-            tracing::error!(
-                partition = %self.name(),
-                "the last in-sync replica has lost its records and must not lead: elect the replica with the most records, by \
-                 leader-election --election-type unclean"
-            );
-        }
+    /// Called if its log was missing and a new one was created, maybe by an earlier process. If this replica led, followers
+    /// would truncate their logs.
+    pub(super) fn note_new_log(&self, candidates: &Candidates) {
+        self.eligibility.lock().has_new_log = true;
+        self.set_candidates(candidates);
     }
 
     /// Called after a move to another log directory, whose free space is not known yet.

@@ -61,6 +61,48 @@ fn replica_without_log_may_lead_after_another() {
 }
 
 #[test]
+fn last_leader_without_log_must_not_lead_while_another_is_eligible() {
+    let partition = PartitionRecord {
+        eligible_leader_replicas: Some(vec![2]),
+        last_known_elr: Some(vec![NODE]),
+        ..leaderless(&[NODE, 2, 3], &[])
+    };
+    let rig = Rig::new();
+    publish(&rig, &mut MetadataLoader::new(), vec![topic_record(), partition.clone().into()]);
+    assert_eq!(rig.partition(0).directory_to_tell(), Uuid::LOST_DIRECTORY);
+    let reported = PartitionRecord { directories: vec![Uuid::LOST_DIRECTORY, GONE, GONE], ..partition };
+    let again = rig.restarted();
+    publish(&again, &mut MetadataLoader::new(), vec![topic_record(), reported.into()]);
+    assert_eq!(
+        again.partition(0).directory_to_tell(),
+        Uuid::LOST_DIRECTORY,
+        "its log exists now, but is empty"
+    );
+}
+
+#[test]
+fn empty_follower_stands_for_unclean_election_only_if_all_are_empty() {
+    let rig = Rig::new();
+    let mut loader = MetadataLoader::new();
+    let led = PartitionRecord { leader: 2, ..leaderless(&[NODE, 2, 3], &[2]) };
+    publish(&rig, &mut loader, vec![topic_record(), led.into()]);
+    assert_eq!(rig.partition(0).directory_to_tell(), directory_id(0));
+    let change =
+        || PartitionChangeRecord { topic_id: TOPIC_ID, partition_id: 0, ..PartitionChangeRecord::default() };
+    let crashed = PartitionChangeRecord {
+        leader: NO_LEADER,
+        isr: Some(Vec::new()),
+        last_known_elr: Some(vec![2]),
+        ..change()
+    };
+    publish(&rig, &mut loader, vec![crashed.into()]);
+    assert_eq!(rig.partition(0).directory_to_tell(), Uuid::LOST_DIRECTORY);
+    let all_empty = PartitionChangeRecord { directories: Some(vec![Uuid::LOST_DIRECTORY; 3]), ..change() };
+    publish(&rig, &mut loader, vec![all_empty.into()]);
+    assert_eq!(rig.partition(0).directory_to_tell(), directory_id(0));
+}
+
+#[test]
 fn replica_with_log_may_lead() {
     let rig = Rig::new();
     let records = || vec![topic_record(), leaderless(&[NODE, 2], &[NODE]).into()];
