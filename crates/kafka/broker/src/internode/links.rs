@@ -266,7 +266,8 @@ impl Connections {
 /// The channel of a request to a controller: quick requests do not wait for slow ones.
 const fn controller_channel(api: ApiKey) -> u32 {
     match api {
-        ApiKey::Fetch | ApiKey::FetchSnapshot => 1,
+        // A voter does not fetch until its update has a response, so that must not queue behind a request that waits for a commit.
+        ApiKey::Fetch | ApiKey::FetchSnapshot | ApiKey::UpdateRaftVoter => 1,
         ApiKey::BrokerRegistration | ApiKey::BrokerHeartbeat => REGISTRATION_CHANNEL,
         ApiKey::AlterPartition => 3,
         ApiKey::Envelope => 4,
