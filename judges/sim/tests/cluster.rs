@@ -7,7 +7,7 @@ fn quorum_survives_faults() {
     let stats = run_rounds(1, 10, 2, None).unwrap_or_else(|failure| panic!("{failure}"));
     assert!(stats.leaders > 20 && stats.acknowledged > 1000 && stats.messages > 10_000, "{stats:?}");
     assert!(stats.kills > 10 && stats.power_losses > 10 && stats.cuts > 10, "{stats:?}");
-    assert!(stats.truncations > 0 && stats.snapshots > 0, "{stats:?}");
+    assert!(stats.truncations > 0 && stats.snapshots > 0 && stats.wipes > 0, "{stats:?}");
 }
 
 /// The first seeds that show each bug. If the simulator changes, find others with `cargo xtask sim cluster --plant
@@ -15,10 +15,10 @@ fn quorum_survives_faults() {
 #[test]
 fn planted_bugs_are_found() {
     let seeds = [
-        (Plant::VoteForgotten, 233),
+        (Plant::VoteForgotten, 275),
         (Plant::EpochResumed, 7),
-        (Plant::SyncSkipped, 2),
-        (Plant::AnsweredTooSoon, 2),
+        (Plant::SyncSkipped, 1),
+        (Plant::AnsweredTooSoon, 1),
     ];
     assert_eq!(seeds.map(|(plant, _)| plant), Plant::ALL);
     for (plant, seed) in seeds {

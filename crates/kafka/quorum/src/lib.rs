@@ -76,6 +76,14 @@ pub enum MetadataFailure {
          cluster, or format an empty one with its id"
     )]
     OtherCluster(String),
+    #[error(
+        "the quorum has another history than this node: {0}. Controllers that had lost their metadata have elected a leader. \
+         This node keeps its data, which may be the last copy: save the directories of all nodes first. To keep this node's \
+         history, stop all nodes, empty and format those of the other history, and start all without \
+         ottla.quorum.absent.voters; that needs a controller with this history. To give it up, empty this node's directories \
+         and run `ottla join`"
+    )]
+    OtherHistory(ottla_raft::OtherHistory),
 }
 
 impl From<ottla_log::error::DiskError> for MetadataFailure {

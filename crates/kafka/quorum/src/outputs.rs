@@ -50,6 +50,11 @@ impl QuorumThread {
             }
             Output::Committed(high_watermark) => {
                 self.log.set_high_watermark(high_watermark);
+                // An only voter follows no other leader.
+                let is_alone = self.raft.is_leader() && self.raft.quorum().voters().len() == 1;
+                if !is_alone && let Some(batch) = self.raft.last_committed() {
+                    self.log.write_last_committed(batch)?;
+                }
                 self.apply()?;
             }
             Output::Leader(leader) => {
@@ -61,6 +66,7 @@ impl QuorumThread {
                 self.activate_if_ready()?;
             }
             Output::Resigned(_) => self.deactivate()?,
+            Output::Stop(proof) => return Err(MetadataFailure::OtherHistory(proof)),
         }
         Ok(())
     }

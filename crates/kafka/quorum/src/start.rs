@@ -123,8 +123,8 @@ impl Metadata {
         let log_options = MetadataLogOptions::of(&config);
         let (log, opened) =
             MetadataLog::open(Arc::clone(&disk), log_options, voters::static_voters(&config), now)?;
-        let InitialState { election, view, quorum } = opened;
-        let raft_options = voters::raft_options(&config, &storage, &options.controller_endpoints, random());
+        let InitialState { election, last_committed, view, quorum } = opened;
+        let raft_options = voters::raft_options(&config, &storage, &options.controller_endpoints, random())?;
         let local = ottla_raft::ReplicaKey::new(config.node_id, storage.metadata_directory_id());
         voters::check(&quorum, local, &raft_options, view.end_offset())?;
 
@@ -176,7 +176,14 @@ impl Metadata {
         let quorum = QuorumThread {
             node_id: config.node_id,
             cluster_id: storage.cluster_id.clone(),
-            raft: Raft::new(Timestamp(started_at.0 + monotonic), raft_options, election, view, quorum),
+            raft: Raft::new(
+                Timestamp(started_at.0 + monotonic),
+                raft_options,
+                election,
+                last_committed,
+                view,
+                quorum,
+            ),
             log,
             controller,
             active_epoch: None,

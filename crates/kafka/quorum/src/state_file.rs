@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ottla_io::Disk;
+use ottla_io::{Disk, OpenMode};
 use ottla_log::error::DiskError;
 use ottla_raft::{Election, ReplicaKey};
 use ottla_record::LeaderEpoch;
@@ -13,6 +13,8 @@ use serde_json::Value;
 use thiserror::Error;
 
 const FILE: &str = "quorum-state";
+/// An empty file that exists while [`Election::is_catching_up`] holds, for which Kafka's format has no field.
+const CATCHING_UP: &str = "catching-up";
 const FILE_LEN_MAX: u64 = 1 << 20;
 /// The field with the version of the other fields.
 const DATA_VERSION: &str = "data_version";
@@ -35,11 +37,14 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Election>, Quor
         Err(source) => return Err(DiskError { action: "read", path, source }.into()),
     };
     let state = parse(&bytes).map_err(|reason| QuorumStateError::Malformed { path, reason })?;
+    let path = dir.join(CATCHING_UP);
+    let is_catching_up = disk.exists(&path).map_err(|source| DiskError { action: "read", path, source })?;
     let known = |id: i32| (id >= 0).then_some(id);
     Ok(Some(Election {
         epoch: LeaderEpoch(state.leader_epoch),
         leader_id: known(state.leader_id),
         voted: known(state.voted_id).map(|id| ReplicaKey::new(id, state.voted_directory_id)),
+        is_catching_up,
     }))
 }
 
@@ -62,6 +67,7 @@ pub(crate) fn write(
     kraft_version: i16,
     voters: &[i32],
 ) -> Result<(), DiskError> {
+    mark_catching_up(disk, dir, election)?;
     let version = kraft_version.min(1);
     let voter = |&voter_id: &i32| Voter { voter_id, ..Voter::default() };
     let mut state = QuorumStateData {
@@ -87,9 +93,18 @@ pub(crate) fn write(
     })
 }
 
+fn mark_catching_up(disk: &dyn Disk, dir: &Path, election: Election) -> Result<(), DiskError> {
+    let path = dir.join(CATCHING_UP);
+    let marked = disk.exists(&path).and_then(|exists| match (exists, election.is_catching_up) {
+        (false, true) => disk.open(&path, OpenMode::Create).map(drop),
+        (true, false) => disk.remove_file(&path),
+        _ => Ok(()),
+    });
+    marked.map_err(|source| DiskError { action: "write", path, source })
+}
+
 #[cfg(test)]
 mod tests {
-    use ottla_io::OpenMode;
     use ottla_io::sim::{SimClock, SimDisk};
 
     use super::*;
@@ -105,7 +120,7 @@ mod tests {
         let (disk, dir) = (disk(), Path::new("/d"));
         assert_eq!(read(&disk, dir).unwrap(), None);
         let check = |kraft_version, text: &str| {
-            let election = Election { epoch: LeaderEpoch(7), leader_id: Some(1), voted: None };
+            let election = Election { epoch: LeaderEpoch(7), leader_id: Some(1), ..Election::default() };
             write(&disk, dir, election, kraft_version, &[1]).unwrap();
             assert_eq!(String::from_utf8(disk.read(&dir.join(FILE), 1000).unwrap()).unwrap(), text);
             assert_eq!(read(&disk, dir).unwrap(), Some(election));
@@ -124,9 +139,11 @@ mod tests {
     fn vote_is_read_back() {
         let (disk, dir) = (disk(), Path::new("/d"));
         let voted = Some(ReplicaKey::new(2, Uuid([3; 16])));
-        let election = Election { epoch: LeaderEpoch(8), leader_id: None, voted };
-        write(&disk, dir, election, 1, &[]).unwrap();
-        assert_eq!(read(&disk, dir).unwrap(), Some(election));
+        for is_catching_up in [true, true, false] {
+            let election = Election { epoch: LeaderEpoch(8), leader_id: None, voted, is_catching_up };
+            write(&disk, dir, election, 1, &[]).unwrap();
+            assert_eq!(read(&disk, dir).unwrap(), Some(election));
+        }
     }
 
     #[test]

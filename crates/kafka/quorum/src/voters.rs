@@ -31,6 +31,8 @@ pub enum QuorumError {
     NoVoters,
     #[error("kraft.version {0} needs a later release: this one supports 0 and 1")]
     KraftVersion(i16),
+    #[error("ottla.quorum.absent.voters has {0:?}, which is no node id: list ids, such as 2,3")]
+    AbsentVoter(String),
 }
 
 /// Converts listeners for the state machine of the quorum.
@@ -70,10 +72,19 @@ pub(crate) fn raft_options(
     storage: &NodeStorage,
     controller_endpoints: &[Endpoint],
     random: [u8; 16],
-) -> RaftOptions {
+) -> Result<RaftOptions, QuorumError> {
     let keys = &config.keys.quorum;
     let bootstrap = config.quorum_bootstrap_servers.iter();
-    RaftOptions {
+    let node_id = |id: &String| id.parse().map_err(|_| QuorumError::AbsentVoter(id.clone()));
+    let absent_voters: Vec<i32> =
+        keys.ottla_quorum_absent_voters.iter().map(node_id).collect::<Result<_, _>>()?;
+    if !absent_voters.is_empty() {
+        tracing::warn!(
+            voters = ?absent_voters,
+            "with an empty disk, a controller gives up the metadata of these voters: remove ottla.quorum.absent.voters once the cluster runs"
+        );
+    }
+    Ok(RaftOptions {
         node_id: config.node_id,
         directory_id: storage.metadata_directory_id(),
         cluster_id: KafkaString::from(storage.cluster_id.as_str()),
@@ -84,6 +95,7 @@ pub(crate) fn raft_options(
         bootstrap_servers: bootstrap
             .map(|server| (KafkaString::from(server.host.as_str()), server.port))
             .collect(),
+        absent_voters,
         timeouts: Timeouts {
             election_ms: keys.controller_quorum_election_timeout_ms.into(),
             fetch_ms: keys.controller_quorum_fetch_timeout_ms.into(),
@@ -96,7 +108,7 @@ pub(crate) fn raft_options(
         },
         quick_failover: keys.ottla_quick_failover_enable,
         seed: u64::from_be_bytes(random[..8].try_into().expect("8 of 16 bytes")),
-    }
+    })
 }
 
 /// Whether this node knows the address of another one that may know the voters.

@@ -6,7 +6,7 @@ use ottla_record::LeaderEpoch;
 
 use crate::voters::{ReplicaKey, VoterSet};
 
-/// What a replica must remember of elections, stored in the file `quorum-state`.
+/// What a replica must remember of elections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Election {
     /// Highest known epoch.
@@ -15,6 +15,8 @@ pub struct Election {
     pub leader_id: Option<i32>,
     /// The candidate for which this replica voted in the epoch.
     pub voted: Option<ReplicaKey>,
+    /// Whether the replica began with an empty log and has not caught up with a leader since.
+    pub is_catching_up: bool,
 }
 
 /// The votes of one election.

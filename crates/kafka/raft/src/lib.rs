@@ -7,6 +7,9 @@
 //!
 //! A quorum with one voter uses the same code: the voter elects itself, and its own disk is the majority.
 //!
+//! Unlike Kafka's, a replica expects that disks get lost: `raft/catch_up.rs` limits the votes of one that began empty, and
+//! `raft/comparison.rs` stops one whose leader lacks committed records.
+//!
 //! The crate never does IO, reads no clock, and has no randomness except from its seed. It does not interpret metadata
 //! records; of the log it reads only control records, which contain the voters and `kraft.version`.
 //!
@@ -35,7 +38,7 @@ pub use message::{
     error_response,
 };
 pub use options::{RaftOptions, Timeouts};
-pub use raft::{KraftVersionError, NotLeader, Raft};
+pub use raft::{BatchId, KraftVersionError, NotLeader, OtherHistory, Raft};
 pub use state::StateName;
 pub use voters::{Endpoint, Endpoints, ReplicaKey, VoterNode, VoterSet};
 

@@ -16,6 +16,7 @@ use ottla_wire::{ErrorCode, KafkaString};
 
 use crate::election::Election;
 use crate::log_view::SnapshotId;
+use crate::raft::OtherHistory;
 use crate::voters::Endpoints;
 
 /// Id of a request from another replica or a tool, chosen by the caller.
@@ -179,4 +180,6 @@ pub enum Output {
     Leading(LeaderEpoch),
     /// This replica no longer leads. Records that it appended and that are not committed may be truncated.
     Resigned(LeaderEpoch),
+    /// Stop the node: it could follow the leader only by giving up committed records.
+    Stop(OtherHistory),
 }

@@ -62,6 +62,8 @@ pub struct RaftOptions {
     /// `controller.quorum.bootstrap.servers`, which are asked for an unknown leader. If there are none, the static
     /// voters are.
     pub bootstrap_servers: Vec<(KafkaString, u16)>,
+    /// `ottla.quorum.absent.voters`, for which a replica that began with an empty log does not wait.
+    pub absent_voters: Vec<i32>,
     /// Timeouts and sizes.
     pub timeouts: Timeouts,
     /// Whether a refused connection to the leader begins an election at once, and not after the fetch timeout.

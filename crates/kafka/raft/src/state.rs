@@ -92,6 +92,8 @@ pub(crate) struct Follower {
     pub(crate) fetch_timeout_at: Timestamp,
     /// Whether the leader has responded to a fetch in this epoch. Then the replica grants no pre-votes.
     pub(crate) has_fetched: bool,
+    /// Whether the leader is known to have this replica's committed records. Until then the replica takes nothing from it.
+    pub(crate) has_compared: bool,
     /// Whether the last connection to the leader was refused.
     pub(crate) is_leader_refused: bool,
     /// When changes of this voter can next be reported to the leader.

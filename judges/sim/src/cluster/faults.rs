@@ -10,12 +10,15 @@ use ottla_wire::api::remove_raft_voter::RemoveRaftVoterRequest;
 use super::Plant;
 use super::world::{Event, LISTENER, Waiting, World, directory, host};
 
+/// How long a machine is down after it has lost its disk. By then no leader or candidate counts on its last messages.
+const REPLACEMENT_MS: i64 = 10_000;
+
 impl World {
     /// The client appends; the administrator may change voters, and a fault may happen.
     pub(super) fn use_and_disturb(&mut self) {
         let id = self.dice.between(1, self.machines.len() as u64) as i32;
         self.append_records(id);
-        if self.dice.one_in(40) {
+        if self.takes_snapshots && self.dice.one_in(40) {
             let now = self.now;
             if let Some(replica) = &mut self.machine(id).replica {
                 replica.take_snapshot(now);
@@ -29,6 +32,7 @@ impl World {
             1 | 2 => self.cut_power(id),
             3..=5 => self.cut_link(id),
             6 if self.formatted.is_some() => self.change_voters(id),
+            7 if self.static_voters.len() > 1 => self.lose_disk(id),
             _ => {}
         }
     }
@@ -61,10 +65,31 @@ impl World {
         self.drain(id);
     }
 
-    fn kill(&mut self, id: i32) {
+    /// Ends the process, if it runs.
+    pub(super) fn stop(&mut self, id: i32) {
         let machine = self.machine(id);
-        let Some(replica) = machine.replica.take() else { return };
-        machine.disk = replica.disk().kill();
+        if let Some(replica) = machine.replica.take() {
+            machine.disk = replica.disk().kill();
+        }
+    }
+
+    fn is_any_catching_up(&self) -> bool {
+        self.machines.iter().any(|machine| machine.is_catching_up)
+    }
+
+    fn lose_disk(&mut self, id: i32) {
+        let has_time = self.faults_end - self.now > REPLACEMENT_MS;
+        if has_time && self.machine(id).replica.is_some() && !self.is_any_catching_up() {
+            self.wipe(id);
+            self.schedule(REPLACEMENT_MS, Event::Restart { node: id });
+        }
+    }
+
+    fn kill(&mut self, id: i32) {
+        if self.machine(id).replica.is_none() {
+            return;
+        }
+        self.stop(id);
         self.stats.kills += 1;
         self.note(|| format!("node {id} is killed"));
         self.restart_later(id);
@@ -106,10 +131,12 @@ impl World {
     /// Asks a node, which may not be the leader, to add or remove a voter.
     fn change_voters(&mut self, id: i32) {
         let (now, other) = (self.now, self.dice.between(1, self.machines.len() as u64) as i32);
+        // A voter that is catching up may not learn of a removal, and would wait for the removed one.
+        let may_remove = !self.is_any_catching_up();
         let request_id = self.expect_answer(Waiting::Administrator);
         let Some(replica) = &mut self.machine(id).replica else { return };
         let is_voter = replica.raft.quorum().voters().node(other).is_some();
-        let request = if is_voter && replica.raft.quorum().voters().len() > 2 {
+        let request = if is_voter && may_remove && replica.raft.quorum().voters().len() > 2 {
             Request::RemoveVoter(RemoveRaftVoterRequest {
                 cluster_id: None,
                 voter_id: other,
@@ -137,13 +164,18 @@ impl World {
     }
 
     /// Now and then hides a candidate from some replicas, so that another one stands as well.
-    pub(super) fn maybe_isolate(&mut self, candidate: i32) {
+    pub(super) fn maybe_isolate(&mut self, candidate: i32, voter: i32) {
         if self.faults_ended || !self.dice.one_in(4) {
             return;
         }
         let after = self.dice.between(50, 500) as i64;
+        // At worst no replica hears of the winner, and its voter has restarted when a rival asks.
+        let is_worst = voter != candidate && self.dice.one_in(2);
+        if is_worst {
+            self.schedule(0, Event::Bounce { node: voter });
+        }
         for to in 1..=self.machines.len() as i32 {
-            if self.dice.one_in(2) && self.cut.insert((candidate, to)) {
+            if (is_worst || self.dice.one_in(2)) && self.cut.insert((candidate, to)) {
                 self.schedule(after, Event::Heal { from: candidate, to });
             }
         }

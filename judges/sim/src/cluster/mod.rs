@@ -3,7 +3,8 @@
 //! A world has three to five controllers. A client appends records through the leader; an administrator adds and
 //! removes voters. Messages are late, overtake each other, or get lost on links that work in one direction only. Disks
 //! take time to sync. Processes die, and machines lose power and all that was not synced. Snapshots replace old
-//! records. Then the faults stop, and the quorum has to elect a leader and catch up.
+//! records. Static voters lose their disks, one at a time. Then the faults stop, and the quorum has to elect a leader
+//! and catch up.
 //!
 //! The checkers compare all replicas:
 //!
@@ -11,6 +12,7 @@
 //! - an offset has one record in an epoch, on every disk;
 //! - what one replica has committed, no other replica commits differently, and no later leader lacks;
 //! - records whose append was acknowledged to the client stay;
+//! - no replica stops because of another history;
 //! - in the end there is one leader, all replicas have the same log, and a new record reaches all of them.
 //!
 //! A [`Plant`] is a bug in the code that drives a replica, to prove that the checkers find it.
@@ -18,6 +20,8 @@
 mod faults;
 mod outputs;
 mod replica;
+#[cfg(test)]
+mod tests;
 mod truth;
 mod world;
 
@@ -70,6 +74,8 @@ pub struct ClusterStats {
     pub kills: u64,
     /// Machines that lost power.
     pub power_losses: u64,
+    /// Disks that were lost.
+    pub wipes: u64,
     /// Links that were cut.
     pub cuts: u64,
     /// Truncations of a replica's log.
@@ -87,6 +93,7 @@ impl Stats for ClusterStats {
         self.acknowledged += other.acknowledged;
         self.kills += other.kills;
         self.power_losses += other.power_losses;
+        self.wipes += other.wipes;
         self.cuts += other.cuts;
         self.truncations += other.truncations;
         self.snapshots += other.snapshots;

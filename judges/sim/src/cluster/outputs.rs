@@ -29,9 +29,10 @@ impl World {
         match output {
             Output::Persist(election) => {
                 replica.persist(election);
+                self.machines[index].is_catching_up = election.is_catching_up;
                 if let Some(candidate) = election.voted {
                     self.maybe_lose_power(node);
-                    self.maybe_isolate(candidate.id);
+                    self.maybe_isolate(candidate.id, node);
                 }
             }
             Output::Append(batches) => {
@@ -76,6 +77,7 @@ impl World {
                 self.answer(node, to, response);
             }
             Output::Committed(high_watermark) => {
+                let last_committed = replica.raft.last_committed();
                 for committed in replica.apply(high_watermark) {
                     let end = committed.applied.end_offset;
                     self.truth.committed(
@@ -87,6 +89,7 @@ impl World {
                     );
                 }
                 let machine = &mut self.machines[index];
+                machine.last_committed = last_committed;
                 for (offset, end, epoch) in std::mem::take(&mut machine.pending) {
                     if end > high_watermark {
                         machine.pending.push((offset, end, epoch));
@@ -97,13 +100,19 @@ impl World {
                 }
             }
             Output::Leader(leader) => {
-                if let Some(id) = leader.leader_id {
+                if let Some(id) = leader.leader_id
+                    && !self.has_two_histories
+                {
                     self.truth.leads(id, leader.epoch);
                 }
             }
             Output::Leading(epoch) => {
                 self.truth.leads(node, epoch);
                 self.machines[index].leading = Some(epoch);
+            }
+            Output::Stop(proof) => {
+                assert!(self.has_two_histories, "node {node} stops: {proof}");
+                self.stop(node);
             }
             Output::Resigned(_) => {
                 let machine = &mut self.machines[index];

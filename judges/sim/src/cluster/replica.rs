@@ -11,8 +11,8 @@ use ottla_log::leader_epoch::EpochEntry;
 use ottla_log::log::{FetchIsolation, FollowerAppendOptions, Log, OpenOptions, ReadOptions};
 use ottla_log::offsets::LogOffsetMetadata;
 use ottla_raft::{
-    BatchPlace, Election, EpochStart, LogView, QuorumHistory, Raft, RaftOptions, ReplicaKey, SnapshotId,
-    VoterSet, append_control, control_records,
+    BatchId, BatchPlace, Election, EpochStart, LogView, QuorumHistory, Raft, RaftOptions, ReplicaKey,
+    SnapshotId, VoterSet, append_control, control_records,
 };
 use ottla_record::{Batch, Batches, LeaderEpoch, Offset, Timestamp};
 use ottla_wire::Uuid;
@@ -62,6 +62,7 @@ impl Replica {
         options: RaftOptions,
         static_voters: VoterSet,
         formatted: Option<&VoterSet>,
+        last_committed: Option<BatchId>,
         plant: Option<Plant>,
     ) -> Self {
         disk.create_dir_all(Path::new("/d")).expect("a disk that works");
@@ -111,7 +112,7 @@ impl Replica {
             control_records(&batch).iter().for_each(|(offset, record)| quorum.replay(*offset, record));
         }
         let election = read_election(&disk, &options, plant);
-        let raft = Raft::new(now, options, election, view, quorum);
+        let raft = Raft::new(now, options, election, last_committed, view, quorum);
         Self { raft, log, applied, disk, partial_snapshot: Vec::new() }
     }
 
@@ -123,10 +124,11 @@ impl Replica {
         let number = |id: Option<i32>| id.unwrap_or(-1);
         let directory = election.voted.map_or(Uuid::ZERO, ReplicaKey::directory_or_zero);
         let text = format!(
-            "{} {} {} {directory}",
+            "{} {} {} {directory} {}",
             election.epoch,
             number(election.leader_id),
-            number(election.voted.map(|voted| voted.id))
+            number(election.voted.map(|voted| voted.id)),
+            election.is_catching_up
         );
         self.disk.write_atomically(Path::new(ELECTION), text.as_bytes()).expect("a disk that works");
     }
@@ -270,6 +272,7 @@ fn read_election(disk: &SimDisk, options: &RaftOptions, plant: Option<Plant>) ->
         epoch: LeaderEpoch(number(0)),
         leader_id: id(1),
         voted: id(2).map(|voted| ReplicaKey::new(voted, directory)),
+        is_catching_up: fields[4] == "true",
     };
     if plant == Some(Plant::VoteForgotten) {
         election.voted = None;

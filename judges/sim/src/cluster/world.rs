@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ottla_io::sim::{Dice, SimClock, SimDisk};
 use ottla_raft::{
-    Endpoint, Endpoints, Inbound, RaftOptions, ReplicaKey, Request, RequestId, Response, SendFailure, SendId,
-    Timeouts, VoterNode, VoterSet,
+    BatchId, Endpoint, Endpoints, Inbound, RaftOptions, ReplicaKey, Request, RequestId, Response,
+    SendFailure, SendId, Timeouts, VoterNode, VoterSet,
 };
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::api::api_versions::{ApiVersionsResponse, SupportedFeatureKey};
@@ -30,6 +30,10 @@ pub(super) struct Machine {
     /// None while the process is down.
     pub(super) replica: Option<Replica>,
     pub(super) disk: SimDisk,
+    /// Kept across restarts, and lost with the disk.
+    pub(super) last_committed: Option<BatchId>,
+    /// Whether the disk is empty, or its replica has not caught up since it was.
+    pub(super) is_catching_up: bool,
     /// Number of the current start. Messages and syncs of earlier starts are lost.
     pub(super) start: u64,
     /// The epoch in which this replica leads, as it has reported.
@@ -47,6 +51,7 @@ pub(super) enum Event {
     Flushed { node: i32, start: u64, generation: u64, end_offset: Offset },
     PowerLoss { node: i32 },
     Restart { node: i32 },
+    Bounce { node: i32 },
     Heal { from: i32, to: i32 },
 }
 
@@ -67,16 +72,28 @@ pub(super) enum Waiting {
     Administrator,
 }
 
+/// The machines of a world, of which the first are the voters.
+#[derive(Clone, Copy)]
+pub(super) struct Layout {
+    pub(super) machines: i32,
+    pub(super) voters: i32,
+    pub(super) is_dynamic: bool,
+}
+
 pub(super) struct World {
     pub(super) dice: Dice,
     clock: SimClock,
     pub(super) now: Timestamp,
     pub(super) plant: Option<Plant>,
     pub(super) machines: Vec<Machine>,
-    static_voters: VoterSet,
+    pub(super) static_voters: VoterSet,
     pub(super) formatted: Option<VoterSet>,
     quick_failover: bool,
-    election_ms: i64,
+    pub(super) election_ms: i64,
+    pub(super) absent_voters: Vec<i32>,
+    /// Whether a test has given up committed records, so that replicas may stop.
+    pub(super) has_two_histories: bool,
+    pub(super) takes_snapshots: bool,
     events: BinaryHeap<Reverse<(Timestamp, u64)>>,
     /// By their number, which orders events of the same time.
     details: BTreeMap<u64, Event>,
@@ -85,6 +102,7 @@ pub(super) struct World {
     next_request: u64,
     /// Links that lose all messages.
     pub(super) cut: BTreeSet<(i32, i32)>,
+    pub(super) faults_end: Timestamp,
     pub(super) faults_ended: bool,
     pub(super) truth: Truth,
     pub(super) stats: ClusterStats,
@@ -93,15 +111,28 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(mut dice: Dice, plant: Option<Plant>, with_trace: bool) -> Self {
-        let now = Timestamp(1_000_000);
-        let clock = SimClock::new(now.0);
         let count = dice.between(3, 5) as i32;
         let voters = match dice.below(8) {
             0 => 1,
             1 | 2 => count,
             _ => 3,
         };
-        let is_dynamic = dice.one_in(2);
+        let layout = Layout { machines: count, voters, is_dynamic: dice.one_in(2) };
+        let mut world = Self::with_layout(dice, layout, plant, with_trace);
+        (1..=count).for_each(|id| world.start(id));
+        world
+    }
+
+    /// A world in which no machine runs yet.
+    pub(super) fn with_layout(
+        mut dice: Dice,
+        layout: Layout,
+        plant: Option<Plant>,
+        with_trace: bool,
+    ) -> Self {
+        let Layout { machines: count, voters, is_dynamic } = layout;
+        let now = Timestamp(1_000_000);
+        let clock = SimClock::new(now.0);
         let voter = |id: i32| VoterNode {
             key: ReplicaKey { id, directory_id: is_dynamic.then(|| directory(id)) },
             endpoints: endpoints(id),
@@ -111,17 +142,22 @@ impl World {
         let machine = |id: i32| Machine {
             replica: None,
             disk: SimDisk::new(id as u64, &clock),
+            last_committed: None,
+            is_catching_up: true,
             start: 0,
             leading: None,
             pending: Vec::new(),
         };
-        let mut world = Self {
+        Self {
             machines: (1..=count).map(machine).collect(),
             static_voters: if is_dynamic { VoterSet::default() } else { voters.clone() },
             formatted: is_dynamic.then_some(voters),
             quick_failover: dice.one_in(2),
             // With short timeouts, several candidates stand at once.
             election_ms: *dice.pick(&[5, 100, 1000]),
+            absent_voters: Vec::new(),
+            has_two_histories: false,
+            takes_snapshots: true,
             dice,
             clock,
             now,
@@ -132,15 +168,12 @@ impl World {
             waiting: BTreeMap::new(),
             next_request: 0,
             cut: BTreeSet::new(),
+            faults_end: Timestamp(now.0 + FAULTS_MS),
             faults_ended: false,
             truth: Truth::default(),
             stats: ClusterStats::default(),
             trace: with_trace.then(Vec::new),
-        };
-        for id in 1..=count {
-            world.start(id);
         }
-        world
     }
 
     pub(super) fn into_trace(self) -> Vec<String> {
@@ -165,8 +198,7 @@ impl World {
     }
 
     pub(super) fn run(&mut self) {
-        let faults_end = Timestamp(self.now.0 + FAULTS_MS);
-        self.run_until(faults_end);
+        self.run_until(self.faults_end);
         self.stop_faults();
         let recovery_ends = Timestamp(self.now.0 + RECOVERY_MS);
         self.run_until(recovery_ends);
@@ -174,7 +206,7 @@ impl World {
         self.stats.leaders = self.truth.leaders();
     }
 
-    fn run_until(&mut self, end: Timestamp) {
+    pub(super) fn run_until(&mut self, end: Timestamp) {
         let mut next_use = self.now;
         while self.now < end {
             let due = self.events.peek().map(|Reverse((at, _))| *at);
@@ -218,7 +250,17 @@ impl World {
         id
     }
 
-    fn start(&mut self, id: i32) {
+    /// Ends the process and replaces the disk by an empty one, which is formatted as the first one was.
+    pub(super) fn wipe(&mut self, id: i32) {
+        let disk = SimDisk::new(id as u64, &self.clock);
+        let machine = self.machine(id);
+        (machine.replica, machine.disk) = (None, disk);
+        (machine.last_committed, machine.is_catching_up) = (None, true);
+        self.stats.wipes += 1;
+        self.note(|| format!("node {id} loses its disk"));
+    }
+
+    pub(super) fn start(&mut self, id: i32) {
         let options = RaftOptions {
             node_id: id,
             directory_id: directory(id),
@@ -231,6 +273,7 @@ impl World {
                 Some(_) => (1..=self.machines.len() as i32).map(|id| (host(id), 9093)).collect(),
                 None => Vec::new(),
             },
+            absent_voters: self.absent_voters.clone(),
             timeouts: Timeouts {
                 fetch_snapshot_bytes_max: 100,
                 election_ms: self.election_ms,
@@ -246,7 +289,15 @@ impl World {
         machine.leading = None;
         machine.pending.clear();
         let disk = machine.disk.clone();
-        let replica = Replica::start(now, disk, options, static_voters, formatted.as_ref(), plant);
+        let replica = Replica::start(
+            now,
+            disk,
+            options,
+            static_voters,
+            formatted.as_ref(),
+            machine.last_committed,
+            plant,
+        );
         machine.replica = Some(replica);
         self.note(|| format!("node {id} starts"));
         self.drain(id);
@@ -316,6 +367,12 @@ impl World {
                     self.start(node);
                 }
             }
+            Event::Bounce { node } => {
+                if self.machine(node).replica.is_some() {
+                    self.stop(node);
+                    self.start(node);
+                }
+            }
             Event::Heal { from, to } => {
                 self.cut.remove(&(from, to));
             }
@@ -353,7 +410,7 @@ impl World {
         }
     }
 
-    fn check_recovered(&mut self) {
+    pub(super) fn check_recovered(&mut self) {
         let replicas: Vec<&Replica> =
             self.machines.iter().filter_map(|machine| machine.replica.as_ref()).collect();
         let states: Vec<String> = replicas

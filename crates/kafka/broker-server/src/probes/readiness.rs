@@ -11,7 +11,9 @@ use ottla_record::Offset;
 pub(super) enum NotReady {
     #[error("the node loads its logs")]
     Loading,
-    #[error("the node waits until a majority of the controllers admits it")]
+    #[error(
+        "the node waits until a majority of the controllers admits it; a controller with an empty disk waits for all"
+    )]
     Unregistered,
     #[error("the broker is fenced")]
     Fenced,

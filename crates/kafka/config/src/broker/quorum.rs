@@ -63,6 +63,10 @@ section! {
             .at_least(1)
             .low(),
 
+        /// Ids of voters that are gone for good, or that a new cluster must begin without. A controller that began with an empty
+        /// metadata log does not wait for them before it votes, so metadata that only they have are lost. Remove the key afterwards.
+        ottla_quorum_absent_voters: Vec<String> = Key::list("ottla.quorum.absent.voters", "").internal(),
+
         /// Whether a node detects at once that another node's process has ended, because connections to it are refused.
         /// Otherwise it waits for a timeout.
         ottla_quick_failover_enable: bool = Key::boolean("ottla.quick.failover.enable", true).internal(),

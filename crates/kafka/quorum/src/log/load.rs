@@ -6,7 +6,9 @@ use ottla_controller::VersionedRecord;
 use ottla_controller::image::Provenance;
 use ottla_io::Disk;
 use ottla_log::log::{FetchIsolation, Log, OpenOptions, ReadOptions};
-use ottla_raft::{Election, EpochStart, LogView, QuorumHistory, SnapshotId, VoterSet, control_records};
+use ottla_raft::{
+    BatchId, Election, EpochStart, LogView, QuorumHistory, SnapshotId, VoterSet, control_records,
+};
 use ottla_record::{Batch, Batches, LeaderEpoch, Offset, Timestamp};
 use ottla_wire::Uuid;
 use ottla_wire::control::ControlRecord;
@@ -58,6 +60,7 @@ pub(crate) struct LoadedSnapshot {
 #[derive(Debug)]
 pub(crate) struct InitialState {
     pub(crate) election: Option<Election>,
+    pub(crate) last_committed: Option<BatchId>,
     pub(crate) view: LogView,
     pub(crate) quorum: QuorumHistory,
 }
@@ -89,8 +92,16 @@ impl MetadataLog {
         }
         remove_leftovers(&*disk, &dir)?;
         let snapshots = load_snapshots(&*disk, &dir)?;
-        let mut log =
-            Self { disk, dir, options, log, snapshots, incoming: None, has_unsynced_election: false };
+        let mut log = Self {
+            disk,
+            dir,
+            options,
+            log,
+            snapshots,
+            incoming: None,
+            last_committed: None,
+            has_unsynced_election: false,
+        };
         log.reconcile(now)?;
         let quorum = log.quorum_history(static_voters)?;
         let election = state_file::read(&*log.disk, &log.dir)?;
@@ -98,7 +109,8 @@ impl MetadataLog {
         let epochs = epochs.map(|entry| EpochStart { epoch: entry.epoch, start_offset: entry.start_offset });
         let snapshots = log.snapshots.iter().map(|snapshot| (snapshot.id, snapshot.len));
         let view = LogView::new(log.log.log_start_offset(), log.log.log_end_offset(), epochs, snapshots);
-        Ok((log, InitialState { election, view, quorum }))
+        let last_committed = log.read_last_committed()?;
+        Ok((log, InitialState { election, last_committed, view, quorum }))
     }
 
     /// Restarts the log at the newest snapshot if it ends before it, and deletes snapshots from before the log.

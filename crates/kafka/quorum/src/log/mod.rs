@@ -3,6 +3,7 @@
 //! It executes writes for the state machine of the quorum, which alone knows which records are committed.
 
 mod error;
+mod last_committed;
 mod load;
 mod retention;
 
@@ -78,6 +79,8 @@ pub(crate) struct MetadataLog {
     snapshots: Vec<Snapshot>,
     /// The part of the leader's snapshot that was received.
     incoming: Option<IncomingSnapshot>,
+    /// The file `last-committed`, once this process has written it.
+    last_committed: Option<Arc<dyn DiskFile>>,
     /// Whether a crash may still bring back the election before the last one.
     has_unsynced_election: bool,
 }

@@ -418,7 +418,9 @@ impl Registration {
 async fn warn_of_missing_controller(controller: &ControllerHandle) -> Infallible {
     tokio::time::sleep(LONG_WAIT).await;
     if controller.active().is_none() {
-        tracing::warn!("no controller is active: this node waits until a majority of the controllers runs");
+        tracing::warn!(
+            "no controller is active: this node waits until a majority of the controllers runs, or all of them if some have an empty disk"
+        );
     }
     std::future::pending().await
 }

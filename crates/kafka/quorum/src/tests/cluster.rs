@@ -5,10 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use ottla_controller::Via;
-use ottla_raft::SendFailure;
+use ottla_raft::{SendFailure, VoterSet};
+use ottla_record::Timestamp;
 use ottla_wire::KafkaString;
 use ottla_wire::api::{ApiKey, RequestBody};
 
+use crate::log::{MetadataLog, MetadataLogOptions};
 use crate::metadata::testing::{Rig, Running};
 use crate::network::{Answering, Network};
 use crate::{ClientOrigin, ControllerHandle};
@@ -109,6 +111,27 @@ fn three_nodes_elect_a_controller_and_replicate_its_log() {
     assert!(nodes[0].cache.quorum().epoch > before[0], "the new leader has a new epoch");
     network.0.lock().unwrap().clear();
     stop(nodes);
+}
+
+#[test]
+fn nodes_remember_a_committed_batch() {
+    let rigs: Vec<Rig> = (1..=3).map(rig).collect();
+    let network: Arc<InMemoryNetwork> = Arc::default();
+    let nodes = start(&rigs, &network);
+    network.0.lock().unwrap().clear();
+    stop(nodes);
+    for rig in rigs {
+        let options = MetadataLogOptions::of(&rig.config());
+        let (_, state) =
+            MetadataLog::open(Arc::new(rig.disk), options, VoterSet::default(), Timestamp(0)).unwrap();
+        assert!(state.last_committed.unwrap().base_offset.0 > 0);
+    }
+}
+
+#[test]
+fn absent_voters_must_be_ids() {
+    let error = Rig::new("ottla.quorum.absent.voters=2,kafka-3").open().err().unwrap().to_string();
+    assert!(error.starts_with(r#"ottla.quorum.absent.voters has "kafka-3""#), "{error}");
 }
 
 /// This network opens no envelope. A controller with an authorizer would refuse one, since it has no principal of the broker.

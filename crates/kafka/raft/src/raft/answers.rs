@@ -76,6 +76,8 @@ impl Raft {
         epoch: LeaderEpoch,
         endpoints: Endpoints,
     ) {
+        // The others may still name this node as the leader that it was with its lost disk.
+        let leader_id = leader_id.filter(|id| *id != self.options.node_id || self.catch_up.is_none());
         let is_self = leader_id == Some(self.options.node_id);
         let known = self.leader_id();
         let contradicts = epoch == self.epoch && leader_id.is_some() && known.is_some() && leader_id != known;
@@ -87,6 +89,11 @@ impl Raft {
                 ?known,
                 "two leaders are named for one epoch"
             );
+            if let Some(leader) = leader_id
+                && contradicts
+            {
+                self.report_repeated_epoch(leader, epoch);
+            }
             return;
         }
         if epoch > self.epoch {
@@ -117,6 +124,14 @@ impl Raft {
             (Some(leader), None) => self.voters().endpoints(leader),
             (None, _) => Endpoints::default(),
         };
+        if reported.error == ErrorCode::UnknownLeaderEpoch && self.leader_id() == Some(node) {
+            // The leader has forgotten its epoch, so it has lost its disk.
+            self.compare_again();
+            if leader_id == Some(node) {
+                self.report_repeated_epoch(node, reported.epoch);
+            }
+            return Some(self.unexpected(node, reported.error));
+        }
         if reported.epoch < self.epoch || reported.error == ErrorCode::UnknownLeaderEpoch {
             return Some(true);
         }

@@ -9,11 +9,11 @@ use ottla_wire::api::fetch::{
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 
 use super::answers::ReportedLeader;
+use super::catch_up::LogEnd;
 use super::{Raft, RequestContext, error_of};
 use crate::METADATA_TOPIC;
-use crate::control::control_records;
 use crate::log_view::{Continuation, EpochStart, SnapshotId};
-use crate::message::{Output, Read, Request, Response};
+use crate::message::{Output, Peer, Read, Request, Response};
 use crate::peers::Readiness;
 use crate::state::{SnapshotFetch, State};
 use crate::voters::ReplicaKey;
@@ -42,11 +42,21 @@ pub(super) struct ParkedFetch {
 }
 
 impl Raft {
-    pub(super) fn fetch_request(&self) -> FetchRequest {
+    /// Sends a fetch to a replica that is ready for one. Returns when it times out.
+    pub(super) fn send_fetch(&mut self, now: Timestamp, to: Peer) -> Timestamp {
+        self.comparing = self.batch_to_compare();
+        let request = match self.comparing {
+            Some(batch) => self.comparison_request(batch),
+            None => self.fetch_request(self.log_end()),
+        };
+        self.send(now, to, |_| Request::Fetch(request)).1
+    }
+
+    pub(super) fn fetch_request(&self, (last_epoch, end_offset): LogEnd) -> FetchRequest {
         let partition = FetchPartition {
             current_leader_epoch: self.epoch.0,
-            fetch_offset: self.log.end_offset().0,
-            last_fetched_epoch: self.log.last_epoch().0,
+            fetch_offset: end_offset.0,
+            last_fetched_epoch: last_epoch.0,
             replica_directory_id: self.options.directory_id,
             high_watermark: self.committed.unwrap_or(Offset::NONE).0,
             ..FetchPartition::default()
@@ -83,6 +93,7 @@ impl Raft {
         match self.peers.readiness(leader.id, now, &timeouts) {
             Readiness::TimedOut => {
                 self.peers.reset(leader.id);
+                self.compare_again();
                 self.look_for_leader(now);
             }
             Readiness::BackingOff(due) => {
@@ -93,10 +104,15 @@ impl Raft {
             Readiness::Ready => match self.peers.in_flight(now, &timeouts) {
                 Some(due) => self.wake_at(due),
                 None => {
-                    let (_, again_at) = self.send(now, leader, |raft| match snapshot {
-                        Some(snapshot) => Request::FetchSnapshot(raft.fetch_snapshot_request(snapshot)),
-                        None => Request::Fetch(raft.fetch_request()),
-                    });
+                    let again_at = match snapshot {
+                        Some(snapshot) => {
+                            self.send(now, leader, |raft| {
+                                Request::FetchSnapshot(raft.fetch_snapshot_request(snapshot))
+                            })
+                            .1
+                        }
+                        None => self.send_fetch(now, leader),
+                    };
                     self.wake_at(again_at);
                 }
             },
@@ -141,6 +157,7 @@ impl Raft {
             let response = self.fetch_response(&fetch.context, Err(ErrorCode::InvalidRequest));
             return self.reply(fetch.context.id, response);
         }
+        self.note_log_end(replica_id, fetch.epoch, (fetch.last_epoch, fetch.offset));
         let may_wait = request.max_wait_ms > 0 && self.parked.len() < PARKED_MAX;
         if !self.try_fetch(now, &fetch, !may_wait) {
             self.parked.push(fetch);
@@ -304,7 +321,14 @@ impl Raft {
         }
         let diverging = &partition.diverging_epoch;
         let snapshot = &partition.snapshot_id;
-        if diverging.epoch >= 0 {
+        if let Some(batch) = self.comparing {
+            if !self.compare(batch, partition) {
+                return false;
+            }
+        } else if self.batch_to_compare().is_some() {
+            // This fetch has only found the leader. The next one compares.
+            return true;
+        } else if diverging.epoch >= 0 {
             let end = EpochStart {
                 epoch: LeaderEpoch(diverging.epoch),
                 start_offset: Offset(diverging.end_offset),
@@ -323,7 +347,11 @@ impl Raft {
             self.append_as_follower(partition.records.as_ref().unwrap_or(&Bytes::new()));
             if partition.high_watermark >= 0 {
                 self.commit(Offset(partition.high_watermark));
+                self.note_high_watermark(Offset(partition.high_watermark));
             }
+        }
+        if let State::Follower(state) = &mut self.state {
+            state.has_compared = true;
         }
         self.leader_answered(now);
         true
@@ -358,7 +386,7 @@ impl Raft {
                 break;
             }
             taken += batch.size_in_bytes();
-            self.appended(batch.partition_leader_epoch, batch.last_offset() + 1, control_records(&batch));
+            self.appended(&batch);
         }
         if taken > 0 {
             self.outputs.push_back(Output::Append(records.slice(..taken)));

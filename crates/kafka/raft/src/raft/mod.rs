@@ -1,11 +1,15 @@
 //! The state machine of a replica.
 
 mod answers;
+mod catch_up;
+mod comparison;
 mod describe;
 mod epochs;
 mod fetch;
 mod reconfigure;
 mod snapshot;
+#[cfg(test)]
+mod tests;
 mod transitions;
 mod update_voter;
 mod vote;
@@ -13,8 +17,7 @@ mod vote;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp};
-use ottla_wire::control::ControlRecord;
+use ottla_record::{Batch, Batches, LeaderEpoch, Offset, Timestamp};
 use ottla_wire::{ErrorCode, KafkaString};
 use thiserror::Error;
 
@@ -31,8 +34,10 @@ use crate::peers::{Peers, Readiness};
 use crate::state::{State, StateName, Unattached};
 use crate::voters::{Endpoint, Endpoints, ReplicaKey, VoterSet};
 
+pub use comparison::{BatchId, OtherHistory};
 pub use reconfigure::KraftVersionError;
 
+use catch_up::CatchUp;
 use fetch::ParkedFetch;
 
 /// Maximum number of transitions at once. More would be an endless loop.
@@ -54,6 +59,12 @@ pub struct Raft {
     state: State,
     /// The last high watermark in an [`Output::Committed`].
     committed: Option<Offset>,
+    last_committed: Option<BatchId>,
+    /// The batches that this process has appended after `last_committed`.
+    uncommitted: VecDeque<BatchId>,
+    /// The batch that the last fetch asked for, if that was a comparison. One fetch is in flight at a time.
+    comparing: Option<BatchId>,
+    catch_up: Option<CatchUp>,
     persisted: Option<Election>,
     peers: Peers,
     /// Errors of other replicas in their last responses, since none was successful.
@@ -74,6 +85,7 @@ impl Raft {
         now: Timestamp,
         options: RaftOptions,
         election: Option<Election>,
+        last_committed: Option<BatchId>,
         log: LogView,
         quorum: QuorumHistory,
     ) -> Self {
@@ -86,6 +98,10 @@ impl Raft {
             epoch: LeaderEpoch(0),
             state: State::Unattached(unattached),
             committed: None,
+            last_committed,
+            uncommitted: VecDeque::new(),
+            comparing: None,
+            catch_up: None,
             persisted: election,
             peers: Peers::default(),
             refusals: BTreeMap::new(),
@@ -96,6 +112,7 @@ impl Raft {
             wake_at: None,
             is_shutting_down: false,
         };
+        raft.begin_catch_up();
         raft.start(now, election.unwrap_or_default());
         raft.advance(now);
         raft
@@ -160,11 +177,15 @@ impl Raft {
         if !self.peers.is_expected(node, id) {
             return;
         }
-        if failure == SendFailure::UnsupportedVersion && matches!(self.state, State::Prospective(_)) {
+        if failure == SendFailure::UnsupportedVersion
+            && matches!(self.state, State::Prospective(_))
+            && self.may_stand()
+        {
             // The voter does not support pre-votes, so it is asked for its vote.
             self.become_candidate(now);
         } else {
             self.peers.answered(node, id, false, now);
+            self.compare_again();
             self.voter_change_failed(node, "it does not answer");
             if failure == SendFailure::Refused {
                 self.leader_refused(now, node);
@@ -310,6 +331,7 @@ impl Raft {
 
     /// Processes all due timeouts and computes the next wake-up.
     fn advance(&mut self, now: Timestamp) {
+        self.end_catch_up_if_synced();
         self.expire_fetches(now);
         for _ in 0..STEPS_MAX {
             self.wake_at = None;
@@ -373,7 +395,7 @@ impl Raft {
             let batch = batch.expect("a leader appends whole batches");
             assert_eq!(batch.base_offset, self.log.end_offset(), "a batch goes on where the log ends");
             assert_eq!(batch.partition_leader_epoch, self.epoch, "a leader appends in its own epoch");
-            self.appended(batch.partition_leader_epoch, batch.last_offset() + 1, control_records(&batch));
+            self.appended(&batch);
             appended += batch.size_in_bytes();
         }
         assert_eq!(appended, batches.len(), "a leader appends whole batches");
@@ -386,9 +408,10 @@ impl Raft {
     }
 
     /// Updates the state after a batch was appended.
-    fn appended(&mut self, epoch: LeaderEpoch, end_offset: Offset, control: Vec<(Offset, ControlRecord)>) {
-        self.log.append(epoch, end_offset);
-        for (offset, record) in &control {
+    fn appended(&mut self, batch: &Batch<'_>) {
+        self.log.append(batch.partition_leader_epoch, batch.last_offset() + 1);
+        self.uncommitted.push_back(BatchId::of(batch));
+        for (offset, record) in &control_records(batch) {
             self.quorum.replay(*offset, record);
         }
     }
@@ -396,17 +419,15 @@ impl Raft {
     /// Truncates the log to the last offset that it shares with the leader's. Returns whether that is possible.
     fn truncate(&mut self, leader_end: EpochStart) -> bool {
         let end_offset = self.log.common_end(leader_end);
-        if self.committed.is_some_and(|committed| end_offset < committed) {
-            tracing::error!(
-                end_offset = end_offset.0,
-                committed = self.committed.map(|committed| committed.0),
-                "the leader asks for committed records to be cut, which this node does not do: a majority of the voters has lost them"
-            );
+        let committed = self.committed.max(self.log.latest_snapshot().map(|id| id.end_offset));
+        if committed.is_some_and(|committed| end_offset < committed) {
+            self.report_missing_record(end_offset);
             return false;
         }
         if end_offset < self.log.end_offset() {
             self.log.truncate(end_offset);
             self.quorum.truncate(end_offset);
+            self.uncommitted.retain(|batch| batch.base_offset < end_offset);
             self.outputs.push_back(Output::Truncate(end_offset));
         }
         true
@@ -417,6 +438,10 @@ impl Raft {
         let high_watermark = high_watermark.min(self.log.end_offset());
         if self.committed.is_none_or(|known| known < high_watermark) {
             self.committed = Some(high_watermark);
+            while let Some(batch) = self.uncommitted.pop_front_if(|batch| batch.base_offset < high_watermark)
+            {
+                self.last_committed = Some(batch);
+            }
             self.outputs.push_back(Output::Committed(high_watermark));
         }
     }
@@ -427,6 +452,7 @@ impl Raft {
         let Some(high_watermark) = leader.advance_high_watermark() else { return };
         let is_new = !std::mem::replace(&mut leader.is_announced, true);
         self.commit(high_watermark);
+        self.note_high_watermark(high_watermark);
         if is_new {
             self.outputs.push_back(Output::Leading(self.epoch));
         }

@@ -191,6 +191,7 @@ impl Raft {
         records: &[ControlRecord],
     ) {
         self.log.restart_at(id, size);
+        self.uncommitted.clear();
         self.quorum.load_snapshot(id.end_offset, records);
         if let State::Follower(state) = &mut self.state {
             state.snapshot = None;

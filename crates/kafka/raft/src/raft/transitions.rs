@@ -60,7 +60,12 @@ impl Raft {
     /// Requests that the election is persisted. An earlier request that was not returned yet is replaced, since no
     /// action depends on it.
     pub(super) fn persist(&mut self) {
-        let election = Election { epoch: self.epoch, leader_id: self.leader_id(), voted: self.voted() };
+        let election = Election {
+            epoch: self.epoch,
+            leader_id: self.leader_id(),
+            voted: self.voted(),
+            is_catching_up: self.catch_up.is_some(),
+        };
         if self.persisted == Some(election) {
             return;
         }
@@ -130,6 +135,7 @@ impl Raft {
             voted,
             fetch_timeout_at,
             has_fetched: false,
+            has_compared: false,
             is_leader_refused: false,
             update_voter_at: fetch_timeout_at,
             has_updated_voter: false,
@@ -215,7 +221,9 @@ impl Raft {
     /// Changes the state if the votes are sufficient.
     pub(super) fn count_votes(&mut self, now: Timestamp) {
         match &self.state {
-            State::Prospective(state) if state.tally.is_won() => self.become_candidate(now),
+            State::Prospective(state) if state.tally.is_won() && self.may_stand() => {
+                self.become_candidate(now)
+            }
             State::Prospective(state) if state.tally.is_lost() => self.give_up_prospect(now),
             State::Candidate(state) if state.tally.is_won() => {
                 let granting = state.tally.granting();
@@ -227,6 +235,7 @@ impl Raft {
 
     /// The pre-vote has failed: returns to the leader, if one was known.
     fn give_up_prospect(&mut self, now: Timestamp) {
+        self.warn_of_awaited_voters(now);
         let State::Prospective(state) = &self.state else { return };
         let (leader_id, endpoints) = (state.leader_id, state.leader_endpoints.clone());
         match leader_id {
@@ -462,7 +471,7 @@ impl Raft {
         for peer in from_first.iter().chain(before) {
             match self.peers.readiness(peer.id, now, &timeouts) {
                 Readiness::Ready | Readiness::TimedOut => {
-                    (_, again_at) = self.send(now, peer.clone(), |raft| Request::Fetch(raft.fetch_request()));
+                    again_at = self.send_fetch(now, peer.clone());
                     break;
                 }
                 Readiness::BackingOff(due) | Readiness::Awaiting(due) => again_at = again_at.min(due),

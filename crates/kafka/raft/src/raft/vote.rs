@@ -72,6 +72,7 @@ impl Raft {
         if is_too_new || !last_epoch.is_some() || !last_offset.is_some() {
             return Err(ErrorCode::InvalidRequest);
         }
+        self.note_log_end(request.replica_id, epoch, (last_epoch, last_offset));
         self.check_voter_request(request.replica_id, epoch)?;
         if epoch > self.epoch {
             self.become_unattached(now, epoch, None);
@@ -80,8 +81,10 @@ impl Raft {
             self.check_voter_key(voter_id, ReplicaKey::new(voter_id, request.voter_directory_id))?;
         }
         let candidate = ReplicaKey::new(request.replica_id, request.replica_directory_id);
-        let is_up_to_date = (last_epoch, last_offset) >= (self.log.last_epoch(), self.log.end_offset());
-        let is_granted = self.grants(candidate, is_up_to_date, request.pre_vote);
+        let is_up_to_date = (last_epoch, last_offset) >= self.log_end();
+        let election_epoch = LeaderEpoch(epoch.0.saturating_add(request.pre_vote.into()));
+        let is_granted = self.grants(candidate, is_up_to_date, request.pre_vote)
+            && self.may_elect((last_epoch, last_offset), election_epoch);
         if is_granted && !request.pre_vote {
             self.vote_for(now, candidate);
         }
@@ -147,7 +150,10 @@ impl Raft {
     /// Processes a response. Returns whether it was useful.
     pub(super) fn handle_vote_answer(&mut self, now: Timestamp, node: i32, response: &VoteResponse) -> bool {
         let error = error_of(response.error_code);
-        if error == ErrorCode::UnsupportedVersion && matches!(self.state, State::Prospective(_)) {
+        if error == ErrorCode::UnsupportedVersion
+            && matches!(self.state, State::Prospective(_))
+            && self.may_stand()
+        {
             self.become_candidate(now);
             return true;
         }

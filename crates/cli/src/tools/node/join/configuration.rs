@@ -22,7 +22,7 @@ pub(super) struct Wishes {
 }
 
 /// Keys that describe one node or its machine, and are not copied.
-const OWN_KEYS: [&str; 17] = [
+const OWN_KEYS: [&str; 18] = [
     "advertised.listeners",
     "broker.id",
     "broker.rack",
@@ -39,6 +39,7 @@ const OWN_KEYS: [&str; 17] = [
     "node.id",
     "ottla.console.connect",
     "ottla.query.spill.dir",
+    "ottla.quorum.absent.voters",
     "ottla.sql.state.dir",
     "process.roles",
 ];

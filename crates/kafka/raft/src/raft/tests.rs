@@ -1,0 +1,176 @@
+//! Tests of node 2, one of three static voters, after some of them have lost their disks.
+
+use ottla_wire::Uuid;
+use ottla_wire::api::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+use ottla_wire::control::ControlRecord;
+use ottla_wire::control::leader_change::LeaderChangeMessage;
+
+use super::*;
+use crate::{BatchPlace, Timeouts, VoterNode, append_control};
+
+const NOW: Timestamp = Timestamp(0);
+const LISTENER: KafkaString = KafkaString::from_static("CONTROLLER");
+const EMPTY: (i32, i64) = (0, 0);
+
+fn endpoints() -> Endpoints {
+    Endpoints::from_iter([Endpoint { listener: LISTENER, host: "host".into(), port: 9093 }])
+}
+
+fn empty_voter() -> Raft {
+    let options = RaftOptions {
+        node_id: 2,
+        directory_id: Uuid([2; 16]),
+        cluster_id: "cluster".into(),
+        listener: LISTENER,
+        endpoints: endpoints(),
+        is_controller: true,
+        auto_join: false,
+        bootstrap_servers: Vec::new(),
+        absent_voters: Vec::new(),
+        timeouts: Timeouts::default(),
+        quick_failover: true,
+        seed: 1,
+    };
+    let voter = |id| VoterNode {
+        key: ReplicaKey::new(id, Uuid::ZERO),
+        endpoints: endpoints(),
+        kraft_versions: (0, 0),
+    };
+    Raft::new(NOW, options, None, None, LogView::default(), QuorumHistory::new((1..=3).map(voter).collect()))
+}
+
+fn restart(raft: Raft) -> Raft {
+    Raft::new(NOW, raft.options, raft.persisted, raft.last_committed, raft.log, raft.quorum)
+}
+
+fn outputs(raft: &mut Raft) -> Vec<Output> {
+    std::iter::from_fn(|| raft.poll_output()).collect()
+}
+
+/// Whether the replica votes for a candidate with this last epoch and end offset.
+fn votes(raft: &mut Raft, candidate: i32, epoch: i32, log_end: (i32, i64)) -> bool {
+    let mut request = raft.vote_request(raft.options.key(), false);
+    let partition = &mut request.topics[0].partitions[0];
+    (partition.replica_id, partition.replica_epoch) = (candidate, epoch);
+    (partition.last_offset_epoch, partition.last_offset) = log_end;
+    raft.handle_request(
+        NOW,
+        Inbound { id: RequestId(1), listener: LISTENER, version: 2, request: Request::Vote(request) },
+    );
+    let granted = outputs(raft).into_iter().find_map(|output| match output {
+        Output::Reply { response: Response::Vote(vote), .. } => {
+            Some(vote.topics[0].partitions[0].vote_granted)
+        }
+        _ => None,
+    });
+    granted.unwrap()
+}
+
+/// Returns the last request to node 1.
+fn sent(raft: &mut Raft) -> SendId {
+    let id = outputs(raft).into_iter().rev().find_map(|output| match output {
+        Output::Send { to, id, .. } if to.id == 1 => Some(id),
+        _ => None,
+    });
+    id.unwrap()
+}
+
+/// Node 1, the leader of epoch 5, answers the last fetch.
+fn answer(raft: &mut Raft, mut partition: PartitionData) {
+    (partition.current_leader.leader_id, partition.current_leader.leader_epoch) = (1, 5);
+    let topic = FetchableTopicResponse { partitions: vec![partition], ..Default::default() };
+    let id = sent(raft);
+    raft.handle_response(
+        NOW,
+        1,
+        id,
+        Response::Fetch(FetchResponse { responses: vec![topic], ..Default::default() }),
+    );
+}
+
+fn first_batch(timestamp: Timestamp, high_watermark: i64) -> PartitionData {
+    let (mut batch, place) =
+        (Vec::new(), BatchPlace { base_offset: Offset(0), epoch: LeaderEpoch(5), timestamp });
+    append_control(&mut batch, place, &[ControlRecord::LeaderChange(LeaderChangeMessage::default())]);
+    PartitionData { records: Some(batch.into()), high_watermark, ..PartitionData::default() }
+}
+
+/// A voter that has fetched one record, and has not synced it.
+fn follower(high_watermark: i64) -> Raft {
+    let mut raft = empty_voter();
+    raft.become_follower(NOW, LeaderEpoch(5), 1, endpoints());
+    raft.advance(NOW);
+    answer(&mut raft, first_batch(NOW, high_watermark));
+    raft
+}
+
+fn synced(mut raft: Raft) -> Raft {
+    raft.handle_flushed(NOW, 0, Offset(1));
+    raft
+}
+
+fn stops(raft: &mut Raft) -> bool {
+    outputs(raft).iter().any(|output| matches!(output, Output::Stop(_)))
+}
+
+#[test]
+fn empty_voter_elects_only_the_most_recent_log_of_all() {
+    let mut raft = empty_voter();
+    assert!(!votes(&mut raft, 3, 2, (1, 10)) && !votes(&mut raft, 3, 3, (1, 10)));
+    assert_eq!(raft.awaited_voters(), [1]);
+    assert!(!votes(&mut raft, 1, 4, (1, 20)), "the lost disk may have had a vote in this epoch");
+    assert!(!votes(&mut raft, 3, 5, (1, 10)) && !raft.may_stand());
+    assert_eq!(raft.awaited_voters(), [1]);
+    assert!(votes(&mut raft, 1, 5, (1, 20)));
+}
+
+#[test]
+fn absent_voter_is_not_awaited_but_counts_if_it_runs() {
+    let mut raft = empty_voter();
+    raft.options.absent_voters = vec![1];
+    assert!(!votes(&mut raft, 3, 1, EMPTY) && votes(&mut raft, 3, 2, EMPTY));
+    assert!(!votes(&mut raft, 1, 3, (1, 20)) && !votes(&mut raft, 3, 4, EMPTY));
+}
+
+#[test]
+fn voter_votes_freely_only_after_it_has_synced_all_committed_records() {
+    let votes_after_restart = |raft| votes(&mut restart(raft), 3, 6, (5, 1));
+    assert!(!votes_after_restart(synced(follower(2))), "it has only a part");
+    assert!(!votes_after_restart(synced(follower(-1))), "the leader does not know what is committed");
+    assert!(!votes_after_restart(follower(1)), "it has not synced");
+    assert!(votes_after_restart(synced(follower(1))));
+}
+
+#[test]
+fn empty_voter_does_not_stand_when_pre_votes_are_unsupported() {
+    let (mut raft, later) = (empty_voter(), Timestamp(2000));
+    raft.handle_timeout(later);
+    let id = sent(&mut raft);
+    raft.handle_failure(later, 1, id, SendFailure::UnsupportedVersion);
+    assert_eq!(raft.state_name(), StateName::Prospective);
+}
+
+#[test]
+fn restarted_follower_stops_unless_the_leader_has_its_committed_batch() {
+    let stops_at = |partition| {
+        let mut raft = restart(synced(follower(1)));
+        answer(&mut raft, partition);
+        stops(&mut raft)
+    };
+    let snapshot = |epoch| {
+        let mut partition = PartitionData::default();
+        (partition.snapshot_id.end_offset, partition.snapshot_id.epoch) = (100, epoch);
+        partition
+    };
+    assert!(!stops_at(first_batch(NOW, 1)) && !stops_at(snapshot(5)));
+    assert!(stops_at(first_batch(Timestamp(1), 1)), "another batch with the same offset and epoch");
+    assert!(stops_at(PartitionData::default()) && stops_at(snapshot(4)));
+}
+
+#[test]
+fn second_leader_of_an_epoch_stops_only_a_node_without_a_working_one() {
+    for (mut raft, expected) in [(synced(follower(1)), false), (restart(synced(follower(1))), true)] {
+        raft.follow(NOW, Some(3), LeaderEpoch(5), endpoints());
+        assert_eq!(stops(&mut raft), expected);
+    }
+}
