@@ -37,6 +37,8 @@ listener.security.protocol.map=CLIENTS:{{ $protocol }},NODES:{{ $protocol }},CON
 log.dirs=/var/lib/kafka/data/logs
 ottla.probes.listener=0.0.0.0:9405
 ottla.metrics.listener=0.0.0.0:9404
+{{- /* An empty controller waits for all others. Pods that end after a minute and back off for five might never meet. */}}
+initial.broker.registration.timeout.ms=3600000
 default.replication.factor={{ $replicas }}
 min.insync.replicas={{ $inSync }}
 offsets.topic.replication.factor={{ $replicas }}

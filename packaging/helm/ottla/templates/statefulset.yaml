@@ -25,7 +25,7 @@ metadata:
 spec:
   replicas: {{ int .Values.nodes }}
   serviceName: {{ .Release.Name }}-nodes
-  # No pod becomes ready before most controllers run, so they must start together. Upgrades still go one by one.
+  # No pod of a new cluster becomes ready before all controllers run, so they must start together. Upgrades still go one by one.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
