@@ -15,7 +15,7 @@ pub const KAFKA_VERSION: &str = "4.3.1";
 pub const OTTLA_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The list of all tools.
-pub fn write_overview(out: &mut dyn Write, tools: &[Tool]) -> io::Result<()> {
+pub fn write_overview(out: &mut dyn Write, tools: &[&Tool]) -> io::Result<()> {
     writeln!(out, "Ottla {OTTLA_VERSION}, with the tools of Apache Kafka {KAFKA_VERSION}.")?;
     writeln!(out)?;
     writeln!(out, "Usage: ottla                       a node on this machine, nothing to configure")?;

@@ -12,7 +12,7 @@ use ottla_client::{Broker, NodeVersions};
 use ottla_wire::api::api_versions::ApiVersion;
 use ottla_wire::api::{APIS, Api, Listener};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "broker-api-versions",
     script: Some("kafka-broker-api-versions"),
     summary: "Print the API versions that brokers support.",

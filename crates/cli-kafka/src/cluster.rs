@@ -11,7 +11,7 @@ use ottla_client::admin::{ClusterNode, DescribeClusterOptions};
 use ottla_client::{Admin, ClientError};
 use ottla_wire::ErrorCode;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "cluster",
     script: Some("kafka-cluster"),
     summary: "Show the id and the nodes of a cluster, or unregister a broker.",

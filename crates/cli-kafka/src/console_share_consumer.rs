@@ -15,7 +15,7 @@ use super::console_consumer::{
     formatter_properties, named_group, write_error,
 };
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "console-share-consumer",
     script: Some("kafka-console-share-consumer"),
     summary: "Print messages as a member of a share group.",

@@ -16,7 +16,7 @@ use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerConfig, Listening, RebalanceListener};
 use ottla_io::now_ms;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "consumer-perf-test",
     script: Some("kafka-consumer-perf-test"),
     summary: "Measure how fast a consumer reads.",

@@ -13,7 +13,7 @@ use ottla_client::admin::{DelegationToken, NewDelegationToken};
 use ottla_record::Timestamp;
 use ottla_security::Principal;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "delegation-tokens",
     script: Some("kafka-delegation-tokens"),
     summary: "Create, renew, expire or describe delegation tokens.",

@@ -10,7 +10,7 @@ use ottla_client::TopicPartition;
 use ottla_record::Offset;
 use serde_json::Value;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "delete-records",
     script: Some("kafka-delete-records"),
     summary: "Delete the records of partitions before an offset.",

@@ -13,7 +13,7 @@ use ottla_wire::KafkaString;
 
 use crate::feature_versions::{metadata_version, version_mapping, write_dependencies};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "features",
     script: Some("kafka-features"),
     summary: "Describe and change the features of a cluster.",

@@ -13,7 +13,7 @@ use ottla_record::Timestamp;
 
 use super::topic_filter::TopicFilter;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "get-offsets",
     script: Some("kafka-get-offsets"),
     summary: "Print offsets of partitions.",

@@ -3,7 +3,7 @@
 use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT, Tool, admin_client};
 use ottla_client::admin::{GroupFilter, GroupListing};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "groups",
     script: Some("kafka-groups"),
     summary: "List groups of all types.",

@@ -12,7 +12,7 @@ use ottla_client::{Admin, TopicPartition};
 use ottla_wire::ErrorCode;
 use serde_json::Value;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "leader-election",
     script: Some("kafka-leader-election"),
     summary: "Elect leaders of partitions.",

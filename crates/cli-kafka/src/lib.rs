@@ -1,6 +1,6 @@
 //! Kafka's own command line tools, one file or folder each, with Kafka's options, output and exit codes.
 //!
-//! Each has a constant `TOOL`, which the table in `ottla_cli` lists.
+//! Each has a static `TOOL`, which the table in `ottla_cli` lists. As a constant, its code would be compiled in that crate.
 
 #![allow(missing_docs, reason = "its items are public only for `ottla_cli`")]
 

@@ -9,7 +9,7 @@ use ottla_client::admin::{DescribeClusterOptions, LogDir, ReplicaSize};
 use ottla_wire::{ErrorCode, KafkaString};
 use serde_json::{Map, Value, json};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "log-dirs",
     script: Some("kafka-log-dirs"),
     summary: "Show the log directories of brokers.",

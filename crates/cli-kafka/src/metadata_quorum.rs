@@ -15,7 +15,7 @@ use ottla_log::meta_properties::MetaProperties;
 use ottla_record::Timestamp;
 use ottla_wire::{KafkaString, Uuid};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "metadata-quorum",
     script: Some("kafka-metadata-quorum"),
     summary: "Describe the quorum of controllers, or change its voters.",

@@ -46,7 +46,7 @@ pub(super) fn offer(words: &[String]) -> Offer {
         (Some(tool), before) => of_tool(tool, before, last),
         (None, []) => Offer::These(of_ottla()),
         (None, [name]) if name == "help" => Offer::These(tool_names()),
-        (None, [name, before @ ..]) => match TOOLS.iter().find(|tool| tool.name == name) {
+        (None, [name, before @ ..]) => match TOOLS.iter().copied().find(|tool| tool.name == name) {
             Some(tool) => of_tool(tool, before, last),
             None => by_script(name).map_or(Offer::Files, |tool| of_tool(tool, before, last)),
         },

@@ -91,14 +91,15 @@ fn dispatch(program: &OsStr, arguments: Vec<OsString>, console: &mut Console<'_>
 }
 
 fn find(name: &str) -> Option<Call> {
-    let by_name = TOOLS.iter().find(|tool| tool.name == name).map(|tool| Call { tool, is_script: false });
+    let by_name =
+        TOOLS.iter().copied().find(|tool| tool.name == name).map(|tool| Call { tool, is_script: false });
     by_name.or_else(|| by_script(name).map(|tool| Call { tool, is_script: true }))
 }
 
 /// The tool of a script of Kafka's: `kafka-dump-log.sh` or, as some packages call it, `kafka-dump-log`.
 pub(super) fn by_script(name: &str) -> Option<&'static Tool> {
     let name = name.strip_suffix(".sh").unwrap_or(name);
-    TOOLS.iter().find(|tool| tool.script == Some(name))
+    TOOLS.iter().copied().find(|tool| tool.script == Some(name))
 }
 
 fn unknown(console: &mut Console<'_>, name: &str) -> io::Result<Ended> {

@@ -18,7 +18,7 @@ pub(crate) struct ManPage {
 
 /// All pages: the one of the binary, and one for each tool.
 pub(crate) fn man_pages() -> Vec<ManPage> {
-    [overview()].into_iter().chain(TOOLS.iter().map(of_tool)).collect()
+    [overview()].into_iter().chain(TOOLS.iter().copied().map(of_tool)).collect()
 }
 
 /// A page being written. Its methods take plain text and escape roff's special characters.

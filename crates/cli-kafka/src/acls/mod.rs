@@ -17,7 +17,7 @@ use self::options::{
 };
 use self::rules::{Entry, Resource};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "acls",
     script: Some("kafka-acls"),
     summary: "List, add and remove ACLs.",

@@ -14,7 +14,7 @@ use ottla_client::ClientError;
 
 use self::options::{ALL, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "configs",
     script: Some("kafka-configs"),
     summary: "Describe and alter the configurations of topics, brokers, groups, users and clients.",

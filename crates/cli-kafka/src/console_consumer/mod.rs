@@ -19,7 +19,7 @@ use ottla_client::{ClientError, TopicPartition};
 use ottla_record::Offset;
 use tokio::time::Instant;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "console-consumer",
     script: Some("kafka-console-consumer"),
     summary: "Print the messages of topics.",

@@ -13,7 +13,7 @@ use reader::LineReader;
 use schema::SchemaLines;
 pub use session::{LineHeader, LineRecord, RecordReader, Session, ToolStyle};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "console-producer",
     script: Some("kafka-console-producer"),
     summary: "Send each line of the input as a record.",

@@ -28,7 +28,7 @@ pub(crate) use plan::{Plan, export_plans, plan_lines, write_plan};
 use regex::Regex;
 pub(crate) use reset::{alter_offsets, current_or_latest, partitions_of_topics, plan_for};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "consumer-groups",
     script: Some("kafka-consumer-groups"),
     summary: "List, describe and delete consumer groups, and reset their offsets.",

@@ -27,7 +27,7 @@ use ottla_cli_frame::{Arguments, Console, Run, Stop, Syntax, Tool};
 use self::findings::Findings;
 use self::options::Options;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "dump-log",
     script: Some("kafka-dump-log"),
     summary: "Print the files of a partition: logs, indexes, snapshots.",

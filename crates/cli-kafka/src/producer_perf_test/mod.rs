@@ -19,7 +19,7 @@ use options::{Keys, Plan, Values};
 use stats::Stats;
 use throttle::Throttle;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "producer-perf-test",
     script: Some("kafka-producer-perf-test"),
     summary: "Measure how fast a producer sends.",

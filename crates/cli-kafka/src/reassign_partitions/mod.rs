@@ -17,7 +17,7 @@ use ottla_client::Admin;
 
 use options::{Action, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, REASSIGNMENT_JSON_FILE};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "reassign-partitions",
     script: Some("kafka-reassign-partitions"),
     summary: "Move partitions to other brokers and log directories.",

@@ -13,7 +13,7 @@ use super::group_type::{GroupType, admin_of};
 pub(crate) use dead_letters::warn_of_dead_letters;
 use options::{DELETE, DELETE_OFFSETS, LIST, OPTIONS, RESET_OFFSETS, check};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "share-groups",
     script: Some("kafka-share-groups"),
     summary: "List, describe and delete share groups, and reset their offsets.",

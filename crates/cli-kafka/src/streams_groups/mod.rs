@@ -13,7 +13,7 @@ use super::consumer_groups::options::DESCRIBE;
 use super::group_type::{GroupType, admin_of};
 use options::{DELETE, DELETE_OFFSETS, LIST, OPTIONS, RESET_OFFSETS, check};
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "streams-groups",
     script: Some("kafka-streams-groups"),
     summary: "List, describe and delete groups of Kafka Streams, and reset their offsets.",

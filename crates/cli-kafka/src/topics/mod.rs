@@ -12,7 +12,7 @@ use ottla_client::Admin;
 use self::options::{ALL, Action, BOOTSTRAP_SERVER, COMMAND_CONFIG, EXCLUDE_INTERNAL, TOPIC};
 use super::topic_filter::TopicFilter;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "topics",
     script: Some("kafka-topics"),
     summary: "Create, list, describe, alter or delete topics.",

@@ -11,7 +11,7 @@ use ottla_client::admin::TransactionFilter;
 use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_wire::ErrorCode;
 
-pub const TOOL: Tool = Tool {
+pub static TOOL: Tool = Tool {
     name: "transactions",
     script: Some("kafka-transactions"),
     summary: "List transactions, and abort hanging ones.",

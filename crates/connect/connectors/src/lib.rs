@@ -18,7 +18,7 @@ pub use reference::reference_page;
 pub const RETAINED_LOGS: &[RetainedLog] = &[postgres::RETAINED_LOG];
 
 /// All connectors, in the order in which they are listed.
-pub const CONNECTORS: &[BuiltIn] = &[
+pub static CONNECTORS: &[BuiltIn] = &[
     file::SOURCE,
     file::SINK,
     mysql::MARIADB,

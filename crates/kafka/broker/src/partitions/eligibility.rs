@@ -16,15 +16,15 @@
 //! With a `metadata.version` below 3.7, replicas have no directories in the metadata. The controller's choice then
 //! stands.
 
-use std::sync::{Arc};
+use std::sync::Arc;
 
-use ottla_controller::image::{PartitionRegistration};
-use ottla_record::{Offset};
+use ottla_controller::image::PartitionRegistration;
+use ottla_record::Offset;
 use ottla_replica::{Brokers, Leader};
-use ottla_wire::{Uuid};
+use ottla_wire::Uuid;
 
+use super::directory::Directory;
 use super::{Partition, Partitions};
-use super::directory::{Directory};
 
 /// How recently a follower must have caught up to replace a leader without space. One that has not may be dead.
 const SUCCESSOR_LAG_MAX_MS: i64 = 3000;
