@@ -455,6 +455,15 @@ async fn values_within_the_limits_are_built() {
             "K! | 1",
         ),
         ("select sum(octet_length(n || repeat('x', 60000))) from generate_series(1000, 2999) n", "120008000"),
+        ("select count(*) from shop.stock cross join lateral generate_series(1, least(3::int, 4)) g", "3"),
+        (
+            "select count(split_part((select 'a,b,' || s from shop.stock), ',', 1 + n % 2)) from generate_series(1, 2000) n",
+            "2000",
+        ),
+        (
+            "select max(octet_length(x)) from (select string_agg('a', ',') over (order by n) x from generate_series(1, 3000) n) t",
+            "5999",
+        ),
         (
             "select array_agg(n) over (order by n rows 1 preceding) from generate_series(1, 5000) n order by n desc limit 1",
             "{4999,5000}",

@@ -102,6 +102,11 @@ pub(crate) fn field_bytes(value: &Value, from: &SqlType, to: &SqlType) -> usize 
             .iter()
             .map(|(key, value)| field_bytes(key, from_key, to_key) + field_bytes(value, from, to))
             .sum(),
+        (Value::Struct(values), SqlType::Struct(fields), _) if std::ptr::eq(from, to) => fields
+            .iter()
+            .zip(values)
+            .map(|((name, own), value)| name.len() + field_bytes(value, own, own))
+            .sum(),
         (Value::Struct(values), SqlType::Struct(from), SqlType::Struct(to)) => {
             let field = |(index, (name, to)): (usize, &(String, SqlType))| {
                 let fields = || from.iter().zip(values);

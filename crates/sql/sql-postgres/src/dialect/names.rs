@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::ast::{
     TableAlias, TableFactor, TableWithJoins, VisitorMut,
 };
 
-use super::functions::{TO_INSTANT, TO_TIMESTAMP};
+use super::functions::{ROUNDED, TIMEZONE, TO_INSTANT, TO_NUMERIC, TO_TIMESTAMP, TYPED_LIKE};
 use super::syntax::{expressions, folded, last_name, text_of};
 use crate::error::{QueryError, Result, code};
 use crate::topics::View;
@@ -106,6 +106,13 @@ pub(crate) fn name_tables(statement: &mut Statement, database: &str) -> Result<R
 
 /// DataFusion computes the arguments of its table functions while it plans, before [`crate::sizes`] guards their calls.
 fn refuse_computed_arguments(table: &TableFactor) -> ControlFlow<QueryError> {
+    /// Functions whose result cannot be much larger than their arguments.
+    #[rustfmt::skip]
+    const BOUNDED: &[&str] = &[
+        "now", "current_date", "current_timestamp", "date_trunc", "date_bin", "date_part", "to_timestamp", "to_date", "make_date",
+        "least", "greatest", "coalesce", "abs", "ceil", "floor", "round", "power", "length", "array_length", "cardinality",
+        ROUNDED, TIMEZONE, TO_INSTANT, TO_NUMERIC, TO_TIMESTAMP, TYPED_LIKE,
+    ];
     let (TableFactor::Table { name, .. } | TableFactor::Function { name, .. }) = table else {
         return ControlFlow::Continue(());
     };
@@ -114,9 +121,10 @@ fn refuse_computed_arguments(table: &TableFactor) -> ControlFlow<QueryError> {
         return ControlFlow::Continue(());
     }
     walk_expressions(&mut table.clone(), |expr| match expr {
-        Expr::Function(call) if !["now", TO_INSTANT, TO_TIMESTAMP].contains(&&*last_name(&call.name)) => {
-            let message =
-                format!("the arguments of {name} cannot call functions here; SELECT generate_series(…) can");
+        Expr::Function(call) if !BOUNDED.contains(&&*last_name(&call.name)) => {
+            let message = format!(
+                "the arguments of {name} cannot call this function here; SELECT generate_series(…) can"
+            );
             ControlFlow::Break(QueryError::new(code::UNSUPPORTED, message))
         }
         _ => ControlFlow::Continue(()),

@@ -35,6 +35,27 @@ pub(super) fn concatenation(account: Account) -> ScalarUDF {
     )
 }
 
+impl Guard {
+    /// The estimate for a batch may be far too high, such as for one element of a long list. Here the real results count.
+    fn invoke_by_row(&self, call: &ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let (mut values, mut bytes) = (Vec::new(), 0);
+        for row in 0..call.number_rows {
+            let mut of_row = ScalarFunctionArgs { number_rows: 1, ..call.clone() };
+            for argument in &mut of_row.args {
+                if let ColumnarValue::Array(array) = argument {
+                    *array = array.slice(row, 1);
+                }
+            }
+            let result = self.invoke_with_args(of_row)?.into_array(1)?;
+            bytes += array_bytes(&result);
+            check(self.name(), bytes, self.account.limits.growth_bytes)?;
+            values.push(ScalarValue::try_from_array(&result, 0)?.compacted());
+        }
+        self.account.hold(self.name(), bytes)?;
+        Ok(ColumnarValue::Array(ScalarValue::iter_to_array(values)?))
+    }
+}
+
 impl ScalarUDFImpl for Guard {
     fn name(&self) -> &str {
         self.inner.name()
@@ -71,6 +92,9 @@ impl ScalarUDFImpl for Guard {
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let (name, growth_max) = (self.name(), self.account.limits.growth_bytes);
         let growth = Arguments::new(&call.args)?.growth(name, growth_max);
+        if growth > growth_max && call.number_rows > 1 {
+            return self.invoke_by_row(&call);
+        }
         check(name, growth, growth_max)?;
         self.account.hold(name, growth)?;
         let result = self.inner.invoke_with_args(call)?;

@@ -58,17 +58,23 @@ impl AggregateUDFImpl for Collector {
     }
 }
 
+fn frame_bytes(arguments: &[ArrayRef]) -> usize {
+    // Only `string_agg` has two arguments, and its result has no offset for each item.
+    let offset_bytes = if arguments.len() == 2 { size_of::<i32>() } else { 0 };
+    arguments.iter().map(|array| array_bytes(array).saturating_sub(offset_bytes * array.len())).sum()
+}
+
 impl Accumulator for Frame {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         self.rows += values[0].len();
-        self.bytes += values.iter().map(|array| array_bytes(array)).sum::<usize>();
+        self.bytes += frame_bytes(values);
         check("array_agg or string_agg with OVER", self.rows.saturating_mul(self.bytes), self.bytes_max)?;
         self.inner.update_batch(values)
     }
 
     fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         self.rows = self.rows.saturating_sub(values[0].len());
-        self.bytes = self.bytes.saturating_sub(values.iter().map(|array| array_bytes(array)).sum());
+        self.bytes = self.bytes.saturating_sub(frame_bytes(values));
         self.inner.retract_batch(values)
     }
 

@@ -393,6 +393,15 @@ fn field(of: Compiled, name: &str, at: usize) -> Result<Compiled> {
     let Some(index) = fields.iter().position(|(other, _)| other == name) else {
         return Err(StatementError::new(at, format!("the STRUCT has no field {name}")));
     };
+    // A field of a column is read without copying and measuring the whole struct.
+    if let Some(Slot::Value(column)) = of.column() {
+        return Ok(Compiled::new(fields[index].1.clone(), move |cells| {
+            Ok(match cells.value.get(column) {
+                Some(Value::Struct(fields)) => fields.get(index).cloned().unwrap_or(Value::Null),
+                _ => Value::Null,
+            })
+        }));
+    }
     Ok(Compiled::new(fields[index].1.clone(), move |cells| {
         Ok(match of.eval(cells)? {
             Value::Struct(mut fields) if index < fields.len() => fields.swap_remove(index),
