@@ -150,7 +150,10 @@ fn test_changed(options: &Options) -> anyhow::Result<()> {
 
 /// The quick forms of the checks that the gate leaves to the long run, as far as they concern changed wings.
 fn changed_wings(options: &Options) -> anyhow::Result<()> {
-    let Some(commit) = &options.since else { return Ok(()) };
+    let Some(commit) = &options.since else {
+        eprintln!("not run without --since COMMIT; the long run has these checks");
+        return Ok(());
+    };
     let wings = Changes::since(commit)?.wings();
     if !wings.is_empty() {
         conformance::judge(For::Ci, &["--quick", "--wings", &wings.join(",")])?;
