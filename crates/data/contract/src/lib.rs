@@ -98,15 +98,6 @@ impl Contract {
         }))
     }
 
-    /// The language of the schema.
-    pub const fn schema_type(&self) -> SchemaType {
-        match self.0 {
-            Checker::Avro(_) => SchemaType::Avro,
-            Checker::Json(_) => SchemaType::Json,
-            Checker::Protobuf(_) => SchemaType::Protobuf,
-        }
-    }
-
     /// Checks the bytes after the schema's id. For Protobuf they begin with the message index.
     ///
     /// # Errors

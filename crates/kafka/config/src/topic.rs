@@ -231,11 +231,6 @@ impl TopicConfig {
     pub fn effective_local_retention_ms(&self) -> i64 {
         if self.local_retention_ms == AS_WHOLE { self.retention_ms } else { self.local_retention_ms }
     }
-
-    /// Bytes of a tiered partition on local disk; -1 for no limit.
-    pub fn effective_local_retention_bytes(&self) -> i64 {
-        if self.local_retention_bytes == AS_WHOLE { self.retention_bytes } else { self.local_retention_bytes }
-    }
 }
 
 /// Local retention with this value equals the topic's retention.

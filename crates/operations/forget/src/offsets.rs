@@ -45,11 +45,6 @@ impl Offsets {
         self.runs.get(index).is_some_and(|run| run.leader_epoch == leader_epoch && run.first <= last)
     }
 
-    /// Whether any offset from `first` to `last` is erased, in any epoch.
-    pub fn touches(&self, first: Offset, last: Offset) -> bool {
-        self.runs.iter().any(|run| run.first <= last && first <= run.last)
-    }
-
     /// Whether all records of a run are among these.
     pub fn covers_run(&self, other: &Run) -> bool {
         let index =

@@ -18,7 +18,6 @@ pub(super) struct Touched {
     pub(super) topics: BTreeMap<Uuid, BTreeSet<i32>>,
     pub(super) configs: BTreeSet<ConfigResource>,
     pub(super) brokers: BTreeSet<i32>,
-    pub(super) controllers: BTreeSet<i32>,
     pub(super) features: bool,
     pub(super) client_quotas: bool,
     pub(super) security: bool,
@@ -41,7 +40,6 @@ impl Touched {
                 .map(|(resource, _)| resource.clone())
                 .collect(),
             brokers: both.iter().flat_map(|image| image.cluster.brokers.keys()).copied().collect(),
-            controllers: both.iter().flat_map(|image| image.cluster.controllers.keys()).copied().collect(),
             features: true,
             client_quotas: true,
             security: true,
@@ -54,13 +52,12 @@ impl Touched {
 
     /// Adds the parts that later records have changed.
     pub(super) fn add(&mut self, later: Self) {
-        let Self { topics, configs, brokers, controllers, features, client_quotas, security } = later;
+        let Self { topics, configs, brokers, features, client_quotas, security } = later;
         for (topic, partitions) in topics {
             self.topics.entry(topic).or_default().extend(partitions);
         }
         self.configs.extend(configs);
         self.brokers.extend(brokers);
-        self.controllers.extend(controllers);
         self.features |= features;
         self.client_quotas |= client_quotas;
         self.security |= security;
@@ -211,12 +208,6 @@ impl MetadataDelta {
         self.touched.brokers.iter().filter_map(change).collect()
     }
 
-    /// Whether a controller has registered.
-    pub fn controllers_changed(&self) -> bool {
-        !self.touched.controllers.is_empty()
-            && self.previous.cluster.controllers != self.image.cluster.controllers
-    }
-
     /// Whether the level of a feature changed.
     pub fn features_changed(&self) -> bool {
         self.touched.features && self.previous.features != self.image.features
@@ -230,15 +221,6 @@ impl MetadataDelta {
     /// Whether ACLs changed.
     pub fn acls_changed(&self) -> bool {
         self.touched.security && self.previous.acls != self.image.acls
-    }
-
-    /// Whether ACLs, credentials or tokens changed.
-    pub fn security_changed(&self) -> bool {
-        let (before, after) = (&self.previous, &self.image);
-        self.touched.security
-            && (before.acls != after.acls
-                || before.scram != after.scram
-                || before.delegation_tokens != after.delegation_tokens)
     }
 
     fn touched_topics<'a>(&'a self, image: &'a MetadataImage) -> impl Iterator<Item = &'a Arc<TopicImage>> {

@@ -277,12 +277,10 @@ impl MetadataImage {
             }
             R::RegisterController(record) => {
                 cluster.replay_controller(record)?;
-                touched.controllers.insert(record.controller_id);
                 return Ok(());
             }
             R::UnregisterController(record) => {
                 cluster.controllers.remove(&record.controller_id);
-                touched.controllers.insert(record.controller_id);
                 return Ok(());
             }
             _ => return Ok(()),

@@ -396,11 +396,6 @@ impl Leader {
         self.leader_epoch
     }
 
-    /// The first epoch since which no other broker has been the leader.
-    pub fn led_since(&self) -> LeaderEpoch {
-        self.led_since
-    }
-
     /// The newest known partition epoch.
     pub fn partition_epoch(&self) -> i32 {
         self.partition_epoch

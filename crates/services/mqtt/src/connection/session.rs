@@ -99,11 +99,6 @@ pub(super) struct Terms {
 }
 
 impl Session {
-    /// The client's filters, in their order.
-    pub fn subscriptions(&self) -> impl Iterator<Item = (&Filter, &Subscription)> {
-        self.subscriptions.iter()
-    }
-
     /// The positions of messages that the client has not acknowledged. A new connection must offer them again.
     pub fn unacknowledged(&self) -> impl Iterator<Item = Position> {
         self.sent.values().map(|sent| sent.position)

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::lookup::Format;
 use super::state::{State, Version};
-use super::subject::{DEFAULT_CONTEXT, Subject};
+use super::subject::Subject;
 use crate::error::ApiError;
 
 /// Whether the caller of a request may read a subject.
@@ -209,10 +209,5 @@ impl State {
     /// `GET /contexts`
     pub fn contexts(&self, prefix: &str, page: Page, is_shown: &dyn Fn(&str) -> bool) -> Value {
         json!(page.of(self.context_names().filter(|name| name.starts_with(prefix) && is_shown(name))))
-    }
-
-    /// The default context, for requests without a context.
-    pub fn default_subject() -> Subject {
-        Subject { context: DEFAULT_CONTEXT.to_owned(), name: String::new() }
     }
 }

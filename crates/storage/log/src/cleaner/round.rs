@@ -83,16 +83,12 @@ impl Round<'_> {
             let corrupt = |what: String| reader.corrupt(scanned.position, what);
             let batch = scanned.batch.ok_or_else(|| corrupt("the batch was not read whole".to_owned()))?;
             let size = batch.size_in_bytes() as u64;
-            self.rewrite.stats.index_bytes_read += size;
             if batch.attributes.is_control() {
                 let decompressor = &mut self.scratch.decompressor;
                 transactions
                     .on_control_batch(&batch, decompressor)
                     .map_err(|error| corrupt(error.to_string()))?;
-                self.rewrite.stats.index_messages_read += 1;
-            } else if transactions.on_batch(batch.header()) {
-                self.rewrite.stats.index_messages_read += u64::try_from(batch.records_count).unwrap_or(0);
-            } else {
+            } else if !transactions.on_batch(batch.header()) {
                 let records = batch.records(&mut self.scratch.decompressor);
                 for record in records.map_err(|error| corrupt(error.to_string()))? {
                     let record = record.map_err(|error| corrupt(error.to_string()))?;
@@ -101,7 +97,6 @@ impl Round<'_> {
                     {
                         return Ok(Indexed::UntilFull);
                     }
-                    self.rewrite.stats.index_messages_read += 1;
                 }
             }
             if batch.last_offset() >= start {

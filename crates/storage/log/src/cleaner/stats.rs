@@ -3,10 +3,6 @@
 /// What cleaning one log read and wrote.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct CleanStats {
-    /// Bytes of the dirty part that were read to collect its keys.
-    pub index_bytes_read: u64,
-    /// Records among them.
-    pub index_messages_read: u64,
     /// Bytes of batches that were read to decide which records to keep.
     pub bytes_read: u64,
     /// Bytes of batches that were kept.

@@ -4,7 +4,6 @@ use ottla_record::Offset;
 
 use super::Log;
 use super::error::{IncrementError, LogStartOffsetError, StorageError};
-use super::options::LogOffsetSnapshot;
 use crate::offsets::{LogOffsetMetadata, SegmentPosition};
 
 impl Log {
@@ -90,16 +89,6 @@ impl Log {
                 self.first_unstable_offset.expect("set above")
             }
             _ => self.high_watermark_metadata(),
-        }
-    }
-
-    /// Start, end, high watermark and last stable offset at one moment.
-    pub fn offset_snapshot(&mut self) -> LogOffsetSnapshot {
-        LogOffsetSnapshot {
-            log_start_offset: self.log_start_offset,
-            log_end_offset: self.log_end_offset_metadata(),
-            high_watermark: self.high_watermark_metadata(),
-            last_stable_offset: self.last_stable_offset_metadata(),
         }
     }
 

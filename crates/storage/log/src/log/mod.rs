@@ -51,7 +51,7 @@ pub use error::{
 pub use flush::{FlushJob, FlushOutcome};
 pub use handle::{LogHandle, lock};
 pub use load::{LoadSummary, LostFlushedRecords, OpenError, TopicIdMismatchError, TruncatedTail};
-pub use options::{FetchIsolation, LogOffsetSnapshot, OpenOptions, ReadOptions, TimestampQuery};
+pub use options::{FetchIsolation, OpenOptions, ReadOptions, TimestampQuery};
 pub use read::{LogRead, LogSlice};
 pub use tier::{FilePart, RemoteStart, SegmentToCopy, Waiting};
 pub use timestamps::read_segment_times;

@@ -6,7 +6,6 @@ use ottla_record::{Offset, Timestamp};
 use ottla_wire::Uuid;
 
 use crate::config::LogConfig;
-use crate::offsets::LogOffsetMetadata;
 
 /// How to open a log.
 #[derive(Debug, Clone)]
@@ -57,19 +56,6 @@ pub struct ReadOptions {
     pub min_one_message: bool,
     /// How far to go.
     pub isolation: FetchIsolation,
-}
-
-/// The bounds of a log at one moment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LogOffsetSnapshot {
-    /// First offset that may be read.
-    pub log_start_offset: Offset,
-    /// Offset of the next record.
-    pub log_end_offset: LogOffsetMetadata,
-    /// Offset below which all records are replicated; other consumers read up to here.
-    pub high_watermark: LogOffsetMetadata,
-    /// Offset below which all transactions are decided; consumers that read committed read up to here.
-    pub last_stable_offset: LogOffsetMetadata,
 }
 
 /// A search by time: one of the special timestamps of ListOffsets, or a real one.

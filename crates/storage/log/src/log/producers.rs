@@ -1,6 +1,6 @@
 //! Queries and expiration of the log's producers.
 
-use ottla_record::{BatchHeader, Offset, ProducerId, Timestamp};
+use ottla_record::{BatchHeader, ProducerId, Timestamp};
 
 use super::Log;
 use crate::producer_state::{
@@ -87,15 +87,5 @@ impl Log {
     /// Removes producers without an open transaction that were idle for `producer.id.expiration.ms`.
     pub fn remove_expired_producers(&mut self, now: Timestamp) {
         self.producers.remove_expired_producers(now);
-    }
-
-    /// Offset of the newest producer snapshot.
-    pub fn latest_producer_snapshot_offset(&self) -> Option<Offset> {
-        self.producers.latest_snapshot_offset()
-    }
-
-    /// Offset up to which the producers' state is current.
-    pub fn producer_state_end_offset(&self) -> Offset {
-        self.producers.map_end_offset()
     }
 }

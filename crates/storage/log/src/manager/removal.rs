@@ -159,11 +159,6 @@ impl LogManager {
         Some(DirectoryDeletionJob { disk: Arc::clone(&self.disk), dir })
     }
 
-    /// When [`LogManager::due_directory_deletion`] will have a directory to remove.
-    pub fn next_directory_deletion_due(&self) -> Option<Timestamp> {
-        self.deletions.queue.iter().map(|(stay, _)| stay.end).min()
-    }
-
     /// Makes the names of the logs' directories durable.
     fn sync_names(&mut self) -> Result<(), ManagerError> {
         let failed = |source| DiskError { action: "sync", path: self.dir.clone(), source };

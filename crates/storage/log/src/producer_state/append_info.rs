@@ -166,11 +166,6 @@ impl ProducerAppendInfo {
         self.updated.producer_id
     }
 
-    /// State after the append, with only the append's own batches.
-    pub const fn updated(&self) -> &ProducerStateEntry {
-        &self.updated
-    }
-
     /// Checks a data batch and adds it.
     pub fn append_data(&mut self, batch: &ProducerBatch) -> Result<(), ProducerStateError> {
         let offset = batch.first_offset.offset;

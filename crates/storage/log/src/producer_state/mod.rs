@@ -326,11 +326,6 @@ impl ProducerStateManager {
         self.snapshots.offsets().last().copied()
     }
 
-    /// Offset of the oldest snapshot.
-    pub fn oldest_snapshot_offset(&self) -> Option<Offset> {
-        self.snapshots.offsets().first().copied()
-    }
-
     /// Forgets where transactions begin within their segments, after one was rewritten.
     pub(crate) fn forget_positions(&mut self) {
         self.transactions = self.transactions.without_positions();
