@@ -2,7 +2,7 @@
 //! `meta.properties`. Properties are read like `Properties.load` and written like `Properties.store`.
 //!
 //! It also has what Kafka's bytes and texts owe to Java's library: the order of its hash maps
-//! ([`order`]), its text of dates ([`date`]) and of floating-point numbers ([`number`]), its
+//! ([`order`]), its text of dates ([`date`]), of UUIDs ([`uuid`]) and of floating-point numbers ([`number`]), its
 //! date patterns ([`SimpleDateFormat`]) and regular expressions ([`regex`]), and the way in which Jackson
 //! writes text as JSON ([`json`]).
 //!
@@ -22,6 +22,7 @@ pub mod pattern;
 pub mod regex;
 mod simple_date_format;
 pub mod text;
+pub mod uuid;
 mod write;
 
 pub use parse::{Entry, Misread, ParseError, Problem, Properties};

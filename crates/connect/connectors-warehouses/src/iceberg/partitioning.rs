@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use jiff::Span;
-use jiff::civil::date;
+use ottla_java::date::civil_date;
 use serde_json::{Value as Json, json};
 
 use super::avro::Datum;
@@ -13,8 +12,6 @@ use crate::tables::Cell;
 
 const FIRST_FIELD_ID: i32 = 1000;
 const HOUR_MICROS: i64 = 3_600_000_000;
-/// The calendar repeats itself after 400 years.
-const ERA_DAYS: i64 = 146_097;
 
 /// How a table is partitioned. Each file stays with the spec for which it was written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -272,8 +269,8 @@ pub(super) fn prefix<'a>(kind: &Kind, bytes: &'a [u8], length: usize) -> &'a [u8
 
 /// The months from January 1970 to a day.
 fn months(days: i64) -> i64 {
-    let day = date(1970, 1, 1).saturating_add(Span::new().days(days.rem_euclid(ERA_DAYS)));
-    (days.div_euclid(ERA_DAYS) * 400 + i64::from(day.year()) - 1970) * 12 + i64::from(day.month()) - 1
+    let (year, month, _) = civil_date(days);
+    (year - 1970) * 12 + month as i64 - 1
 }
 
 /// MurmurHash3 of 32 bits, with the seed 0.

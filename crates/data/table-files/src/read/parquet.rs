@@ -111,7 +111,9 @@ fn value(field: &Field, of: Option<&Type>, options: &ReadOptions) -> Result<Json
             return Json::parse(text, Comments::Refused).map_err(|error| format!("no JSON: {error}"));
         }
         (Field::Str(text), _) => Some(Cell::Text(text.into())),
-        (Field::Bytes(bytes), Some(LogicalType::Uuid)) => Some(Cell::Text(uuid(bytes.data()).into())),
+        (Field::Bytes(bytes), Some(LogicalType::Uuid)) => {
+            Some(Cell::Text(ottla_java::uuid::text(bytes.data()).into()))
+        }
         (Field::Bytes(bytes), _) => Some(Cell::Bytes(bytes.data().into())),
         (Field::Group(row), _) => return object(row, of, options),
         (Field::ListInternal(list), _) => {
@@ -168,9 +170,4 @@ fn float(text: String, options: &ReadOptions) -> Result<Json, String> {
 
 fn decimal(value: &Decimal) -> Option<Cell<'static>> {
     Some(Cell::decimal(twos_complement::decode(value.data())?, value.scale().try_into().ok()?))
-}
-
-fn uuid(bytes: &[u8]) -> String {
-    let hyphen = |index| if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" };
-    bytes.iter().enumerate().map(|(index, byte)| format!("{}{byte:02x}", hyphen(index))).collect()
 }

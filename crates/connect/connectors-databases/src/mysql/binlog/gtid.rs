@@ -36,7 +36,7 @@ const HAS_ORIGINAL_TIME: u64 = 1 << 55;
 pub(super) fn mysql(body: Bytes) -> Result<LogGtid, DecodeError> {
     let mut reader = Reader::new("Gtid", body);
     reader.u8("flags")?;
-    let source = uuid(&reader.bytes("source", 16)?).into();
+    let source = ottla_java::uuid::text(&reader.bytes("source", 16)?).into();
     let number = reader.low_first("number", 8)?;
     // Servers before 8.0 end here, or behind the order in which transactions may run.
     let mut committed = 0;
@@ -72,7 +72,7 @@ pub(super) fn tagged(body: Bytes) -> Result<LogGtid, DecodeError> {
         match unsigned(&mut reader)? {
             1 => {
                 let bytes = (0..16).map(|_| unsigned(&mut reader).map(|byte| byte.to_le_bytes()[0]));
-                source = uuid(&bytes.collect::<Result<Vec<_>, _>>()?);
+                source = ottla_java::uuid::text(&bytes.collect::<Result<Vec<_>, _>>()?);
             }
             2 => number = signed(&mut reader)?,
             3 => {
@@ -110,19 +110,6 @@ fn unsigned(reader: &mut Reader) -> Result<u64, DecodeError> {
 /// The lowest bit is the sign.
 fn signed(reader: &mut Reader) -> Result<u64, DecodeError> {
     Ok(unsigned(reader)? >> 1)
-}
-
-/// As MySQL prints it.
-fn uuid(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(36);
-    for (at, byte) in bytes.iter().enumerate() {
-        if matches!(at, 4 | 6 | 8 | 10) {
-            text.push('-');
-        }
-        let digits = [byte >> 4, byte & 15].map(|digit| char::from_digit(digit.into(), 16).unwrap_or('0'));
-        text.extend(digits);
-    }
-    text
 }
 
 #[cfg(test)]

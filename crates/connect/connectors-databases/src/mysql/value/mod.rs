@@ -85,7 +85,7 @@ impl Kind {
             (Self::Point | Self::Geometry, Datum::Bytes(bytes)) => {
                 geometry(bytes, *self == Self::Point, schema).ok_or(ValueError::Form)
             }
-            (Self::Uuid, Datum::Bytes(bytes)) => Ok(uuid(&filled(bytes, 16)).into()),
+            (Self::Uuid, Datum::Bytes(bytes)) => Ok(ottla_java::uuid::text(&filled(bytes, 16)[..16]).into()),
             (Self::Address(length), Datum::Bytes(bytes)) => {
                 address(&filled(bytes, (*length).into())).map(Value::from).ok_or(ValueError::Form)
             }
@@ -245,12 +245,6 @@ fn filled(bytes: &Bytes, length: usize) -> Bytes {
     let mut filled = bytes.to_vec();
     filled.resize(length, 0);
     filled.into()
-}
-
-fn uuid(bytes: &[u8]) -> String {
-    let digits = bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    let part = |range| digits.get::<std::ops::Range<usize>>(range).unwrap_or_default();
-    [part(0..8), part(8..12), part(12..16), part(16..20), part(20..32)].join("-")
 }
 
 /// As MariaDB prints it in snapshots: two colons stand for the first of the longest runs of zeros, also for a single zero.
