@@ -18,6 +18,7 @@ use super::{rows, schema};
 use crate::tables::names::{TopicTables, plain};
 use crate::tables::service::{self, Purpose};
 use crate::tables::settings::MODE;
+use crate::tables::warehouse::Warehouse;
 use crate::tables::{
     Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition, Table,
     TableSettings, Target, Type, again,
@@ -69,12 +70,11 @@ struct Shape {
     clustering: Vec<String>,
 }
 
-impl BigQuery {
+impl Warehouse for BigQuery {
+    const WITHOUT_EFFECT: &[&str] = keys::WITHOUT_EFFECT;
+
     /// Reads the settings, and logs in.
-    pub(super) async fn open(
-        context: &TaskContext,
-        purpose: Purpose,
-    ) -> Result<(Self, TableSettings), TaskError> {
+    async fn open(context: &TaskContext, purpose: Purpose) -> Result<(Self, TableSettings), TaskError> {
         let (target, settings) = Self::new(context, purpose)?;
         if purpose == Purpose::Inspection {
             // Rights on the tables alone are enough to write.
@@ -91,7 +91,9 @@ impl BigQuery {
         target.rest.login.token().await?;
         Ok((target, settings))
     }
+}
 
+impl BigQuery {
     fn new(context: &TaskContext, purpose: Purpose) -> Result<(Self, TableSettings), TaskError> {
         let values = KeyValues::new(keys::KEYS, &context.settings)?;
         let upserts = values.is_true("upsertEnabled") || values.is_true("deleteEnabled");

@@ -13,6 +13,7 @@ use super::{debezium, keys, rows};
 use crate::tables::names::{TopicTables, listed, literal, plain, split_type};
 use crate::tables::service::Purpose;
 use crate::tables::settings::{EVOLVES, NAMES};
+use crate::tables::warehouse::Warehouse;
 use crate::tables::{
     Abilities, Alteration, Batch, Cell, Change, Column, Mode, Outcome, Table, TableSettings, Target, Type,
 };
@@ -98,17 +99,18 @@ impl Engine {
     }
 }
 
-impl ClickHouse {
+impl Warehouse for ClickHouse {
+    const WITHOUT_EFFECT: &[&str] = keys::WITHOUT_EFFECT;
+
     /// Reads the settings, and logs in.
-    pub(super) async fn open(
-        context: &TaskContext,
-        purpose: Purpose,
-    ) -> Result<(Self, TableSettings), TaskError> {
+    async fn open(context: &TaskContext, purpose: Purpose) -> Result<(Self, TableSettings), TaskError> {
         let (mut target, settings) = Self::new(context, purpose)?;
         target.years = Years::of_answer(&target.client.query(Years::QUESTION).await?);
         Ok((target, settings))
     }
+}
 
+impl ClickHouse {
     fn new(context: &TaskContext, purpose: Purpose) -> Result<(Self, TableSettings), TaskError> {
         let values = KeyValues::new(keys::KEYS, &context.settings)?;
         let wait = Some(values.number("bufferFlushTime")).filter(|wait| *wait > 0).unwrap_or(1000);

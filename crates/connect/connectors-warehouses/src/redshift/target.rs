@@ -14,6 +14,7 @@ use super::{keys, sql};
 use crate::tables::names::{listed, literal, plain};
 use crate::tables::service::Purpose;
 use crate::tables::settings::{MODE, NAMES};
+use crate::tables::warehouse::Warehouse;
 use crate::tables::{
     Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition,
     Row as TableRow, Table, TableSettings, Target, Type, again, fields,
@@ -53,12 +54,11 @@ struct Shape {
     deletes: bool,
 }
 
-impl Redshift {
+impl Warehouse for Redshift {
+    const WITHOUT_EFFECT: &[&str] = keys::WITHOUT_EFFECT;
+
     /// Reads the settings, and logs in.
-    pub(super) async fn open(
-        context: &TaskContext,
-        purpose: Purpose,
-    ) -> Result<(Self, TableSettings), TaskError> {
+    async fn open(context: &TaskContext, purpose: Purpose) -> Result<(Self, TableSettings), TaskError> {
         let (address, schema, shape, settings) = read(&KeyValues::new(keys::KEYS, &context.settings)?);
         let connection =
             Connection::open_session(&address, &[("client_encoding", "UTF8"), ("application_name", "Ottla")])
@@ -90,7 +90,9 @@ impl Redshift {
         }
         Ok((target, settings))
     }
+}
 
+impl Redshift {
     /// After an error the task ends, and with its connection the transaction.
     async fn run(&mut self, statement: &str) -> Result<Vec<Row>, TaskError> {
         self.try_run(statement).await?.map_err(|error| failure(self.purpose, &error))

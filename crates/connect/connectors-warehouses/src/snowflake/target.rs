@@ -18,6 +18,7 @@ use super::{rows, types};
 use crate::tables::names::{TopicTables, listed, literal, plain};
 use crate::tables::service::{Purpose, compressed};
 use crate::tables::settings::{EVOLVES, NAMES};
+use crate::tables::warehouse::Warehouse;
 use crate::tables::{
     Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition, Row, Stored,
     Table, TableSettings, Target, Type, Urgency, again, json,
@@ -213,19 +214,20 @@ impl Feed {
     }
 }
 
-impl Snowflake {
+impl Warehouse for Snowflake {
+    const WITHOUT_EFFECT: &[&str] = keys::WITHOUT_EFFECT;
+
     /// Reads the settings, and logs in.
-    pub(super) async fn open(
-        context: &TaskContext,
-        purpose: Purpose,
-    ) -> Result<(Self, TableSettings), TaskError> {
+    async fn open(context: &TaskContext, purpose: Purpose) -> Result<(Self, TableSettings), TaskError> {
         let (mut target, settings) = Self::new(context, purpose)?;
         let schema = format!("{}.{}", quoted(&target.client.database), quoted(&target.client.schema));
         target.client.run(&format!("SHOW TABLES IN SCHEMA {schema} LIMIT 1")).await?;
         target.client.log_in_for_streaming().await?;
         Ok((target, settings))
     }
+}
 
+impl Snowflake {
     fn new(context: &TaskContext, purpose: Purpose) -> Result<(Self, TableSettings), TaskError> {
         let values = KeyValues::new(keys::KEYS, &context.settings)?;
         let class = TableSettings {

@@ -22,6 +22,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 pub(crate) mod time;
+pub(crate) mod warehouse;
 mod writer;
 
 pub(crate) use batch::{Batch, Partition, Row};
