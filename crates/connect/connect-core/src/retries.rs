@@ -22,6 +22,13 @@ pub enum TaskError {
     Stop(String),
 }
 
+impl TaskError {
+    /// An error after which the task starts again, with the usual backoff.
+    pub const fn retriable(cause: String) -> Self {
+        Self::Again { cause, after: Duration::ZERO }
+    }
+}
+
 /// The failures of a task since its last progress. Times count from any moment, the same for all calls.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Retries {

@@ -9,8 +9,6 @@ mod protobuf;
 mod registry;
 mod warnings;
 
-use std::time::Duration;
-
 use ottla_client::schema_registry::{Part, RegistryError, SchemaRegistry};
 use ottla_connect_core::{ConverterClass, TaskError};
 use ottla_connect_data::{
@@ -83,7 +81,7 @@ impl From<RegistryError> for ConverterError {
         match error {
             // A right may come back.
             RegistryError::Refused { code: 403 | 40_300..40_400, .. } => {
-                Self::Task(TaskError::Again { cause, after: Duration::ZERO })
+                Self::Task(TaskError::retriable(cause))
             }
             // A wrong login would make each record a dead letter.
             RegistryError::Refused { code: 401 | 40_100..40_200, .. }
@@ -102,7 +100,7 @@ impl From<RegistryError> for ConverterError {
             _ => {
                 let is_strange = !error.is_temporary() && !is_read_only(&error);
                 let remedy = if is_strange { "; check schema.registry.url" } else { "" };
-                Self::Task(TaskError::Again { cause: format!("{cause}{remedy}"), after: Duration::ZERO })
+                Self::Task(TaskError::retriable(format!("{cause}{remedy}")))
             }
         }
     }

@@ -125,10 +125,6 @@ pub(super) fn is_passing(code: i32) -> bool {
     PASSING.contains(&code)
 }
 
-pub(super) const fn again(cause: String) -> TaskError {
-    TaskError::Again { cause, after: Duration::ZERO }
-}
-
 /// What an error of the driver means for a task.
 pub(super) fn failure(error: &Error) -> TaskError {
     match &*error.kind {
@@ -138,10 +134,14 @@ pub(super) fn failure(error: &Error) -> TaskError {
             let cause =
                 format!("MongoDB answers with error {} ({}): {message}", refusal.code, refusal.code_name);
             let has_label = PASSING_LABELS.iter().any(|label| error.contains_label(label));
-            if has_label || is_passing(refusal.code) { again(cause) } else { TaskError::Stop(cause) }
+            if has_label || is_passing(refusal.code) {
+                TaskError::retriable(cause)
+            } else {
+                TaskError::Stop(cause)
+            }
         }
         ErrorKind::Authentication { message, .. } if code_of_login(error).is_some_and(is_passing) => {
-            again(format!("MongoDB takes no login at the moment: {message}"))
+            TaskError::retriable(format!("MongoDB takes no login at the moment: {message}"))
         }
         ErrorKind::Authentication { message, .. } => TaskError::Stop(format!(
             "MongoDB refuses the login; check the user, the password and the database that has the user (authSource): {message}"
@@ -149,8 +149,10 @@ pub(super) fn failure(error: &Error) -> TaskError {
         kind @ (ErrorKind::InvalidArgument { .. }
         | ErrorKind::InvalidTlsConfig { .. }
         | ErrorKind::IncompatibleServer { .. }) => TaskError::Stop(format!("MongoDB: {kind}")),
-        ErrorKind::ServerSelection { message, .. } => again(format!("MongoDB cannot be reached: {message}")),
-        kind => again(format!("MongoDB: {kind}")),
+        ErrorKind::ServerSelection { message, .. } => {
+            TaskError::retriable(format!("MongoDB cannot be reached: {message}"))
+        }
+        kind => TaskError::retriable(format!("MongoDB: {kind}")),
     }
 }
 

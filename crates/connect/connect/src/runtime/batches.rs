@@ -12,7 +12,6 @@ use ottla_record::Offset;
 use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
-use super::clients::again;
 use super::deliveries::name_of;
 use super::pipeline::Failure;
 use super::sink::{CONNECT_EXCEPTION, Partition, Writing, consumer_error};
@@ -105,7 +104,9 @@ impl Writing {
                 }
                 // If the topic has lost the record, the next start does not meet it either.
                 if let Some(cause) = causes.get(&first) {
-                    return Err(again(format!("record {first} of {topic}-{index} is refused: {cause}")));
+                    return Err(TaskError::retriable(format!(
+                        "record {first} of {topic}-{index} is refused: {cause}"
+                    )));
                 }
             }
         }
@@ -120,7 +121,8 @@ impl Writing {
         partitions: &[TopicPartition],
     ) -> Result<(), TaskError> {
         let Some(batches) = self.sink.batches().filter(|_| !partitions.is_empty()) else { return Ok(()) };
-        let unknown = |error| again(format!("the offsets of the group {group} cannot be read: {error}"));
+        let unknown =
+            |error| TaskError::retriable(format!("the offsets of the group {group} cannot be read: {error}"));
         let mut offsets = admin.list_group_offsets(group, Some(partitions), false).await.map_err(unknown)?;
         for partition in partitions {
             let committed = offsets.remove(partition).transpose().map_err(unknown)?.flatten();

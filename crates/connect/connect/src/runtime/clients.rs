@@ -108,10 +108,7 @@ pub(super) const fn is_denial(code: ErrorCode) -> bool {
 
 /// The error of a task that may not create a topic. It goes on once the topic or the right is there.
 pub(super) fn not_created(topic: &str) -> TaskError {
-    again(format!("the topic {topic} does not exist, and the connector lacks the right CREATE on it"))
-}
-
-/// An error after which the task starts again.
-pub(super) const fn again(cause: String) -> TaskError {
-    TaskError::Again { cause, after: std::time::Duration::ZERO }
+    TaskError::retriable(format!(
+        "the topic {topic} does not exist, and the connector lacks the right CREATE on it"
+    ))
 }

@@ -6,7 +6,6 @@ use ottla_client::TopicPartition;
 use ottla_client::consumer::{AutoReset, Consumer, OffsetReset};
 use ottla_connect_core::{ConnectorStatuses, TaskError, TaskId};
 
-use super::clients::again;
 use super::worker::Worker;
 
 /// Stores a warning for each gap that the consumer has passed. After an error the task must not commit: its next start then meets
@@ -17,11 +16,11 @@ pub(super) async fn report(worker: &Worker, id: &TaskId, consumer: &mut Consumer
         return Ok(());
     }
     // Another worker may have noted a reset by the user just now.
-    worker.statuses.catch_up().await.map_err(again)?;
+    worker.statuses.catch_up().await.map_err(TaskError::retriable)?;
     let known = worker.state.read().statuses.find(&id.connector).cloned().unwrap_or_default();
     let incidents =
         resets.iter().filter_map(|(partition, reset)| incident(partition, reset, &known)).collect();
-    worker.report_incidents(id, incidents).await.map_err(again)
+    worker.report_incidents(id, incidents).await.map_err(TaskError::retriable)
 }
 
 /// The key and the text of the warning, if the reset has passed records that the user expects in the target.

@@ -260,7 +260,7 @@ pub(super) fn consumer_error(error: &ConsumerError) -> TaskError {
         ConsumerError::Pattern { .. } | ConsumerError::Corrupt { .. } | ConsumerError::Protocol(_) => {
             TaskError::Stop(error.to_string())
         }
-        _ => TaskError::Again { cause: format!("Kafka: {error}"), after: Duration::ZERO },
+        _ => TaskError::retriable(format!("Kafka: {error}")),
     }
 }
 

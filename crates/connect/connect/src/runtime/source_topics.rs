@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::clients::{Clients, again, create_topic};
+use super::clients::{Clients, create_topic};
 use super::rights::Owner;
 use super::task::Task;
 use super::worker::{Worker, kafka_error};
@@ -106,8 +106,8 @@ impl Topics for ClusterTopics {
             let admin = Admin::of(producer.client().clone());
             let created = timeout(OPEN_TIMEOUT, create_topic(&admin, new)).await;
             created
-                .map_err(|_| again("Kafka does not answer".to_owned()))?
-                .map_err(|error| again(error.to_string()))?;
+                .map_err(|_| TaskError::retriable("Kafka does not answer".to_owned()))?
+                .map_err(|error| TaskError::retriable(error.to_string()))?;
             Ok(Box::new(Writer { topic, producer }) as Box<dyn TopicWriter>)
         })
     }
@@ -122,7 +122,9 @@ impl TopicWriter for Writer {
     fn append<'a>(&'a mut self, values: &'a [String]) -> Work<'a, ()> {
         Box::pin(async move {
             let Self { topic, producer } = &*self;
-            let failed = |error: ProduceError| again(format!("the topic {topic} cannot be written: {error}"));
+            let failed = |error: ProduceError| {
+                TaskError::retriable(format!("the topic {topic} cannot be written: {error}"))
+            };
             let mut deliveries = Vec::with_capacity(values.len());
             for value in values {
                 let record =

@@ -13,7 +13,6 @@ use ottla_service::AclOperation;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::clients::again;
 use super::metrics::Meter;
 use super::null_check::NullCheck;
 use super::pipeline::{Failure, Pipeline};
@@ -196,7 +195,7 @@ impl Task {
             return Ok(());
         }
         self.rights_checked = now;
-        self.missing_right().map_err(again)
+        self.missing_right().map_err(TaskError::retriable)
     }
 
     /// Checks that the owner itself may write to a topic of a source's records, whatever the producer is granted.
@@ -207,7 +206,7 @@ impl Task {
             return Ok(());
         }
         self.targets.lock().insert(topic.to_owned());
-        self.owner.check_topic(config, AclOperation::Write, topic).map_err(again)
+        self.owner.check_topic(config, AclOperation::Write, topic).map_err(TaskError::retriable)
     }
 
     /// Differs at each start.

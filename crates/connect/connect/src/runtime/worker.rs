@@ -103,6 +103,6 @@ pub(super) fn kafka_error(code: ErrorCode, problem: &dyn std::fmt::Display) -> T
                 after: super::membership::SESSION_TIMEOUT,
             }
         }
-        _ => TaskError::Again { cause: format!("Kafka: {problem}"), after: Duration::ZERO },
+        _ => TaskError::retriable(format!("Kafka: {problem}")),
     }
 }

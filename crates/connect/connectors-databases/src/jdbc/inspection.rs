@@ -10,7 +10,7 @@ use super::fault::Fault;
 use super::feeds::{check_names, check_owner};
 use super::pgvector::Extension;
 use super::settings::{InsertMode, Settings};
-use super::sink::{again, connect, pgvector};
+use super::sink::{connect, pgvector};
 
 /// Logs in, and looks at the tables of the topics that the settings name. Transforms may choose other tables.
 pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Result<(), TaskError> {
@@ -35,7 +35,7 @@ pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Re
         let other = names.insert(name.clone(), full_name.clone()).flatten();
         check_names(&name, other.as_deref(), full_name.as_deref(), "").map_err(stop)?;
         let table = limited(settings.target.timeout, database.table(&name)).await;
-        let problem = match table.map_err(|failure| again(failure.cause))? {
+        let problem = match table.map_err(|failure| TaskError::retriable(failure.cause))? {
             None if settings.creates_tables => continue,
             None => format!(
                 "does not exist, and the task waits for it: create it, or set {}",

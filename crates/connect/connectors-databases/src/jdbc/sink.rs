@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytestring::ByteString;
 use ottla_connect_core::Progress;
@@ -55,7 +54,7 @@ impl JdbcSink {
         let mut connection = connect(&mut settings).await?;
         let has_geometry =
             limited(settings.target.timeout, connection.has_geometry(&settings.postgis_schema)).await;
-        settings.has_geometry = has_geometry.map_err(|failure| again(failure.cause))?;
+        settings.has_geometry = has_geometry.map_err(|failure| TaskError::retriable(failure.cause))?;
         settings.pgvector = pgvector(&settings, connection.as_mut()).await?;
         if let Some(zone) = context.settings.get("use.time.zone").filter(|zone| zone.trim() != "UTC") {
             let text = format!(
@@ -91,7 +90,7 @@ impl JdbcSink {
                 Err(failure) if failure.kind == FailureKind::Conflict && conflicts < CONFLICTS_MAX => {
                     conflicts += 1;
                 }
-                written => break written.map_err(|failure| again(failure.cause))?,
+                written => break written.map_err(|failure| TaskError::retriable(failure.cause))?,
             }
         };
         for (row, failure) in refused_rows {
@@ -126,7 +125,7 @@ impl JdbcSink {
                         let cause = format!("{}: {cause}", source_name(record));
                         // With this, the task is RESTARTING at once and not after a minute.
                         self.warnings.condition("waits", &cause);
-                        return Err(again(cause));
+                        return Err(TaskError::retriable(cause));
                     }
                     Err(Fault::Settings(cause)) => {
                         return Err(TaskError::Stop(format!("{}: {cause}", source_name(record))));
@@ -331,7 +330,7 @@ pub(super) async fn connect(settings: &mut Settings) -> Result<Box<dyn Database>
             first(addresses, |address| mysql::open(address, database.as_deref())).await
         }
     };
-    let (dialect, database) = opened.map_err(|failure| again(failure.cause))?;
+    let (dialect, database) = opened.map_err(|failure| TaskError::retriable(failure.cause))?;
     settings.dialect = dialect;
     Ok(database)
 }
@@ -344,7 +343,7 @@ pub(super) async fn pgvector(
     match limited(settings.target.timeout, database.pgvector()).await {
         // Databases that only speak PostgreSQL's protocol may lack this part of its catalogue.
         Err(_) if settings.vector_fields.is_empty() => Ok(settings.pgvector.clone()),
-        found => found.map_err(|failure| again(failure.cause)),
+        found => found.map_err(|failure| TaskError::retriable(failure.cause)),
     }
 }
 
@@ -361,9 +360,4 @@ async fn first<'a, A: Debug, F: Future<Output = Result<Option<Opened>, Failure>>
         };
     }
     Err(problem)
-}
-
-/// All else that goes wrong may pass.
-pub(super) fn again(cause: String) -> TaskError {
-    TaskError::Again { cause, after: Duration::ZERO }
 }

@@ -189,7 +189,7 @@ async fn lock(settings: &Settings, tables: &BTreeSet<TableName>) -> Result<Conne
             let cause = format!(
                 "other transactions hold the tables for more than {seconds} s: wait for them, raise snapshot.lock.timeout.ms, or set snapshot.locking.mode=none"
             );
-            Err(TaskError::Again { cause, after: Duration::ZERO })
+            Err(TaskError::retriable(cause))
         }
         Err(error) => Err(refused(error, settings)),
     }
@@ -209,7 +209,7 @@ async fn select(
         if has_changed && !settings.snapshot_queries.contains_key(&name) {
             let cause =
                 format!("{name} was altered or dropped during the snapshot, which begins anew: {error}");
-            return TaskError::Again { cause, after: Duration::ZERO };
+            return TaskError::retriable(cause);
         }
         refused(error, settings)
     })

@@ -106,7 +106,7 @@ impl Log {
             let Ok(received) = tokio::time::timeout_at(deadline, self.dump.next()).await else {
                 if self.heard.elapsed() > SILENCE_MAX {
                     let cause = "the server has been silent for a minute".to_owned();
-                    return Err(TaskError::Again { cause, after: Duration::ZERO });
+                    return Err(TaskError::retriable(cause));
                 }
                 return Ok(None);
             };
@@ -178,7 +178,7 @@ async fn read_again(
                     "the server has sent two different transactions for {} at {}",
                     place.file, place.position
                 );
-                TaskError::Again { cause, after: Duration::ZERO }
+                TaskError::retriable(cause)
             });
         }
     }

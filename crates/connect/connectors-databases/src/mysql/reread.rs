@@ -169,7 +169,7 @@ impl BinlogSource {
         self.queries.select(&format!("SELECT {} FROM {source}", columns(&described))).await?;
         if let Phase::Streaming(streaming) = &mut self.phase {
             let position = streaming.stream.position().clone();
-            let snapshot = Snapshot::again(Arc::clone(&self.settings), &self.run_id, position);
+            let snapshot = Snapshot::on_request(Arc::clone(&self.settings), &self.run_id, position);
             streaming.copying = Some((snapshot, table));
         }
         Ok((0, Vec::new()))

@@ -60,7 +60,7 @@ impl Snapshot {
     }
 
     /// A snapshot that a user wants while the log waits at `position`. If it breaks off, streaming goes on there.
-    pub(super) fn again(settings: Arc<Settings>, run_id: &str, position: Position) -> Self {
+    pub(super) fn on_request(settings: Arc<Settings>, run_id: &str, position: Position) -> Self {
         let writer = EventWriter::new(Arc::clone(&settings), run_id);
         Self::at(settings, writer, position)
     }

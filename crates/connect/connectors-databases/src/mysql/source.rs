@@ -335,11 +335,7 @@ impl From<ConnectionError> for TaskError {
     fn from(error: ConnectionError) -> Self {
         let is_final = error.server().is_some_and(crate::databases::mysql::ServerError::is_refusal)
             || matches!(error, ConnectionError::Login(_));
-        if is_final {
-            Self::Stop(error.to_string())
-        } else {
-            Self::Again { cause: error.to_string(), after: Duration::ZERO }
-        }
+        if is_final { Self::Stop(error.to_string()) } else { Self::retriable(error.to_string()) }
     }
 }
 

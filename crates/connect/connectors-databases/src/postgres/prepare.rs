@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytestring::ByteString;
 use ottla_connect_core::TaskError;
@@ -101,7 +100,7 @@ impl PostgresSource {
         if settings.streams() && stored.as_ref().is_some_and(|stored| server.is_catching_up(stored)) {
             let cause = "the server is a standby, and has not replayed its log up to the stored position yet"
                 .to_owned();
-            return Err(TaskError::Again { cause, after: Duration::ZERO });
+            return Err(TaskError::retriable(cause));
         }
         let plan = server.plan(&settings, stored.as_ref(), loss).map_err(TaskError::Stop)?;
         (self.settings, self.server) = (Arc::new(settings), server);
@@ -348,7 +347,10 @@ async fn lock(
         catalog::oids(&ids)
     );
     match queries.query(&changed).await?.first() {
-        Some(row) => Err(again(format!("the table {} was altered while the snapshot began", text(row, 0)))),
+        Some(row) => Err(TaskError::retriable(format!(
+            "the table {} was altered while the snapshot began",
+            text(row, 0)
+        ))),
         None => Ok(()),
     }
 }
@@ -356,13 +358,9 @@ async fn lock(
 /// A table or column that was there a moment ago is no mistake of the user.
 pub(super) fn passing_if_altered(error: ConnectionError) -> TaskError {
     if error.has_code("42P01") || error.has_code("42703") {
-        return again(format!("a table was altered while the connector started: {error}"));
+        return TaskError::retriable(format!("a table was altered while the connector started: {error}"));
     }
     error.into()
-}
-
-pub(super) fn again(cause: String) -> TaskError {
-    TaskError::Again { cause, after: Duration::ZERO }
 }
 
 /// Adds an incident that concerns all captured tables.

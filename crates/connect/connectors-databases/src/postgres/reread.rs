@@ -166,7 +166,7 @@ impl PostgresSource {
         if let Phase::Streaming(streaming) = &mut self.phase {
             let mut position = streaming.stream.position().clone();
             position.time = Some(now());
-            let snapshot = Snapshot::again(Arc::clone(&self.settings), &self.run_id, position);
+            let snapshot = Snapshot::on_request(Arc::clone(&self.settings), &self.run_id, position);
             streaming.copying = Some((snapshot, table));
         }
         Ok(0)

@@ -18,7 +18,7 @@ use super::feed::Feed;
 use super::memory::Memory;
 use super::pgoutput::{Message, Relation};
 use super::position::Position;
-use super::prepare::{again, open, passing_if_altered};
+use super::prepare::{open, passing_if_altered};
 use super::proof::Proof;
 use super::reread::{IncrementalSnapshot, are_visible, captured};
 use super::reselect::Selected;
@@ -340,7 +340,7 @@ impl PostgresSource {
             };
             if waited >= settings.slot_retry_delay * settings.slot_retries {
                 let slot = &settings.slot;
-                return Err(again(format!(
+                return Err(TaskError::retriable(format!(
                     "another process reads the slot {slot}: {error}; stop it, or choose another slot.name"
                 )));
             }
@@ -522,7 +522,7 @@ impl From<ConnectionError> for TaskError {
     fn from(error: ConnectionError) -> Self {
         match error.server() {
             Some(server) if server.is_refusal() => Self::Stop(error.to_string()),
-            _ => Self::Again { cause: error.to_string(), after: Duration::ZERO },
+            _ => Self::retriable(error.to_string()),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use ottla_connect_core::TaskError;
 use ottla_http::percent::encode_form;
@@ -39,8 +39,8 @@ pub async fn request_token(
 /// The token in an answer. A refusal does not stop the task: administrators can mend keys and rights while it waits.
 pub(crate) fn grant(url: &str, answer: io::Result<HttpResponse>, remedy: &str) -> Result<Grant, TaskError> {
     let server = server(url);
-    let again = |cause| TaskError::Again { cause, after: Duration::ZERO };
-    let response = answer.map_err(|error| again(format!("the login at {server} fails: {error}")))?;
+    let response =
+        answer.map_err(|error| TaskError::retriable(format!("the login at {server} fails: {error}")))?;
     let status = response.status;
     if status != 200 {
         let text = shown("", &response.body);
@@ -53,7 +53,9 @@ pub(crate) fn grant(url: &str, answer: io::Result<HttpResponse>, remedy: &str) -
     let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     match answer["access_token"].as_str().filter(|token| !token.is_empty()) {
         Some(token) => Ok(Grant { token: token.to_owned(), answer }),
-        None => Err(again(format!("{server} answers the login without access_token; {remedy}"))),
+        None => {
+            Err(TaskError::retriable(format!("{server} answers the login without access_token; {remedy}")))
+        }
     }
 }
 

@@ -128,7 +128,7 @@ impl PubSubSink {
                 answer.message_ids.len(),
                 part.len()
             );
-            return Err(Failure { code: None, error: TaskError::Again { cause, after: Duration::ZERO } });
+            return Err(Failure { code: None, error: TaskError::retriable(cause) });
         }
         self.warnings.end_condition(inspect::DENIED);
         Ok(())

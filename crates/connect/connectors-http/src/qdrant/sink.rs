@@ -227,7 +227,7 @@ impl QdrantSink {
     fn waits(&self, cause: String) -> TaskError {
         // With this, the task is RESTARTING at once and not after a minute.
         self.warnings.condition("waits", &cause);
-        TaskError::Again { cause, after: Duration::ZERO }
+        TaskError::retriable(cause)
     }
 }
 

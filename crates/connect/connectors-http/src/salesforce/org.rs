@@ -80,7 +80,7 @@ impl Org {
         let session = self.login.session().await?;
         if session.org_id != self.session.org_id {
             // The next start finds the offsets of that org.
-            return Err(again(format!("the login now leads to the org {}", session.org_id)));
+            return Err(TaskError::retriable(format!("the login now leads to the org {}", session.org_id)));
         }
         if session.instance_url != self.session.instance_url {
             self.rest = client("instance_url", &session.instance_url, self.options.clone())?;
@@ -132,7 +132,7 @@ impl Org {
         if self.call::<TopicInfo>(api::GET_TOPIC, channel).await?.can_subscribe {
             return Ok(());
         }
-        Err(again(format!("{channel}: the user may not subscribe; {CHANNEL_REMEDY}")))
+        Err(TaskError::retriable(format!("{channel}: the user may not subscribe; {CHANNEL_REMEDY}")))
     }
 
     pub(super) async fn subscribe(&self) -> Result<Stream, Status> {
@@ -183,10 +183,6 @@ impl From<TaskError> for Failure {
     fn from(error: TaskError) -> Self {
         Self { code: String::new(), error }
     }
-}
-
-pub(super) const fn again(cause: String) -> TaskError {
-    TaskError::Again { cause, after: Duration::ZERO }
 }
 
 /// The code of an answer, its text with a remedy, and how long to wait.

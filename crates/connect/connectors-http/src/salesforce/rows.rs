@@ -14,7 +14,7 @@ use super::backlog::{Backlog, Change, Operation, Scope};
 use super::events::IDLE;
 use super::keys;
 use super::object::{Object, Page, is_name};
-use super::org::{Failure, Org, OrgSettings, again};
+use super::org::{Failure, Org, OrgSettings};
 use super::position::{self, Load, Position};
 use super::subscriptions::{Delivery, Event, REPORT, Subscriptions};
 
@@ -316,16 +316,16 @@ impl RowSource {
         let what = format!("the query of {}", object.name);
         let answer = self.org.get(&what, path).await?;
         // If a field has a new type, the next start knows it.
-        Ok(object
-            .page(&answer)
-            .map_err(|problem| again(format!("the answer to {what} cannot be read: {problem}")))?)
+        Ok(object.page(&answer).map_err(|problem| {
+            TaskError::retriable(format!("the answer to {what} cannot be read: {problem}"))
+        })?)
     }
 
     async fn describe(&mut self, name: &str) -> Result<Object, Failure> {
         let what = format!("the description of {name}");
         let answer = self.org.get(&what, &format!("{}/sobjects/{name}/describe", self.settings.root)).await?;
         let object = Object::described(&answer, &self.settings.prefix, self.org.id());
-        Ok(object.map_err(|problem| again(format!("{what} cannot be read: {problem}")))?)
+        Ok(object.map_err(|problem| TaskError::retriable(format!("{what} cannot be read: {problem}")))?)
     }
 
     /// When an org has used up its requests, Salesforce refuses those of all its programs.

@@ -248,7 +248,7 @@ impl<T> Lanes<T> {
         match &outcome {
             Outcome::Closed(cause) => self.closed = Some(TaskError::Stop(cause.clone())),
             Outcome::Halted(cause) if self.closed.is_none() => {
-                self.closed = Some(TaskError::Again { cause: cause.clone(), after: Duration::ZERO });
+                self.closed = Some(TaskError::retriable(cause.clone()));
             }
             Outcome::Busy { after, .. } => {
                 self.busy_until = self.busy_until.max(now + FIRST_DELAY.max(*after))

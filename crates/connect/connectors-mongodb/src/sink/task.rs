@@ -19,7 +19,7 @@ use super::keys::CONNECTION;
 use super::plan::{self, Placed};
 use super::settings::{Rules, Settings};
 use super::write::{Verb, Writer};
-use crate::connection::{self, INSPECTION, UNAUTHORIZED, again, failure_or_grant, is_passing};
+use crate::connection::{self, INSPECTION, UNAUTHORIZED, failure_or_grant, is_passing};
 
 const DUPLICATE_KEY: i32 = 11000;
 const PATH_NOT_VIABLE: i32 = 28;
@@ -196,7 +196,10 @@ fn write_errors(answer: &RawDocument) -> Result<Vec<WriteError>, TaskError> {
         format!("{}{}", error.get_str("errmsg").unwrap_or_default(), details.unwrap_or_default())
     };
     if let Ok(error) = answer.get_document("writeConcernError") {
-        return Err(again(format!("too few members of MongoDB have the writes: {}", message(error))));
+        return Err(TaskError::retriable(format!(
+            "too few members of MongoDB have the writes: {}",
+            message(error)
+        )));
     }
     let errors = answer
         .get_array("writeErrors")
@@ -208,7 +211,7 @@ fn write_errors(answer: &RawDocument) -> Result<Vec<WriteError>, TaskError> {
         let (code, message) = (error.get_i32("code").unwrap_or_default(), message(error));
         let cause = || format!("MongoDB answers with error {code}: {message}");
         match error.get_i32("index").ok().and_then(|index| usize::try_from(index).ok()) {
-            _ if is_passing(code) => Err(again(cause())),
+            _ if is_passing(code) => Err(TaskError::retriable(cause())),
             Some(index) if !OF_THE_COLLECTION.contains(&code) => Ok(WriteError { index, code, message }),
             _ => Err(TaskError::Stop(cause())),
         }

@@ -15,7 +15,7 @@ use super::keys::CONNECTION;
 use super::position::Position;
 use super::settings::{Namespace, Settings};
 use super::stream::{self, Large};
-use crate::connection::{self, again, code, failure_or_grant};
+use crate::connection::{self, code, failure_or_grant};
 
 /// So many documents are asked for at a time. The server also ends a batch at 16 MB.
 const BATCH: u32 = 4096;
@@ -122,7 +122,7 @@ impl Server {
         let answer = batch.as_ref().map(RawBatch::as_raw_document);
         let token = answer
             .and_then(stream::end_token)
-            .ok_or_else(|| again("MongoDB has sent no resume token".to_owned()))?;
+            .ok_or_else(|| TaskError::retriable("MongoDB has sent no resume token".to_owned()))?;
         Ok((Position::behind(token), answer.and_then(|answer| answer.get_timestamp("operationTime").ok())))
     }
 

@@ -5,7 +5,6 @@ use ottla_connectors_http::cloud::google::GoogleLogin;
 use ottla_http::{HttpClient, HttpResponse};
 use serde_json::Value;
 
-use crate::tables::again;
 use crate::tables::service::{Purpose, answer_or_wait, is_busy, refusal};
 
 pub(super) struct Rest {
@@ -41,7 +40,7 @@ impl Rest {
         };
         let cause = || refusal(&self.http, &answer);
         match answer.status {
-            200 => serde_json::from_slice(&answer.body).map(Some).map_err(|_| again(cause())),
+            200 => serde_json::from_slice(&answer.body).map(Some).map_err(|_| TaskError::retriable(cause())),
             status if expected.contains(&status) => Ok(None),
             403 => {
                 Err(self.purpose.refusal(format!("{}; check the roles of {}", cause(), self.login.account())))

@@ -13,7 +13,6 @@ use super::messages::{
     AppendRowsRequest, AppendRowsResponse, CreateWriteStreamRequest, Descriptor, ProtoData, ProtoRows,
     ProtoSchema, WriteStream,
 };
-use crate::tables::again;
 use crate::tables::service::{ANSWER_LIMIT, ATTEMPTS};
 
 const SERVICE: &str = "/google.cloud.bigquery.storage.v1.BigQueryWrite";
@@ -178,7 +177,7 @@ async fn wait(
     if status.code == Code::Unauthenticated {
         login.forget();
     } else if !is_passing && !status.code.is_passing() {
-        return Err(again(cause));
+        return Err(TaskError::retriable(cause));
     }
     tokio::time::sleep(attempts.next(cause, Duration::ZERO)?).await;
     Ok(())

@@ -21,7 +21,7 @@ use crate::tables::settings::MODE;
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
     Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition, Table,
-    TableSettings, Target, Type, again,
+    TableSettings, Target, Type,
 };
 
 /// A batch is one request, which may have 20 MB.
@@ -173,7 +173,7 @@ impl BigQuery {
         };
         match (answer["jobComplete"] == true, answer["errors"][0]["message"].as_str()) {
             (true, None) => Ok(()),
-            (_, cause) => Err(again(format!(
+            (_, cause) => Err(TaskError::retriable(format!(
                 "BigQuery has not emptied {name}: {}",
                 cause.unwrap_or("it takes too long")
             ))),

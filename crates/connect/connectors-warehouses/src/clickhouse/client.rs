@@ -4,7 +4,6 @@ use ottla_connect_core::{KeyValues, TaskError};
 use ottla_http::percent::encode_form;
 use ottla_http::{Authorization, HttpClient, HttpResponse, Proxy, ProxyServer};
 
-use crate::tables::again;
 use crate::tables::service::{self, Purpose, answer_or_wait, compressed, is_busy, refusal};
 
 /// Exceptions after which the server needs time: a timeout, too many queries or parts, no memory, a replica that only reads, an insert
@@ -65,7 +64,10 @@ impl Client {
         }
         let rows = serde_json::Deserializer::from_slice(&answer.body).into_iter().collect::<Result<_, _>>();
         rows.map_err(|_| {
-            again(format!("{}; is this ClickHouse's port for HTTP?", refusal(&self.http, &answer)))
+            TaskError::retriable(format!(
+                "{}; is this ClickHouse's port for HTTP?",
+                refusal(&self.http, &answer)
+            ))
         })
     }
 
@@ -117,7 +119,7 @@ impl Client {
             Some(code) if REFUSED.contains(&code) => {
                 self.purpose.refusal(format!("{cause}; check username, password and database"))
             }
-            _ => again(cause),
+            _ => TaskError::retriable(cause),
         }
     }
 }

@@ -199,7 +199,7 @@ impl ClickHouse {
             .iter()
             .enumerate()
             .flat_map(|(place, batch)| batch.rows.iter().map(move |row| (place, row.offset)));
-        let (place, offset) = rows.nth(index).ok_or_else(|| crate::tables::again(cause.clone()))?;
+        let (place, offset) = rows.nth(index).ok_or_else(|| TaskError::retriable(cause.clone()))?;
         Ok(Some((place, offset, cause)))
     }
 

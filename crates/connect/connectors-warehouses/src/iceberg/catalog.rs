@@ -212,7 +212,7 @@ impl Catalog {
 
 fn read<'a>(table: &str, answer: &'a HttpResponse) -> Result<(Members<'a>, Metadata), TaskError> {
     let members = Members::parse(&answer.body)
-        .map_err(|cause| super::again(format!("the catalog's answer about {table}: {cause}")))?;
+        .map_err(|cause| TaskError::retriable(format!("the catalog's answer about {table}: {cause}")))?;
     let metadata = Metadata::parse(members.text("metadata"));
     Ok((members, metadata.map_err(|cause| TaskError::Stop(format!("cannot write to {table}: {cause}")))?))
 }

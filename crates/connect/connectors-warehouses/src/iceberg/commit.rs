@@ -10,7 +10,6 @@ use std::time::Duration;
 use ottla_connect_core::TaskError;
 use serde_json::{Value as Json, json};
 
-use super::again;
 use super::avro::Datum;
 use super::index::TableFile;
 use super::manifest::file;
@@ -87,7 +86,7 @@ impl Commit<'_> {
                     remote.storage.discard(paths(self.files)).await;
                 }
                 let table = &remote.name;
-                return Err(again(format!(
+                return Err(TaskError::retriable(format!(
                     "another task has written records of {topic}-{partition} to {table}; this one goes on behind them"
                 )));
             }

@@ -12,7 +12,6 @@ use ottla_object_stores::cloud::{Requests, S3, S3Login, Secret};
 use ottla_object_stores::shown;
 use tokio::sync::Mutex;
 
-use super::again;
 use super::catalog::Server;
 use super::metadata::Properties;
 use super::settings::Settings;
@@ -119,7 +118,9 @@ impl Connection {
         }
         let headers: Vec<_> = headers.iter().map(|(name, value)| (&**name, &**value)).collect();
         let answer = self.client.send(method, path, &headers, body).await;
-        answer.map_err(|error| again(format!("the catalog at {} does not answer: {error}", self.name())))
+        answer.map_err(|error| {
+            TaskError::retriable(format!("the catalog at {} does not answer: {error}", self.name()))
+        })
     }
 }
 
@@ -191,8 +192,9 @@ impl Signer {
         body: &[u8],
     ) -> Result<Vec<(String, String)>, TaskError> {
         let credential = self.credentials.get_credential().await;
-        let credential = credential
-            .map_err(|error| again(format!("the machine has no credentials of AWS: {}", shown(&error))))?;
+        let credential = credential.map_err(|error| {
+            TaskError::retriable(format!("the machine has no credentials of AWS: {}", shown(&error)))
+        })?;
         // The library would panic.
         let texts = [&credential.key_id, &self.service, &self.region].into_iter().chain(&credential.token);
         if texts.into_iter().any(|text| !text.bytes().all(|byte| byte.is_ascii_graphic())) {

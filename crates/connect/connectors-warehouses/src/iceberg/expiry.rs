@@ -8,7 +8,6 @@ use serde_json::json;
 use super::manifest::{Manifest, file};
 use super::metadata::{Metadata, Snapshot};
 use super::remote::{FILE_PREFIX, Remote};
-use crate::tables::again;
 
 /// Snapshots expire in groups, since each change of a table writes all its metadata anew.
 const COUNT_MIN: usize = 10;
@@ -26,9 +25,9 @@ pub(super) async fn expire(remote: &mut Remote, now_ms: i64) -> Result<(), TaskE
     let expired = expired(&remote.metadata, remote.branch(), now_ms);
     if expired.len() < COUNT_MIN || !remote.settings.expires {
         return match remote.metadata.snapshots.len() {
-            count if count > WARNED_COUNT => {
-                Err(again(format!("it has {count}, which slow each commit; run expire_snapshots")))
-            }
+            count if count > WARNED_COUNT => Err(TaskError::retriable(format!(
+                "it has {count}, which slow each commit; run expire_snapshots"
+            ))),
             _ => Ok(()),
         };
     }

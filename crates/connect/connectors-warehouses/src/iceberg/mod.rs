@@ -45,7 +45,7 @@ use std::time::SystemTime;
 use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, TaskError, Work};
 
 use crate::tables::service::Purpose;
-use crate::tables::{self, TableSettings, again};
+use crate::tables::{self, TableSettings};
 use connection::Connection;
 use settings::Settings;
 use target::Iceberg;

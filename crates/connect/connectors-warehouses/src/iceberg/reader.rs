@@ -146,7 +146,7 @@ impl Extract {
 
 /// An error about a file of the table, or about the node's disk.
 pub(super) fn unreadable(path: &str, error: &io::Error) -> TaskError {
-    super::again(format!("cannot read the keys in {path}: {error}"))
+    TaskError::retriable(format!("cannot read the keys in {path}: {error}"))
 }
 
 impl Step {

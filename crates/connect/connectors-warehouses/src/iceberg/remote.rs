@@ -11,7 +11,7 @@ use super::manifest::{Entry, Manifest, read_list};
 use super::metadata::{Metadata, Properties, Snapshot};
 use super::settings::Settings;
 use super::storage::Storage;
-use super::{again, unique_name};
+use super::unique_name;
 
 /// The names of our data files and delete files begin with this.
 pub(super) const FILE_PREFIX: &str = "ottla-";
@@ -46,8 +46,8 @@ impl Remote {
     pub(super) async fn reload(&mut self) -> Result<(), TaskError> {
         let loaded =
             self.catalog.load(&self.name).await?.filter(|loaded| loaded.metadata.uuid == self.metadata.uuid);
-        let Loaded { metadata, access } =
-            loaded.ok_or_else(|| again(format!("the table {} was dropped or renamed", self.name)))?;
+        let Loaded { metadata, access } = loaded
+            .ok_or_else(|| TaskError::retriable(format!("the table {} was dropped or renamed", self.name)))?;
         self.storage.renew(access);
         (self.metadata, self.loaded) = (metadata, Instant::now());
         Ok(())

@@ -25,7 +25,7 @@ impl Scratch {
     /// The user can make room while the task waits.
     pub(super) fn failed(&self, error: &io::Error) -> TaskError {
         let directory = self.0.display();
-        super::again(format!(
+        TaskError::retriable(format!(
             "cannot keep files in {directory}: {error}; make room there, or set {WORK_DIRECTORY}"
         ))
     }

@@ -10,7 +10,6 @@ use ottla_connect_core::TaskError;
 use ottla_http::percent::encode;
 use ottla_object_stores::{Store, StoreError, StoreSettings};
 
-use super::again;
 use super::metadata::Properties;
 
 /// Larger files are uploaded in parts of this size, the least that S3 takes.
@@ -52,7 +51,7 @@ pub(super) fn overlay(properties: &mut Properties, newer: &Properties) {
 }
 
 fn failed(error: StoreError) -> TaskError {
-    again(error.message)
+    TaskError::retriable(error.message)
 }
 
 impl Storage {
@@ -80,7 +79,7 @@ impl Storage {
 
     /// Copies a file of the node's disk.
     pub(super) async fn upload(&mut self, path: &str, file: &File) -> Result<(), TaskError> {
-        let disk = |error| again(format!("cannot read the local copy of {path}: {error}"));
+        let disk = |error| TaskError::retriable(format!("cannot read the local copy of {path}: {error}"));
         let size = file.metadata().map_err(disk)?.len();
         let part = |start: u64| {
             let mut bytes = vec![0; PART_BYTES.min(size - start) as usize];

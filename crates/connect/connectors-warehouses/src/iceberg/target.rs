@@ -8,7 +8,6 @@ use ottla_connect_data::SinkRecord;
 use ottla_debezium::unavailable::FULL_IDENTITY;
 use serde_json::json;
 
-use super::again;
 use super::catalog::{Catalog, Server};
 use super::metadata::Properties;
 use super::partitioning::{Spec, terms};
@@ -50,7 +49,7 @@ impl Iceberg {
     pub(super) async fn inspect(&self) -> Result<(), TaskError> {
         for table in self.settings.tables() {
             if self.catalog.load(table).await?.is_none() && !self.settings.writer.creates {
-                return Err(again(format!(
+                return Err(TaskError::retriable(format!(
                     "the table {table} is missing: create it, or set iceberg.tables.auto-create-enabled=true"
                 )));
             }
@@ -59,7 +58,7 @@ impl Iceberg {
     }
 
     fn table(&mut self, name: &str) -> Result<&mut TableWriter, TaskError> {
-        self.tables.get_mut(name).ok_or_else(|| again(format!("the table {name} is missing")))
+        self.tables.get_mut(name).ok_or_else(|| TaskError::retriable(format!("the table {name} is missing")))
     }
 }
 

@@ -21,7 +21,7 @@ use super::schema::{Field, Kind, elements};
 use super::settings::Settings;
 use super::target::Iceberg;
 use crate::tables::service::Purpose;
-use crate::tables::{Alteration, Batch, Cell, Column, Row, Table, Target, Type, Urgency, again};
+use crate::tables::{Alteration, Batch, Cell, Column, Row, Table, Target, Type, Urgency};
 
 const NAME: &str = "shop.orders";
 
@@ -70,7 +70,7 @@ impl Server for Lake {
         };
         let body = json!({ "metadata": state.table }).to_string().into();
         let answer = status.map(|status| HttpResponse { status, body, ..HttpResponse::default() });
-        Box::pin(async { answer.ok_or_else(|| again("no answer".to_owned())) })
+        Box::pin(async { answer.ok_or_else(|| TaskError::retriable("no answer".to_owned())) })
     }
 }
 

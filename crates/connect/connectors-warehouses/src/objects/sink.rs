@@ -172,7 +172,7 @@ impl ObjectSink {
             }
         }
         let mut uploads = stream::iter(uploads).buffer_unordered(UPLOADS_MAX);
-        while uploads.try_next().await.map_err(|error| store::again(&error))?.is_some() {}
+        while uploads.try_next().await.map_err(|error| store::retriable_error(&error))?.is_some() {}
         drop(uploads);
         for Finished { partition, next, .. } in self.finished.drain(..) {
             self.done.insert(partition, next);

@@ -31,7 +31,7 @@ impl Store {
     /// Fails if the task may not write to this directory. Otherwise users would hear of a wrong key only when the first file is
     /// complete, perhaps after hours.
     pub(super) async fn check(&self, directory: &str) -> Result<(), TaskError> {
-        let failed = |error: Error| again(&error);
+        let failed = |error: Error| retriable_error(&error);
         let file = Path::parse(format!("{directory}/ottla-check")).map_err(|error| stop(&error.into()))?;
         // It never ends, so that no file appears. Azure only asks for rights with the first part.
         let mut upload = match self.files.put_multipart(&file).await {
@@ -173,8 +173,8 @@ pub(super) fn azure(values: &KeyValues<'_>, retries: Retries) -> Result<Store, T
 }
 
 /// What a failed request means for the task. Buckets, rights and regions can be mended while it waits.
-pub(super) fn again(error: &Error) -> TaskError {
-    TaskError::Again { cause: shown(error), after: Duration::ZERO }
+pub(super) fn retriable_error(error: &Error) -> TaskError {
+    TaskError::retriable(shown(error))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use crate::tables::settings::{MODE, NAMES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
     Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition,
-    Row as TableRow, Table, TableSettings, Target, Type, again, fields,
+    Row as TableRow, Table, TableSettings, Target, Type, fields,
 };
 
 /// Redshift cuts longer names.
@@ -100,7 +100,7 @@ impl Redshift {
 
     async fn try_run(&mut self, statement: &str) -> Result<Result<Vec<Row>, ConnectionError>, TaskError> {
         tokio::time::timeout(STATEMENT_LIMIT, self.connection.query(statement)).await.map_err(|_| {
-            again(format!(
+            TaskError::retriable(format!(
                 "Redshift has not answered a statement in {} s: if a lost session holds the lock of ottla_offsets, end it with \
                  pg_terminate_backend",
                 STATEMENT_LIMIT.as_secs()
@@ -139,7 +139,7 @@ impl Redshift {
             let (partition, next) = (&batch.partition, batch.last + 1);
             let stored = self.stored_position(&table.name, partition).await?;
             if self.positions.get(&(table.name.clone(), partition.clone())) != Some(&stored) {
-                return Err(again(format!(
+                return Err(TaskError::retriable(format!(
                     "another task has written {}-{} to {}",
                     partition.0, partition.1, table.name
                 )));
@@ -443,5 +443,9 @@ fn text(row: &Row, place: usize) -> &str {
 
 fn failure(purpose: Purpose, error: &ConnectionError) -> TaskError {
     let cause = error.to_string().replacen("PostgreSQL", "Redshift", 1);
-    if error.server().is_some_and(|error| error.is_refusal()) { purpose.refusal(cause) } else { again(cause) }
+    if error.server().is_some_and(|error| error.is_refusal()) {
+        purpose.refusal(cause)
+    } else {
+        TaskError::retriable(cause)
+    }
 }

@@ -8,7 +8,6 @@ use ottla_http::percent::encode_form;
 use serde_json::{Value, json};
 
 use super::client::Client;
-use crate::tables::again;
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
@@ -62,7 +61,9 @@ impl Channel {
                 Ok(answer) => break answer,
                 Err((409, _)) if waits > 0 => waits -= 1,
                 Err((_, cause)) => {
-                    return Err(again(format!("the channel {name} of {table} does not open: {cause}")));
+                    return Err(TaskError::retriable(format!(
+                        "the channel {name} of {table} does not open: {cause}"
+                    )));
                 }
             }
             tokio::time::sleep(OPENINGS.1).await;
@@ -101,8 +102,9 @@ impl Channel {
         ];
         // A repeat of rows that have arrived has a stale token. The next start then goes on behind those that are committed.
         let answer = client.stream("POST", &path, &headers, &lines.compressed).await?;
-        let answer = answer
-            .map_err(|(_, cause)| again(format!("the channel {} takes no rows: {cause}", self.name)))?;
+        let answer = answer.map_err(|(_, cause)| {
+            TaskError::retriable(format!("the channel {} takes no rows: {cause}", self.name))
+        })?;
         (self.continuation, self.sent) = (continuation(&answer)?, last);
         Ok(())
     }
@@ -123,8 +125,9 @@ pub(super) async fn poll(
     let path = format!("/v2/streaming{}:bulk-channel-status", first.pipe);
     let request = json!({"channel_names": channels.iter().map(|channel| &channel.name).collect::<Vec<_>>()});
     let answer = client.stream("POST", &path, &[JSON], request.to_string().as_bytes()).await?;
-    let answer =
-        answer.map_err(|(_, cause)| again(format!("the channels of {table} have no status: {cause}")))?;
+    let answer = answer.map_err(|(_, cause)| {
+        TaskError::retriable(format!("the channels of {table} have no status: {cause}"))
+    })?;
     for channel in channels {
         let status = &answer["channel_statuses"][&channel.name];
         let (committed, errors) = read_status(&channel.name, status)?;
@@ -142,7 +145,7 @@ pub(super) async fn poll(
             }
         }
         if committed > channel.sent {
-            return Err(again(format!(
+            return Err(TaskError::retriable(format!(
                 "another writer has the channel {}: connectors for one table need different names",
                 channel.name
             )));
@@ -156,7 +159,9 @@ pub(super) async fn poll(
 fn read_status(name: &str, status: &Value) -> Result<(Option<i64>, u64), TaskError> {
     let code = status["channel_status_code"].as_str().unwrap_or("missing");
     if !["SUCCESS", "ACTIVE"].contains(&code) {
-        return Err(again(format!("the channel {name} must be opened again: its status is {code}")));
+        return Err(TaskError::retriable(format!(
+            "the channel {name} must be opened again: its status is {code}"
+        )));
     }
     let token = status["last_committed_offset_token"].as_str().filter(|token| !token.is_empty());
     let offset = token.map(|token| {
@@ -168,7 +173,7 @@ fn read_status(name: &str, status: &Value) -> Result<(Option<i64>, u64), TaskErr
 
 fn continuation(answer: &Value) -> Result<String, TaskError> {
     let token = answer["next_continuation_token"].as_str().map(str::to_owned);
-    token.ok_or_else(|| again("Snowflake's answer has no next_continuation_token".to_owned()))
+    token.ok_or_else(|| TaskError::retriable("Snowflake's answer has no next_continuation_token".to_owned()))
 }
 
 fn encoded(name: &str) -> String {

@@ -17,7 +17,6 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::naming::resolved;
-use crate::tables::again;
 use crate::tables::service::{self, Purpose, answer_or_wait, is_busy, refusal};
 
 const TOKEN_TYPE: &str = "X-Snowflake-Authorization-Token-Type";
@@ -173,7 +172,8 @@ impl Client {
             request["warehouse"] = warehouse.clone().into();
         }
         let mut id = [0; 16];
-        rand::fill(&mut id).map_err(|_| again("the system has no random numbers".to_owned()))?;
+        rand::fill(&mut id)
+            .map_err(|_| TaskError::retriable("the system has no random numbers".to_owned()))?;
         let path = format!("/api/v2/statements?requestId={}", name_uuid(&id));
         let mut answer =
             self.send("POST", (&path, "&retry=true"), "application/json", &request.to_string()).await?;
@@ -182,7 +182,8 @@ impl Client {
             let mut body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
             match (answer.status, body["statementHandle"].as_str(), body["message"].as_str()) {
                 (200, ..) => {
-                    return Ok(Ok(rows(&mut body).ok_or_else(|| again(refusal(&self.account, &answer)))?));
+                    return Ok(Ok(rows(&mut body)
+                        .ok_or_else(|| TaskError::retriable(refusal(&self.account, &answer)))?));
                 }
                 (202, Some(handle), _) => {
                     sleep(pause).await;
@@ -210,7 +211,7 @@ impl Client {
                         Err(self.purpose.refusal(cause))
                     };
                 }
-                _ => return Err(again(refusal(&self.account, &answer))),
+                _ => return Err(TaskError::retriable(refusal(&self.account, &answer))),
             }
         }
     }
@@ -247,7 +248,11 @@ impl Client {
         // A success may hold a token.
         let unread = "Snowflake answers the login for streaming in an unknown form";
         text.ok_or_else(|| {
-            again(if answer.status == 200 { unread.to_owned() } else { refusal(&self.account, answer) })
+            TaskError::retriable(if answer.status == 200 {
+                unread.to_owned()
+            } else {
+                refusal(&self.account, answer)
+            })
         })
     }
 

@@ -21,7 +21,7 @@ use crate::tables::settings::{EVOLVES, NAMES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
     Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition, Row, Stored,
-    Table, TableSettings, Target, Type, Urgency, again, json,
+    Table, TableSettings, Target, Type, Urgency, json,
 };
 
 const CONTENT: &str = "RECORD_CONTENT";
@@ -106,7 +106,7 @@ impl Feed {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(again(format!(
+                return Err(TaskError::retriable(format!(
                     "Snowflake has not committed rows for {} in {} s",
                     self.table.name,
                     COMMIT_LIMIT.as_secs()
@@ -200,7 +200,10 @@ impl Feed {
         if is_outdated {
             let channel = Channel::open(client, &destination, &line.channel.name).await?;
             if channel.committed != line.channel.sent {
-                return Err(again(format!("another writer has had the channel {}", channel.name)));
+                return Err(TaskError::retriable(format!(
+                    "another writer has had the channel {}",
+                    channel.name
+                )));
             }
             (line.channel, line.columns) = (channel, self.table.columns.clone());
         }
@@ -290,7 +293,7 @@ impl Snowflake {
         let described = self
             .describe(&table.name)
             .await?
-            .ok_or_else(|| again(format!("the table {} is gone", table.name)))?;
+            .ok_or_else(|| TaskError::retriable(format!("the table {} is gone", table.name)))?;
         let feed =
             Feed { table: Table { key: table.key.clone(), ..described }, lines: BTreeMap::new(), kept };
         feed.merge(&mut self.client, &self.defaults[&table.name], &[(channel.name.clone(), committed)]).await

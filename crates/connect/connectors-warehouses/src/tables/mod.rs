@@ -32,4 +32,3 @@ pub(crate) use column::{Alteration, Column, Table, Type};
 pub(crate) use settings::{Mode, TableSettings};
 pub(crate) use sink::start;
 pub(crate) use target::{Abilities, Outcome, Stored, Target, Urgency};
-pub(crate) use writer::again;

@@ -8,8 +8,6 @@ use ottla_connectors_http::http::masking::{client, server};
 use ottla_connectors_http::http::verdict::Attempts;
 use ottla_http::{HttpClient, HttpOptions, HttpResponse, Proxy};
 
-use super::writer::again;
-
 /// Short disturbances pass without a new start of the task, which would read its batches again.
 pub(crate) const ATTEMPTS: Attempts = Attempts { left: 5, pause: Duration::from_millis(200) };
 
@@ -29,7 +27,7 @@ impl Purpose {
     pub(crate) const fn refusal(self, cause: String) -> TaskError {
         match self {
             Self::Inspection => TaskError::Stop(cause),
-            Self::Writing => again(cause),
+            Self::Writing => TaskError::retriable(cause),
         }
     }
 

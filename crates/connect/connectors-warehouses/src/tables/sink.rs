@@ -15,7 +15,7 @@ use super::batch::{Batch, Partition};
 use super::lane::Lane;
 use super::settings::TableSettings;
 use super::target::{Abilities, Outcome, Stored, Target, Urgency};
-use super::writer::{Refusal, Writer, again};
+use super::writer::{Refusal, Writer};
 
 /// The longest time between two flushes.
 const TICK: Duration = Duration::from_secs(1);
@@ -57,7 +57,9 @@ impl TableSink {
     /// Comes before each use of the target. The runtime drops a flush within a rebalance when the task gets an order.
     fn begin(&mut self) -> Result<(), TaskError> {
         match std::mem::replace(&mut self.is_in_doubt, true) {
-            true => Err(again("a rebalance has interrupted the writing of a batch".to_owned())),
+            true => {
+                Err(TaskError::retriable("a rebalance has interrupted the writing of a batch".to_owned()))
+            }
             false => Ok(()),
         }
     }
@@ -94,7 +96,10 @@ impl TableSink {
                 || !lane.refuse(name, &rows.iter().map(|(offset, _)| *offset).collect::<Vec<_>>())
             {
                 let cause = rows.first().map_or("", |(_, cause)| cause);
-                return Err(again(format!("{} refuses a batch for {name}: {cause}", self.abilities.name)));
+                return Err(TaskError::retriable(format!(
+                    "{} refuses a batch for {name}: {cause}",
+                    self.abilities.name
+                )));
             }
             refused.extend(rows.into_iter().map(|(offset, cause)| RefusedDelivery {
                 partition: partition.clone(),
@@ -121,7 +126,7 @@ impl Sink for TableSink {
                     .get_mut(partition)
                     .is_some_and(|lane| lane.arrive(offset, batch_bytes, announces))
                 {
-                    return Err(again(format!(
+                    return Err(TaskError::retriable(format!(
                         "the task has lost its place in {}-{}",
                         partition.0, partition.1
                     )));

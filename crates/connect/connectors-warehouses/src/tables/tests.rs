@@ -69,7 +69,7 @@ impl Warehouse {
             }
             self.position = Some(batch.last + 1).filter(|_| !announces);
         }
-        failure.map_or(Ok(Outcome::Stored), |_| Err(again("no answer".to_owned())))
+        failure.map_or(Ok(Outcome::Stored), |_| Err(TaskError::retriable("no answer".to_owned())))
     }
 }
 

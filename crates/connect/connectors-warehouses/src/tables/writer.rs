@@ -157,7 +157,7 @@ impl Writer {
         } else {
             "create it, or set ottla.table.evolve=true"
         };
-        again(format!("{} has no table {name}: {remedy}", self.target.abilities().name))
+        TaskError::retriable(format!("{} has no table {name}: {remedy}", self.target.abilities().name))
     }
 
     fn rules<'a>(&'a self, tried: &'a [Alteration]) -> Rules<'a> {
@@ -342,7 +342,9 @@ impl Writer {
             if table.key_places().len() < table.key.len()
                 || !batches.all(|batch| batch.move_rows(old, &table))
             {
-                return Err(again(format!("the table {name} was altered while rows waited for it")));
+                return Err(TaskError::retriable(format!(
+                    "the table {name} was altered while rows waited for it"
+                )));
             }
             known.layout = Layout::new(table, &*self.target);
         }
@@ -429,9 +431,4 @@ fn known<'a>(tables: &'a mut HashMap<String, KnownTable>, name: &str) -> &'a mut
 
 fn lane<'a>(lanes: &'a mut BTreeMap<Partition, Lane>, partition: &Partition) -> &'a mut Lane {
     lanes.get_mut(partition).expect("the sink has found the lane before")
-}
-
-/// An error after which the task starts again.
-pub(crate) const fn again(cause: String) -> TaskError {
-    TaskError::Again { cause, after: Duration::ZERO }
 }

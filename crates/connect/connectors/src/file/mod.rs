@@ -5,7 +5,6 @@ mod sink;
 mod source;
 
 use std::io;
-use std::time::Duration;
 
 use ottla_connect_core::{
     BuiltIn, Checks, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, StartTask,
@@ -63,7 +62,7 @@ fn setting<'a>(context: &'a TaskContext, key: &str) -> Result<&'a str, TaskError
 
 /// Disks get free space again, and files their rights.
 fn failed(file: &str, error: &io::Error) -> TaskError {
-    TaskError::Again { cause: format!("the file {file} cannot be used: {error}"), after: Duration::ZERO }
+    TaskError::retriable(format!("the file {file} cannot be used: {error}"))
 }
 
 /// Runs work on a file that may take long, or for ever with a pipe.

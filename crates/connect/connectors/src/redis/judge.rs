@@ -1,7 +1,5 @@
 //! What errors of Redis mean for a task.
 
-use std::time::Duration;
-
 use ottla_connect_core::{Refused, TaskError};
 
 use super::resp::Reply;
@@ -55,7 +53,7 @@ fn problem(reply: &Reply) -> Option<Problem> {
         Some((_, hint)) => {
             let hint = if hint.is_empty() { String::new() } else { format!(" ({hint})") };
             let cause = format!("Redis refuses to write: {text}{hint}");
-            Problem::Task(TaskError::Again { cause, after: Duration::ZERO })
+            Problem::Task(TaskError::retriable(cause))
         }
         None => Problem::Command(format!("Redis refuses the record: {text}")),
     })

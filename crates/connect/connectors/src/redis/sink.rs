@@ -1,7 +1,6 @@
 //! The task: it sends the commands for records and reads the replies.
 
 use std::io;
-use std::time::Duration;
 
 use bytestring::ByteString;
 use ottla_connect_core::Progress;
@@ -94,9 +93,9 @@ impl RedisSink {
             [Reply::Integer(found)] if *found >= needed => Ok(()),
             [Reply::Integer(found)] => {
                 let cause = format!("only {found} of {needed} replicas have the records after {time} ms");
-                Err(TaskError::Again { cause, after: Duration::ZERO })
+                Err(TaskError::retriable(cause))
             }
-            other => Err(again(&self.settings, format!("the reply to WAIT is {other:?}"))),
+            other => Err(retriable_error(&self.settings, format!("the reply to WAIT is {other:?}"))),
         }
     }
 
@@ -110,10 +109,12 @@ impl RedisSink {
         }
         let mut connection = match open {
             Some(connection) => connection,
-            None => Connection::open(&self.settings).await.map_err(|error| again(&self.settings, error))?,
+            None => Connection::open(&self.settings)
+                .await
+                .map_err(|error| retriable_error(&self.settings, error))?,
         };
         let replies: io::Result<_> = connection.call(commands).await;
-        let replies = replies.map_err(|error| again(&self.settings, error))?;
+        let replies = replies.map_err(|error| retriable_error(&self.settings, error))?;
         self.connection = Some(connection);
         Ok(replies)
     }
@@ -153,10 +154,10 @@ impl RedisSink {
     }
 }
 
-fn again(settings: &RedisSettings, cause: impl ToString) -> TaskError {
+fn retriable_error(settings: &RedisSettings, cause: impl ToString) -> TaskError {
     let address = &settings.address;
     let cause = format!("Redis at {}:{}: {}", address.host, address.port, cause.to_string());
-    TaskError::Again { cause, after: Duration::ZERO }
+    TaskError::retriable(cause)
 }
 
 fn offsets_command(offsets: &SinkOffsets) -> Command {

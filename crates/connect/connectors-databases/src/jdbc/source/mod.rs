@@ -88,7 +88,7 @@ fn inspect(context: TaskContext) -> Work<'static, ()> {
 impl JdbcSource {
     async fn start(context: TaskContext) -> Result<Self, TaskError> {
         let settings = Settings::read(&context.settings)?;
-        let (dialect, reader) = connect(&settings.target, &settings.view).await.map_err(again)?;
+        let (dialect, reader) = connect(&settings.target, &settings.view).await.map_err(retriable_error)?;
         let mut source = Self {
             dialect,
             reader,
@@ -106,7 +106,7 @@ impl JdbcSource {
             source.find_tables().await?;
         }
         if source.settings.initial_time == Some(-1) {
-            let now = source.reader.now().await.map_err(again)?;
+            let now = source.reader.now().await.map_err(retriable_error)?;
             for table in source.tables.iter_mut().filter(|table| table.position.micros.is_none()) {
                 table.position.micros = Some(now);
             }
@@ -116,7 +116,7 @@ impl JdbcSource {
 
     /// Adds tables that are new, and forgets those that are gone.
     async fn find_tables(&mut self) -> Result<(), TaskError> {
-        let found = self.reader.tables().await.map_err(again)?;
+        let found = self.reader.tables().await.map_err(retriable_error)?;
         let wanted: Vec<_> =
             found.into_iter().filter(|(schema, table)| self.settings.wants(schema, table)).collect();
         let mut names = HashSet::new();
@@ -187,8 +187,8 @@ impl JdbcSource {
     /// The columns that tell the new rows of a table.
     async fn criteria(&mut self, place: usize) -> Result<Criteria, TaskError> {
         let query = self.query(place) + " LIMIT 0";
-        let columns = self.reader.select(&query).await.map_err(again)?;
-        while !self.reader.rows(1).await.map_err(again)?.is_empty() {}
+        let columns = self.reader.select(&query).await.map_err(retriable_error)?;
+        while !self.reader.rows(1).await.map_err(retriable_error)?.is_empty() {}
         self.report_left_out(place, &columns);
         self.tables[place].criteria(&self.settings, &columns).map_err(TaskError::Stop)
     }
@@ -198,12 +198,15 @@ impl JdbcSource {
         let (mut query, mut criteria) = (self.query(place), Criteria::default());
         if self.settings.uses_number || self.settings.uses_times {
             criteria = self.criteria(place).await?;
-            let now = self.reader.now().await.map_err(again)?;
+            let now = self.reader.now().await.map_err(retriable_error)?;
             let end = now.saturating_sub(i64::try_from(self.settings.delay.as_micros()).unwrap_or(i64::MAX));
             query += &criteria.clause(self.dialect, self.tables[place].position, end, &self.settings.zone);
         }
-        let columns =
-            self.reader.select(&format!("{query} {}", self.settings.suffix)).await.map_err(again)?;
+        let columns = self
+            .reader
+            .select(&format!("{query} {}", self.settings.suffix))
+            .await
+            .map_err(retriable_error)?;
         self.report_left_out(place, &columns);
         let name = self.tables[place].name.as_ref().map(|(_, name)| name.as_str());
         Ok(RowReader::new(name, &columns, &criteria))
@@ -232,7 +235,7 @@ impl JdbcSource {
         room: usize,
     ) -> Result<Vec<SourceRecord>, TaskError> {
         let count = self.row_bytes.map_or(FIRST_ROWS, |bytes| room / bytes.max(1));
-        let rows = self.reader.rows(count.clamp(1, self.settings.rows_max)).await.map_err(again)?;
+        let rows = self.reader.rows(count.clamp(1, self.settings.rows_max)).await.map_err(retriable_error)?;
         let table = &mut self.tables[place];
         if rows.is_empty() {
             table.due = Instant::now() + self.settings.interval;
@@ -262,6 +265,6 @@ impl Source for JdbcSource {
     }
 }
 
-fn again(failure: Failure) -> TaskError {
-    TaskError::Again { cause: failure.cause, after: Duration::ZERO }
+fn retriable_error(failure: Failure) -> TaskError {
+    TaskError::retriable(failure.cause)
 }
