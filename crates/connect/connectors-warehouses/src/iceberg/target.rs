@@ -18,8 +18,8 @@ use super::settings::{Settings, field_text};
 use super::table::TableWriter;
 use crate::tables::service::Purpose;
 use crate::tables::{
-    Abilities, Action, Alteration, Batch, Cell, Change, Column, Mode, Outcome, Partition, Stored, Table,
-    Target, Type, Urgency,
+    Abilities, Action, Alteration, Batch, Cell, Change, Column, FlushMode, Mode, Outcome, Partition, Stored,
+    Table, Target, Type,
 };
 
 /// The properties of new tables. Without the second, each commit would leave a copy of all metadata behind.
@@ -205,10 +205,10 @@ impl Target for Iceberg {
         })
     }
 
-    fn settle(&mut self, urgency: Urgency) -> Work<'_, Vec<Stored>> {
+    fn settle(&mut self, flush_mode: FlushMode) -> Work<'_, Vec<Stored>> {
         Box::pin(async move {
             let mut stored = Vec::new();
-            for writer in self.tables.values_mut().filter(|_| urgency != Urgency::None) {
+            for writer in self.tables.values_mut().filter(|_| flush_mode != FlushMode::None) {
                 stored.extend(writer.commit(&self.warnings).await?);
             }
             Ok(stored)

@@ -21,7 +21,7 @@ use super::schema::{Field, Kind, elements};
 use super::settings::Settings;
 use super::target::Iceberg;
 use crate::tables::service::Purpose;
-use crate::tables::{Alteration, Batch, Cell, Column, Row, Table, Target, Type, Urgency};
+use crate::tables::{Alteration, Batch, Cell, Column, FlushMode, Row, Table, Target, Type};
 
 const NAME: &str = "shop.orders";
 
@@ -283,15 +283,15 @@ impl Task {
 
     async fn commit(&mut self, changes: &str) {
         self.write(changes).await;
-        assert_eq!(self.target.settle(Urgency::None).await.unwrap(), []);
-        let stored = self.target.settle(Urgency::Due).await.unwrap();
+        assert_eq!(self.target.settle(FlushMode::None).await.unwrap(), []);
+        let stored = self.target.settle(FlushMode::Due).await.unwrap();
         assert_eq!(stored.iter().map(|stored| stored.last).collect::<Vec<_>>(), [self.next - 1]);
     }
 
     async fn failure(&mut self, changes: &str) -> String {
         self.write(changes).await;
         let (TaskError::Again { cause, .. } | TaskError::Stop(cause)) =
-            self.target.settle(Urgency::Last).await.unwrap_err();
+            self.target.settle(FlushMode::Last).await.unwrap_err();
         cause
     }
 }

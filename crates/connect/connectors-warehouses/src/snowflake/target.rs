@@ -20,8 +20,8 @@ use crate::tables::service::{Purpose, compressed};
 use crate::tables::settings::{EVOLVES, NAMES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
-    Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition, Row, Stored,
-    Table, TableSettings, Target, Type, Urgency, json,
+    Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, FlushMode, Mode, Outcome, Partition,
+    Row, Stored, Table, TableSettings, Target, Type, json,
 };
 
 const CONTENT: &str = "RECORD_CONTENT";
@@ -499,20 +499,20 @@ impl Target for Snowflake {
         })
     }
 
-    fn settle(&mut self, urgency: Urgency) -> Work<'_, Vec<Stored>> {
+    fn settle(&mut self, flush_mode: FlushMode) -> Work<'_, Vec<Stored>> {
         Box::pin(async move {
             let (mut stored, deadline) = (Vec::new(), Instant::now() + MERGING_LIMIT);
             for (name, feed) in &mut self.feeds {
-                feed.poll(&mut self.client, &self.skips, urgency == Urgency::Last).await?;
+                feed.poll(&mut self.client, &self.skips, flush_mode == FlushMode::Last).await?;
                 if !feed.table.key.is_empty() {
                     for line in feed
                         .lines
                         .values_mut()
-                        .filter(|line| urgency != Urgency::None && line.reported < line.channel.sent)
+                        .filter(|line| flush_mode != FlushMode::None && line.reported < line.channel.sent)
                     {
                         line.awaited = line.awaited.or(line.channel.sent);
                     }
-                    let has_time = urgency == Urgency::Last || Instant::now() < deadline;
+                    let has_time = flush_mode == FlushMode::Last || Instant::now() < deadline;
                     let is_due = has_time && feed.lines.values().any(|line| line.awaited.is_some());
                     if !is_due || feed.lines.values().any(|line| line.channel.committed < line.awaited) {
                         continue;

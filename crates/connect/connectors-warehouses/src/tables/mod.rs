@@ -31,4 +31,4 @@ pub(crate) use change::{Action, Change, Field, fields};
 pub(crate) use column::{Alteration, Column, Table, Type};
 pub(crate) use settings::{Mode, TableSettings};
 pub(crate) use sink::start;
-pub(crate) use target::{Abilities, Outcome, Stored, Target, Urgency};
+pub(crate) use target::{Abilities, FlushMode, Outcome, Stored, Target};

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::batch::{Batch, Partition};
 use super::lane::Lane;
 use super::settings::TableSettings;
-use super::target::{Abilities, Outcome, Stored, Target, Urgency};
+use super::target::{Abilities, FlushMode, Outcome, Stored, Target};
 use super::writer::{Refusal, Writer};
 
 /// The longest time between two flushes.
@@ -26,7 +26,7 @@ struct TableSink {
     leaves_out: bool,
     /// When the interval last ended with rows. Rows that come after a quiet time do not wait.
     last_due: Option<Instant>,
-    urgency: Urgency,
+    flush_mode: FlushMode,
     /// Whether the target is in the midst of a call, or has batches of partitions that other tasks have now. Only a new start clears that up.
     is_in_doubt: bool,
 }
@@ -48,7 +48,7 @@ pub(crate) fn start(
         abilities,
         leaves_out,
         last_due: None,
-        urgency: Urgency::None,
+        flush_mode: FlushMode::None,
         is_in_doubt: false,
     })
 }
@@ -147,8 +147,8 @@ impl Sink for TableSink {
         Box::pin(async move {
             self.begin()?;
             let Writer { target, lanes, .. } = &mut self.writer;
-            let urgency = std::mem::replace(&mut self.urgency, Urgency::None);
-            for Stored { table, partition, last } in target.settle(urgency).await? {
+            let flush_mode = std::mem::replace(&mut self.flush_mode, FlushMode::None);
+            for Stored { table, partition, last } in target.settle(flush_mode).await? {
                 lanes.get_mut(&partition).into_iter().for_each(|lane| lane.stored(&table, last));
             }
             let done = lanes
@@ -209,10 +209,10 @@ impl Batches for TableSink {
         if is_due {
             self.last_due = Some(Instant::now());
         }
-        self.urgency = match sealing {
-            Sealing::Last => Urgency::Last,
-            _ if is_due => Urgency::Due,
-            _ => Urgency::None,
+        self.flush_mode = match sealing {
+            Sealing::Last => FlushMode::Last,
+            _ if is_due => FlushMode::Due,
+            _ => FlushMode::None,
         };
         if is_due || sealing != Sealing::Tick || self.abilities.streams {
             lanes.values_mut().for_each(Lane::seal);

@@ -84,8 +84,8 @@ pub(crate) trait Target: Send {
     fn write<'a>(&'a mut self, table: &'a Table, batches: &'a [&'a Batch]) -> Work<'a, Vec<Outcome>>;
 
     /// Returns which [pending](Outcome::Pending) batches have been stored since the last call. Comes about once a second.
-    fn settle(&mut self, urgency: Urgency) -> Work<'_, Vec<Stored>> {
-        let _ = urgency;
+    fn settle(&mut self, flush_mode: FlushMode) -> Work<'_, Vec<Stored>> {
+        let _ = flush_mode;
         Box::pin(async { Ok(Vec::new()) })
     }
 
@@ -128,7 +128,7 @@ pub(crate) enum Outcome {
 
 /// How soon pending batches must be stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Urgency {
+pub(crate) enum FlushMode {
     /// The interval has not ended.
     None,
     /// The interval has ended.

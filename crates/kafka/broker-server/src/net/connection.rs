@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use ottla_broker::Broker;
 use ottla_broker::gates::memory::RequestMemory;
-use ottla_broker::io_pool::Naps;
+use ottla_broker::io_pool::Linger;
 use ottla_broker::io_pool::signalled;
 use ottla_broker::metrics::RequestTimes;
 use ottla_broker::request::{Connection, RequestContext};
@@ -65,8 +65,8 @@ pub(crate) struct ConnectionOptions {
     pub(crate) idle_max: Option<Duration>,
     /// The memory that all requests share.
     pub(crate) memory: Arc<RequestMemory>,
-    /// The naps of the connection's pool.
-    pub(crate) naps: Arc<Naps>,
+    /// Decides when the connection's pool lingers.
+    pub(crate) linger: Arc<Linger>,
 }
 
 pub(crate) struct ConnectionTask {
@@ -371,7 +371,7 @@ impl ConnectionTask {
     }
 
     fn start_request(&mut self, Frame { bytes: frame, lease }: Frame) -> Result<(), ConnectionError> {
-        self.options.naps.note_request(&mut self.last_wake);
+        self.options.linger.note_request(&mut self.last_wake);
         let begun = self.latest;
         let times = RequestTimes { read: self.read, begun, ..RequestTimes::default() };
         let bytes = frame.len();

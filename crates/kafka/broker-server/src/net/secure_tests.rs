@@ -82,7 +82,7 @@ impl Scene {
             request_bytes_max: 10 << 20,
             idle_max: None,
             memory: RequestMemory::new(0),
-            naps: Arc::default(),
+            linger: Arc::default(),
         };
         let task =
             ConnectionTask::new(Arc::clone(&self.rig.broker), Arc::clone(&connection), stream, options);

@@ -47,7 +47,7 @@ impl Scene {
             request_bytes_max: 10 << 20,
             idle_max: Some(IDLE_MAX),
             memory: Arc::clone(&self.memory),
-            naps: Arc::default(),
+            linger: Arc::default(),
         };
         let task = ConnectionTask::new(Arc::clone(&self.rig.broker), connection, stream, options);
         tokio::spawn(task.run(self.stop.subscribe()));

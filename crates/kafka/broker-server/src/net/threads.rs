@@ -68,7 +68,7 @@ impl IoThreads {
     pub(crate) async fn hand_over(&self, accepted: Accepted) {
         let Ok(place) = Arc::clone(&self.waiting).acquire_owned().await else { return };
         let pool = &self.pools[self.next.fetch_add(1, Ordering::Relaxed) % self.pools.len()];
-        let options = ConnectionOptions { naps: Arc::clone(pool.naps()), ..self.options.clone() };
+        let options = ConnectionOptions { linger: Arc::clone(pool.linger()), ..self.options.clone() };
         let (broker, stop, open) = (Arc::clone(&self.broker), self.stop.clone(), self.open.clone());
         pool.spawn(async move {
             drop(place);

@@ -63,7 +63,7 @@ impl ServingOptions {
             request_bytes_max: network.socket_request_max_bytes,
             idle_max: u64::try_from(network.connections_max_idle_ms).ok().map(Duration::from_millis),
             memory: Arc::clone(broker.gates.memory()),
-            naps: Arc::default(),
+            linger: Arc::default(),
         };
         pools.iter().for_each(|pool| broker.idle_share.add_pool(pool.gauge()));
         let (io_threads, connections) = IoThreads::new(pools, broker, options, &stopped);

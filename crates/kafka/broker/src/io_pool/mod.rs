@@ -10,7 +10,7 @@
 //! Tokio provides sockets and timers. Its runtime only runs while a thread asks for events: a thread within it could not be replaced.
 
 mod disk;
-mod naps;
+mod linger;
 mod roster;
 mod signal;
 #[cfg(test)]
@@ -23,7 +23,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 pub(crate) use disk::WatchedDisk;
-pub use naps::Naps;
+pub use linger::Linger;
 pub use signal::signalled;
 use worker::Shared;
 pub(crate) use worker::announce_wait;
@@ -76,9 +76,9 @@ impl IoPool {
         });
     }
 
-    /// Decides when the pool naps.
-    pub fn naps(&self) -> &Arc<Naps> {
-        self.0.0.naps()
+    /// Decides when the pool lingers.
+    pub fn linger(&self) -> &Arc<Linger> {
+        self.0.0.linger()
     }
 
     /// Measures how busy the pool is, without keeping it alive.

@@ -28,14 +28,14 @@ enum Duty {
 
 /// The place of a thread in the roster.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Seat(usize);
+pub(super) struct ThreadSlot(usize);
 
 /// The threads of a pool.
 #[derive(Debug)]
 pub(super) struct Roster {
     duties: Vec<Duty>,
-    /// The seats of threads that have ended.
-    free: Vec<Seat>,
+    /// The slots of threads that have ended.
+    free: Vec<ThreadSlot>,
     /// Threads that work: between turns, or in one that is not too long.
     working: usize,
     overdue: usize,
@@ -63,16 +63,16 @@ impl Roster {
     }
 
     /// Adds a spare thread.
-    pub(super) fn add(&mut self) -> Seat {
+    pub(super) fn add(&mut self) -> ThreadSlot {
         self.free.pop().unwrap_or_else(|| {
             self.duties.push(Duty::Spare);
-            Seat(self.duties.len() - 1)
+            ThreadSlot(self.duties.len() - 1)
         })
     }
 
     /// Removes a spare thread.
-    pub(super) fn remove(&mut self, seat: Seat) {
-        self.free.push(seat);
+    pub(super) fn remove(&mut self, slot: ThreadSlot) {
+        self.free.push(slot);
     }
 
     pub(super) fn threads(&self) -> usize {
@@ -98,24 +98,24 @@ impl Roster {
     }
 
     /// A spare thread begins to work.
-    pub(super) fn join(&mut self, seat: Seat) {
-        self.duties[seat.0] = Duty::Working;
+    pub(super) fn join(&mut self, slot: ThreadSlot) {
+        self.duties[slot.0] = Duty::Working;
         self.working += 1;
     }
 
     /// A working thread becomes a spare.
-    pub(super) fn leave(&mut self, seat: Seat) {
-        self.duties[seat.0] = Duty::Spare;
+    pub(super) fn leave(&mut self, slot: ThreadSlot) {
+        self.duties[slot.0] = Duty::Spare;
         self.working -= 1;
     }
 
-    pub(super) fn begin_turn(&mut self, seat: Seat, now: Instant) {
-        self.duties[seat.0] = Duty::Turn { began: now, counted: now };
+    pub(super) fn begin_turn(&mut self, slot: ThreadSlot, now: Instant) {
+        self.duties[slot.0] = Duty::Turn { began: now, counted: now };
     }
 
     /// The thread counts as working again, even if it was replaced.
-    pub(super) fn end_turn(&mut self, seat: Seat, now: Instant) {
-        match std::mem::replace(&mut self.duties[seat.0], Duty::Working) {
+    pub(super) fn end_turn(&mut self, slot: ThreadSlot, now: Instant) {
+        match std::mem::replace(&mut self.duties[slot.0], Duty::Working) {
             Duty::Turn { counted, .. } => self.busy += now.saturating_duration_since(counted),
             Duty::Overdue => (self.working, self.overdue) = (self.working + 1, self.overdue - 1),
             Duty::Waiting => self.working += 1,
@@ -124,13 +124,13 @@ impl Roster {
     }
 
     /// The task of a thread is about to wait.
-    pub(super) fn note_wait(&mut self, seat: Seat) {
-        match self.duties[seat.0] {
+    pub(super) fn note_wait(&mut self, slot: ThreadSlot) {
+        match self.duties[slot.0] {
             Duty::Turn { .. } => self.working -= 1,
             Duty::Overdue => self.overdue -= 1,
             Duty::Spare | Duty::Working | Duty::Waiting => return,
         }
-        self.duties[seat.0] = Duty::Waiting;
+        self.duties[slot.0] = Duty::Waiting;
     }
 
     /// Finds the turns that are too long, and measures the load. Returns whether any thread has worked since the last call.
@@ -157,22 +157,22 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn working(roster: &mut Roster) -> Seat {
-        let seat = roster.add();
-        roster.join(seat);
-        seat
+    fn working(roster: &mut Roster) -> ThreadSlot {
+        let slot = roster.add();
+        roster.join(slot);
+        slot
     }
 
     #[test]
     fn threads_follow_the_load() {
         let start = Instant::now();
         let mut roster = Roster::new(4, start);
-        let seat = working(&mut roster);
+        let slot = working(&mut roster);
         let mut vacancy_after = |window: u32, turns: u32| {
             let begin = start + 10 * window * MS;
             for turn in 0..turns {
-                roster.begin_turn(seat, begin + turn * MS);
-                roster.end_turn(seat, begin + (turn + 1) * MS);
+                roster.begin_turn(slot, begin + turn * MS);
+                roster.end_turn(slot, begin + (turn + 1) * MS);
             }
             assert_eq!(roster.inspect(begin + 10 * MS), turns > 0);
             roster.has_vacancy()
@@ -186,14 +186,14 @@ mod tests {
     fn long_turn_is_replaced_until_it_ends() {
         let start = Instant::now();
         let mut roster = Roster::new(1, start);
-        let seat = working(&mut roster);
-        roster.begin_turn(seat, start);
+        let slot = working(&mut roster);
+        roster.begin_turn(slot, start);
         roster.inspect(start + MS);
         assert!(!roster.has_vacancy());
         roster.inspect(start + TURN_MAX);
         assert!(roster.has_vacancy());
         working(&mut roster);
-        roster.end_turn(seat, start + 100 * MS);
+        roster.end_turn(slot, start + 100 * MS);
         assert!(roster.has_surplus());
     }
 
@@ -204,8 +204,8 @@ mod tests {
         let mut last = None;
         for _ in 0..=OVERDUE_MAX {
             assert!(roster.has_vacancy());
-            let seat = *last.insert(working(&mut roster));
-            roster.begin_turn(seat, start);
+            let slot = *last.insert(working(&mut roster));
+            roster.begin_turn(slot, start);
             roster.inspect(start + TURN_MAX);
         }
         assert!(!roster.has_vacancy());

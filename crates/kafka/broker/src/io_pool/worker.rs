@@ -14,8 +14,8 @@ use async_task::Runnable;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::runtime::Runtime;
 
-use super::naps::Naps;
-use super::roster::{Roster, Seat};
+use super::linger::Linger;
+use super::roster::{Roster, ThreadSlot};
 
 /// How often a spare thread inspects the turns while the pool has work. Its wake-up costs half as much as a request.
 const INSPECTION_INTERVAL: Duration = Duration::from_millis(20);
@@ -34,7 +34,7 @@ const TIMER_LENGTH: Duration = Duration::from_millis(200);
 
 thread_local! {
     /// The pool to which this thread belongs.
-    static CURRENT: OnceCell<(Arc<Shared>, Seat)> = const { OnceCell::new() };
+    static CURRENT: OnceCell<(Arc<Shared>, ThreadSlot)> = const { OnceCell::new() };
 }
 
 /// What the threads of a pool share.
@@ -45,7 +45,7 @@ pub(super) struct Shared {
     inspector: Condvar,
     /// All other spare threads sleep here.
     spares: Condvar,
-    naps: Arc<Naps>,
+    linger: Arc<Linger>,
 }
 
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl Shared {
             timer_end: now,
         };
         let (inspector, spares) = (Condvar::new(), Condvar::new());
-        let shared = Arc::new(Self { state: Mutex::new(state), inspector, spares, naps: Arc::default() });
+        let shared = Arc::new(Self { state: Mutex::new(state), inspector, spares, linger: Arc::default() });
         shared.add_thread(&mut shared.state.lock())?;
         Ok(shared)
     }
@@ -119,8 +119,8 @@ impl Shared {
         drop(ready);
     }
 
-    pub(super) fn naps(&self) -> &Arc<Naps> {
-        &self.naps
+    pub(super) fn linger(&self) -> &Arc<Linger> {
+        &self.linger
     }
 
     pub(super) fn threads_and_busy_time(&self) -> (usize, Duration) {
@@ -152,12 +152,12 @@ impl Shared {
         let Some(runtime) = state.runtime.clone().filter(|_| state.roster.threads() < THREADS_MAX) else {
             return Ok(());
         };
-        let (shared, seat) = (Arc::clone(self), state.roster.add());
-        let work = move || shared.run(&runtime, seat);
+        let (shared, slot) = (Arc::clone(self), state.roster.add());
+        let work = move || shared.run(&runtime, slot);
         match thread::Builder::new().name("ottla-io".to_owned()).spawn(work) {
             Ok(_) => state.spares += 1,
             Err(error) => {
-                state.roster.remove(seat);
+                state.roster.remove(slot);
                 return Err(error);
             }
         }
@@ -176,17 +176,17 @@ impl Shared {
     }
 
     /// The life of a thread.
-    fn run(self: Arc<Self>, runtime: &Runtime, seat: Seat) {
-        CURRENT.with(|current| drop(current.set((Arc::clone(&self), seat))));
+    fn run(self: Arc<Self>, runtime: &Runtime, slot: ThreadSlot) {
+        CURRENT.with(|current| drop(current.set((Arc::clone(&self), slot))));
         let _context = runtime.enter();
         let mut state = self.state.lock();
         while self.wait_as_spare(&mut state) {
-            state.roster.join(seat);
-            self.work(&mut state, runtime, seat);
-            state.roster.leave(seat);
+            state.roster.join(slot);
+            self.work(&mut state, runtime, slot);
+            state.roster.leave(slot);
             state.spares += 1;
         }
-        state.roster.remove(seat);
+        state.roster.remove(slot);
     }
 
     /// Sleeps until the thread is needed, and returns true. Returns false if it should end.
@@ -230,7 +230,7 @@ impl Shared {
     }
 
     /// Asks for events and runs tasks until the other threads suffice.
-    fn work(self: &Arc<Self>, state: &mut MutexGuard<'_, State>, runtime: &Runtime, seat: Seat) {
+    fn work(self: &Arc<Self>, state: &mut MutexGuard<'_, State>, runtime: &Runtime, slot: ThreadSlot) {
         let mut now = Instant::now();
         while state.runtime.is_some() && !state.roster.has_surplus() {
             if !state.is_polling && (state.ready.is_empty() || state.turns_left == 0) {
@@ -240,12 +240,12 @@ impl Shared {
             }
             let Some(task) = state.ready.pop_front() else { return };
             state.turns_left = state.turns_left.saturating_sub(1);
-            state.roster.begin_turn(seat, now);
+            state.roster.begin_turn(slot, now);
             self.prepare_turn(state, runtime, now);
             // The hook has reported a panic, and the task is dropped.
             MutexGuard::unlocked(state, || drop(catch_unwind(AssertUnwindSafe(|| task.run()))));
             now = Instant::now();
-            state.roster.end_turn(seat, now);
+            state.roster.end_turn(slot, now);
         }
     }
 
@@ -278,7 +278,7 @@ impl Shared {
             if !must_wait {
                 return runtime.block_on(tokio::task::yield_now());
             }
-            self.naps.before_wait();
+            self.linger.before_wait();
             runtime.block_on(poll_fn(|context| {
                 let mut state = self.state.lock();
                 if !state.ready.is_empty() || state.runtime.is_none() {
@@ -308,9 +308,9 @@ pub(super) fn is_in_pool() -> bool {
 #[cold]
 pub(crate) fn announce_wait() {
     CURRENT.with(|current| {
-        let Some((pool, seat)) = current.get() else { return };
+        let Some((pool, slot)) = current.get() else { return };
         let mut state = pool.state.lock();
-        state.roster.note_wait(*seat);
+        state.roster.note_wait(*slot);
         if state.needs_thread() {
             pool.call_spare(&mut state);
         }

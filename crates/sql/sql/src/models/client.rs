@@ -14,7 +14,7 @@ use super::audit::{AuditTopic, Outcomes};
 use super::config::ModelConfig;
 use super::definition::{Audit, Definition, Provider};
 use super::key::Keys;
-use super::local::{Loaded, LocalModel, ModelStore, Urgency};
+use super::local::{Loaded, LocalModel, ModelStore, Priority};
 use super::recent::Recent;
 use super::record::{Asker, Call, Outcome, hash_of, to_json};
 use super::rows::{Question, fill, take_questions};
@@ -60,7 +60,7 @@ pub struct Models {
 struct Group {
     server: Arc<ModelServer>,
     task: ModelTask,
-    urgency: Urgency,
+    priority: Priority,
     questions: Vec<(usize, String)>,
 }
 
@@ -286,7 +286,7 @@ impl Models {
         let group = Group {
             server: Arc::clone(&server),
             task: ModelTask::Embed,
-            urgency: Urgency::Question,
+            priority: Priority::Interactive,
             questions,
         };
         let (models, question) = (Arc::clone(self), Question::of_pull_query(model, text));
@@ -325,18 +325,18 @@ impl Models {
         questions: &[Question],
         give_up: Instant,
     ) -> Result<Vec<(usize, Outcome)>, Unanswered> {
-        let Group { server, task, urgency, questions: all } = group;
+        let Group { server, task, priority, questions: all } = group;
         let mut answered = Vec::new();
         let mut parts = vec![&all[..]];
         while let Some(part) = parts.pop() {
             // Also until the audit topic has the answers, so that few requests exceed the tokens of a day.
-            let skips_queue = server.local.is_some() && urgency == Urgency::Question;
+            let skips_queue = server.local.is_some() && priority == Priority::Interactive;
             let _permit = if skips_queue { None } else { server.permit().await };
             self.check_budget(&server).await?;
             let texts: Vec<&str> = part.iter().map(|(index, _)| questions[*index].text.as_str()).collect();
             let started = Instant::now();
             let (response, took) = match &server.local {
-                Some(local) => (local.ask(&task, &texts, urgency, give_up).await?, started.elapsed()),
+                Some(local) => (local.ask(&task, &texts, priority, give_up).await?, started.elapsed()),
                 None => server.ask(&self.keys, &task, &texts, give_up).await?,
             };
             let (outcomes, tokens) = match response {
@@ -472,7 +472,7 @@ fn add_to_group(
         None => groups.push(Group {
             server,
             task: task.clone(),
-            urgency: Urgency::Backlog,
+            priority: Priority::Background,
             questions: vec![question],
         }),
     }

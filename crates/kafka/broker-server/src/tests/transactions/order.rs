@@ -83,7 +83,7 @@ async fn pipelined_batches_keep_their_order() {
         request_bytes_max: 1 << 20,
         idle_max: None,
         memory: Arc::default(),
-        naps: Arc::default(),
+        linger: Arc::default(),
     };
     let task = ConnectionTask::new(Arc::clone(&scene.rig.broker), connection, stream, options);
     let (stop, stopped) = watch::channel(false);

@@ -24,7 +24,7 @@ pub use self::hub::{FetchedModel, fetch_model};
 pub(super) use self::hub::{is_model_name, is_revision};
 pub(crate) use self::store::Loaded;
 pub use self::store::ModelStore;
-pub(super) use self::workers::Urgency;
+pub(super) use self::workers::Priority;
 use super::apis::Reply;
 use super::definition::Definition;
 use super::server::{Response, Unanswered};
@@ -150,13 +150,13 @@ impl LocalModel {
         self: &Arc<Self>,
         task: &ModelTask,
         texts: &[&str],
-        urgency: Urgency,
+        priority: Priority,
         give_up: Instant,
     ) -> Result<Response, Unanswered> {
         if let Err(why) = super::apis::check(&self.definition, task) {
             return Err(Unanswered { is_of_statement: true, ..self.unanswered(why, Instant::now() + RETRY) });
         }
-        let answered = tokio::time::timeout_at(give_up.into(), self.answer(task, texts, urgency)).await;
+        let answered = tokio::time::timeout_at(give_up.into(), self.answer(task, texts, priority)).await;
         answered.unwrap_or_else(|_| {
             let busy = || "it has the lowest priority, and other work leaves it no time".to_owned();
             Err(self.unanswered(self.obstacle().unwrap_or_else(busy), Instant::now()))
@@ -167,10 +167,10 @@ impl LocalModel {
         self: &Arc<Self>,
         task: &ModelTask,
         texts: &[&str],
-        urgency: Urgency,
+        priority: Priority,
     ) -> Result<Response, Unanswered> {
         let loaded = self.until_loaded().await?;
-        let embedded = self.embed(&loaded, texts, urgency).await?;
+        let embedded = self.embed(&loaded, texts, priority).await?;
         let tokens = embedded.iter().map(|text| text.tokens).sum();
         if embedded.iter().any(|text| text.vector.is_empty()) {
             return Ok(Err((
@@ -203,11 +203,11 @@ impl LocalModel {
         &self,
         loaded: &Arc<Loaded>,
         texts: &[&str],
-        urgency: Urgency,
+        priority: Priority,
     ) -> Result<Vec<Embedded>, Unanswered> {
         let start = |batch: Vec<String>| {
             let loaded = Arc::clone(loaded);
-            self.store.workers.run(urgency, move || embed_batch(&loaded.model, &batch))
+            self.store.workers.run(priority, move || embed_batch(&loaded.model, &batch))
         };
         let jobs: Vec<_> = batches(texts).into_iter().map(start).collect();
         let mut embedded = Vec::new();
@@ -229,7 +229,7 @@ impl LocalModel {
             return Ok(Arc::clone(known));
         }
         let texts: Vec<&str> = labels.iter().map(String::as_str).collect();
-        let vectors = Arc::new(self.embed(loaded, &texts, Urgency::Backlog).await?);
+        let vectors = Arc::new(self.embed(loaded, &texts, Priority::Background).await?);
         let mut known = self.labels.lock();
         if known.len() >= LABEL_LISTS_MAX {
             known.clear();

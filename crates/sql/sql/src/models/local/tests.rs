@@ -278,7 +278,8 @@ async fn each_text_gets_its_nearest_label_in_order() {
     let task = ModelTask::Classify(["Late", "Parcel", "two days"].map(str::to_owned).into());
     let texts = ["two days", "late", "PARCEL"].repeat(50);
     assert!(batches(&texts).len() > 1);
-    let reply = model.ask(&task, &texts, Urgency::Backlog, Instant::now() + LIMIT).await.unwrap().unwrap();
+    let reply =
+        model.ask(&task, &texts, Priority::Background, Instant::now() + LIMIT).await.unwrap().unwrap();
     let labels: Vec<_> = reply.answers.iter().filter_map(Value::as_text).collect();
     assert_eq!((labels, reply.tokens), (["two days", "Late", "Parcel"].repeat(50), 50 * 11));
 }

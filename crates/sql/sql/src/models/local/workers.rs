@@ -15,11 +15,11 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// Who waits for a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Urgency {
+pub(crate) enum Priority {
     /// A person, for a pull query.
-    Question,
+    Interactive,
     /// The rows of a stream.
-    Backlog,
+    Background,
 }
 
 /// The threads start with the first jobs, and end when this is dropped.
@@ -44,7 +44,7 @@ impl Workers {
     /// Queues a job. It is skipped if the receiver is dropped before its turn. The receiver fails if the job panics, or has no thread.
     pub(super) fn run<T: Send + 'static>(
         &self,
-        urgency: Urgency,
+        priority: Priority,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> oneshot::Receiver<T> {
         let (sender, receiver) = oneshot::channel();
@@ -53,9 +53,9 @@ impl Workers {
                 let _ = sender.send(job());
             }
         });
-        let (shared, threads_max) = match urgency {
-            Urgency::Question => (&self.questions, 1),
-            Urgency::Backlog => (&self.backlog, self.threads_max),
+        let (shared, threads_max) = match priority {
+            Priority::Interactive => (&self.questions, 1),
+            Priority::Background => (&self.backlog, self.threads_max),
         };
         let (queue, has_job) = &**shared;
         let mut queue = queue.lock();
@@ -63,7 +63,7 @@ impl Workers {
             let shared = Arc::clone(shared);
             match std::thread::Builder::new()
                 .name("sql-model".to_owned())
-                .spawn(move || work(&shared, urgency))
+                .spawn(move || work(&shared, priority))
             {
                 Ok(_) => queue.threads += 1,
                 Err(error) => tracing::warn!(%error, "cannot start a thread for local models"),
@@ -77,10 +77,10 @@ impl Workers {
     }
 }
 
-fn work((queue, has_job): &(Mutex<Queue>, Condvar), urgency: Urgency) {
+fn work((queue, has_job): &(Mutex<Queue>, Condvar), priority: Priority) {
     // Elsewhere, the priority is that of the whole process.
     if cfg!(target_os = "linux")
-        && urgency == Urgency::Backlog
+        && priority == Priority::Background
         && let Err(error) = rustix::process::nice(LOWEST_PRIORITY)
     {
         tracing::debug!(%error, "local models run with normal priority");
@@ -119,14 +119,14 @@ mod tests {
     fn question_goes_before_the_backlog() {
         let workers = Workers::new(1);
         let (open, gate) = mpsc::channel::<()>();
-        let _first = workers.run(Urgency::Backlog, move || gate.recv());
+        let _first = workers.run(Priority::Background, move || gate.recv());
         let order = Arc::new(Mutex::new(Vec::new()));
-        let run = |urgency, name| {
+        let run = |priority, name| {
             let order = Arc::clone(&order);
-            workers.run(urgency, move || order.lock().push(name))
+            workers.run(priority, move || order.lock().push(name))
         };
-        drop(run(Urgency::Backlog, "given up"));
-        let (rows, question) = (run(Urgency::Backlog, "rows"), run(Urgency::Question, "question"));
+        drop(run(Priority::Background, "given up"));
+        let (rows, question) = (run(Priority::Background, "rows"), run(Priority::Interactive, "question"));
         question.blocking_recv().unwrap();
         drop(open);
         rows.blocking_recv().unwrap();
@@ -136,14 +136,15 @@ mod tests {
     #[test]
     fn thread_survives_a_panic() {
         let workers = Workers::new(1);
-        assert!(workers.run::<()>(Urgency::Backlog, || panic!("a bug")).blocking_recv().is_err());
-        assert_eq!(workers.run(Urgency::Backlog, || 7).blocking_recv(), Ok(7));
+        assert!(workers.run::<()>(Priority::Background, || panic!("a bug")).blocking_recv().is_err());
+        assert_eq!(workers.run(Priority::Background, || 7).blocking_recv(), Ok(7));
     }
 
     #[cfg(target_os = "linux")]
     #[test]
     fn threads_have_the_lowest_priority() {
-        let priority = Workers::new(1).run(Urgency::Backlog, || rustix::process::getpriority_process(None));
+        let priority =
+            Workers::new(1).run(Priority::Background, || rustix::process::getpriority_process(None));
         assert_eq!(priority.blocking_recv().unwrap(), Ok(LOWEST_PRIORITY));
     }
 }
