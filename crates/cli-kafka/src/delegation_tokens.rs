@@ -13,6 +13,8 @@ use ottla_client::admin::{DelegationToken, NewDelegationToken};
 use ottla_record::Timestamp;
 use ottla_security::Principal;
 
+use crate::acls::rules::principals;
+
 pub static TOOL: Tool = Tool {
     name: "delegation-tokens",
     script: Some("kafka-delegation-tokens"),
@@ -166,11 +168,6 @@ async fn change_expiry(admin: &Admin, arguments: &Arguments, console: &mut Conso
     let expires = expires.map_err(|error| Stop::Message(exception_text(&error)))?;
     let date = format_date(DATE, expires.0, &TimeZone::system());
     Ok(write!(console.out(), "Completed {action} operation. New expiry date : {date}")?)
-}
-
-fn principals(arguments: &Arguments, option: &OptionSpec) -> Result<Vec<Principal>, Stop> {
-    let principals = arguments.values(option).into_iter().map(|name| name.trim().parse::<Principal>());
-    principals.collect::<Result<_, _>>().map_err(|error| Stop::Message(error.to_string()))
 }
 
 /// A list as Java prints it.

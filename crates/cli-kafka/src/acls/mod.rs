@@ -1,7 +1,7 @@
 //! `acls`: lists, adds and removes ACLs, as Kafka's `AclCommand` does.
 
 mod options;
-mod rules;
+pub(crate) mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufRead;

@@ -213,7 +213,7 @@ pub(super) fn resources(arguments: &Arguments) -> Result<BTreeSet<Resource>, Sto
 }
 
 /// The principals of an option.
-pub(super) fn principals(arguments: &Arguments, option: &OptionSpec) -> Result<Vec<Principal>, Stop> {
+pub(crate) fn principals(arguments: &Arguments, option: &OptionSpec) -> Result<Vec<Principal>, Stop> {
     let names = arguments.values(option).into_iter();
     let principals = names.map(|name| name.trim().parse::<Principal>());
     principals.collect::<Result<_, _>>().map_err(|error| Stop::Message(error.to_string()))

@@ -7,3 +7,5 @@ pub mod databases;
 pub mod jdbc;
 pub mod mysql;
 pub mod postgres;
+#[cfg(test)]
+mod testing;

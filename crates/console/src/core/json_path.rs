@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use ottla_json::compact;
 use serde_json::value::RawValue;
 
 use super::needle::Needle;
@@ -254,18 +255,6 @@ fn read_literal(text: &str) -> Literal {
     let is_json = serde_json::from_str::<&RawValue>(text).is_ok();
     let quoted = serde_json::from_str(text).ok();
     Literal::Text(quoted.unwrap_or_else(|| if is_json { compact(text) } else { text.to_owned() }))
-}
-
-/// Removes white space between the parts of a JSON text.
-fn compact(json: &str) -> String {
-    let (mut is_text, mut is_escaped) = (false, false);
-    let stays = |character: &char| {
-        let stays = is_text || !character.is_ascii_whitespace();
-        is_text ^= *character == '"' && !is_escaped;
-        is_escaped = *character == '\\' && !is_escaped;
-        stays
-    };
-    json.chars().filter(stays).collect()
 }
 
 impl Operator {

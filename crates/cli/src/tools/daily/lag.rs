@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+use ottla_cli_frame::membership::some_of;
 use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Service, Stop,
     Syntax, TIMEOUT, Tool, most_similar, write_columns,
@@ -234,16 +235,6 @@ fn write_unknown<'a>(
         console.err()?,
         "The lag is unknown, since no leader answers for {names}. ottla top shows the cause."
     )
-}
-
-/// The first names of a list, and the number of the others.
-fn some_of(names: &[String]) -> String {
-    const NAMES_MAX: usize = 5;
-    let first = names[..names.len().min(NAMES_MAX)].join(", ");
-    match names.len().saturating_sub(NAMES_MAX) {
-        0 => first,
-        more => format!("{first} and {more} more"),
-    }
 }
 
 /// Whether the group has committed nothing in a partition with records, so that its lag counts from the start offset.

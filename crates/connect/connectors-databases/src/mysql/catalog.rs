@@ -14,9 +14,9 @@ use super::inventory::Listing;
 use super::position::Position;
 use super::settings::Settings;
 use super::snapshot::SnapshotTable;
-use super::start::{ServerFacts, VARIABLES, grant, text};
+use super::start::{ServerFacts, VARIABLES, grant};
 use super::statement::TableName;
-use crate::databases::mysql::{Connection, ConnectionError, Row, literal, quoted};
+use crate::databases::mysql::{Connection, ConnectionError, Row, literal, quoted, text};
 
 /// Errors of the server.
 const SYNTAX: u16 = 1064;

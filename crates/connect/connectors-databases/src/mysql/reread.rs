@@ -17,11 +17,10 @@ use super::incremental::WaitingChunk;
 use super::settings::Settings;
 use super::snapshot::{Snapshot, SnapshotTable, columns};
 use super::source::{BinlogSource, Phase, reopen};
-use super::start::text;
 use super::statement::TableName;
 use super::stream::Stream;
 use super::table::Table;
-use crate::databases::mysql::{Connection, ConnectionError, ServerError, literal};
+use crate::databases::mysql::{Connection, ConnectionError, ServerError, literal, text};
 
 /// The table that is read again.
 pub(super) struct IncrementalSnapshot {

@@ -7,7 +7,7 @@ use super::gtids::GtidSet;
 use super::position::Position;
 use super::settings::{Settings, SnapshotMode};
 use super::statement::Names;
-use crate::databases::mysql::{Row, literal};
+use crate::databases::mysql::{Row, literal, text};
 
 /// What the server says of itself and its log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -216,11 +216,6 @@ pub(super) fn grant(user: &str) -> String {
         "run GRANT SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {}",
         literal(user)
     )
-}
-
-pub(super) fn text(row: &Row, place: usize) -> String {
-    let bytes = row.get(place).cloned().flatten().unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::binlog::Decoder;
 use super::chunk::LogPlace;
 use super::settings::test_settings;
 use super::{Definition, GtidSet, Outcome, Position, Product, Stream};
+use crate::testing::fields;
 
 const NOW: Timestamp = Timestamp(1_000);
 const NOW_FIELDS: &str = ",\"ts_ms\":1,\"ts_us\":1000,\"ts_ns\":1000000}";
@@ -24,22 +25,7 @@ struct Recorded(Vec<Vec<String>>);
 
 impl Recorded {
     fn read(text: &str) -> Self {
-        let field = |field: &str| {
-            let mut chars = field.chars();
-            let mut text = String::new();
-            while let Some(c) = chars.next() {
-                text.push(match c {
-                    '\\' => match chars.next() {
-                        Some('t') => '\t',
-                        Some('n') => '\n',
-                        other => other.unwrap_or('\\'),
-                    },
-                    other => other,
-                });
-            }
-            text
-        };
-        Self(text.lines().map(|line| line.split('\t').map(field).collect()).collect())
+        Self(text.lines().map(fields).collect())
     }
 
     fn lines<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a [String]> {

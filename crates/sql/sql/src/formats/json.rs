@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use ottla_json::compact;
 use serde_json::value::RawValue;
 
 use super::members::{self, is_plain, text_of};
@@ -139,18 +140,6 @@ fn map(raw: &str, key_type: &SqlType, value_type: &SqlType) -> Option<Value> {
         Some((key, value(raw.get(), value_type)?))
     };
     Some(Value::Map(members.iter().map(entry).collect::<Option<_>>()?))
-}
-
-/// Removes the white space between the tokens of a JSON text, without changing the tokens.
-fn compact(json: &str) -> String {
-    let (mut is_text, mut is_escaped) = (false, false);
-    let keep = |character: &char| {
-        let stays = is_text || !character.is_ascii_whitespace();
-        is_text ^= *character == '"' && !is_escaped;
-        is_escaped = is_text && *character == '\\' && !is_escaped;
-        stays
-    };
-    json.chars().filter(keep).collect()
 }
 
 pub(super) fn encode(values: &[Value], columns: &[Column], is_wrapped: bool) -> Option<Vec<u8>> {

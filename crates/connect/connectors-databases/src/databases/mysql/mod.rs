@@ -259,3 +259,9 @@ pub(crate) fn quoted(name: &str) -> String {
 pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
+
+/// The text of a value; empty for NULL.
+pub(crate) fn text(row: &Row, place: usize) -> String {
+    let value = row.get(place).and_then(Option::as_deref).unwrap_or_default();
+    String::from_utf8_lossy(value).into_owned()
+}

@@ -1,7 +1,7 @@
 //! The tables of MySQL's catalogue.
 
 use super::literal::{quoted, text_literal};
-use crate::databases::mysql::{Product, Row};
+use crate::databases::mysql::{Product, Row, text};
 use crate::jdbc::capacity::Capacity;
 use crate::jdbc::dialect::Dialect;
 use crate::jdbc::table::{Column, Table, TableName};
@@ -64,11 +64,6 @@ pub(super) fn read(name: &TableName, [columns, indexes, facts, definition]: [&[R
     table.is_ambiguous = table.unique.len() > 1;
     (table.comment, table.has_triggers) = (first(facts, 0), first(facts, 1) == "1");
     Some(table)
-}
-
-fn text(row: &Row, place: usize) -> String {
-    let value = row.get(place).and_then(Option::as_deref).unwrap_or_default();
-    String::from_utf8_lossy(value).into_owned()
 }
 
 /// `definition` is the table's `CREATE TABLE`, which has a line for each column.

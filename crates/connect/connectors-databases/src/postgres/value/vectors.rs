@@ -13,27 +13,9 @@ use super::default_value::default_value;
 use super::kind::Kind;
 use super::modes::Modes;
 use crate::databases::postgres::Row;
+use crate::testing::fields;
 
 const VECTORS: &str = include_str!("debezium.tsv");
-
-fn fields(line: &str) -> Vec<String> {
-    let unescaped = |field: &str| {
-        let mut chars = field.chars();
-        let mut text = String::new();
-        while let Some(c) = chars.next() {
-            text.push(match c {
-                '\\' => match chars.next() {
-                    Some('t') => '\t',
-                    Some('n') => '\n',
-                    other => other.unwrap_or('\\'),
-                },
-                other => other,
-            });
-        }
-        text
-    };
-    line.split('\t').map(unescaped).collect()
-}
 
 fn vectors(kind: &str) -> impl Iterator<Item = Vec<String>> {
     VECTORS.lines().filter(move |line| line.starts_with(kind)).map(fields)

@@ -59,11 +59,11 @@ pub(super) const EARLIEST_BY_OFFSET: Aggregate = Aggregate {
 };
 
 /// The requested number of values, which is null for a single value, and the values so far.
-fn state(size: Value, kept: Vec<Value>) -> Value {
+pub(super) fn state(size: Value, kept: Vec<Value>) -> Value {
     Value::Struct(vec![size, Value::Array(kept)])
 }
 
-fn parts(state: Value) -> (Value, Vec<Value>) {
+pub(super) fn parts(state: Value) -> (Value, Vec<Value>) {
     match state {
         Value::Struct(mut parts) if parts.len() == 2 => (parts.swap_remove(0), items(parts.swap_remove(0))),
         _ => (Value::Null, Vec::new()),

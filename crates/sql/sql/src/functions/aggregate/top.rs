@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use super::super::{Aggregate, Fault, Match, find};
-use super::items;
+use super::offsets::{parts, state};
 use crate::types::{SqlType, Value};
 
 /// The most values in a group, as in ksqlDB.
@@ -53,21 +53,6 @@ pub(super) fn fit_columns(arguments: &[Option<SqlType>]) -> Option<Match> {
     let fields = types.iter().enumerate().map(|(index, column)| (name(index), column.clone())).collect();
     let result = SqlType::Array(Box::new(SqlType::Struct(fields)));
     Some(Match { parameters: [types, vec![SqlType::Integer]].concat(), result })
-}
-
-/// The requested number of values, and the values so far.
-fn state(size: Value, kept: Vec<Value>) -> Value {
-    Value::Struct(vec![size, Value::Array(kept)])
-}
-
-fn parts(state: Value) -> (Value, Vec<Value>) {
-    match state {
-        Value::Struct(mut parts) if parts.len() == 2 => {
-            let kept = items(parts.swap_remove(1));
-            (parts.swap_remove(0), kept)
-        }
-        _ => (Value::Null, Vec::new()),
-    }
 }
 
 fn limit(size: &Value) -> usize {

@@ -3,14 +3,11 @@
 use md5::{Digest, Md5};
 
 use super::super::{Call, Fault, Function};
+use super::text;
 use crate::types::{Value, base64, from_base64};
 
 fn bytes(value: &Value) -> &[u8] {
     if let Value::Bytes(bytes) = value { bytes } else { &[] }
-}
-
-fn text(value: &Value) -> &str {
-    value.as_text().unwrap_or_default()
 }
 
 fn unknown(encoding: &str) -> Fault {

@@ -25,6 +25,7 @@ pub use self::vectors::numbers_of;
 pub(crate) use self::vectors::{DISTANCE, metric_of, vector_type};
 pub(crate) use self::volatile::system_zone;
 use super::Function;
+use crate::types::Value;
 
 pub(super) const ALL: &[&[Function]] = &[
     chunks::ALL,
@@ -46,3 +47,7 @@ pub(super) const ALL: &[&[Function]] = &[
     vectors::ALL,
     volatile::ALL,
 ];
+
+fn text(value: &Value) -> &str {
+    value.as_text().unwrap_or_default()
+}

@@ -3,15 +3,12 @@
 use ottla_java::regex::{JavaMatch, JavaRegex, JavaRegexError, Replacement, UnknownGroup};
 
 use super::super::{Call, Fault, Function};
+use super::text;
 use crate::size::{TEXT_BYTES_MAX, array_of, array_of_texts, check_row, check_text};
 use crate::types::Value;
 
 /// The parser needs a hundred times the size of a pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
-
-fn text(value: &Value) -> &str {
-    value.as_text().unwrap_or_default()
-}
 
 fn regex(value: &Value) -> Result<JavaRegex, Fault> {
     let pattern = text(value);

@@ -1,12 +1,9 @@
 //! Functions of text.
 
 use super::super::{Call, Fault, Function};
+use super::text;
 use crate::size::{array_of_texts, check_text, joined};
 use crate::types::{SqlType, Value};
-
-fn text(value: &Value) -> &str {
-    value.as_text().unwrap_or_default()
-}
 
 fn whole(value: &Value) -> i64 {
     value.as_whole().unwrap_or_default()
