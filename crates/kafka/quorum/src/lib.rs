@@ -78,7 +78,9 @@ pub enum MetadataFailure {
     OtherCluster(String),
     #[error(
         "the quorum has another history than this node: {0}. Controllers that had lost their metadata have elected a leader. \
-         This node keeps its data, which may be the last copy: save the directories of all nodes first. To keep this node's \
+         This node keeps its data, which may be the last copy: save the directories of all nodes first. If all nodes were \
+         restored from volume snapshots and this node's is a moment newer, delete its __cluster_metadata-0/last-committed and \
+         start it again: it gives up the metadata changes of that moment. Otherwise, to keep this node's \
          history, stop all nodes, empty and format those of the other history, and start all without \
          ottla.quorum.absent.voters; that needs a controller with this history. To give it up, empty this node's directories \
          and run `ottla join`"

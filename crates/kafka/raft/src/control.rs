@@ -7,8 +7,8 @@ use ottla_record::{
 };
 use ottla_wire::control::{ControlRecord, ControlRecordType};
 
-/// Maximum size of decompressed control records. No release writes compressed ones.
-const UNCOMPRESSED_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of the decompressed records of a batch. No release writes compressed ones.
+pub(crate) const UNCOMPRESSED_BYTES_MAX: usize = 1 << 20;
 
 /// Offset, epoch and time of a batch.
 #[derive(Debug, Clone, Copy)]

@@ -11,7 +11,7 @@
 //! `raft/comparison.rs` stops one whose leader lacks committed records.
 //!
 //! The crate never does IO, reads no clock, and has no randomness except from its seed. It does not interpret metadata
-//! records; of the log it reads only control records, which contain the voters and `kraft.version`.
+//! records, except to recognise a `NoOpRecord`; it reads control records, which contain the voters and `kraft.version`.
 //!
 //! Start at [`Raft`]; `raft/` has one file for each kind of request. The simulator `judges/sim/src/cluster` tests the
 //! crate: it runs several replicas with crashes, lost messages and cut links, and `cargo xtask sim cluster` starts it.

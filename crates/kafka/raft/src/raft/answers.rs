@@ -125,9 +125,10 @@ impl Raft {
             (None, _) => Endpoints::default(),
         };
         if reported.error == ErrorCode::UnknownLeaderEpoch && self.leader_id() == Some(node) {
-            // The leader has forgotten its epoch, so it has lost its disk.
+            // The leader has forgotten its epoch, so its disk was lost or restored.
             self.compare_again();
-            if leader_id == Some(node) {
+            // A restored leader names itself too, though it has resigned. Other voters can elect a successor.
+            if leader_id == Some(node) && self.voters().len() == 1 {
                 self.report_repeated_epoch(node, reported.epoch);
             }
             return Some(self.unexpected(node, reported.error));

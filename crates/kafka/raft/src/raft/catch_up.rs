@@ -43,8 +43,10 @@ impl Raft {
     pub(super) fn begin_catch_up(&mut self) {
         let is_unfinished = self.persisted.is_some_and(|election| election.is_catching_up);
         let may_lack_records = is_unfinished || self.log.end_offset() == Offset(0);
-        // A part of the log does not prove it: its later records may add voters.
-        let is_alone = self.is_only_voter() && !self.quorum.has_logged_voters();
+        // A part of the log does not prove it: its later records may add voters. But a leader had all of them, and Apache
+        // Kafka or an older release, under which this node may have led, leaves `is_catching_up` as it is.
+        let has_led = self.persisted.is_some_and(|election| election.leader_id == Some(self.options.node_id));
+        let is_alone = self.is_only_voter() && (has_led || !self.quorum.has_logged_voters());
         self.catch_up = (self.options.is_controller && may_lack_records && !is_alone).then(CatchUp::default);
     }
 
@@ -114,11 +116,20 @@ impl Raft {
 
     pub(super) fn warn_of_awaited_voters(&mut self, now: Timestamp) {
         let voters: Vec<String> = self.awaited_voters().iter().map(i32::to_string).collect();
+        let is_only_voter = self.is_only_voter();
         if let Some(catch_up) = &mut self.catch_up
-            && !voters.is_empty()
+            && (is_only_voter || !voters.is_empty())
             && catch_up.warned_at.is_none_or(|at| now - at >= WARNING_INTERVAL_MS)
         {
             catch_up.warned_at = Some(now);
+            if is_only_voter {
+                tracing::warn!(
+                    "this controller has not finished copying the metadata log, whose rest may add voters, so it does not \
+                     elect itself: start the other controllers. If it is the only voter, stop it, delete \
+                     __cluster_metadata-0/catching-up and start it again"
+                );
+                return;
+            }
             tracing::warn!(
                 voters = voters.join(","),
                 "this controller began with an empty metadata log, so it waits for these voters, which may have metadata that \

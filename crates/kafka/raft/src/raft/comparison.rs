@@ -3,11 +3,14 @@
 //! Offsets and epochs do not show that, since a cluster that is founded again uses the same ones. So before a follower takes
 //! anything from a leader, it fetches the last batch that it knows to be committed, and compares the checksums.
 
-use ottla_record::{Batch, Batches, LeaderEpoch, Offset};
+use bytes::Bytes;
+use ottla_record::{Batch, Batches, Decompressor, LeaderEpoch, Offset};
 use ottla_wire::api::fetch::{FetchRequest, PartitionData};
+use ottla_wire::metadata::MetadataRecord;
 use thiserror::Error;
 
 use super::Raft;
+use crate::control::UNCOMPRESSED_BYTES_MAX;
 use crate::message::Output;
 use crate::state::State;
 
@@ -28,6 +31,18 @@ impl BatchId {
     }
 }
 
+/// Whether the batch has more than `NoOpRecord`s. An idle leader keeps appending those, so volume snapshots of the nodes differ
+/// by a few. A leader change counts: if its epoch were used again, no fetch would show where the logs diverge.
+pub(super) fn is_history(batch: &Batch<'_>) -> bool {
+    let is_no_op = |value: &[u8]| {
+        matches!(MetadataRecord::decode(Bytes::copy_from_slice(value)), Ok((MetadataRecord::NoOp(_), _)))
+    };
+    let mut decompressor = Decompressor::with_limit(UNCOMPRESSED_BYTES_MAX);
+    let Ok(mut records) = batch.records(&mut decompressor) else { return true };
+    batch.attributes.is_control()
+        || !records.all(|record| record.is_ok_and(|record| record.value.is_some_and(is_no_op)))
+}
+
 /// The proof that a leader has another history than this replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[expect(missing_docs, reason = "the message says it")]
@@ -39,8 +54,8 @@ pub enum OtherHistory {
 }
 
 impl Raft {
-    /// The newest batch that is known to be committed. Store it after [`Output::Committed`], for [`Raft::new`]. It needs no
-    /// sync: an older one only protects fewer records.
+    /// The newest batch that is known to be committed and has more than `NoOpRecord`s. Store it after [`Output::Committed`],
+    /// for [`Raft::new`]. It needs no sync: an older one only protects fewer records.
     pub fn last_committed(&self) -> Option<BatchId> {
         self.last_committed
     }

@@ -60,7 +60,7 @@ pub struct Raft {
     /// The last high watermark in an [`Output::Committed`].
     committed: Option<Offset>,
     last_committed: Option<BatchId>,
-    /// The batches that this process has appended after `last_committed`.
+    /// The batches that this process has appended after `last_committed`, except those of `NoOpRecord`s.
     uncommitted: VecDeque<BatchId>,
     /// The batch that the last fetch asked for, if that was a comparison. One fetch is in flight at a time.
     comparing: Option<BatchId>,
@@ -410,7 +410,9 @@ impl Raft {
     /// Updates the state after a batch was appended.
     fn appended(&mut self, batch: &Batch<'_>) {
         self.log.append(batch.partition_leader_epoch, batch.last_offset() + 1);
-        self.uncommitted.push_back(BatchId::of(batch));
+        if comparison::is_history(batch) {
+            self.uncommitted.push_back(BatchId::of(batch));
+        }
         for (offset, record) in &control_records(batch) {
             self.quorum.replay(*offset, record);
         }

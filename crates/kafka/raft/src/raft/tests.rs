@@ -1,9 +1,13 @@
 //! Tests of node 2, one of three static voters, after some of them have lost their disks.
 
+use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord};
 use ottla_wire::Uuid;
 use ottla_wire::api::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use ottla_wire::control::ControlRecord;
 use ottla_wire::control::leader_change::LeaderChangeMessage;
+use ottla_wire::metadata::MetadataRecord;
+use ottla_wire::metadata::no_op::NoOpRecord;
+use ottla_wire::metadata::topic::TopicRecord;
 
 use super::*;
 use crate::{BatchPlace, Timeouts, VoterNode, append_control};
@@ -173,4 +177,65 @@ fn second_leader_of_an_epoch_stops_only_a_node_without_a_working_one() {
         raft.follow(NOW, Some(3), LeaderEpoch(5), endpoints());
         assert_eq!(stops(&mut raft), expected);
     }
+}
+
+#[test]
+fn follower_begins_an_election_when_its_leader_returns_with_an_older_epoch() {
+    let mut raft = restart(synced(follower(1)));
+    raft.become_follower(NOW, LeaderEpoch(7), 1, endpoints());
+    raft.advance(NOW);
+    let error_code = ErrorCode::UnknownLeaderEpoch.number();
+    answer(&mut raft, PartitionData { error_code, ..PartitionData::default() });
+    assert!(!stops(&mut raft));
+    raft.handle_timeout(raft.fetch_timeout(NOW));
+    assert_eq!(raft.state_name(), StateName::Prospective);
+}
+
+/// A restarted voter that knew a second batch, with this record, to be committed.
+fn restored_with(record: &MetadataRecord) -> Raft {
+    let (mut value, mut batch) = (bytes::BytesMut::new(), Vec::new());
+    record.encode(0, &mut value).unwrap();
+    let mut builder = BatchBuilder::new(BatchSettings {
+        base_offset: Offset(1),
+        partition_leader_epoch: LeaderEpoch(5),
+        ..BatchSettings::default()
+    });
+    builder.append(&NewRecord { timestamp: NOW, value: Some(&value), ..NewRecord::default() }).unwrap();
+    builder.build_into(&mut Compressor::new(), &mut batch).unwrap();
+    let mut raft = synced(follower(1));
+    answer(&mut raft, PartitionData { records: Some(batch.into()), high_watermark: 2, ..Default::default() });
+    raft.handle_flushed(NOW, 0, Offset(2));
+    restart(raft)
+}
+
+#[test]
+fn restored_follower_gives_up_only_no_op_records() {
+    let raft = restored_with(&TopicRecord::default().into());
+    assert_eq!(raft.batch_to_compare().unwrap().base_offset, Offset(1));
+
+    let mut raft = restored_with(&NoOpRecord::default().into());
+    assert_eq!(raft.batch_to_compare().unwrap().base_offset, Offset(0));
+    answer(&mut raft, first_batch(NOW, 1));
+    let mut shorter = PartitionData::default();
+    (shorter.diverging_epoch.epoch, shorter.diverging_epoch.end_offset) = (5, 1);
+    answer(&mut raft, shorter);
+    assert!(!stops(&mut raft));
+    assert_eq!(raft.log.end_offset(), Offset(1));
+
+    let mut raft = restored_with(&NoOpRecord::default().into());
+    answer(&mut raft, first_batch(Timestamp(1), 1));
+    assert!(stops(&mut raft), "the cluster was founded again");
+}
+
+#[test]
+fn only_voter_that_was_catching_up_leads_if_it_has_led_since() {
+    let restarted_after = |leader| {
+        let mut raft = synced(follower(2));
+        let voters = raft.voters().without(1).without(3).to_record();
+        raft.quorum.replay(Offset(0), &ControlRecord::KraftVoters(voters));
+        raft.persisted.as_mut().unwrap().leader_id = Some(leader);
+        restart(raft)
+    };
+    assert!(restarted_after(2).is_leader());
+    assert!(!restarted_after(1).is_leader(), "the rest of the log may add voters");
 }
