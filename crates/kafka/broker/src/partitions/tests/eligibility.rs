@@ -81,6 +81,17 @@ fn last_leader_without_log_must_not_lead_while_another_is_eligible() {
 }
 
 #[test]
+fn last_in_sync_replica_without_log_must_not_lead_after_a_restart() {
+    let partition = leaderless(&[NODE, 2], &[NODE]);
+    let rig = Rig::new();
+    publish(&rig, &mut MetadataLoader::new(), vec![topic_record(), partition.clone().into()]);
+    let reported = PartitionRecord { directories: vec![Uuid::LOST_DIRECTORY, GONE], ..partition };
+    let again = rig.restarted();
+    publish(&again, &mut MetadataLoader::new(), vec![topic_record(), reported.into()]);
+    assert_eq!(again.partition(0).directory_to_tell(), Uuid::LOST_DIRECTORY);
+}
+
+#[test]
 fn empty_follower_stands_for_unclean_election_only_if_all_are_empty() {
     let rig = Rig::new();
     let mut loader = MetadataLoader::new();
