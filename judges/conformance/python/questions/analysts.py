@@ -33,7 +33,16 @@ def compare(node, postgres, title, statements):
             refusal(ours, question)
             return
         assert right.rows or title.startswith("nothing:"), "PostgreSQL has no rows for it, so it tests little"
-        assert_equal(ask(ours, question), right, fixes_order(question))
+        verdict = assert_different if title.startswith("differs:") else assert_equal
+        verdict(ask(ours, question), right, fixes_order(question))
+
+
+def assert_different(given, right, is_ordered):
+    try:
+        assert_equal(given, right, is_ordered)
+    except AssertionError:
+        return
+    raise AssertionError('the answers agree now: remove the mark "differs:"')
 
 
 def run():

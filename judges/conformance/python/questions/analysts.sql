@@ -1,5 +1,6 @@
 /* Questions over the tables of shop.py. A comment line is the title of the statements below it. Each outermost ORDER BY leaves no ties.
-   "refused:" marks what the engine lacks. It must be an error, and the mark must go once it is answered. */
+   "refused:" marks what the engine lacks. It must be an error, and the mark must go once it is answered.
+   "differs:" marks an answer that is not PostgreSQL's. The mark must go once they agree. */
 
 -- a first look at JSON records
 select * from orders order by id limit 25;
@@ -442,6 +443,9 @@ select id from orders where (quantity, id) > (12, 100) and id < '500' order by q
 -- the first rows of a sorted subquery, as tools wrap a question
 select * from (select id, total from orders order by total desc, id) as question limit 5;
 
+-- differs: a list from a sorted subquery
+with largest as (select id from orders where id < 30 order by total desc, id) select array_agg(id) from largest;
+
 -- a sorted list from a subquery
 with largest as (select id, total from orders where id < 30 order by total desc, id) select array_agg(id order by total desc, id) from largest;
 
@@ -458,7 +462,10 @@ select id, due + interval '12 hours' as noon, date_trunc('month', due) as month 
 -- halves of fractions round to even numbers
 select quantity, round(quantity / 2::float) from orders group by 1 order by 1;
 
--- fractions as exact numbers in text
+-- differs: fractions as exact numbers in text
+select id, total::numeric || ' EUR' as label, (shipping ->> 'fee')::numeric::text as fee from orders order by id limit 30;
+
+-- fractions with a given scale in text
 select id, total::numeric(12, 2) || ' EUR' as label, (shipping ->> 'fee')::numeric(6, 2)::text as fee from orders order by id limit 30;
 
 -- names of casts, and a column twice
