@@ -374,8 +374,12 @@ impl<'a, 'b> Play<'a, 'b> {
     ) -> anyhow::Result<[Answer; 2]> {
         let end = Instant::now() + UNTIL;
         let version = self.version(api)?;
+        let mut samples = None;
         loop {
             self.send_at(api, version, body.clone())?;
+            // Repeats are no samples: their number depends on timing, and a seed must always give the same random requests.
+            let count = *samples.get_or_insert(self.stage.samples.len());
+            self.stage.samples.truncate(count);
             let (asked, received) = self.take()?;
             let answers =
                 received.each_ref().map(|received| Answer::read(received, api, version, asked.correlation));
