@@ -9,7 +9,7 @@ use anyhow::{Context, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_rival::files::renew;
-use ottla_rival::{Server, ports, run};
+use ottla_rival::{Server, install, ports};
 use serde_json::{Value, json};
 
 use crate::http;
@@ -175,13 +175,7 @@ impl Drop for Browser {
 }
 
 fn install() -> anyhow::Result<()> {
-    if Command::new("chromedriver").arg("--version").output().is_ok_and(|output| output.status.success()) {
-        return Ok(());
-    }
-    eprintln!("installing Chromium");
-    run(Command::new("apt-get").args(["-qq", "update"]))?;
-    run(Command::new("apt-get")
-        .args(["-qq", "install", "-y", "--no-install-recommends"])
-        .args(PACKAGES)
-        .env("DEBIAN_FRONTEND", "noninteractive"))
+    let works =
+        || Command::new("chromedriver").arg("--version").output().is_ok_and(|output| output.status.success());
+    install::packages_unless(works, &PACKAGES)
 }

@@ -1,8 +1,9 @@
 //! Runs other projects' clients and Kafka's own tools against a new node on this machine.
 //!
-//! All tests are in one table, [`SCENARIOS`], with one file each. A scenario must pass on Apache Kafka 4.3.1 first
-//! (`--against kafka`): if it fails there, it is wrong. A [`TestBed`] has the clients, installed from their registries.
-//! They connect to a [`Node`](ottla_rival::Node), and a [`Report`] collects the results of the checks. Anything missing
+//! All tests are in one table, [`SCENARIOS`](scenarios::SCENARIOS), with one file each, and run as [jobs].
+//! A scenario must pass on Apache Kafka 4.3.1 first
+//! (`--against kafka`): if it fails there, it is wrong. A [`TestBed`](test_bed::TestBed) has the clients, installed from their registries.
+//! They connect to a [`Node`](ottla_rival::Node), and a [`Report`](report::Report) collects the results of the checks. Anything missing
 //! on the machine is a failure, never a reason to skip a test.
 //!
 //! Some scenarios are [suites]: other projects' tests of their own clients, or of Apache Kafka itself. They come from
@@ -15,37 +16,50 @@ mod clients;
 mod forwarder;
 mod gaps;
 mod http;
+mod jobs;
 mod load;
 mod random;
 mod raw;
 mod registry;
 mod report;
 mod scenarios;
+mod schedule;
 mod sql_server;
 mod suites;
+mod summary;
 mod test_bed;
 mod toolbox;
 mod transcript;
 
-use std::path::PathBuf;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{self, PathBuf};
 use std::process::ExitCode;
+use std::time::Instant;
 
 use anyhow::ensure;
 use clap::Parser;
-use ottla_rival::{Product, Release, files, process};
-use report::Report;
-use scenarios::{SCENARIOS, SLOW};
-use test_bed::TestBed;
-
-/// With less free disk, scenarios would fail or hang for causes that mislead.
-const FREE_MIB_MIN: u64 = 500;
+use ottla_rival::{Product, Release, process, usage};
+use schedule::{Entry, Selection};
 
 /// Runs real clients against a real node.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask conformance")]
 struct Options {
-    /// The scenarios to run; all by default
-    scenarios: Vec<String>,
+    #[command(flatten)]
+    selection: Selection,
+    /// Run this many scenarios at once, each in namespaces of its own, and print only the output of those that fail
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    jobs: Option<u16>,
+    /// Kill a scenario after this time; by default 8 hours, or 20 minutes with --quick
+    #[arg(long, value_name = "SECONDS", requires = "jobs")]
+    limit: Option<u64>,
+    /// Only install the clients that the scenarios share
+    #[arg(long)]
+    prepare: bool,
+    /// The scenario of this child process
+    #[arg(long, hide = true)]
+    child: Option<String>,
     /// The product to test
     #[arg(long, value_name = "kafka|ottla", default_value = "ottla")]
     against: Product,
@@ -67,13 +81,13 @@ struct Options {
     /// How many rounds of kills the scenario `tiered-faults` has
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     rounds: Option<u64>,
-    /// Run the tests of suites as well that are listed as failing, to find those that pass
+    /// Run the tests of suites as well that are listed as absent or untried, to find those that pass
     #[arg(long)]
     absent: bool,
     /// A checkout of Karapace, for its tests of REST proxies
     #[arg(long, value_name = "DIR")]
     karapace: Option<PathBuf>,
-    /// Only list the scenarios
+    /// Only list the scenarios, and when each runs
     #[arg(long)]
     list: bool,
     /// Record the output of Apache Kafka's tools instead of comparing it with the transcripts
@@ -91,37 +105,47 @@ struct Options {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    let options = Options::parse();
-    if options.list {
-        SCENARIOS.iter().for_each(|scenario| println!("{:<12} {}", scenario.name, scenario.about));
+    let mut options = Options::parse();
+    options.work = path::absolute(&options.work)?;
+    if let Some(name) = &options.child {
+        jobs::run_as_child(&options, schedule::find(name)?)?;
         return Ok(ExitCode::SUCCESS);
     }
-    for name in &options.scenarios {
-        ensure!(
-            SCENARIOS.iter().any(|scenario| scenario.name == name),
-            "no scenario is called {name}; see --list"
-        );
+    let entries = options.selection.entries()?;
+    if options.list {
+        for Entry { scenario, when, .. } in entries {
+            println!("{:<15} {:<24} {}", scenario.name, when.label(), scenario.about);
+        }
+    } else if options.prepare {
+        test_bed::install(&options, &entries)?;
+    } else if !run(&options, &entries)? {
+        return Ok(ExitCode::FAILURE);
     }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns whether the scenarios have passed.
+fn run(options: &Options, entries: &[&Entry]) -> anyhow::Result<bool> {
+    let is_ottla = options.against == Product::Ottla;
+    ensure!(!(options.record && is_ottla), "only Apache Kafka's own words are written down");
+    ensure!(!is_ottla || options.ottla.exists(), "there is no binary {}", options.ottla.display());
     ensure!(
-        !options.record || options.against == Product::Kafka,
-        "only Apache Kafka's own words are written down"
+        options.jobs.is_none() || fs::metadata("/proc/self")?.uid() == 0,
+        "--jobs needs root, to create namespaces"
     );
 
-    let bed = TestBed::prepare(&options)?;
-    let mut report = Report::default();
-    for scenario in SCENARIOS {
-        let is_default = !(options.quick && SLOW.contains(&scenario.name));
-        let is_wanted_unnamed = options.scenarios.is_empty() && is_default;
-        if is_wanted_unnamed || options.scenarios.iter().any(|name| name == scenario.name) {
-            let free = files::free_mib(bed.work())?;
-            ensure!(
-                free >= FREE_MIB_MIN,
-                "the disk of {} is nearly full: {free} MiB are free",
-                bed.work().display()
-            );
-            report.scenario(scenario, &bed);
-        }
-    }
-    report.print();
-    Ok(if report.all_hold() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let start = Instant::now();
+    let cpu_seconds = || usage::cpu_seconds_with_children(std::process::id());
+    let _lock = test_bed::install(options, entries)?;
+    let (install_wall, install_cpu) = (start.elapsed().as_secs(), cpu_seconds()?);
+    let mut rows = jobs::run_all(options, entries)?;
+    summary::print(&mut rows);
+    println!("shared installs: {install_wall} s, {install_cpu:.0} CPU s");
+    println!("in all: {} s, {:.0} CPU s", start.elapsed().as_secs(), cpu_seconds()?);
+
+    // A scenario that was asked for must run, unless --against or --test leaves it no check.
+    let must_all_run = !options.selection.is_all() && is_ottla && options.test.is_none();
+    let ran = rows.iter().filter(|row| row.summary.has_run()).count();
+    let ran_min = if must_all_run { rows.len() } else { 1 };
+    Ok(ran >= ran_min && rows.iter().all(|row| row.summary.failed == 0))
 }

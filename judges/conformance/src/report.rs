@@ -7,22 +7,23 @@ use ottla_rival::Product;
 
 use crate::gaps;
 use crate::scenarios::Scenario;
+use crate::summary::Summary;
 use crate::test_bed::TestBed;
 
-/// The results so far.
+/// The results of a scenario so far.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     scenario: &'static str,
     /// Whether expected failures of Ottla are allowed.
     has_gaps: bool,
     lines: Vec<Line>,
+    /// The reason why no check has run.
+    obstacle: Option<&'static str>,
 }
 
 #[derive(Debug)]
 struct Line {
-    scenario: &'static str,
     what: String,
-    took: Duration,
     outcome: Outcome,
 }
 
@@ -69,7 +70,7 @@ impl Report {
     pub(crate) fn at_once<P: Sync>(&mut self, parts: &[P], run: impl Fn(&P, &mut Self) + Sync) {
         let (scenario, has_gaps) = (self.scenario, self.has_gaps);
         let lines_of = |part| {
-            let mut report = Self { scenario, has_gaps, lines: Vec::new() };
+            let mut report = Self { scenario, has_gaps, ..Self::default() };
             run(part, &mut report);
             report.lines
         };
@@ -122,36 +123,33 @@ impl Report {
             eprintln!("      {}", words.replace('\n', "\n      "));
         }
         let holds = outcome == Outcome::Holds;
-        self.lines.push(Line { scenario: self.scenario, what: what.to_owned(), took, outcome });
+        self.lines.push(Line { what: what.to_owned(), outcome });
         holds
     }
 
-    pub(crate) fn all_hold(&self) -> bool {
-        !self.lines.is_empty() && self.lines.iter().all(|line| line.outcome != Outcome::Fails)
+    /// Notes why the scenario runs no check.
+    pub(crate) fn not_run(&mut self, reason: &'static str) {
+        self.obstacle = Some(reason);
     }
 
-    /// Prints a line for each scenario, and one for each check that did not pass.
-    pub(crate) fn print(&self) {
-        println!("{:<12} {:>5} {:>5} {:>5} {:>8}", "scenario", "hold", "gaps", "fail", "seconds");
-        for lines in self.lines.chunk_by(|a, b| a.scenario == b.scenario) {
-            let count =
-                |wanted: fn(&Outcome) -> bool| lines.iter().filter(|line| wanted(&line.outcome)).count();
-            println!(
-                "{:<12} {:>5} {:>5} {:>5} {:>8.1}",
-                lines[0].scenario,
-                count(|outcome| matches!(outcome, Outcome::Holds | Outcome::News(_))),
-                count(|outcome| matches!(outcome, Outcome::Gap(_))),
-                count(|outcome| *outcome == Outcome::Fails),
-                lines.iter().map(|line| line.took).sum::<Duration>().as_secs_f64()
-            );
+    pub(crate) fn summary(&self) -> Summary {
+        let mut summary = Summary::default();
+        for Line { what, outcome } in &self.lines {
+            let (count, remark) = match outcome {
+                Outcome::Holds => (&mut summary.passed, None),
+                Outcome::News(missing) => {
+                    (&mut summary.passed, Some(format!("news: {what} holds, though: {missing}")))
+                }
+                Outcome::Gap(missing) => (&mut summary.gaps, Some(format!("gap: {what}: {missing}"))),
+                Outcome::Fails => (&mut summary.failed, Some(format!("failed: {what}"))),
+            };
+            *count += 1;
+            summary.remarks.extend(remark);
         }
-        for Line { scenario, what, outcome, .. } in &self.lines {
-            match outcome {
-                Outcome::Holds => {}
-                Outcome::Gap(missing) => println!("gap: {scenario}: {what}: {missing}"),
-                Outcome::News(missing) => println!("news: {scenario}: {what} holds, though: {missing}"),
-                Outcome::Fails => println!("failed: {scenario}: {what}"),
-            }
+        if !summary.has_run() {
+            let reason = self.obstacle.unwrap_or("it has no check for these options");
+            summary.remarks.push(format!("not run: {reason}"));
         }
+        summary
     }
 }

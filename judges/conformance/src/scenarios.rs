@@ -54,35 +54,14 @@ mod volumes;
 mod webhooks;
 
 use crate::report::Report;
+use crate::schedule::Entry;
+use crate::schedule::Need::{self, Java, KafkaJs, Kcat, Network, Python};
+use crate::schedule::When::{self, Changed, Full, Gate, Long};
+use crate::schedule::Wing::{
+    Base, Cli, Connect, Data, Kafka, Node, Operations, Packaging, Protocol, Services, Sql,
+};
 use crate::suites;
 use crate::test_bed::TestBed;
-
-/// The scenarios that use neither Kafka's jars nor the common clients, so that these are not downloaded for them.
-pub(crate) const WITHOUT_CLIENTS: &[&str] = &[
-    cloud_sources::SCENARIO.name,
-    copy::SCENARIO.name,
-    copy::warehouses::SCENARIO.name,
-    embeddings::SCENARIO.name,
-    features::SCENARIO.name,
-    forget::SCENARIO.name,
-    forget::copies::SCENARIO.name,
-    iceberg::SCENARIO.name,
-    mcp::SCENARIO.name,
-    questions::SCENARIO.name,
-    residency::SCENARIO.name,
-    vector_sinks::SCENARIO.name,
-];
-
-/// Those of them that start Apache Kafka without `--quick`.
-pub(crate) const WITH_JARS_IF_LONG: &[&str] = &[forget::SCENARIO.name, forget::copies::SCENARIO.name];
-
-/// The scenarios that need Python alone.
-pub(crate) const WITH_PYTHON_ALONE: &[&str] =
-    &[platform::SCENARIO.name, operating::JOINING.name, operating::KUBERNETES.name, mongodb::SCENARIO.name];
-
-/// The scenarios whose quick form is still too slow for CI. With `--quick` they run only if they are named.
-pub(crate) const SLOW: &[&str] =
-    &[tiered::FAULTS.name, console::LARGE.name, forget::copies::SCENARIO.name, vector_sinks::SCENARIO.name];
 
 /// A scenario.
 pub(crate) struct Scenario {
@@ -96,79 +75,85 @@ pub(crate) struct Scenario {
     pub(crate) run: fn(&TestBed, &mut Report) -> anyhow::Result<()>,
 }
 
-/// All scenarios, in the order in which they run.
-pub(crate) const SCENARIOS: &[Scenario] = &[
-    seeds::SCENARIO,
-    tools::APACHE,
-    tools::OWN,
-    programs::KAFKA_PYTHON,
-    programs::CONFLUENT,
-    programs::AIOKAFKA,
-    programs::KAFKAJS,
-    recipes::SCENARIO,
-    schemas::SCENARIO,
-    registries::SCENARIO,
-    webhooks::SCENARIO,
-    mqtt::SCENARIO,
-    rest::SCENARIO,
-    kcat::SCENARIO,
-    verifiable::SCENARIO,
-    groups::SCENARIO,
-    sharing::SCENARIO,
-    hostile::SCENARIO,
-    limits::SCENARIO,
-    security::SCENARIO,
-    platform::SCENARIO,
-    segments::SCENARIO,
-    container::SCENARIO,
-    operating::JOINING,
-    operating::KUBERNETES,
-    directory::SCENARIO,
-    crash::SCENARIO,
-    failover::SCENARIO,
-    failover::MIXED,
-    replacement::SCENARIO,
-    mirroring::SCENARIO,
-    backup::SCENARIO,
-    forget::SCENARIO,
-    forget::copies::SCENARIO,
-    moves::SCENARIO,
-    balancing::SCENARIO,
-    residency::SCENARIO,
-    volumes::SCENARIO,
-    tiered::SCENARIO,
-    tiered::FAULTS,
-    tiered::AIVEN,
-    transactions::SCENARIO,
-    streams::SCENARIO,
-    sql::SCENARIO,
-    contracts::SCENARIO,
-    embeddings::SCENARIO,
-    questions::SCENARIO,
-    console::SCENARIO,
-    console::LARGE,
-    console::RIGHTS,
-    mcp::SCENARIO,
-    connect::FILES,
-    connect::CHANGES,
-    connect::MIRROR,
-    connectors::SCENARIO,
-    copy::SCENARIO,
-    copy::warehouses::SCENARIO,
-    iceberg::SCENARIO,
-    features::SCENARIO,
-    events::SCENARIO,
-    mongodb::SCENARIO,
-    cloud_sources::SCENARIO,
-    vector_sinks::SCENARIO,
-    engines::FLINK,
-    engines::SPARK,
-    compaction::SCENARIO,
-    flights::SCENARIO,
-    suites::KAFKA_PYTHON,
-    suites::KARAPACE,
-    suites::FRANZ_GO,
-    suites::RSKAFKA,
-    suites::RDKAFKA,
-    suites::JAVA,
+/// All scenarios, each with when it runs, what it needs, and its seconds. A check of the gate must also pass on a busy machine.
+pub(crate) const SCENARIOS: &[Entry] = &[
+    entry(seeds::SCENARIO, Gate, &[Java, Python], 10),
+    entry(tools::APACHE, Gate, &[Java], 50),
+    entry(tools::OWN, Gate, &[], 30),
+    entry(programs::KAFKA_PYTHON, Gate, &[Python], 40),
+    entry(programs::CONFLUENT, Gate, &[Python], 30),
+    entry(programs::AIOKAFKA, Gate, &[Python], 20),
+    entry(programs::KAFKAJS, Gate, &[KafkaJs], 20),
+    entry(kcat::SCENARIO, Gate, &[Kcat], 5),
+    entry(groups::SCENARIO, Gate, &[Java, Python, Kcat], 60),
+    entry(security::SCENARIO, Gate, &[Java, Python], 30),
+    entry(hostile::SCENARIO, Gate, &[], 20),
+    entry(segments::SCENARIO, Gate, &[Java], 20),
+    entry(directory::SCENARIO, Gate, &[Java], 70),
+    entry(crash::SCENARIO, Gate, &[Java], 20),
+    entry(failover::SCENARIO, Gate, &[Java, Python], 50),
+    entry(platform::SCENARIO, Gate, &[Python], 140),
+    entry(sql::SCENARIO, Gate, &[Java, Kcat], 60),
+    entry(questions::SCENARIO, Gate, &[], 120),
+    entry(connectors::SCENARIO, Gate, &[Kcat], 30),
+    entry(registries::SCENARIO, Gate, &[], 10),
+    entry(mqtt::SCENARIO, Gate, &[Python, Kcat], 20),
+    entry(rest::SCENARIO, Gate, &[], 20),
+    entry(residency::SCENARIO, Gate, &[], 20),
+    entry(forget::SCENARIO, Gate, &[Java], 30),
+    entry(console::TYPES, Gate, &[], 5),
+    entry(suites::JAVA, Changed(&[Protocol, Kafka]), &[], 90),
+    entry(transactions::SCENARIO, Changed(&[Protocol, Kafka]), &[Java, Python, Kcat], 30),
+    entry(verifiable::SCENARIO, Changed(&[Protocol, Kafka]), &[Java], 30),
+    entry(suites::KAFKA_PYTHON, Changed(&[Protocol, Kafka]), &[], 60),
+    entry(flights::SCENARIO, Changed(&[Protocol]), &[Java, Python, Kcat], 40),
+    entry(sharing::SCENARIO, Changed(&[Protocol, Kafka]), &[Java, Kcat], 60),
+    entry(limits::SCENARIO, Changed(&[Kafka]), &[], 10),
+    entry(failover::MIXED, Changed(&[Protocol, Kafka]), &[Java, Python], 60),
+    entry(compaction::SCENARIO, Changed(&[Kafka]), &[Java], 30),
+    entry(moves::SCENARIO, Changed(&[Kafka]), &[Java], 30),
+    entry(volumes::SCENARIO, Changed(&[Base, Kafka]), &[Java, Kcat], 30),
+    entry(tiered::SCENARIO, Changed(&[Base, Kafka]), &[Java], 90),
+    entry(mirroring::SCENARIO, Changed(&[Operations]), &[Java, Python, Kcat], 120),
+    entry(backup::SCENARIO, Changed(&[Base, Operations]), &[Java, Python], 90),
+    entry(balancing::SCENARIO, Changed(&[Operations, Cli]), &[Java, Python], 60),
+    entry(schemas::SCENARIO, Changed(&[Data, Services]), &[Python, KafkaJs], 90),
+    entry(contracts::SCENARIO, Changed(&[Data]), &[Java, Python], 60),
+    entry(connect::FILES, Changed(&[Connect]), &[], 60),
+    entry(copy::SCENARIO, Changed(&[Connect]), &[], 120),
+    entry(copy::warehouses::SCENARIO, Changed(&[Connect]), &[], 240),
+    entry(iceberg::SCENARIO, Changed(&[Data, Connect]), &[], 180),
+    entry(mongodb::SCENARIO, Changed(&[Connect]), &[Python], 120),
+    entry(cloud_sources::SCENARIO, Changed(&[Connect]), &[], 90),
+    entry(questions::HEAVY, Changed(&[Sql]), &[], 90),
+    entry(embeddings::SCENARIO, Changed(&[Sql]), &[Network], 60),
+    entry(features::SCENARIO, Changed(&[Sql]), &[], 90),
+    entry(webhooks::SCENARIO, Changed(&[Services]), &[Python, Kcat], 60),
+    entry(console::SCENARIO, Changed(&[Services]), &[Kcat], 180),
+    entry(console::RIGHTS, Changed(&[Services]), &[Kcat], 60),
+    entry(mcp::SCENARIO, Changed(&[Services]), &[], 90),
+    entry(recipes::SCENARIO, Changed(&[Node, Cli]), &[KafkaJs], 60),
+    entry(operating::JOINING, Changed(&[Node, Cli]), &[Python], 90),
+    entry(container::SCENARIO, Changed(&[Node, Packaging]), &[Kcat], 30),
+    entry(operating::KUBERNETES, Changed(&[Node, Packaging]), &[Python], 120),
+    entry(tiered::FAULTS, Long, &[Java], 300),
+    entry(tiered::AIVEN, Long, &[Java], 300),
+    entry(console::LARGE, Long, &[Kcat], 300),
+    entry(forget::copies::SCENARIO, Long, &[Java], 300),
+    entry(vector_sinks::SCENARIO, Long, &[], 300),
+    entry(replacement::SCENARIO, Full, &[Java, Python], 900),
+    entry(streams::SCENARIO, Full, &[Java], 600),
+    entry(connect::CHANGES, Full, &[Kcat], 600),
+    entry(connect::MIRROR, Full, &[Java, Kcat], 300),
+    entry(events::SCENARIO, Full, &[Kcat], 1200),
+    entry(engines::FLINK, Full, &[Kcat], 600),
+    entry(engines::SPARK, Full, &[Kcat], 600),
+    entry(suites::KARAPACE, Full, &[], 300),
+    entry(suites::FRANZ_GO, Full, &[], 900),
+    entry(suites::RSKAFKA, Full, &[], 600),
+    entry(suites::RDKAFKA, Full, &[], 600),
 ];
+
+const fn entry(scenario: Scenario, when: When, needs: &'static [Need], seconds: u32) -> Entry {
+    Entry { scenario, when, needs, seconds }
+}

@@ -9,6 +9,7 @@ mod franz_go;
 mod java;
 mod kafka_python;
 mod karapace;
+mod last_run;
 mod list;
 mod outcome;
 mod rdkafka;
@@ -39,6 +40,7 @@ const SUITES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/suites");
 fn judge(
     bed: &TestBed,
     report: &mut Report,
+    suite: &str,
     list: &str,
     run: impl FnOnce(&[&Test<'_>]) -> anyhow::Result<Vec<Outcome>>,
 ) -> anyhow::Result<()> {
@@ -47,24 +49,31 @@ fn judge(
     if wanted.is_empty() {
         return Ok(());
     }
+    let is_full = !bed.quick && bed.only.is_none() && bed.subject == Product::Ottla;
+    let stamp = is_full.then(last_run::stamp).transpose()?;
     let outcomes = run(&wanted)?;
+    let mut passed = 0;
     for test in wanted {
         let absent = match test.expected {
             Expected::Holds { .. } => None,
+            Expected::Untried => Some("it is listed as untried"),
             Expected::Absent(missing) | Expected::Uncounted(missing) => Some(missing),
         };
         let outcome = outcome::of(test.name, &outcomes);
-        report.test(test.name, outcome.took, absent, outcome.into_result());
+        passed += usize::from(report.test(test.name, outcome.took, absent, outcome.into_result()));
     }
-    Ok(())
+    let file = bed.release().own(&ours(suite).join("last-run")).with_added_extension("tsv");
+    stamp.map_or(Ok(()), |stamp| last_run::write(&file, &stamp, &list, passed))
 }
 
-/// By default the tests that are expected to pass, or with `--quick` those marked as quick. Expected failures run only
-/// on request, or on Apache Kafka.
+/// By default the tests that are expected to pass, or with `--quick` those marked as quick. Absent and untried ones run
+/// only on request, or on Apache Kafka.
 fn is_wanted(bed: &TestBed, test: &Test<'_>) -> bool {
     let is_counted = match test.expected {
         Expected::Holds { quick } => quick || !bed.quick,
-        Expected::Absent(_) => !bed.quick && (bed.absent || bed.subject == Product::Kafka),
+        Expected::Absent(_) | Expected::Untried => {
+            !bed.quick && (bed.absent || bed.subject == Product::Kafka)
+        }
         Expected::Uncounted(_) => false,
     };
     is_counted && bed.only.as_ref().is_none_or(|part| test.name.contains(part.as_str()))

@@ -10,7 +10,7 @@ use ottla_rival::{Kafka, Machine, Node, Pair, Product, Release};
 use crate::Options;
 use crate::clients::{self, Kcat};
 use crate::process::{TIMEOUT, execute};
-use crate::scenarios::{WITH_JARS_IF_LONG, WITH_PYTHON_ALONE, WITHOUT_CLIENTS};
+use crate::schedule::{Entry, Need};
 
 /// The folder of our Java sources.
 const JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/java");
@@ -47,32 +47,38 @@ pub(crate) struct TestBed {
     pub(crate) seeds: Option<u64>,
     /// How many rounds of kills `tiered-faults` has.
     pub(crate) rounds: Option<u64>,
-    python: PathBuf,
+    /// The directory with the clients that scenarios share.
+    shared: PathBuf,
+}
+
+/// Installs the clients that these scenarios share. The result holds the lock of the work directory.
+pub(crate) fn install(options: &Options, entries: &[&Entry]) -> anyhow::Result<Kafka> {
+    let needs = |need| entries.iter().any(|entry| entry.needs.contains(&need));
+    let work = options.work.as_path();
+    let kafka = if needs(Need::Java) || options.against == Product::Kafka {
+        Kafka::prepare_release(options.kafka, work, options.libs.as_deref(), Some(Path::new(JAVA)))?
+    } else {
+        // The work directory stands in for that of the jars.
+        Kafka::prepare(work, Some(work), None)?
+    };
+    if needs(Need::Python) {
+        clients::python(work)?;
+    }
+    if needs(Need::Kcat) {
+        Kcat::at(work).install()?;
+    }
+    if needs(Need::KafkaJs) {
+        clients::kafkajs(work)?;
+    }
+    Ok(kafka)
 }
 
 impl TestBed {
-    pub(crate) fn prepare(options: &Options) -> anyhow::Result<Self> {
-        let names = || options.scenarios.iter().map(String::as_str);
-        let needs_python = names().any(|name| WITH_PYTHON_ALONE.contains(&name));
-        let needs_clients = options.scenarios.is_empty()
-            || names().any(|name| !WITHOUT_CLIENTS.contains(&name) && !WITH_PYTHON_ALONE.contains(&name));
-        let (kafka, python, kcat) = if needs_clients {
-            let kafka = Kafka::prepare_release(
-                options.kafka,
-                &options.work,
-                options.libs.as_deref(),
-                Some(Path::new(JAVA)),
-            )?;
-            let (python, kcat) = (clients::python(&kafka.work)?, Kcat::prepare(&kafka.work)?);
-            (kafka, python, kcat)
-        } else {
-            // The work directory stands in for that of the jars, unless a long form starts Apache Kafka.
-            let needs_jars = !options.quick && names().any(|name| WITH_JARS_IF_LONG.contains(&name));
-            let libs = if needs_jars { options.libs.as_deref() } else { Some(options.work.as_path()) };
-            let kafka = Kafka::prepare(&options.work, libs, None)?;
-            let python = if needs_python { clients::python(&kafka.work)? } else { PathBuf::new() };
-            (kafka, python, Kcat::default())
-        };
+    /// The environment of a scenario that works in `dir`, after [`install`].
+    pub(crate) fn open(options: &Options, dir: &Path) -> anyhow::Result<Self> {
+        let shared = options.work.clone();
+        let kafka = Kafka::borrowing(options.kafka, dir, options.libs.as_deref(), &shared)?;
+        let kcat = Kcat::at(&shared);
         let ottla = match options.against {
             Product::Kafka => options.ottla.clone(),
             Product::Ottla => options
@@ -83,7 +89,7 @@ impl TestBed {
         let Options { quick, record, absent, seed, seeds, rounds, against: subject, .. } = *options;
         let (only, karapace) = (options.test.clone(), options.karapace.clone());
         let pair = Pair { kafka, ottla, machine: Machine::Quick };
-        Ok(Self { pair, subject, record, kcat, quick, absent, only, karapace, seed, seeds, rounds, python })
+        Ok(Self { pair, subject, record, kcat, quick, absent, only, karapace, seed, seeds, rounds, shared })
     }
 
     /// `full`, or `quick` with `--quick`.
@@ -96,7 +102,7 @@ impl TestBed {
         self.pair.kafka.release
     }
 
-    /// The work directory, as an absolute path.
+    /// The work directory of this scenario alone, as an absolute path.
     pub(crate) fn work(&self) -> &Path {
         &self.pair.kafka.work
     }
@@ -125,16 +131,26 @@ impl TestBed {
         java
     }
 
+    /// Python with the shared clients.
+    pub(crate) fn interpreter(&self) -> PathBuf {
+        self.shared.join(clients::VENV).join("bin/python")
+    }
+
+    /// The folder with the modules of kafkajs.
+    pub(crate) fn kafkajs(&self) -> anyhow::Result<PathBuf> {
+        clients::kafkajs(&self.shared)
+    }
+
     /// One of our Python programs.
     pub(crate) fn python(&self, program: &str) -> Command {
-        let mut python = Command::new(&self.python);
+        let mut python = Command::new(self.interpreter());
         python.arg("-u").arg(format!("{PYTHON}/{program}.py"));
         python
     }
 
     /// One of our programs for Node.js, which can use kafkajs.
     pub(crate) fn node_js(&self, program: &str) -> anyhow::Result<Command> {
-        let modules = clients::kafkajs(self.work())?;
+        let modules = self.kafkajs()?;
         let mut node = Command::new("node");
         node.env("NODE_PATH", modules).arg(format!("{JS}/{program}.js"));
         Ok(node)

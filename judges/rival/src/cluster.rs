@@ -6,13 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 
 use crate::files::log_of;
+use crate::process::pause;
 use crate::{Node, Pair, Product, ports};
 
 /// How long it may take until all replicas are in sync.
 const PATIENCE: Duration = Duration::from_secs(120);
-
-/// How often the cluster is checked.
-const LOOK: Duration = Duration::from_millis(100);
 
 /// Settings that differ from those of a single node.
 const SETTINGS: [(&str, &str); 5] = [
@@ -169,7 +167,7 @@ impl<'a> Cluster<'a> {
                     );
                 }
             }
-            thread::sleep(LOOK);
+            pause(start);
         }
     }
 

@@ -24,10 +24,3 @@ pub fn allow_open_files(count: usize) -> anyhow::Result<()> {
     let count = hard.trim().parse().map_or(count, |hard: usize| hard.min(count));
     run(Command::new("prlimit").args(["--pid", &own, &format!("--nofile={count}:")]))
 }
-
-/// Installs packages of Debian.
-pub fn install_packages(packages: &[&str]) -> anyhow::Result<()> {
-    eprintln!("installing {}", packages.join(" "));
-    run(Command::new("apt-get").args(["-qq", "update"]))?;
-    run(Command::new("apt-get").args(["-qq", "install", "-y", "--no-install-recommends"]).args(packages))
-}

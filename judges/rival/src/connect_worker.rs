@@ -6,9 +6,8 @@ use std::process::Command;
 
 use anyhow::Context;
 
-use crate::connectors::FETCH_PATIENCE;
-use crate::process::{Output, execute, until};
-use crate::{Connectors, Node, Pair, Server, ports, run};
+use crate::process::{Output, until};
+use crate::{Connectors, Node, Pair, Server, install, ports, run};
 
 /// `ottla connect --java`, with an installation of connectors that all workers of a work directory share.
 #[derive(Debug)]
@@ -43,14 +42,9 @@ impl<'a> ConnectWorker<'a> {
         port: u16,
         heap_mib: Option<u32>,
     ) -> anyhow::Result<Self> {
-        // The first command that needs the worker's jars downloads them.
-        let mut list = connect_tool(pair, "connect-plugin-path");
-        list.arg("list");
-        execute(list, "", FETCH_PATIENCE)?.ok()?;
+        fetch_worker(pair)?;
         for connector in connectors.iter().filter(|name| !home(pair).join("plugins").join(name).is_dir()) {
-            let mut install = connect_tool(pair, "connect");
-            install.args(["install", connector]);
-            execute(install, "", FETCH_PATIENCE)?.ok()?;
+            install::by_maven(connect_tool(pair, "connect").args(["install", connector]))?;
         }
         let log = node.dir().join("connect.log");
         let mut worker = Self {
@@ -116,6 +110,11 @@ impl<'a> ConnectWorker<'a> {
     pub fn create(&self, name: &str, words: &[&str]) -> anyhow::Result<()> {
         self.connectors.create(name, words)
     }
+}
+
+/// Downloads the worker's jars unless they are there. Any command that needs them does that.
+pub fn fetch_worker(pair: &Pair) -> anyhow::Result<()> {
+    install::by_maven(connect_tool(pair, "connect-plugin-path").arg("list"))
 }
 
 /// A tool with the folder of the installed connectors.

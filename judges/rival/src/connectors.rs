@@ -2,14 +2,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
+use crate::install::MAVEN_TIMEOUT;
 use crate::process::{Output, execute, until};
-
-/// How long Maven may take to download a connector.
-pub(crate) const FETCH_PATIENCE: Duration = Duration::from_secs(600);
 
 /// The connectors of the worker at a port of this machine.
 #[derive(Debug)]
@@ -28,7 +25,7 @@ impl Connectors {
     pub fn run(&self, words: &[&str]) -> anyhow::Result<Output> {
         let mut connector = Command::new(&self.ottla);
         connector.arg("connector").args(words).arg("--worker").arg(format!("http://127.0.0.1:{}", self.port));
-        execute(connector, "", FETCH_PATIENCE)
+        execute(connector, "", MAVEN_TIMEOUT)
     }
 
     /// Creates a connector and returns when it runs with a task.

@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 
 use crate::files::{copy, renew};
 use crate::process::{execute_ok, until, until_within};
-use crate::{Server, install_packages, ports, run};
+use crate::{Server, install, ports, run};
 
 const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
 
@@ -227,9 +227,7 @@ impl Drop for Database {
 }
 
 fn create_postgres(dir: &Path) -> anyhow::Result<()> {
-    if !Path::new(POSTGRES).join("initdb").exists() {
-        install_packages(&["postgresql-15"])?;
-    }
+    install::packages_unless(|| Path::new(POSTGRES).join("initdb").exists(), &["postgresql-15"])?;
     run(Command::new("chown").arg("postgres").arg(dir))?;
     let mut initdb = as_postgres("initdb", dir);
     initdb.args(["-A", "trust", "-U", "postgres"]);
@@ -257,9 +255,8 @@ fn postgres(dir: &Path, port: u16) -> Command {
 }
 
 fn create_mariadb(dir: &Path) -> anyhow::Result<()> {
-    if !Path::new("/usr/sbin/mariadbd").exists() {
-        install_packages(&["mariadb-server-core", "mariadb-client-core"])?;
-    }
+    let packages = ["mariadb-server-core", "mariadb-client-core"];
+    install::packages_unless(|| Path::new("/usr/sbin/mariadbd").exists(), &packages)?;
     let data = dir.join("data");
     let mut create = Command::new("mariadb-install-db");
     create.args([

@@ -6,9 +6,9 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
-use crate::Release;
 use crate::command::run;
 use crate::files::renew;
+use crate::{Release, install};
 
 const POM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/pom.xml");
 
@@ -41,6 +41,9 @@ pub const TOOLS: &[(&str, &str)] = &[
     ("transactions", "org.apache.kafka.tools.TransactionsCommand"),
 ];
 
+/// JVM options that cost little CPU in a short life. No measured JVM has them.
+pub const QUICK_JVM: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+
 /// The JVM options of Kafka's own scripts.
 const AS_SHIPPED: &[&str] = &[
     "-server",
@@ -60,6 +63,7 @@ pub struct Kafka {
     /// The release of the jars.
     pub release: Release,
     libs: PathBuf,
+    classes: PathBuf,
     /// Locked as long as this process runs, since two in one directory would delete each other's nodes.
     _lock: File,
 }
@@ -85,7 +89,8 @@ impl Kafka {
             Some(libs) => libs.canonicalize().with_context(|| format!("no jars in {}", libs.display()))?,
             None => fetch(release, &work)?,
         };
-        let kafka = Self { work, release, libs, _lock: lock };
+        let classes = classes_in(release, &work);
+        let kafka = Self { work, release, libs, classes, _lock: lock };
         renew(&kafka.temporary())?;
         if let Some(sources) = sources {
             kafka.compile(sources)?;
@@ -93,14 +98,26 @@ impl Kafka {
         Ok(kafka)
     }
 
+    /// Works in `work` with the jars and classes that another process has prepared in `prepared`, an absolute path.
+    pub fn borrowing(
+        release: Release,
+        work: &Path,
+        libs: Option<&Path>,
+        prepared: &Path,
+    ) -> anyhow::Result<Self> {
+        let kafka = Self::prepare_release(release, work, Some(work), None)?;
+        let libs = libs.map_or_else(|| Ok(libs_in(release, prepared)), Path::canonicalize)?;
+        Ok(Self { libs, classes: classes_in(release, prepared), ..kafka })
+    }
+
     /// The directory into which [`prepare`](Self::prepare) downloads the jars.
     pub fn jars_in(work: &Path) -> PathBuf {
-        work.join(format!("kafka-{}", Release::default()))
+        libs_in(Release::default(), work)
     }
 
     fn compile(&self, sources: &Path) -> anyhow::Result<()> {
-        let mut javac = Command::new("javac");
-        javac.args(["-nowarn", "-Xlint:none", "-proc:none", "-XDsuppressNotes", "-d"]).arg(self.classes());
+        let mut javac = javac();
+        javac.args(["-nowarn", "-Xlint:none", "-proc:none", "-XDsuppressNotes", "-d"]).arg(&self.classes);
         javac.arg("-cp").arg(self.jars());
         for entry in fs::read_dir(sources).with_context(|| format!("cannot list {}", sources.display()))? {
             let path = entry?.path();
@@ -114,7 +131,7 @@ impl Kafka {
     /// A JVM with the jars and our classes, with options for a quick start rather than for speed.
     pub fn java(&self, heap_mib: u32) -> Command {
         let mut java = Command::new("java");
-        java.arg(format!("-Xmx{heap_mib}m")).args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
+        java.arg(format!("-Xmx{heap_mib}m")).args(QUICK_JVM);
         self.with_classes(java)
     }
 
@@ -138,12 +155,8 @@ impl Kafka {
             .arg("-Dfile.encoding=UTF-8")
             .arg(format!("-Djava.io.tmpdir={}", self.temporary().display()))
             .arg("-cp")
-            .arg(format!("{}:{}", self.classes().display(), self.jars()));
+            .arg(format!("{}:{}", self.classes.display(), self.jars()));
         java
-    }
-
-    fn classes(&self) -> PathBuf {
-        self.release.own(&self.work.join("classes"))
     }
 
     /// The directory where libraries may unpack themselves.
@@ -156,6 +169,21 @@ impl Kafka {
     }
 }
 
+fn libs_in(release: Release, work: &Path) -> PathBuf {
+    work.join(format!("kafka-{release}"))
+}
+
+fn classes_in(release: Release, work: &Path) -> PathBuf {
+    release.own(&work.join("classes"))
+}
+
+/// Java's compiler.
+pub fn javac() -> Command {
+    let mut javac = Command::new("javac");
+    javac.args(QUICK_JVM.map(|option| format!("-J{option}")));
+    javac
+}
+
 /// The class of one of Kafka's tools by its name in [`TOOLS`].
 pub fn class_of(tool: &str) -> anyhow::Result<&'static str> {
     let class = TOOLS.iter().find(|(name, _)| *name == tool);
@@ -164,7 +192,7 @@ pub fn class_of(tool: &str) -> anyhow::Result<&'static str> {
 
 /// The directory with the jars of Apache Kafka.
 fn fetch(release: Release, work: &Path) -> anyhow::Result<PathBuf> {
-    let libs = work.join(format!("kafka-{release}"));
+    let libs = libs_in(release, work);
     release.fetch_jars(Path::new(POM), &libs)?;
     Ok(libs)
 }
@@ -187,7 +215,7 @@ pub(crate) fn fetch_jars_with(pom: &Path, libs: &Path, profile: Option<&str>) ->
     let mut maven = Command::new("mvn");
     maven.args(["-q", "-B", "-f"]).arg(pom).arg("dependency:copy-dependencies");
     maven.args(profile.map(|profile| format!("-P{profile}")));
-    run(maven.arg(format!("-DoutputDirectory={}", part.display())))?;
+    install::by_maven(maven.arg(format!("-DoutputDirectory={}", part.display())))?;
     ensure!(fs::read_dir(&part)?.next().is_some(), "maven fetched no jars into {}", part.display());
     fs::write(fetched(&part), wanted)?;
     if libs.exists() {

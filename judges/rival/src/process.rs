@@ -184,13 +184,18 @@ pub fn until_within(
         if begin.elapsed() > timeout {
             bail!("the condition does not hold after {} seconds", timeout.as_secs());
         }
-        thread::sleep(Duration::from_millis(100));
+        pause(begin);
     }
     Ok(())
 }
 
+/// Sleeps between two checks of a wait. Many checks start a process, so they become rarer as the wait goes on.
+pub(crate) fn pause(begin: Instant) {
+    thread::sleep((begin.elapsed() / 4).clamp(Duration::from_millis(100), Duration::from_millis(500)));
+}
+
 /// The exit status, or `None` if the program took too long and was killed.
-fn wait(child: &mut Child, timeout: Duration) -> anyhow::Result<Option<std::process::ExitStatus>> {
+pub fn wait(child: &mut Child, timeout: Duration) -> anyhow::Result<Option<std::process::ExitStatus>> {
     let end = Instant::now() + timeout;
     loop {
         if let Some(status) = child.try_wait()? {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::files::renew;
-use crate::run;
+use crate::{install, run};
 
 /// Creates a virtual environment with the packages in the file `requirements`. `further` has additional arguments for
 /// pip.
@@ -24,7 +24,9 @@ pub fn virtual_environment(
     renew(environment)?;
     run(Command::new("python3").args(["-m", "venv"]).arg(environment))?;
     let pip = || {
-        let mut pip = Command::new(&python);
+        let mut pip = install::online(&python);
+        // The byte code of pip itself is in the environment already.
+        pip.env_remove("PYTHONPYCACHEPREFIX");
         // Compiling all modules takes most of the time, and few are imported.
         pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
         pip

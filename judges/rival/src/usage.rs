@@ -9,10 +9,19 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The CPU seconds that a process has used, in user mode and in the kernel.
 pub fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
+    sum_of_times(pid, 2)
+}
+
+/// The same, with those of the descendants that it has waited for.
+pub fn cpu_seconds_with_children(pid: u32) -> anyhow::Result<f64> {
+    sum_of_times(pid, 4)
+}
+
+fn sum_of_times(pid: u32, count: usize) -> anyhow::Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     // The program's name, in parentheses, may contain spaces. The fields after it are counted from 3.
     let (_, fields) = stat.rsplit_once(')').context("no such process")?;
-    let ticks: Result<Vec<u64>, _> = fields.split_whitespace().skip(11).take(2).map(str::parse).collect();
+    let ticks: Result<Vec<u64>, _> = fields.split_whitespace().skip(11).take(count).map(str::parse).collect();
     Ok(ticks?.iter().sum::<u64>() as f64 / TICKS_PER_SECOND)
 }
 

@@ -88,7 +88,6 @@ def measure_memory(bed):
 
 def compare_with_java(bed):
     """the same settings give Apache's connector the same table, at a higher cost"""
-    subprocess.run([OTTLA, "connect", "install", os.environ["JAVA_CONNECTOR"]], env=ENVIRONMENT, check=True, capture_output=True)
     ours = measure(bed, "ours", 10 * ROWS, {})
     bed.topic("control-iceberg")
     settings = {"iceberg.catalog.io-impl": "org.apache.iceberg.hadoop.HadoopFileIO", "ottla.table.mode": None}

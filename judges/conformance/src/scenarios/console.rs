@@ -32,6 +32,13 @@ pub(super) const SCENARIO: Scenario = Scenario {
     run,
 };
 
+pub(super) const TYPES: Scenario = Scenario {
+    name: "console-types",
+    about: "the types of the web page's scripts, checked by TypeScript",
+    is_of_our_tools: true,
+    run: check_types,
+};
+
 pub(super) const LARGE: Scenario = Scenario {
     name: "console-large",
     about: "the web page for two clusters, one with three nodes and a hundred topics, also on a phone",
@@ -58,12 +65,16 @@ const ORDER: usize = 4711;
 /// A key that would become an image and run a script if the page did not escape it.
 const HTML: &str = "<img src=x onerror=document.title=1>";
 
-fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
+fn check_types(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     report.check("the types of the page hold", || {
         let mut tsc = Command::new(clients::typescript(bed.work())?);
         tsc.args(["-p", "jsconfig.json"]).current_dir(PAGES);
         execute_ok(tsc, "").map(drop)
     });
+    Ok(())
+}
+
+fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let mut setup = Setup::start(bed)?;
     let page = &setup.page.clone();
     let count = bed.pick(500_000, 20_000);

@@ -21,9 +21,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         return Ok(());
     }
     let mut program = bed.python("contracts/main");
-    program
-        .env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/python"))
-        .env("PYTHONDONTWRITEBYTECODE", "1");
+    program.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/python"));
     let java = bed.java("Contracts");
     program.envs(java.get_envs().filter_map(|(name, value)| Some((name, value?))));
     let words = std::iter::once(java.get_program()).chain(java.get_args()).map(PathBuf::from).collect();

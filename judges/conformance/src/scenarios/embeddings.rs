@@ -10,6 +10,7 @@ use ottla_rival::{Node, Product};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use crate::clients::from_conda;
 use crate::http;
 use crate::process::{execute, execute_ok, until_within};
 use crate::report::Report;
@@ -201,14 +202,7 @@ fn python(bed: &TestBed) -> anyhow::Result<PathBuf> {
     let environment = bed.work().join("sentence-transformers");
     let python = environment.join("bin/python");
     if !python.exists() {
-        let mut create = Command::new("micromamba");
-        create
-            .args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"])
-            .arg(environment)
-            .args(PACKAGES);
-        execute(create, "", PATIENCE)
-            .and_then(|output| output.ok())
-            .context("this scenario needs micromamba")?;
+        from_conda(&environment, &PACKAGES).context("this scenario needs micromamba")?;
     }
     Ok(python)
 }

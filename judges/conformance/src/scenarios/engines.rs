@@ -18,14 +18,14 @@ use crate::test_bed::TestBed;
 
 pub(super) const FLINK: Scenario = Scenario {
     name: "flink",
-    about: "Flink: windows and its exactly-once sink through kill -9 of Flink and node; not in the quick run",
+    about: "Flink: windows and its exactly-once sink through kill -9 of Flink and node",
     is_of_our_tools: false,
     run: flink,
 };
 
 pub(super) const SPARK: Scenario = Scenario {
     name: "spark",
-    about: "Spark: windows over a topic, in two runs, the second of which continues; not in the quick run",
+    about: "Spark: windows over a topic, in two runs, the second of which continues",
     is_of_our_tools: false,
     run: spark,
 };
@@ -43,9 +43,6 @@ const WINDOW: u64 = 10;
 const ROUND: u64 = 1000;
 
 fn flink(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    if bed.quick {
-        return Ok(());
-    }
     let engine = Engine::prepare(bed, "flink")?;
     let mut node = bed.fresh("flink")?;
     create_topics(bed, &node)?;
@@ -89,9 +86,6 @@ fn flink(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
 }
 
 fn spark(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    if bed.quick {
-        return Ok(());
-    }
     let engine = Engine::prepare(bed, "spark")?;
     let node = bed.fresh("spark")?;
     create_topics(bed, &node)?;

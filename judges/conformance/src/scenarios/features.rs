@@ -31,6 +31,6 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         &[],
     )?;
     let mut program = Command::new(python);
-    program.arg(programs.join("main.py")).env("PYTHONPATH", PYTHON).env("PYTHONDONTWRITEBYTECODE", "1");
+    program.arg(programs.join("main.py")).env("PYTHONPATH", PYTHON);
     follow_story(bed, report, SCENARIO.name, program, Vec::new())
 }

@@ -47,7 +47,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let store = (!bed.quick).then(|| Seaweed::start(bed, "iceberg")).transpose()?;
 
     let mut program = Command::new(python);
-    program.arg("-B").arg(Path::new(PROGRAMS).join("main.py"));
+    program.arg(Path::new(PROGRAMS).join("main.py"));
     program.env("OTTLA", &bed.pair.ottla).env("WORK", &dir).env("DATA_HOME", work.join("data-home"));
     program.env(
         "PORTS",
@@ -59,7 +59,8 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         let words = [&*store.bucket().endpoint(), Bucket::NAME, Bucket::KEY_ID, Bucket::SECRET].join(" ");
         let connector = work.join("iceberg-connector");
         fetch_jars(&Path::new(CATALOG).join("connector/pom.xml"), &connector)?;
-        program.env("BUCKET", words).env("JAVA_CONNECTOR", connector);
+        clients::java_connector(&bed.pair.ottla, &work.join("data-home"), connector)?;
+        program.env("BUCKET", words);
     }
     report_checks(report, &program, bed.pick(PATIENCE, PATIENCE / 6), &dir.join("program.log"))?;
     ensure!(catalog.is_running()?, "the catalog has ended, {}", see(&dir.join("catalog.log")));

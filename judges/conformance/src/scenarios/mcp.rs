@@ -82,7 +82,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         "only": bed.only,
     });
     let mut program = Command::new(python);
-    program.arg("-B").arg(Path::new(PROGRAMS).join("main.py")).arg(site.to_string());
+    program.arg(Path::new(PROGRAMS).join("main.py")).arg(site.to_string());
     let log = open.dir().join("program.log");
     let followed = follow(&program, PATIENCE, &log)?;
     for line in followed.lines {

@@ -1,13 +1,10 @@
 //! The connectors for MongoDB on real servers, as stories in Python. `--test` takes the name of a story.
 
 use std::path::PathBuf;
-use std::process::Command;
-use std::time::Duration;
 
 use super::Scenario;
 use super::operating::tell;
-use crate::clients::own_or_from_conda;
-use crate::process::execute;
+use crate::clients::{java_connector, own_or_from_conda};
 use crate::report::Report;
 use crate::test_bed::TestBed;
 
@@ -28,9 +25,6 @@ const STORIES: [(&str, &[&str]); 6] = [
     ("cost", &["mongodb"]),
 ];
 
-/// How long Maven may take to download a connector.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
-
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     for (story, connectors) in &STORIES[..bed.pick(STORIES.len(), 1)] {
         if bed.only.as_deref().is_none_or(|only| story.contains(only))
@@ -46,9 +40,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
 fn arguments(bed: &TestBed, story: &str, connectors: &[&str]) -> anyhow::Result<Vec<PathBuf>> {
     let data_home = bed.work().join("data-home");
     for connector in connectors {
-        let mut install = Command::new(&bed.pair.ottla);
-        install.env("XDG_DATA_HOME", &data_home).args(["connect", "install", connector]);
-        execute(install, "", INSTALL_TIMEOUT)?.ok()?;
+        java_connector(&bed.pair.ottla, &data_home, connector)?;
     }
     Ok(vec![story.into(), own_or_from_conda(bed.work(), "mongod", "mongodb=8.3.7")?, data_home])
 }

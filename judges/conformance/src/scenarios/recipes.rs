@@ -7,8 +7,8 @@ use std::process::Command;
 use std::{env, fs};
 
 use anyhow::Context;
-use ottla_rival::fetch_jars;
 use ottla_rival::files::renew;
+use ottla_rival::{fetch_jars, javac};
 
 use super::Scenario;
 use crate::clients::{self, GO};
@@ -81,7 +81,7 @@ fn junit(bed: &TestBed, dir: &Path) -> anyhow::Result<Command> {
     let libs = bed.work().join("junit");
     fetch_jars(&Path::new(PACKAGES).join("pom.xml"), &libs)?;
     let classes = env::join_paths([libs.join("*"), dir.to_owned()])?;
-    let mut compiler = Command::new("javac");
+    let mut compiler = javac();
     compiler.arg("-cp").arg(&classes).args(["KafkaServer.java", "OrdersTest.java"]).current_dir(dir);
     execute_ok(compiler, "")?;
     let mut java = Command::new("java");
@@ -103,13 +103,13 @@ fn go_test(_: &TestBed, dir: &Path) -> anyhow::Result<Command> {
     for name in ["go.mod", "go.sum"] {
         fs::copy(Path::new(GO).join(name), dir.join(name))?;
     }
-    let mut go = Command::new("go");
-    go.args(["test", "-count=1", "."]);
-    Ok(go)
+    let program = dir.join("orders.test");
+    clients::compile_go(&["test", "-c", "-vet=off"], dir, &program)?;
+    Ok(Command::new(program))
 }
 
 fn node_test(bed: &TestBed, _: &Path) -> anyhow::Result<Command> {
     let mut node = Command::new("node");
-    node.env("NODE_PATH", clients::kafkajs(bed.work())?).args(["--test", "orders.test.js"]);
+    node.env("NODE_PATH", bed.kafkajs()?).args(["--test", "orders.test.js"]);
     Ok(node)
 }

@@ -71,9 +71,6 @@ const SETTINGS: [(&str, &str); 2] = [
 ];
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    if bed.quick {
-        return Ok(());
-    }
     let is_selected = |part: &&Part| bed.only.as_ref().is_none_or(|only| part.name.contains(only.as_str()));
     PARTS.iter().filter(is_selected).try_for_each(|part| exchange_all(bed, report, part))
 }

@@ -16,7 +16,7 @@ use crate::test_bed::TestBed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "streams",
-    about: "the smoke test of Kafka Streams, at least once and exactly once; not in the quick run, for it takes minutes",
+    about: "the smoke test of Kafka Streams, at least once and exactly once",
     is_of_our_tools: false,
     run,
 };
@@ -54,9 +54,6 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 const PROGRESS_LINES: usize = 10;
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    if bed.quick {
-        return Ok(());
-    }
     let libs = bed.release().own(&bed.work().join("streams"));
     bed.release().fetch_jars(Path::new(POM), &libs)?;
     for (protocol, settings) in PROTOCOLS {

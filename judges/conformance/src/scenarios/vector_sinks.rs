@@ -48,7 +48,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let ports = format!("{} {}", neighbouring_ports()?, others.map(|port| port.to_string()).join(" "));
 
     let mut program = Command::new(python);
-    program.arg("-B").arg(Path::new(PROGRAMS).join("main.py"));
+    program.arg(Path::new(PROGRAMS).join("main.py"));
     program.env("OTTLA", &bed.pair.ottla).env("WORK", &dir).env("POSTGRES", postgres.join("bin"));
     program.env("PORTS", ports).envs(bed.only.iter().map(|only| ("ONLY", only)));
     program.env("SEED", bed.seed.unwrap_or(1).to_string()).env("QUICK", bed.pick("0", "1"));

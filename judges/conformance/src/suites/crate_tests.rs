@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use ottla_rival::files::{copy, renew};
+use ottla_rival::install;
 use serde_json::Value;
 
 use super::Test;
@@ -121,8 +122,9 @@ fn programs(messages: &str) -> anyhow::Result<BTreeMap<String, PathBuf>> {
 
 /// Cargo for another workspace, with its own target directory.
 pub(super) fn cargo(dir: &Path) -> Command {
-    let mut cargo = Command::new("cargo");
+    let mut cargo = install::online("cargo");
     cargo.current_dir(dir).env_remove("CARGO_TARGET_DIR").env("CARGO_INCREMENTAL", "0");
+    cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
     cargo
 }
 

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use ottla_rival::files::renew;
-use ottla_rival::run;
+use ottla_rival::{install, run};
 use regex::Regex;
 
 use super::list::Expected;
@@ -45,7 +45,7 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    judge(bed, report, LIST, |tests| {
+    judge(bed, report, SCENARIO.name, LIST, |tests| {
         let program = program(&work_dir(bed, SCENARIO.name)?)?;
         let (together, alone) = grouped(tests);
         let mut outcomes = run_tests(bed, &program, &together, TIMEOUT[0])?;
@@ -77,7 +77,7 @@ fn program(dir: &Path) -> anyhow::Result<PathBuf> {
     let module = dir.join("module");
     renew(&module)?;
     let go = || {
-        let mut go = Command::new("go");
+        let mut go = install::online("go");
         go.current_dir(&module).env("GOFLAGS", "-mod=mod -modcacherw").env("GOMODCACHE", dir.join("modules"));
         go
     };

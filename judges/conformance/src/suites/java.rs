@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use ottla_rival::files::renew;
-use ottla_rival::{LOGGING, Product, Release, run};
+use ottla_rival::{LOGGING, Product, QUICK_JVM, Release, javac, run};
 
 use super::outcome::{self, Outcome};
 use super::{Test, judge, ours, work_dir};
@@ -48,15 +48,16 @@ const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const HEAP: &str = "-Xmx768m";
 const NODE_HEAP: &str = "-Xmx384m";
 
-/// JVM options for a quick start.
-const MACHINE: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+/// The ports of the nodes. Each JVM has a range of its own, since it chooses a port before the node listens on it.
+const FIRST_PORT: usize = 21_000;
+const PORTS_PER_MACHINE: usize = 4000;
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let list = match bed.release() {
         Release::V4_3 => LIST.to_owned(),
         Release::V4_4 => amended(LIST, CHANGES_4_4),
     };
-    judge(bed, report, &list, |tests| {
+    judge(bed, report, SCENARIO.name, &list, |tests| {
         let dir = bed.release().own(&work_dir(bed, SCENARIO.name)?);
         let libs = dir.join("libs");
         bed.release().fetch_jars(&ours(SCENARIO.name).join("pom.xml"), &libs)?;
@@ -67,10 +68,11 @@ fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         let (next, outcomes) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
         thread::scope(|scope| {
             let machines: Vec<_> = (0..MACHINES)
-                .map(|_| {
-                    scope.spawn(|| -> anyhow::Result<()> {
+                .map(|machine| {
+                    let (batches, next, outcomes, runner) = (&batches, &next, &outcomes, &runner);
+                    scope.spawn(move || -> anyhow::Result<()> {
                         while let Some((batch, tests)) = batches.get(next.fetch_add(1, Ordering::Relaxed)) {
-                            let of_batch = runner.run(batch, tests)?;
+                            let of_batch = runner.run(machine, batch, tests)?;
                             outcomes.lock().unwrap_or_else(|broken| broken.into_inner()).extend(of_batch);
                         }
                         Ok(())
@@ -102,7 +104,7 @@ fn compiled(dir: &Path, libs: &Path) -> anyhow::Result<PathBuf> {
         return Ok(classes);
     }
     renew(&classes)?;
-    let mut javac = Command::new("javac");
+    let mut javac = javac();
     javac
         .args(["-nowarn", "-Xlint:none", "-proc:none", "-XDsuppressNotes", "-XDignore.symbol.file", "-d"])
         .arg(&classes);
@@ -137,7 +139,7 @@ struct Runner<'a> {
 
 impl Runner<'_> {
     /// Runs tests of one class in one JVM.
-    fn run(&self, batch: &Batch<'_>, tests: &[&str]) -> anyhow::Result<Vec<Outcome>> {
+    fn run(&self, machine: usize, batch: &Batch<'_>, tests: &[&str]) -> anyhow::Result<Vec<Outcome>> {
         let mut name = batch.class.rsplit('.').next().unwrap_or(batch.class).to_owned();
         if batch.has_all_nodes {
             name.push_str("-all-nodes");
@@ -145,9 +147,11 @@ impl Runner<'_> {
         let outcomes = self.work.join(format!("{name}.tsv"));
         File::create(&outcomes)?;
         let mut java = Command::new("java");
-        java.arg(HEAP).args(MACHINE).arg(format!("-Dlog4j2.configurationFile={LOGGING}"));
+        java.arg(HEAP).args(QUICK_JVM).arg(format!("-Dlog4j2.configurationFile={LOGGING}"));
         java.arg("-cp").arg(&self.class_path).arg("judge.Run").arg(&outcomes).args(tests);
         java.env("SHIM_ONE_NODE", if batch.has_all_nodes { "0" } else { "1" })
+            .env("SHIM_PORT_BASE", (FIRST_PORT + machine * PORTS_PER_MACHINE).to_string())
+            .env("SHIM_PORT_COUNT", PORTS_PER_MACHINE.to_string())
             .env("SHIM_WORK", &self.work)
             .env("SHIM_TEST_TIMEOUT", format!("{TEST_SECONDS} s"))
             .env("SERVER_START_CMD", self.start());
@@ -174,7 +178,7 @@ impl Runner<'_> {
             Product::Ottla => format!("'{}' server {{config}}", self.bed.pair.ottla.display()),
             Product::Kafka => format!(
                 "java {NODE_HEAP} {} -Dlog4j2.configurationFile={LOGGING} -cp '{}' kafka.Kafka {{config}}",
-                MACHINE.join(" "),
+                QUICK_JVM.join(" "),
                 self.class_path
             ),
         }

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
-use ottla_rival::{Product, run};
+use ottla_rival::{Product, install, run};
 
 use super::outcome::{self, Outcome};
 use super::{Test, judge, ours, work_dir};
@@ -45,7 +45,7 @@ const ACCESS: &[(&str, &str)] = &[
 ];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    judge(bed, report, LIST, |tests| {
+    judge(bed, report, SCENARIO.name, LIST, |tests| {
         let dir = work_dir(bed, SCENARIO.name)?;
         let python = virtual_environment(
             &dir.join("venv"),
@@ -63,7 +63,7 @@ fn source(dir: &Path, python: &Path) -> anyhow::Result<PathBuf> {
     let source = dir.join(&name);
     if !source.exists() {
         eprintln!("fetching kafka-python's tests");
-        run(Command::new(python)
+        run(install::online(python)
             .args(["-m", "pip", "download", "--quiet", "--disable-pip-version-check"])
             .args(["--no-deps", "--no-binary", ":all:"])
             .arg(format!("kafka-python=={VERSION}"))
@@ -93,7 +93,6 @@ fn run_tests(
     pytest.arg(format!("--timeout={TEST_SECONDS}")).args(tests.iter().map(|test| test.name));
     pytest
         .env("PYTHONPATH", ours(SCENARIO.name))
-        .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("OUTCOMES", &outcomes)
         .env("KAFKA_ROOT", node.dir())
         .env("KAFKA_URI", format!("kafka://{}", node.bootstrap()))

@@ -53,10 +53,10 @@ const TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let Some(checkout) = bed.karapace.as_deref().filter(|_| bed.subject == Product::Ottla) else {
-        eprintln!("      left out: it needs --karapace DIR, a checkout of github.com/Aiven-Open/karapace");
+        report.not_run("it needs --karapace DIR, a checkout of github.com/Aiven-Open/karapace");
         return Ok(());
     };
-    judge(bed, report, LIST, |tests| {
+    judge(bed, report, SCENARIO.name, LIST, |tests| {
         let dir = work_dir(bed, SCENARIO.name)?;
         let requirements = ours(SCENARIO.name).join("requirements.txt");
         let python = virtual_environment(&dir.join("venv"), &requirements, &[])?;
@@ -99,7 +99,6 @@ fn run_tests(
     pytest.args(["-o", "asyncio_mode=auto"]).args(tests.iter().map(|test| test.name));
     pytest
         .env("PYTHONPATH", format!("{}:{}", ours("kafka-python").display(), source.display()))
-        .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("OUTCOMES", &outcomes)
         .env("BOOTSTRAP", node.bootstrap())
         .env("REST_URL", format!("http://{rest}"))

@@ -26,12 +26,14 @@ pub(super) enum Expected<'a> {
     Holds { quick: bool },
     /// It passes on Apache Kafka but not on our node, which lacks this.
     Absent(&'a str),
+    /// No pass on our node is on record.
+    Untried,
     /// It does not count for this reason: it fails on Apache Kafka, or needs no node.
     Uncounted(&'a str),
 }
 
 impl<'a> List<'a> {
-    /// Parses lines with a name, one of `quick`, `holds`, `absent`, `uncounted`, and the reason for the last two,
+    /// Parses lines with a name, one of `quick`, `holds`, `untried`, `absent`, `uncounted`, and the reason for the last two,
     /// separated by tabs. `all nodes` may follow. `#` starts a comment.
     pub(super) fn parse(text: &'a str) -> anyhow::Result<Self> {
         let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -51,9 +53,12 @@ fn parse_line(line: &str) -> anyhow::Result<Test<'_>> {
     let (name, expected) = match fields[..] {
         [name, "quick"] => (name, Expected::Holds { quick: true }),
         [name, "holds"] => (name, Expected::Holds { quick: false }),
+        [name, "untried"] => (name, Expected::Untried),
         [name, "absent", reason] => (name, Expected::Absent(reason)),
         [name, "uncounted", reason] => (name, Expected::Uncounted(reason)),
-        _ => bail!("expected a name and `quick` or `holds`, or `absent` or `uncounted` and a reason"),
+        _ => bail!(
+            "expected a name and `quick`, `holds` or `untried`, or `absent` or `uncounted` and a reason"
+        ),
     };
     if let Expected::Absent(reason) | Expected::Uncounted(reason) = expected {
         ensure!(!reason.trim().is_empty(), "there is no reason");

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use ottla_rival::run;
+use ottla_rival::{install, run};
 
 use super::crate_tests::{CrateTests, cargo};
 use super::{judge, work_dir};
@@ -37,7 +37,7 @@ const JARS: &[&str] = &[
 const SETTINGS: &[(&str, &str)] = &[("auto.create.topics.enable", "false")];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    judge(bed, report, LIST, |tests| {
+    judge(bed, report, SCENARIO.name, LIST, |tests| {
         let of_crate = CrateTests::build(&work_dir(bed, SCENARIO.name)?, "rskafka", VERSION, "full", finish)?;
         let node = bed.fresh_with(SCENARIO.name, SETTINGS)?;
         let bootstrap = node.bootstrap();
@@ -58,9 +58,11 @@ fn finish(source: &Path) -> anyhow::Result<()> {
     run(cargo(source).args(["update", "--quiet", "--package", "rsasl"]))?;
     let jars = source.join("target/debug/jassets");
     for jar in JARS {
-        run(Command::new("mvn")
-            .args(["-q", "-B", "dependency:copy", &format!("-Dartifact={jar}")])
-            .arg(format!("-DoutputDirectory={}", jars.display())))?;
+        install::by_maven(
+            Command::new("mvn")
+                .args(["-q", "-B", "dependency:copy", &format!("-Dartifact={jar}")])
+                .arg(format!("-DoutputDirectory={}", jars.display())),
+        )?;
     }
     Ok(())
 }

@@ -5,11 +5,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use ottla_rival::{ports, run};
+use ottla_rival::ports;
 
 use super::pubsub::{AS_TEXT, records, repeats};
 use super::{Site, eventually};
-use crate::clients::GO;
+use crate::clients;
 use crate::process::{follow_with_input, until};
 
 const TIME_LIMIT: Duration = Duration::from_secs(600);
@@ -19,8 +19,7 @@ const RECORDS: usize = 350;
 
 pub(super) fn check(site: &mut Site<'_>) -> anyhow::Result<()> {
     let ([port], work) = (ports::free()?, site.bed.work());
-    let binary = work.join("go-pstest");
-    run(Command::new("go").args(["build", "-o"]).arg(&binary).current_dir(format!("{GO}/pstest")))?;
+    let binary = clients::go(work, "pstest")?;
     let (mut emulator, mut orders) =
         follow_with_input(Command::new(binary).arg(port.to_string()), TIME_LIMIT, &work.join("pstest.log"))?;
     let address = emulator.lines.next().context("the emulator has ended")??;

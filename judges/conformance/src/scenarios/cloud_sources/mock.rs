@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use ottla_rival::files::renew;
-use ottla_rival::{Server, ports, run};
+use ottla_rival::{Server, install, ports, run};
 use serde_json::{Value, json};
 
 use crate::process::execute_ok;
@@ -74,7 +74,7 @@ fn definitions(root: &Path) -> anyhow::Result<PathBuf> {
             continue;
         }
         renew(&folder)?;
-        let mut pack = Command::new("npm");
+        let mut pack = install::online("npm");
         pack.args(["pack", "--silent", package]).current_dir(&folder);
         let archive = execute_ok(pack, "")?.stdout;
         run(Command::new("tar").args(["--strip-components=1", "-xzf", archive.trim()]).current_dir(&folder))?;

@@ -16,7 +16,7 @@ use crate::test_bed::TestBed;
 
 pub(in super::super) const SCENARIO: Scenario = Scenario {
     name: "changes",
-    about: "Debezium for PostgreSQL and MariaDB through kill -9 of worker and node; not in the quick run, for it takes minutes",
+    about: "Debezium for PostgreSQL and MariaDB through kill -9 of worker and node",
     is_of_our_tools: true,
     run,
 };
@@ -28,9 +28,6 @@ const PAUSE: Duration = Duration::from_millis(20);
 const CALM: Duration = Duration::from_secs(3);
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    if bed.quick {
-        return Ok(());
-    }
     for source in SOURCES {
         if let Err(error) = follow_changes(bed, report, source) {
             report.check(&format!("{}: to its end", source.connector), || Err(error));

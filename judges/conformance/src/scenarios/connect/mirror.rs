@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::ensure;
-use ottla_rival::{Node, Product, connect_tool};
+use ottla_rival::{Node, Product, connect_tool, fetch_worker};
 
 use super::super::Scenario;
 use crate::process::{execute_ok, follow, until, until_within};
@@ -13,7 +13,7 @@ use crate::test_bed::TestBed;
 
 pub(in super::super) const SCENARIO: Scenario = Scenario {
     name: "mirror",
-    about: "MirrorMaker 2 from Apache Kafka and from our node to another: records and offsets of groups; not in the quick run",
+    about: "MirrorMaker 2 from Apache Kafka and from our node to another: records and offsets of groups",
     is_of_our_tools: true,
     run,
 };
@@ -25,9 +25,7 @@ const READ: usize = 70;
 const UNREAD: usize = 30;
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    if bed.quick {
-        return Ok(());
-    }
+    fetch_worker(&bed.pair)?;
     for product in [Product::Kafka, Product::Ottla] {
         let mut from = Node::formatted(&bed.pair, product, &format!("mirror-from-{product}"))?;
         from.start()?;

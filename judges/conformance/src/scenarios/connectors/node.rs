@@ -9,7 +9,8 @@ use anyhow::Context;
 use ottla_rival::files::renew;
 use ottla_rival::{Connectors, Product, Server, ports};
 
-use crate::process::{execute, execute_ok, until};
+use crate::clients::java_connector;
+use crate::process::{execute_ok, until};
 use crate::test_bed::TestBed;
 
 /// The settings with the addresses of services, each of which needs a port.
@@ -23,9 +24,6 @@ const SERVICES: [&str; 5] = [
 
 /// The name of the node's directory, unless a test runs several nodes.
 const NAME: &str = "connectors";
-
-/// How long Maven may take to download a connector.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The node. With Apache Kafka's, `ottla connect` runs the same connectors beside it.
 pub(in super::super) struct Node<'a> {
@@ -57,9 +55,7 @@ impl<'a> Node<'a> {
     /// Connectors can also run in Java, and this one is installed.
     pub(in super::super) fn start_with_java(bed: &'a TestBed, connector: &str) -> anyhow::Result<Self> {
         let data_home = bed.work().join("data-home");
-        let mut install = Command::new(&bed.pair.ottla);
-        install.env("XDG_DATA_HOME", &data_home).args(["connect", "install", connector]);
-        execute(install, "", INSTALL_TIMEOUT)?.ok()?;
+        java_connector(&bed.pair.ottla, &data_home, connector)?;
         Self::start_with(bed, bed.subject == Product::Kafka, Some(data_home))
     }
 

@@ -34,7 +34,7 @@ use ottla_rival::{Database, Kind};
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "events",
-    about: "events of PostgreSQL and MariaDB beside Debezium's on the same database; not in the quick run, for it takes minutes",
+    about: "events of PostgreSQL and MariaDB beside Debezium's on the same database",
     is_of_our_tools: true,
     run,
 };
@@ -59,9 +59,6 @@ type Part = fn(&TestBed, &mut Report, Kind) -> anyhow::Result<()>;
 const AT_ONCE: usize = 8;
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    if bed.quick {
-        return Ok(());
-    }
     for kind in [Kind::Postgres, Kind::MariaDb] {
         let scripts = Script::all(kind, bed.only.as_deref())?;
         if scripts.is_empty() {

@@ -2,17 +2,11 @@
 
 use std::process::{Command, Stdio};
 
-use anyhow::Context;
-use ottla_rival::run;
+use ottla_rival::install::packages_unless;
 
 /// Installs a package if it is missing.
 pub(super) fn install(package: &str) -> anyhow::Result<()> {
     let mut status = Command::new("dpkg");
-    let status = status.args(["-s", package]).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    if status.context("cannot start dpkg")?.success() {
-        return Ok(());
-    }
-    eprintln!("installing {package}");
-    run(Command::new("apt-get").args(["-qq", "update"]))?;
-    run(Command::new("apt-get").args(["-qq", "install", "-y", "--no-install-recommends", package]))
+    status.args(["-s", package]).stdout(Stdio::null()).stderr(Stdio::null());
+    packages_unless(|| status.status().is_ok_and(|status| status.success()), &[package])
 }

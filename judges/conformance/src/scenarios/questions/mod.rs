@@ -25,9 +25,16 @@ use crate::test_bed::TestBed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "questions",
-    about: "SQL over topics beside PostgreSQL and DuckDB; PostgreSQL's clients; limits and rights",
+    about: "SQL over topics beside PostgreSQL; PostgreSQL's clients; files and rights",
     is_of_our_tools: true,
-    run,
+    run: |bed, report| run(bed, report, PARTS),
+};
+
+pub(super) const HEAVY: Scenario = Scenario {
+    name: "questions-heavy",
+    about: "TPC-H beside DuckDB; cancelling, and the limits of time and memory",
+    is_of_our_tools: true,
+    run: |bed, report| run(bed, report, HEAVY_PARTS),
 };
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python/questions");
@@ -54,22 +61,24 @@ enum NodeKind {
 }
 
 /// The parts of a row run one after the other, and the rows side by side.
-const PARTS: [&[Part]; 3] = [
-    &[
-        Part { name: "analysts", program: "analysts", node: NodeKind::Plain(&[]) },
-        Part { name: "tpch", program: "tpch", node: NodeKind::Plain(&[]) },
-    ],
+const PARTS: &[&[Part]] = &[
+    &[Part { name: "analysts", program: "analysts", node: NodeKind::Plain(&[]) }],
     &[
         Part { name: "clients", program: "clients", node: NodeKind::Plain(&[]) },
         Part { name: "limits/files", program: "limits.files", node: NodeKind::Plain(&[]) },
         Part { name: "limits/rights", program: "limits.rights", node: NodeKind::Secured },
     ],
+    &[Part {
+        name: "analysts/latest",
+        program: "state",
+        node: NodeKind::Plain(&[("log.cleaner.backoff.ms", "100")]),
+    }],
+];
+
+/// The parts that need much CPU, or that judge how long the node takes.
+const HEAVY_PARTS: &[&[Part]] = &[
+    &[Part { name: "tpch", program: "tpch", node: NodeKind::Plain(&[]) }],
     &[
-        Part {
-            name: "analysts/latest",
-            program: "state",
-            node: NodeKind::Plain(&[("log.cleaner.backoff.ms", "100")]),
-        },
         Part { name: "limits/cancel", program: "limits.cancel", node: NodeKind::Plain(&[]) },
         Part {
             name: "limits/timeout",
@@ -103,11 +112,11 @@ struct Place<'a> {
     query_port: u16,
 }
 
-fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
+fn run(bed: &TestBed, report: &mut Report, rows: &[&[Part]]) -> anyhow::Result<()> {
     ensure!(bed.subject == Product::Ottla, "only Ottla answers questions");
     must_be_full(bed)?;
     let is_wanted = |part: &&Part| bed.only.as_ref().is_none_or(|only| part.name.contains(only));
-    ensure!(PARTS.iter().copied().flatten().any(|part| is_wanted(&part)), "no part has such a name");
+    ensure!(rows.iter().copied().flatten().any(|part| is_wanted(&part)), "no part has such a name");
 
     let work = bed.work().join("questions");
     fs::create_dir_all(&work)?;
@@ -117,7 +126,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     fetch_jars(Path::new(POM), &jars)?;
     let (pgx, postgres) = (clients::go(bed.work(), "questions")?, Database::start(Kind::Postgres)?);
     let shared = Shared { bed, python, jars, pgx, postgres, seed: bed.seed.unwrap_or(1) };
-    report.at_once(&PARTS, |parts, report| {
+    report.at_once(rows, |parts, report| {
         for part in parts.iter().filter(is_wanted) {
             if let Err(error) = shared.run(part, report) {
                 report.check(&format!("{}: to its end", part.name), || Err(error));
@@ -187,7 +196,7 @@ impl Shared<'_> {
         report: &mut Report,
     ) -> anyhow::Result<()> {
         until_listening(place.query_port)?;
-        program.arg("-B").arg(Path::new(PROGRAMS).join("main.py")).arg(part.program);
+        program.arg(Path::new(PROGRAMS).join("main.py")).arg(part.program);
         program.env("OTTLA", &self.bed.pair.ottla).env("WORK", place.dir).env("BOOTSTRAP", &place.bootstrap);
         program.env("QUERY_PORT", place.query_port.to_string());
         program.env("POSTGRES_PORT", self.postgres.client().port().to_string());

@@ -70,7 +70,7 @@ const SHORT_SESSIONS: [(&str, &str); 3] = [
 pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let plugin = AivenPlugin::from_environment()?;
     if bed.subject == Product::Kafka && plugin.is_none() {
-        eprintln!("      left out: {}", AivenPlugin::MISSING);
+        report.not_run(AivenPlugin::MISSING);
         return Ok(());
     }
     let store = Seaweed::start(bed, NAME)?;

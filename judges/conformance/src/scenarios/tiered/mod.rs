@@ -63,7 +63,7 @@ fn with_folder(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
 
 fn with_aiven(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let Some(plugin) = AivenPlugin::from_environment()? else {
-        eprintln!("      left out: {}", AivenPlugin::MISSING);
+        report.not_run(AivenPlugin::MISSING);
         return Ok(());
     };
     let all_fields = "REMOTE_SIZE,OBJECT_PREFIX,OBJECT_KEY";

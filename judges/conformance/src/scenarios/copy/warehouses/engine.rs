@@ -53,7 +53,7 @@ impl Program {
 
     pub(super) fn command(self, bed: &TestBed, dir: &Path, ports: [u16; 2]) -> anyhow::Result<Command> {
         let mut python = Command::new(self.python(bed)?);
-        python.args(["-B", "-u", &format!("{PROGRAMS}/{}.py", self.0)]).arg(dir);
+        python.args(["-u", &format!("{PROGRAMS}/{}.py", self.0)]).arg(dir);
         python.args(ports.map(|port| port.to_string()));
         Ok(python)
     }

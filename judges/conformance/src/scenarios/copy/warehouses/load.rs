@@ -10,11 +10,11 @@ use anyhow::{Context, ensure};
 use ottla_client::Admin;
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
-use ottla_rival::{ConnectWorker, Connectors, Node, Server, connect_tool, ports, usage};
+use ottla_rival::{ConnectWorker, Connectors, Node, Server, connect_tool, install, ports, usage};
 
 use super::Warehouse;
 use super::engine::{EMULATOR, Engine, Program};
-use crate::process::{execute, until};
+use crate::process::until;
 use crate::test_bed::TestBed;
 
 /// The rows of the smaller load. They are more than a task keeps in memory.
@@ -64,7 +64,7 @@ pub(super) fn measure(bed: &TestBed, warehouse: Warehouse) -> anyhow::Result<()>
         };
         let mut install = connect_tool(&bed.pair, "connect");
         install.arg("install").arg(fs::canonicalize(plugin).context(PLUGIN)?);
-        execute(install, "", PATIENCE)?.ok()?;
+        install::by_maven(&install)?;
         let worker = ConnectWorker::start(&bed.pair, &site.node, &[])?;
         // It creates no tables, so it appends to ours.
         site.load(worker.java()?, JAVA_CLASS, "many", 10 * ROWS, |words| {
