@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use ottla_rival::files::renew;
-use ottla_rival::{Product, ports};
+use ottla_rival::{Product, install, ports};
 
 use super::Scenario;
 use crate::process::{Followed, execute, execute_ok, follow, until};
@@ -86,7 +86,7 @@ pub(super) fn assemble(bed: &TestBed) -> anyhow::Result<PathBuf> {
     let work = bed.work().join("container");
     fs::create_dir_all(&work)?;
     let files = work.join("files");
-    let mut assemble = Command::new(format!("{SCRIPTS}/assemble"));
+    let mut assemble = install::online(format!("{SCRIPTS}/assemble"));
     assemble.arg(&bed.pair.ottla).arg(&files).arg(work.join("packages"));
     execute(assemble, "", BUILD_TIMEOUT)?.ok()?;
     Ok(files)
