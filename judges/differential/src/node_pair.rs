@@ -21,7 +21,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const API_VERSIONS: i16 = 4;
 
 /// Configuration of both nodes. Background work such as deleting old segments would change them at different times.
-const SETTINGS: &[(&str, &str)] = &[("log.initial.task.delay.ms", "86400000")];
+/// So would the interval between assignments, which may have passed on only one of them.
+const SETTINGS: &[(&str, &str)] = &[
+    ("log.initial.task.delay.ms", "86400000"),
+    ("group.consumer.assignment.interval.ms", "0"),
+    ("group.streams.assignment.interval.ms", "0"),
+];
 
 /// One of the two nodes.
 #[derive(Debug)]
