@@ -33,6 +33,9 @@ WORK = Path(os.environ["WORK"])
 SEED = int(os.environ["SEED"])
 QUICK = os.environ["QUICK"] == "1"
 
+# The seconds that a client may take. Queries have a low priority, so on a busy machine they wait long.
+PATIENCE = 900
+
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
@@ -68,7 +71,7 @@ def refusal(connection, statement, parameters=None):
 
 
 def execute(*command, **options):
-    return subprocess.run(command, capture_output=True, text=True, timeout=120, **options)
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, **options)
 
 
 def output(*command, **options):

@@ -15,7 +15,7 @@ from random import Random
 import psycopg
 
 from analysts import questions
-from bed import QUICK, SEED, Node, Postgres, Table, check, execute, refusal
+from bed import PATIENCE, QUICK, SEED, Node, Postgres, Table, check, execute, refusal
 from compare import Answer, ask, assert_equal, fixes_order
 
 START = datetime(2026, 3, 28, tzinfo=timezone.utc)
@@ -278,7 +278,7 @@ def program(name, servers, command):
     """
     seen = {server.port: {} for server in servers}
     with check(f"{name}: runs to its end"):
-        with subprocess.Popen(["timeout", "300", *command, *seen], stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8", bufsize=1) as process:
+        with subprocess.Popen(["timeout", str(PATIENCE), *command, *seen], stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8", bufsize=1) as process:
             for line in (line.rstrip("\n") for line in process.stdout):
                 if line.startswith("@ "):
                     [server] = [server for server in servers if server.port == line[2:]]

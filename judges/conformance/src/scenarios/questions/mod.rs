@@ -203,7 +203,7 @@ impl Shared<'_> {
         program.env("JDBC_JARS", self.jars.join("*")).env("PGX", &self.pgx);
         program.env("SEED", self.seed.to_string()).env("QUICK", self.bed.pick("0", "1"));
         let log = place.dir.join("program.log");
-        let followed = follow(&program, self.bed.pick(PATIENCE, PATIENCE / 6), &log)?;
+        let followed = follow(&program, PATIENCE, &log)?;
         for line in followed.lines {
             let line = line?;
             let result: Value =
