@@ -75,6 +75,7 @@ pub struct Rig {
 }
 
 impl Rig {
+    #[expect(clippy::new_without_default, reason = "it starts a node")]
     pub fn new() -> Self {
         Self::with_config("")
     }

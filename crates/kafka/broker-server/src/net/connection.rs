@@ -485,7 +485,7 @@ impl ConnectionTask {
     /// The client learns the supported versions of ApiVersions; for any other API the connection is closed.
     fn refuse(&mut self, request: ReceivedRequest, context: &RequestContext) -> Result<(), ConnectionError> {
         if request.api_key != ApiKey::ApiVersions {
-            return Err(RequestError::not_served(&context).into());
+            return Err(RequestError::not_served(context).into());
         }
         let body = api::unsupported_api_versions(self.connection.listener);
         self.answer_in_turn(ReceivedRequest { version: 0, ..request }, Reply::message(body))

@@ -196,7 +196,7 @@ fn set_throttled(rig: &Rig, assignment: &Assignment, throttled_replicas: Throttl
 
 /// Sends one request and handles its response.
 async fn fetch_once(fetcher: &mut Fetcher) {
-    match fetcher.next() {
+    match fetcher.next_step() {
         Next::Ask(request) => fetcher.ask(*request).await,
         Next::Rest(until) => panic!("nothing to ask before {until:?}"),
         Next::Stop => panic!("the node has stopped"),
@@ -253,7 +253,7 @@ async fn follower_throttles_replica() {
     let throttled =
         ThrottledReplicas { as_follower: ThrottledPartitions::All, ..ThrottledReplicas::default() };
     let (scene, mut fetcher) = with_exceeded_quotas(&throttled, &[NODE]).await;
-    assert!(matches!(fetcher.next(), Next::Rest(Some(_))));
+    assert!(matches!(fetcher.next_step(), Next::Rest(Some(_))));
     scene.follower.clock.advance(Duration::from_secs(600));
     fetch_once(&mut fetcher).await;
     assert_eq!(scene.offsets()[1].0, 4);
@@ -330,12 +330,12 @@ async fn response_of_former_leader_is_ignored() {
     scene.assign(&replicated(NODE, &[NODE, OTHER], 0));
     scene.leader.append(0, 1);
     let mut fetcher = scene.fetcher();
-    let Next::Ask(request) = fetcher.next() else { panic!("nothing to ask") };
+    let Next::Ask(request) = fetcher.next_step() else { panic!("nothing to ask") };
     // While the response is in flight, the follower becomes the leader.
     set(&scene.follower, &replicated(OTHER, &[NODE, OTHER], 1));
     fetcher.ask(*request).await;
     assert_eq!(scene.offsets()[1], (0, 0));
-    assert!(matches!(fetcher.next(), Next::Rest(None)), "it has nothing left to copy");
+    assert!(matches!(fetcher.next_step(), Next::Rest(None)), "it has nothing left to copy");
 }
 
 #[tokio::test(start_paused = true)]
@@ -457,7 +457,7 @@ async fn new_partition_interrupts_idle_fetch() {
     tokio::join!(fetch_once(&mut fetcher), follow);
     assert_eq!(before.elapsed().as_millis(), 20);
     scene.leader.append(0, 1);
-    let Next::Ask(request) = fetcher.next() else { panic!("nothing to ask") };
+    let Next::Ask(request) = fetcher.next_step() else { panic!("nothing to ask") };
     assert_eq!(request.session_epoch, 1, "the session goes on");
     fetcher.ask(*request).await;
     assert_eq!(scene.offsets()[1].0, 1);
@@ -585,7 +585,7 @@ async fn follower_stops_before_disk_is_full() {
     assert_eq!(scene.offsets()[1].0, 0);
     assert_eq!(reported(&scene.follower), [Uuid::LOST_DIRECTORY], "its leader does not wait for it");
     scene.follower.clock.advance(Duration::from_secs(10));
-    assert!(matches!(fetcher.next(), Next::Rest(Some(_))));
+    assert!(matches!(fetcher.next_step(), Next::Rest(Some(_))));
     set(&scene.follower, &Assignment { directory: Some(Uuid::LOST_DIRECTORY), ..led });
     scene.follower.disk.set_capacity(None);
     assert_eq!(reported(&scene.follower), [home]);

@@ -47,10 +47,10 @@ impl MetadataScene {
         for record in records {
             let provenance =
                 Provenance { offset: Offset(self.next_offset), epoch: LeaderEpoch(1), timestamp: NOW };
-            self.loader.replay(provenance, &record).unwrap();
+            self.loader.replay(provenance, &record).expect("a record that fits");
             self.next_offset += 1;
         }
-        let delta = self.loader.publish().unwrap();
+        let delta = self.loader.publish().expect("something new");
         self.rig.broker.metadata.publish(delta.image.clone());
         self.rig.broker.partitions.apply(&delta);
         self.rig.broker.groups.apply(&delta);

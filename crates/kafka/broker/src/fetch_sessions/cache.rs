@@ -88,7 +88,7 @@ impl FetchSessions {
     }
 
     /// Number of sessions: Kafka's `NumIncrementalFetchSessions`.
-    pub fn len(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.shards.iter().map(|shard| shard.lock().sessions.len()).sum()
     }
 

@@ -162,7 +162,7 @@ fn full_cache_evicts_idle_and_lower_priority_sessions() {
         ids.into_iter().find(|id| *id != 0)
     };
     let first = next_turn(2, header(0, 0, 0)).expect("a free slot");
-    assert_eq!(sessions.len(), 1);
+    assert_eq!(sessions.count(), 1);
     assert_eq!(next_turn(9, header(0, 0, 1)), None, "too young to be evicted");
     continue_session(&sessions, header(first, 1, 100), |_| UNCHANGED).unwrap();
     assert_eq!(next_turn(2, header(0, 0, 121)), None, "not larger than the existing one");
@@ -179,7 +179,7 @@ fn full_cache_evicts_idle_and_lower_priority_sessions() {
     let follower = FetchHeader { is_from_follower: true, ..header(0, 0, 363) };
     continue_session(&sessions, header(third, 1, 300), |_| UNCHANGED).unwrap();
     assert!(next_turn(1, follower).is_some(), "followers come first");
-    assert_eq!((sessions.len(), sessions.partitions(), sessions.evicted()), (1, 1, 3));
+    assert_eq!((sessions.count(), sessions.partitions(), sessions.evicted()), (1, 1, 3));
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn idle_session_expires() {
     continue_session(&sessions, header(used, 1, 100), |_| UNCHANGED).unwrap();
     let _request = sessions.begin(header(waiting, 1, 0), Vec::new(), Vec::new()).unwrap();
     sessions.expire(Duration::from_secs(121));
-    assert_eq!(sessions.len(), 2);
+    assert_eq!(sessions.count(), 2);
     continue_session(&sessions, header(used, 2, 121), |_| UNCHANGED).unwrap();
 }
 
@@ -204,10 +204,10 @@ fn connection_of_follower_has_one_session() {
     let (sessions, connection) = (FetchSessions::new(8), 0.into());
     for _ in 0..3 {
         sessions.replace_of_follower(&connection, Some(begin(&sessions, 1, header(0, 0, 0))));
-        assert_eq!(sessions.len(), 1);
+        assert_eq!(sessions.count(), 1);
     }
     sessions.replace_of_follower(&connection, None);
-    assert_eq!(sessions.len(), 0);
+    assert_eq!(sessions.count(), 0);
 }
 
 #[test]

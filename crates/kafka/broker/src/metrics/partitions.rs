@@ -156,7 +156,7 @@ fn cleaner(out: &mut Exposition, numbers: &CleanerNumbers) {
 fn sessions(out: &mut Exposition, broker: &Broker) {
     let sessions = &broker.fetch_sessions;
     let numbers = [
-        (&of_replicas::FETCH_SESSIONS, sessions.len()),
+        (&of_replicas::FETCH_SESSIONS, sessions.count()),
         (&of_replicas::FETCH_SESSION_PARTITIONS, sessions.partitions()),
     ];
     for (metric, value) in numbers {

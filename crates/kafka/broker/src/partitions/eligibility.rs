@@ -48,12 +48,12 @@ pub struct Candidates {
     /// Whether this replica is in sync.
     pub is_in_sync: bool,
     /// Whether no broker leads, and this replica is in the ISR or an eligible leader replica (KIP-966).
-    pub(super) is_awaited: bool,
+    pub is_awaited: bool,
     /// Whether a broker leads.
-    pub(super) has_leader: bool,
+    pub has_leader: bool,
     /// Whether no broker leads and the next election may choose this replica, while others that are not being removed may have
     /// records.
-    pub(super) may_displace_others: bool,
+    pub may_displace_others: bool,
 }
 
 impl Candidates {

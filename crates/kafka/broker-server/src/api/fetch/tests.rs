@@ -411,7 +411,7 @@ async fn session_returns_only_changed_partitions() {
         let response = fetch(&rig, version, &next(4, Vec::new())).await;
         assert_eq!(response.error_code, ErrorCode::FetchSessionIdNotFound.number());
     }
-    assert_eq!(rig.broker.fetch_sessions.len(), 0);
+    assert_eq!(rig.broker.fetch_sessions.count(), 0);
 }
 
 #[tokio::test]

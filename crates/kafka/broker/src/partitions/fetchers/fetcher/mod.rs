@@ -145,7 +145,7 @@ impl Fetcher {
 
     async fn copy(&mut self) {
         loop {
-            match self.next() {
+            match self.next_step() {
                 Next::Stop => return,
                 Next::Rest(until) => self.rest(until).await,
                 Next::Ask(request) => self.ask(*request).await,
@@ -164,7 +164,7 @@ impl Fetcher {
     }
 
     /// Handles messages, and returns what to do next.
-    pub fn next(&mut self) -> Next {
+    pub fn next_step(&mut self) -> Next {
         let Some(partitions) = self.options.partitions.upgrade() else { return Next::Stop };
         let changes = std::mem::take(&mut *self.options.inbox.state.lock()).changes;
         let now = partitions.replication.now();
