@@ -58,7 +58,7 @@ use crate::schedule::Entry;
 use crate::schedule::Need::{self, Java, KafkaJs, Kcat, Network, Python};
 use crate::schedule::When::{self, Changed, Full, Gate, Long};
 use crate::schedule::Wing::{
-    Base, Cli, Connect, Data, Kafka, Node, Operations, Packaging, Protocol, Services, Sql,
+    Base, Cli, Connect, Data, Kafka, Node, Operations, Packaging, Protocol, Services, Sql, Storage,
 };
 use crate::suites;
 use crate::test_bed::TestBed;
@@ -110,12 +110,12 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(sharing::SCENARIO, Changed(&[Protocol, Kafka]), &[Java, Kcat], 60),
     entry(limits::SCENARIO, Changed(&[Kafka]), &[], 10),
     entry(failover::MIXED, Changed(&[Protocol, Kafka]), &[Java, Python], 60),
-    entry(compaction::SCENARIO, Changed(&[Kafka]), &[Java], 30),
-    entry(moves::SCENARIO, Changed(&[Kafka]), &[Java], 30),
-    entry(volumes::SCENARIO, Changed(&[Base, Kafka]), &[Java, Kcat], 30),
-    entry(tiered::SCENARIO, Changed(&[Base, Kafka]), &[Java], 90),
+    entry(compaction::SCENARIO, Changed(&[Storage, Kafka]), &[Java], 30),
+    entry(moves::SCENARIO, Changed(&[Storage, Kafka]), &[Java], 30),
+    entry(volumes::SCENARIO, Changed(&[Storage, Base, Kafka]), &[Java, Kcat], 30),
+    entry(tiered::SCENARIO, Changed(&[Storage, Base, Kafka]), &[Java], 90),
     entry(mirroring::SCENARIO, Changed(&[Operations]), &[Java, Python, Kcat], 120),
-    entry(backup::SCENARIO, Changed(&[Base, Operations]), &[Java, Python], 90),
+    entry(backup::SCENARIO, Changed(&[Storage, Base, Operations]), &[Java, Python], 90),
     entry(balancing::SCENARIO, Changed(&[Operations, Cli]), &[Java, Python], 60),
     entry(schemas::SCENARIO, Changed(&[Data, Services]), &[Python, KafkaJs], 90),
     entry(contracts::SCENARIO, Changed(&[Data]), &[Java, Python], 60),

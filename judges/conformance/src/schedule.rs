@@ -31,6 +31,7 @@ pub(crate) enum When {
 pub(crate) enum Wing {
     Base,
     Protocol,
+    Storage,
     Kafka,
     Operations,
     Data,

@@ -22,7 +22,12 @@ impl Changes {
     /// The wings, and the parts outside them that have scenarios of their own.
     pub(super) fn wings(&self) -> Vec<&'static str> {
         let wings = WINGS.iter().map(|(wing, _)| (*wing, format!("crates/{wing}/")));
-        let others = [("cli", "crates/cli"), ("console", "crates/console/"), ("packaging", "packaging/")];
+        let others = [
+            ("node", "crates/cli/src/tools/node/"),
+            ("cli", "crates/cli"),
+            ("services", "crates/console/"),
+            ("packaging", "packaging/"),
+        ];
         let parts = wings.chain(others.map(|(name, start)| (name, start.to_owned())));
         let has_changed = |start: &str| self.0.iter().any(|path| path.starts_with(start));
         parts.filter(|(_, start)| has_changed(start)).map(|(name, _)| name).collect()

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
-use super::{Options, Step, downloading, local};
+use super::{JOBS, Options, Step, downloading, local};
 use crate::programs::{self, For};
 use crate::{chaos, conformance, deny, differential, fuzz, oracle, package, shell};
 
@@ -19,8 +19,8 @@ pub(super) const STEPS: &[Step] = &[
     downloading("differential", |_| differential::compare(For::Person, ALL)),
     downloading("differential-4.4", |_| differential::compare(For::Person, &["--kafka", "4.4.0"])),
     downloading("chaos", |_| chaos::judge(For::Person, ALL)),
-    downloading("conformance-quick", |_| conformance::judge(For::Person, &["--quick"])),
-    downloading("conformance", |_| conformance::judge(For::Person, ALL)),
+    downloading("conformance-quick", |_| conformance::judge(For::Person, &["--quick", JOBS])),
+    downloading("conformance", |_| conformance::judge(For::Person, &["--jobs=2"])),
     downloading("conformance-4.4", |_| {
         conformance::judge(For::Person, &["--kafka", "4.4.0", "tools", "mixed", "tiered", "java"])
     }),

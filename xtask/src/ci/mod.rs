@@ -64,14 +64,19 @@ const GATE: &[Step] = &[
     downloading("site", |_| site::run()),
     CLIPPY,
     local("test", test),
-    local(IN_BACKGROUND, |_| sim::smoke()),
-    downloading("conformance", |_| conformance::judge(For::Ci, &["--quick", "--gate"])),
+    local("sim", |_| sim::smoke()),
+    // Before the next two, which would both download Kafka's jars.
+    downloading("clients", |_| conformance::judge(For::Ci, &["--quick", "--gate", "--prepare"])),
     downloading("differential", |_| differential::compare(For::Ci, &["--quick"])),
+    downloading("conformance", |_| conformance::judge(For::Ci, &["--quick", "--gate", JOBS])),
     downloading("wings", changed_wings),
 ];
 
-/// This step only computes, so it runs beside the later ones, which mostly wait.
-const IN_BACKGROUND: &str = "sim";
+/// These steps run beside the later ones: the first takes only CPU time that is left over, and the second mostly waits.
+const IN_BACKGROUND: [&str; 2] = ["sim", "differential"];
+
+/// Most scenarios wait more than they compute.
+const JOBS: &str = "--jobs=4";
 
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     if options.long {
@@ -81,15 +86,15 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     let start = Instant::now();
     let mut ended = Vec::new();
     thread::scope(|scope| {
-        let mut background = None;
+        let mut background = Vec::new();
         for step in steps {
-            if step.name == IN_BACKGROUND {
-                background = Some(scope.spawn(|| step.timed(options)));
+            if IN_BACKGROUND.contains(&step.name) {
+                background.push(scope.spawn(|| step.timed(options)));
             } else if ended.push_mut(step.timed(options)).outcome.is_err() {
                 break;
             }
         }
-        ended.extend(background.map(|thread| thread.join().expect("a step does not panic")));
+        ended.extend(background.into_iter().map(|thread| thread.join().expect("a step does not panic")));
     });
     eprintln!("== seconds");
     for (name, time) in ended.iter().map(|step| (step.name, step.time)).chain([("all", start.elapsed())]) {
@@ -156,7 +161,7 @@ fn changed_wings(options: &Options) -> anyhow::Result<()> {
     };
     let wings = Changes::since(commit)?.wings();
     if !wings.is_empty() {
-        conformance::judge(For::Ci, &["--quick", "--wings", &wings.join(",")])?;
+        conformance::judge(For::Ci, &["--quick", JOBS, "--wings", &wings.join(",")])?;
     }
     if wings.contains(&"packaging") {
         package::smoke(For::Ci)?;
