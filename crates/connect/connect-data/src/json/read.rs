@@ -103,14 +103,20 @@ impl Reader<'_> {
             Json::Boolean(value) => Value::Boolean(*value),
             Json::Number(text) => number::value(text, self.options.long_numbers)?,
             Json::String(text) => Value::String(self.text(text)),
+            // Plain loops, since each adapter of an iterator adds a stack frame to each level.
             Json::Array(elements) => {
-                Value::Array(elements.iter().map(|json| self.schemaless(json)).collect::<Result<_>>()?)
+                let mut values = Vec::with_capacity(elements.len());
+                for json in elements {
+                    values.push(self.schemaless(json)?);
+                }
+                Value::Array(values)
             }
             Json::Object(members) => {
-                let entries = members
-                    .iter()
-                    .map(|(name, json)| Ok((Value::String(self.text(name)), self.schemaless(json)?)));
-                self.map_of(entries.collect::<Result<_>>()?)
+                let mut entries = Vec::with_capacity(members.len());
+                for (name, json) in members {
+                    entries.push((Value::String(self.text(name)), self.schemaless(json)?));
+                }
+                self.map_of(entries)
             }
         })
     }
