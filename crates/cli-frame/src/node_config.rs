@@ -67,7 +67,7 @@ mod tests {
         let written = Written::from_file("server.properties", file.as_bytes()).unwrap();
         let written = written.with_overrides(["node.id=${env:CARGO_PKG_VERSION_MAJOR}"]);
         let written = with_variables_resolved(written).unwrap();
-        assert_eq!(written.text("log.dirs"), Some("/data/ottla-cli"));
+        assert_eq!(written.text("log.dirs"), Some(concat!("/data/", env!("CARGO_PKG_NAME"))));
         assert_eq!(written.text("node.id"), Some(env!("CARGO_PKG_VERSION_MAJOR")));
     }
 

@@ -36,6 +36,9 @@ impl TestProgram {
         eprint!("{}", self.folder.display());
         let folder = shell::root().join(&self.folder);
         let mut test = Command::new(&self.program);
+        // Tests of `${env:…}` read the variables that cargo sets.
+        let name = self.folder.file_name().unwrap_or_default().display();
+        test.env("CARGO_PKG_NAME", format!("ottla-{name}"));
         shell::run(test.arg("--quiet").current_dir(&folder).env("CARGO_MANIFEST_DIR", folder))
     }
 }
