@@ -45,7 +45,15 @@ pub const VERSION: &str = "3.7.1.Final";
 
 #[cfg(test)]
 pub(crate) fn test_events(more: &[(&str, &str)]) -> EventSettings {
+    use ottla_connect_core::{ConfigKey, ConfigType, KeyValues};
+
+    // Each connector declares these in its own words.
+    static KEYS: [ConfigKey; keys::COUNT + 3] = keys::with_common([
+        ConfigKey::new("column.include.list", ConfigType::String, ""),
+        ConfigKey::new("column.exclude.list", ConfigType::String, ""),
+        ConfigKey::new("message.key.columns", ConfigType::String, ""),
+    ]);
     let all = [("topic.prefix", "shop")].iter().chain(more);
     let values = all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    ottla_connect_core::KeyValues::read(&keys::KEYS, &values, EventSettings::read).unwrap()
+    KeyValues::read(&KEYS, &values, EventSettings::read).unwrap()
 }
