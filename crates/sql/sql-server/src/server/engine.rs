@@ -13,6 +13,7 @@ use ottla_sql::parser::parse;
 use ottla_sql::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, alter, create_source};
 use ottla_sql::state::StateDirectory;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use super::clients::Clients;
@@ -69,6 +70,8 @@ pub(super) struct Engine {
     pub(super) clients: Clients,
     pub(super) catalogue: Mutex<Catalogue>,
     pub(super) running: Mutex<BTreeMap<String, Running>>,
+    /// Each task that deletes what a terminated query has left holds a receiver.
+    cleanups: watch::Sender<()>,
     outcomes: Mutex<BTreeMap<i64, Outcome>>,
     pub(super) commands: FollowedTopic,
     /// Held while a request writes a command.
@@ -108,6 +111,7 @@ impl Engine {
             budget: Arc::new(budget),
             models: Arc::new(Models::new(config.models.clone(), keys, audit, store)),
             pushes: Mutex::default(),
+            cleanups: watch::Sender::new(()),
             config,
             process,
             address,
@@ -162,6 +166,11 @@ impl Engine {
     /// Waits until all commands before an offset have run. Returns `false` after the timeout.
     pub(super) async fn until_applied(&self, offset: i64, timeout: Duration) -> bool {
         tokio::time::timeout(timeout, self.commands.has_read(&[offset])).await == Ok(true)
+    }
+
+    /// Waits until the state and the internal topics of terminated queries are deleted, or for the timeout.
+    pub(super) async fn until_cleaned_up(&self, timeout: Duration) {
+        let _ = tokio::time::timeout(timeout, self.cleanups.closed()).await;
     }
 
     /// Runs the commands that other servers have acknowledged, so that a caller finds here what it has created there.
@@ -349,8 +358,10 @@ impl Engine {
         let members = self.members();
         let admin = self.admin.clone();
         let directory = Arc::clone(&self.directory);
+        let cleanup = self.cleanups.subscribe();
         // Runs in the background, since the query commits before it ends.
         tokio::spawn(async move {
+            let _cleanup = cleanup;
             let query = group.clone();
             let deleted = tokio::task::spawn_blocking(move || {
                 drop(runners);

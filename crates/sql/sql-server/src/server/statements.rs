@@ -53,12 +53,19 @@ pub(super) async fn run(
         Some(Statement::InsertValues(insert)) => engine.refresh_unless_known(&insert.target).await,
         _ => engine.refresh().await,
     }
+    let ends_queries = statements
+        .iter()
+        .any(|parsed| matches!(parsed.statement, Statement::Drop { .. } | Statement::Terminate(_)));
     let mut answers = Vec::new();
     for parsed in statements {
         let text = parsed.text.clone();
         let answer = run_statement(engine, rights, parsed, &mut request).await;
         let answer = answer.map_err(|error| error.in_text(&request.text).about(&text))?;
         answers.extend(answer);
+    }
+    if ends_queries {
+        // The caller may list the topics next, or stop the node.
+        engine.until_cleaned_up(COMMAND_TIMEOUT).await;
     }
     Ok(answers)
 }
