@@ -79,7 +79,7 @@ download() {
     fi || fail "cannot download $url/$1; nothing was installed"
 }
 
-# Sets `sum` and `archive` to what the list of sums has for this machine.
+# Sets `sum` and `archive` to what the list of sums has for this machine, and `unpack` to the options of tar.
 find_archive() {
     download SHA256SUMS "$work/sums"
     found=$(sed -n "s/^\([0-9a-f]\{64\}\) [ *]\(ottla-[0-9A-Za-z.+-]*-$machine-linux\.tar\.gz\)\$/\1 \2/p" "$work/sums")
@@ -87,7 +87,12 @@ find_archive() {
     set -- $found
     [ $# -gt 0 ] || fail "$url/SHA256SUMS lists no archive for $machine; is this the folder of a release?"
     [ $# -eq 2 ] || fail "$url/SHA256SUMS lists several archives for $machine; there must be one"
-    sum=$1 archive=$2
+    sum=$1 archive=$2 unpack=-xzf
+    smaller=${archive%.gz}.xz
+    found=$(sed -n "s/^\([0-9a-f]\{64\}\) [ *]$smaller\$/\1/p" "$work/sums")
+    if [ -n "$found" ] && has xz; then
+        sum=$found archive=$smaller unpack=-xJf
+    fi
 }
 
 check_sum() {
@@ -98,8 +103,8 @@ check_sum() {
 }
 
 install_binary() {
-    tar -xzf "$work/$archive" -C "$work" "${archive%.tar.gz}/ottla" || fail "cannot unpack $archive; nothing was installed"
-    binary=$work/${archive%.tar.gz}/ottla
+    tar "$unpack" "$work/$archive" -C "$work" "${archive%.tar.*}/ottla" || fail "cannot unpack $archive; nothing was installed"
+    binary=$work/${archive%.tar.*}/ottla
     chmod 755 "$binary"
     version=$("$binary" --version) ||
         fail "the binary does not run here; it needs glibc 2.17 or later, which Alpine Linux lacks: run the container image, or build Ottla from source"

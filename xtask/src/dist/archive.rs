@@ -29,12 +29,22 @@ pub(super) fn write(package: &Path, architecture: Architecture, release: &Path) 
         copy(&page.path(), &folder.join("man/man1").join(page.file_name()))?;
     }
 
-    let mut tar = Command::new("tar");
-    tar.current_dir(release).args(["--create", "--file", &format!("{name}.tar.gz")]);
-    tar.args(["--use-compress-program=gzip -9", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]);
-    // Independent of the user's umask and of the time, so that the same commit gives the same archive.
-    tar.args(["--mode=u=rwX,go=rX", &format!("--mtime=@{}", commit("%ct")?)]);
-    shell::run(tar.arg(&name))?;
+    // The second is smaller by a third, and the first needs no xz.
+    for (ending, program) in [("gz", "gzip -9"), ("xz", "xz -9 --threads=1")] {
+        let mut tar = Command::new("tar");
+        tar.current_dir(release).args(["--create", "--file", &format!("{name}.tar.{ending}")]);
+        tar.args([
+            "--use-compress-program",
+            program,
+            "--sort=name",
+            "--owner=0",
+            "--group=0",
+            "--numeric-owner",
+        ]);
+        // Independent of the user's umask and of the time, so that the same commit gives the same archive.
+        tar.args(["--mode=u=rwX,go=rX", &format!("--mtime=@{}", commit("%ct")?)]);
+        shell::run(tar.arg(&name))?;
+    }
     fs::remove_dir_all(folder)?;
     Ok(())
 }

@@ -151,6 +151,14 @@ fn installs_with_each_downloader() {
 }
 
 #[test]
+fn takes_the_smaller_archive_with_xz() {
+    let machine = Machine::new("xz", &["curl", "xz"]);
+    let output = machine.install(&[&serve(machine.path("release"), usize::MAX)]);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(said.contains("-linux.tar.xz\ninstalled ottla 1.2.3"), "{output:?}");
+}
+
+#[test]
 fn replaces_an_older_binary_in_another_directory() {
     let machine = Machine::new("upgrade", &["curl"]);
     let url = serve(machine.path("release"), usize::MAX);
