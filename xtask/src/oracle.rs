@@ -1,7 +1,5 @@
 //! `cargo xtask oracle`: compares data directories with Apache Kafka, with the crate of that name.
 
-use std::ffi::OsStr;
-
 use clap::Args;
 
 use crate::programs::{self, For};
@@ -24,9 +22,9 @@ pub(crate) fn smoke() -> anyhow::Result<()> {
     ask(For::Ci, &["data", "written", "dump"])
 }
 
-pub(crate) fn ask(product: For, arguments: &[impl AsRef<OsStr>]) -> anyhow::Result<()> {
-    let ottla = programs::ottla(product)?;
+pub(crate) fn ask(product: For, arguments: &[impl AsRef<str>]) -> anyhow::Result<()> {
     let mut oracle = programs::release("ottla-oracle", product)?;
-    oracle.arg("--work").arg(shell::target_dir().join("oracle")).arg("--ottla").arg(ottla);
-    shell::run(oracle.args(arguments))
+    oracle.arg("--work").arg(shell::target_dir().join("oracle"));
+    oracle.args(programs::ottla_option(product, arguments)?);
+    shell::run(oracle.args(arguments.iter().map(AsRef::as_ref)))
 }

@@ -1,6 +1,7 @@
 //! `cargo xtask ci --long`: the checks that are too long for the gate, with an optimised binary.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
@@ -10,19 +11,19 @@ use crate::programs::{self, For};
 use crate::{chaos, conformance, deny, differential, fuzz, oracle, package, shell};
 
 pub(super) const STEPS: &[Step] = &[
-    local("release", |_| programs::ottla(For::Person).map(drop)),
-    local("package", |_| package::smoke(For::Person)),
+    local("release", |options| binary(options).map(drop)),
+    local("package", |options| package::smoke(&binary(options)?)),
     local("docs", |_| rustdoc()),
     local("fuzz", |_| fuzz::smoke()),
     downloading("deny", |_| deny::run()),
-    downloading("oracle", |_| oracle::ask(For::Person, ALL)),
-    downloading("differential", |_| differential::compare(For::Person, ALL)),
-    downloading("differential-4.4", |_| differential::compare(For::Person, &["--kafka", "4.4.0"])),
-    downloading("chaos", |_| chaos::judge(For::Person, ALL)),
-    downloading("conformance-quick", |_| conformance::judge(For::Person, &["--quick", JOBS])),
-    downloading("conformance", |_| conformance::judge(For::Person, &["--jobs=2"])),
-    downloading("conformance-4.4", |_| {
-        conformance::judge(For::Person, &["--kafka", "4.4.0", "tools", "mixed", "tiered", "java"])
+    downloading("oracle", |options| judge(oracle::ask, options, ALL)),
+    downloading("differential", |options| judge(differential::compare, options, ALL)),
+    downloading("differential-4.4", |options| judge(differential::compare, options, &["--kafka", "4.4.0"])),
+    downloading("chaos", |options| judge(chaos::judge, options, ALL)),
+    downloading("conformance-quick", |options| judge(conformance::judge, options, &["--quick", JOBS])),
+    downloading("conformance", |options| judge(conformance::judge, options, &["--jobs=2"])),
+    downloading("conformance-4.4", |options| {
+        judge(conformance::judge, options, &["--kafka", "4.4.0", "tools", "mixed", "tiered", "java"])
     }),
 ];
 
@@ -61,6 +62,24 @@ fn with_row(table: &str, new: &str) -> String {
         row.map_or_else(|| format!("{name}\tnot run\t-\t-\t-\n"), |row| format!("{row}\n"))
     });
     format!("step\tresult\tdate\tcommit\tseconds\n{}", rows.collect::<String>())
+}
+
+fn binary(options: &Options) -> anyhow::Result<PathBuf> {
+    match &options.ottla {
+        Some(file) => file.canonicalize().with_context(|| format!("cannot find {}", file.display())),
+        None => programs::ottla(For::Person),
+    }
+}
+
+/// Runs a judge of the gate's build against the optimised binary.
+fn judge(
+    run: fn(For, &[String]) -> anyhow::Result<()>,
+    options: &Options,
+    arguments: &[&str],
+) -> anyhow::Result<()> {
+    let mut words = vec![format!("--ottla={}", binary(options)?.display())];
+    words.extend(arguments.iter().map(|&word| word.to_owned()));
+    run(For::Ci, &words)
 }
 
 fn rustdoc() -> anyhow::Result<()> {

@@ -4,6 +4,7 @@ mod changes;
 mod long;
 mod test_programs;
 
+use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,9 @@ pub(crate) struct Options {
     /// Run the checks that are too long for the gate, and write their results to judges/long-run.tsv
     #[arg(long)]
     long: bool,
+    /// The binary that the judges of the long run test, such as that of a release; by default one is built
+    #[arg(long, value_name = "FILE", requires = "long")]
+    ottla: Option<PathBuf>,
     /// Leave out the steps that need Java and the network
     #[arg(long, alias = "without-oracle")]
     without_kafka: bool,
@@ -164,7 +168,7 @@ fn changed_wings(options: &Options) -> anyhow::Result<()> {
         conformance::judge(For::Ci, &["--quick", JOBS, "--wings", &wings.join(",")])?;
     }
     if wings.contains(&"packaging") {
-        package::smoke(For::Ci)?;
+        package::smoke(&programs::ottla(For::Ci)?)?;
     }
     if wings.contains(&"storage") {
         oracle::smoke()?;

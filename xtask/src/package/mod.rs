@@ -15,7 +15,7 @@ use std::process::Command;
 use anyhow::Context;
 use clap::Args;
 
-use crate::programs::{self, For};
+use crate::programs;
 use crate::shell;
 
 pub(crate) use check::check;
@@ -75,8 +75,8 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
 }
 
 /// Builds the package and checks it. Its three copies of a large binary do not stay.
-pub(crate) fn smoke(product: For) -> anyhow::Result<()> {
-    check(&build(&programs::ottla(product)?, 1, "none", None)?.file)?;
+pub(crate) fn smoke(binary: &Path) -> anyhow::Result<()> {
+    check(&build(binary, 1, "none", None)?.file)?;
     Ok(fs::remove_dir_all(work_dir())?)
 }
 
