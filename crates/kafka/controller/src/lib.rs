@@ -11,6 +11,7 @@ mod controller;
 pub mod features;
 pub mod health;
 pub mod image;
+pub mod log_ends;
 mod outcome;
 
 pub use controller::{

@@ -1,5 +1,6 @@
 //! Applies changes of the metadata to the parts of the node.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_broker::gates::Gates;
@@ -8,6 +9,7 @@ use ottla_broker::quotas::Quotas;
 use ottla_broker::security::{AccessControl, ListenerSecurity, NodeLogins};
 use ottla_config::ServerConfig;
 use ottla_controller::image::{MetadataDelta, MetadataImage};
+use ottla_controller::log_ends::{LogEnd, LogEndReport, ReplicaLogEnd};
 use ottla_quorum::metadata::config::DynamicConfig;
 use ottla_quorum::metadata::follower::MetadataPublisher;
 use ottla_quorum::registration::MisplacedReplica;
@@ -22,11 +24,46 @@ pub(super) struct PartitionsPublisher {
     applied: Option<Arc<ServerConfig>>,
     /// Replicas whose log directories must be reported to the controller.
     misplaced: Vec<MisplacedReplica>,
+    /// The replicas without a leader.
+    log_ends: BTreeMap<(Uuid, i32), ReplicaLogEnd>,
+    has_new_log_ends: bool,
 }
 
 impl PartitionsPublisher {
     pub(super) fn new(partitions: Arc<Partitions>, config: Arc<DynamicConfig>) -> Self {
-        Self { partitions, config, applied: None, misplaced: Vec::new() }
+        Self {
+            partitions,
+            config,
+            applied: None,
+            misplaced: Vec::new(),
+            log_ends: BTreeMap::new(),
+            has_new_log_ends: false,
+        }
+    }
+
+    fn collect_log_ends(&mut self, delta: &MetadataDelta) {
+        for topic in delta.deleted_topics() {
+            for partition in topic.partitions.keys() {
+                self.has_new_log_ends |= self.log_ends.remove(&(topic.id, *partition)).is_some();
+            }
+        }
+        for change in delta.changed_partitions() {
+            let (topic_id, partition, current) = (change.topic.id, change.partition, &change.current);
+            let before = self.log_ends.remove(&(topic_id, partition));
+            if !current.has_leader() && current.replicas.contains(&self.partitions.node_id()) {
+                let replica = self.partitions.partition(&change.topic.name, partition).ok();
+                if current.replicas.len() > 1 || replica.as_ref().is_some_and(|replica| replica.has_new_log())
+                {
+                    let end = replica.map_or(LogEnd::OFFLINE, |replica| replica.log_end());
+                    let leader_epoch = current.leader_epoch.0;
+                    self.log_ends.insert(
+                        (topic_id, partition),
+                        ReplicaLogEnd { topic_id, partition, leader_epoch, end },
+                    );
+                }
+            }
+            self.has_new_log_ends |= before.as_ref() != self.log_ends.get(&(topic_id, partition));
+        }
     }
 
     /// Collects replicas that are not in the log directory from the metadata, once the metadata version has directories.
@@ -175,6 +212,12 @@ impl MetadataPublisher for PartitionsPublisher {
             self.partitions.set_strays_aside();
         }
         self.collect_misplaced(delta);
+        self.collect_log_ends(delta);
+    }
+
+    fn take_log_ends(&mut self) -> Option<LogEndReport> {
+        std::mem::take(&mut self.has_new_log_ends)
+            .then(|| LogEndReport { replicas: self.log_ends.values().copied().collect() })
     }
 
     fn cordoned_directories(&self) -> Option<Vec<Uuid>> {

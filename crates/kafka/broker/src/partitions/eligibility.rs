@@ -19,6 +19,7 @@
 use std::sync::Arc;
 
 use ottla_controller::image::PartitionRegistration;
+use ottla_controller::log_ends::LogEnd;
 use ottla_record::Offset;
 use ottla_replica::{Brokers, Leader};
 use ottla_wire::Uuid;
@@ -117,7 +118,7 @@ impl Partition {
             tracing::error!(
                 partition = %self.name(),
                 "this replica has lost its records and must not lead: start the brokers of all replicas; if the partition \
-                 still has no leader, elect one that has records, by leader-election --election-type unclean"
+                 still has no leader, elect the longest log by leader-election --election-type unclean"
             );
         }
     }
@@ -127,6 +128,21 @@ impl Partition {
     pub(super) fn note_new_log(&self, candidates: &Candidates) {
         self.eligibility.lock().has_new_log = true;
         self.set_candidates(candidates);
+    }
+
+    /// The end of its log, for an election.
+    pub fn log_end(&self) -> LogEnd {
+        let (epoch, end) = self.with_log(|log| {
+            let (epochs, end) = (log.leader_epochs(), log.log_end_offset());
+            (epochs.epoch_for_offset(Offset(end.0 - 1)), end)
+        });
+        let is_lost = end == Offset(0) && self.has_new_log();
+        LogEnd { epoch: epoch.map_or(-1, |epoch| epoch.0), offset: end.0, is_lost }
+    }
+
+    /// Whether its log was missing, and the new one has not been in sync with a leader.
+    pub fn has_new_log(&self) -> bool {
+        self.eligibility.lock().has_new_log
     }
 
     /// Called after a move to another log directory, whose free space is not known yet.

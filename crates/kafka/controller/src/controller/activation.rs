@@ -13,6 +13,7 @@ use ottla_wire::metadata::no_op::NoOpRecord;
 
 use super::sessions::Sessions;
 use super::slow_brokers::SlowBrokers;
+use super::survivors::Survivors;
 use super::timers::{Timer, Timers};
 use super::{ActivationError, Active, Controller, configs, earlier};
 use crate::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION, MetadataVersion};
@@ -33,6 +34,7 @@ impl Controller {
         self.active = Some(Active {
             sessions: Sessions::new(now, session_ms, self.image.cluster()),
             slow_brokers: SlowBrokers::default(),
+            survivors: Survivors::new(self.image.cluster()),
             timers: Timers::new(now, &self.options.config),
             refused: BTreeMap::new(),
         });

@@ -9,7 +9,7 @@ use super::error::ApiError;
 use super::index::TopicIdPartition;
 use super::partition_change::{Election, PartitionChange};
 use crate::features::MetadataVersion;
-use crate::image::{NO_LEADER, PartitionRegistration, TopicImage};
+use crate::image::{NO_LEADER, PartitionRegistration, RecordLoss, TopicImage};
 use crate::outcome::VersionedRecord;
 
 /// A change of a broker's state that is not in the image yet.
@@ -58,6 +58,9 @@ impl Controller {
         PartitionChange {
             id: TopicIdPartition { topic: topic.id, partition: partition_id },
             partition,
+            image: &self.image,
+            survivors: self.active.as_ref().map(|active| &active.survivors),
+            may_wait: true,
             version,
             min_isr: self.min_isr(topic),
             elr_enabled: self.image.features().is_elr_enabled(),
@@ -142,12 +145,8 @@ impl Controller {
 
     /// A fenced broker did not return in time, so its partitions may continue without its records.
     pub(super) fn give_up(&self, version: MetadataVersion, broker: i32, records: &mut Vec<VersionedRecord>) {
-        let is_leaderless = |id: &TopicIdPartition| {
-            let partition = self.image.topics().partition(id.topic, id.partition);
-            partition.is_some_and(|partition| !partition.has_leader())
-        };
         let partitions = self.index.in_isr(broker).into_iter().chain(self.index.in_elr(broker));
-        let waiting = partitions.filter(is_leaderless);
+        let waiting = partitions.filter(|id| self.is_leaderless(*id));
         self.follow_transition(version, BrokerTransition::Leaves(broker), waiting, records);
     }
 
@@ -167,6 +166,22 @@ impl Controller {
             self.index.led_by(NO_LEADER),
             records,
         );
+    }
+
+    /// Holds the elections that have waited for the report of an active broker, or for the end of that wait.
+    pub(super) fn elect_by_report(
+        &self,
+        version: MetadataVersion,
+        broker: i32,
+        records: &mut Vec<VersionedRecord>,
+    ) {
+        let reported = self.active.iter().flat_map(|active| active.survivors.reported_by(broker));
+        let waiting = reported.filter(|id| self.is_leaderless(*id));
+        self.follow_transition(version, BrokerTransition::Comes(broker), waiting, records);
+    }
+
+    fn is_leaderless(&self, id: TopicIdPartition) -> bool {
+        self.image.topics().partition(id.topic, id.partition).is_some_and(|partition| !partition.has_leader())
     }
 
     /// Moves leaderships away from a broker that is stopping.
@@ -262,11 +277,10 @@ impl Controller {
             }
             let Some(topic) = self.image.topics().topic(id.topic) else { continue };
             let Some(partition) = topic.partitions.get(&id.partition) else { continue };
-            if self.election_of(topic, partition) == Election::Unclean
-                && let Err(error) =
-                    self.elect_leader(version, &topic.name, id.partition, Election::Unclean, &mut records)
-            {
-                tracing::debug!(topic = %topic.name, partition = id.partition, ?error, "no leader to be had");
+            if self.election_of(topic, partition) == Election::Unclean {
+                let mut change = self.partition_change(version, topic, id.partition, partition);
+                change.election = Election::Unclean;
+                push_change(change, &mut records);
             }
         }
         records
@@ -299,6 +313,7 @@ impl Controller {
         }
         let mut change = self.partition_change(version, topic, partition_id, partition);
         change.election = election;
+        change.may_wait = false;
         if push_change(change, records) {
             return Ok(());
         }
@@ -312,10 +327,19 @@ impl Controller {
 /// Adds the record of a change. Returns whether there is one.
 pub(super) fn push_change(change: PartitionChange<'_>, records: &mut Vec<VersionedRecord>) -> bool {
     let version = change.version.partition_record_version();
-    let record = change.build().map(|record| VersionedRecord::new(record, version));
-    let is_some = record.is_some();
-    records.extend(record);
-    is_some
+    let topics = change.image.topics();
+    let Some((record, loss)) = change.build() else { return false };
+    // The loss comes first, since a controller may fail between two records.
+    if let Some((loss, topic)) = loss.zip(topics.topic(record.topic_id)) {
+        let (name, RecordLoss { partition, broker, .. }) = (&topic.name, loss);
+        let from = loss.from.map_or_else(String::new, |offset| format!(" from offset {offset} on"));
+        tracing::warn!(
+            "{name}-{partition} may have lost records{from}: broker {broker} leads, whose replica was not in sync or was on a lost disk"
+        );
+        records.push(loss.record());
+    }
+    records.push(VersionedRecord::new(record, version));
+    true
 }
 
 pub(super) fn change_of_broker(broker: i32, epoch: i64) -> BrokerRegistrationChangeRecord {

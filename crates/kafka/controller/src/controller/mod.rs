@@ -18,8 +18,10 @@ mod reassignment;
 mod residency;
 mod sessions;
 mod slow_brokers;
+mod survivors;
 mod timers;
 mod topic_name;
+mod unclean_election;
 
 #[cfg(test)]
 mod tests;
@@ -77,6 +79,7 @@ pub struct Controller {
 struct Active {
     sessions: Sessions,
     slow_brokers: slow_brokers::SlowBrokers,
+    survivors: survivors::Survivors,
     timers: Timers,
     /// The last refused registration of each broker, with the reason.
     refused: BTreeMap<i32, (Uuid, ErrorCode)>,
@@ -247,6 +250,7 @@ impl Controller {
                 self.registered_at.insert(broker.broker_id, provenance.offset);
                 if let Some(active) = &mut self.active {
                     active.slow_brokers.forget(broker.broker_id);
+                    active.survivors.registered(broker.broker_id);
                 }
                 self.refresh_session(broker.broker_id);
             }
@@ -284,6 +288,9 @@ impl Controller {
         let current = self.image.topics().partition(topic, partition);
         let id = TopicIdPartition { topic, partition };
         self.index.update(id, previous.as_deref(), current.map(|current| &**current));
+        if let (Some(active), Some(previous), Some(current)) = (&mut self.active, &previous, current) {
+            active.survivors.changed(id, previous, current);
+        }
         Ok(())
     }
 
@@ -310,7 +317,9 @@ impl Controller {
         self.image.replay(record)?;
         let Some(removed) = removed else { return Ok(()) };
         for (&partition, registration) in &removed.partitions {
-            self.index.update(TopicIdPartition { topic, partition }, Some(registration), None);
+            let id = TopicIdPartition { topic, partition };
+            self.index.update(id, Some(registration), None);
+            self.active.iter_mut().for_each(|active| active.survivors.removed(id));
         }
         if let Some(similar) = topic_name::in_metrics(&removed.name)
             && let Some(names) = self.similar_names.get_mut(&similar)

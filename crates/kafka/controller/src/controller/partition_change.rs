@@ -7,8 +7,11 @@ use ottla_wire::metadata::partition_change::PartitionChangeRecord;
 
 use super::index::TopicIdPartition;
 use super::reassignment;
+use super::survivors::Survivors;
 use crate::features::MetadataVersion;
-use crate::image::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
+use crate::image::{
+    LeaderRecoveryState, MetadataImage, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration, RecordLoss,
+};
 
 /// How a leader is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +28,8 @@ pub(crate) enum Election {
 pub(crate) struct PartitionChange<'a> {
     pub(crate) id: TopicIdPartition,
     pub(crate) partition: &'a PartitionRegistration,
+    pub(crate) image: &'a MetadataImage,
+    pub(crate) survivors: Option<&'a Survivors>,
     pub(crate) version: MetadataVersion,
     pub(crate) min_isr: usize,
     pub(crate) elr_enabled: bool,
@@ -33,6 +38,8 @@ pub(crate) struct PartitionChange<'a> {
     /// The log directory of a broker's new replica.
     pub(crate) default_directory: Box<dyn Fn(i32) -> Uuid + 'a>,
     pub(crate) election: Election,
+    /// Whether an unclean election can wait for the reports of brokers. One that a client requests cannot.
+    pub(crate) may_wait: bool,
     pub(crate) target_isr: Vec<i32>,
     pub(crate) target_replicas: Vec<i32>,
     pub(crate) target_removing: Vec<i32>,
@@ -44,14 +51,17 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) unclean_shutdown: Option<i32>,
 }
 
-struct Elected {
-    leader: i32,
-    unclean: bool,
+pub(super) struct Elected {
+    pub(super) leader: i32,
+    /// Whether it was neither in the ISR nor in the ELR.
+    pub(super) unclean: bool,
+    /// Whether records may have been acknowledged without it.
+    pub(super) may_lack_records: bool,
 }
 
 impl PartitionChange<'_> {
-    /// The record of the change; `None` if nothing changes.
-    pub(crate) fn build(mut self) -> Option<PartitionChangeRecord> {
+    /// The record of the change, and what it may lose; `None` if nothing changes.
+    pub(crate) fn build(mut self) -> Option<(PartitionChangeRecord, Option<RecordLoss>)> {
         let mut record = PartitionChangeRecord {
             topic_id: self.id.topic,
             partition_id: self.id.partition,
@@ -59,7 +69,8 @@ impl PartitionChange<'_> {
         };
         self.complete_reassignment();
         let mut target_elr = self.target_elr();
-        self.elect(&mut record, &mut target_elr);
+        let elected = self.elected(&target_elr);
+        self.elect(&elected, &mut record, &mut target_elr);
         self.bump_epoch_for_lost_replicas(&mut record);
         self.set_elr(&mut record, target_elr);
         let may_set_isr = record.isr.is_none() && (!self.target_isr.is_empty() || self.elr_enabled);
@@ -72,7 +83,7 @@ impl PartitionChange<'_> {
         if self.target_recovery_state != self.partition.leader_recovery_state {
             record.leader_recovery_state = self.target_recovery_state.id();
         }
-        (!is_no_change(&record)).then_some(record)
+        (!is_no_change(&record)).then(|| (record, self.loss(&elected)))
     }
 
     fn complete_reassignment(&mut self) {
@@ -110,8 +121,7 @@ impl PartitionChange<'_> {
         candidates.into_iter().filter(stays).collect()
     }
 
-    fn elect(&mut self, record: &mut PartitionChangeRecord, target_elr: &mut Vec<i32>) {
-        let elected = self.elected(target_elr);
+    fn elect(&mut self, elected: &Elected, record: &mut PartitionChangeRecord, target_elr: &mut Vec<i32>) {
         if elected.leader == self.partition.leader {
             return;
         }
@@ -133,33 +143,14 @@ impl PartitionChange<'_> {
         let can_lead = |replica: i32| {
             let holds_all = self.target_isr.contains(&replica)
                 || self.target_isr.is_empty() && target_elr.contains(&replica);
-            holds_all && (self.is_acceptable_leader)(replica)
+            holds_all && !self.would_erase_others(replica) && (self.is_acceptable_leader)(replica)
         };
         let replicas = || self.target_replicas.iter().copied();
         let preferred = replicas().next().filter(|_| self.election == Election::Preferred);
         let in_order = preferred.into_iter().chain([self.partition.leader]).chain(replicas());
-        if let Some(leader) = in_order.into_iter().find(|&replica| can_lead(replica)) {
-            return Elected { leader, unclean: false };
-        }
-        if let Some(leader) = self.last_known_leader(target_elr) {
-            return Elected { leader, unclean: true };
-        }
-        let any = replicas().find(|&replica| (self.is_acceptable_leader)(replica));
-        match any.filter(|_| self.election == Election::Unclean) {
-            Some(leader) => Elected { leader, unclean: true },
-            None => Elected { leader: NO_LEADER, unclean: false },
-        }
-    }
-
-    /// If both ISR and ELR are empty, the last leader is the best candidate (KIP-966).
-    fn last_known_leader(&self, target_elr: &[i32]) -> Option<i32> {
-        if !self.elr_enabled || !target_elr.is_empty() || !self.target_isr.is_empty() {
-            return None;
-        }
-        match self.partition.last_known_elr.as_slice() {
-            [leader] if (self.is_acceptable_leader)(*leader) => Some(*leader),
-            _ => None,
-        }
+        let clean = |leader| Elected { leader, unclean: false, may_lack_records: false };
+        let leader = in_order.into_iter().find(|&replica| can_lead(replica));
+        leader.map(clean).or_else(|| self.unclean_leader(target_elr)).unwrap_or_else(|| clean(NO_LEADER))
     }
 
     /// Increases the leader epoch if a replica is removed, so that the leader notices.

@@ -14,6 +14,7 @@ mod erasures;
 mod error;
 mod features;
 mod loader;
+mod losses;
 mod mirrors;
 mod partition;
 mod residency;
@@ -43,6 +44,7 @@ pub(crate) use erasures::order_records;
 pub use error::ReplayError;
 pub use features::FeaturesImage;
 pub use loader::MetadataLoader;
+pub use losses::RecordLoss;
 pub(crate) use mirrors::mirror_record;
 pub use partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 pub use scram::ScramImage;
@@ -86,6 +88,7 @@ pub struct MetadataImage {
     delegation_tokens: Arc<DelegationTokenImage>,
     mirrors: Arc<Links>,
     erasures: Arc<Orders>,
+    losses: losses::LossesImage,
 }
 
 impl Default for MetadataImage {
@@ -103,6 +106,7 @@ impl Default for MetadataImage {
             delegation_tokens: Arc::default(),
             mirrors: Arc::default(),
             erasures: Arc::default(),
+            losses: losses::LossesImage::default(),
         }
     }
 }
@@ -178,6 +182,11 @@ impl MetadataImage {
         &self.erasures
     }
 
+    /// The last elections of each partition that may have lost records.
+    pub fn losses(&self) -> impl Iterator<Item = &RecordLoss> {
+        self.losses.iter()
+    }
+
     /// Mirrors of other clusters.
     pub fn mirrors(&self) -> &Links {
         &self.mirrors
@@ -212,6 +221,7 @@ impl MetadataImage {
             R::Config(record) if record.resource_type == ottla_mirror::RESOURCE_TYPE => {
                 mirrors::replay(Arc::make_mut(&mut self.mirrors), record);
             }
+            R::Config(record) if record.resource_type == losses::RESOURCE_TYPE => self.losses.replay(record),
             R::Config(record) => touched.configs.extend(Arc::make_mut(&mut self.configs).replay(record)),
             R::FeatureLevel(record) => {
                 Arc::make_mut(&mut self.features).replay(record)?;
@@ -307,6 +317,7 @@ impl MetadataImage {
             }
             R::RemoveTopic(record) => {
                 let name = topics.replay_remove(record.topic_id)?;
+                self.losses.replay_remove_topic(record.topic_id);
                 touched.configs.extend(Arc::make_mut(&mut self.configs).replay_remove_topic(&name));
                 touched.topics.entry(record.topic_id).or_default();
             }
@@ -345,6 +356,7 @@ impl MetadataImage {
         self.configs.write(&mut records);
         mirrors::write(&self.mirrors, &mut records);
         erasures::write(&self.erasures, &mut records);
+        records.extend(self.losses().map(RecordLoss::record));
         self.client_quotas.write(&mut records);
         if self.next_producer_id >= 0 {
             let record = ProducerIdsRecord {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_controller::image::{ClusterImage, MetadataDelta, MetadataImage, MetadataLoader, ReplayError};
+use ottla_controller::log_ends::LogEndReport;
 use ottla_io::{Clock, Disk};
 use ottla_record::{Offset, Timestamp};
 use ottla_wire::Uuid;
@@ -43,6 +44,11 @@ pub trait MetadataPublisher: Send {
     /// Takes the replicas of this broker that `apply` has found in another log directory than in the metadata.
     fn take_misplaced(&mut self) -> Vec<MisplacedReplica> {
         Vec::new()
+    }
+
+    /// The ends of this broker's logs of partitions without a leader, if `apply` has changed them.
+    fn take_log_ends(&mut self) -> Option<LogEndReport> {
+        None
     }
 }
 
@@ -334,17 +340,22 @@ impl Follower {
 
     fn apply(&mut self, delta: &MetadataDelta) {
         let mut misplaced = Vec::new();
-        let mut cordoned = None;
+        let (mut cordoned, mut log_ends) = (None, None);
         for publisher in &mut self.publishers {
             publisher.apply(delta);
             misplaced.append(&mut publisher.take_misplaced());
             cordoned = cordoned.or_else(|| publisher.cordoned_directories());
+            log_ends = log_ends.or_else(|| publisher.take_log_ends());
         }
-        self.cache.set_applied(delta.image.provenance.offset);
         if !misplaced.is_empty() {
             let (done, _) = oneshot::channel();
             let _ = self.registration.send(registration::Command::AssignDirectories(misplaced, done));
         }
+        if let Some(report) = log_ends {
+            let _ = self.registration.send(registration::Command::ReportLogEnds(report));
+        }
+        // After those commands: a heartbeat with this offset unfences the broker, which must not lead with a lost log.
+        self.cache.set_applied(delta.image.provenance.offset);
         if let Some(cordoned) = cordoned.filter(|cordoned| *cordoned != self.cordoned) {
             self.cordoned = cordoned;
             self.has_new_cordons = true;

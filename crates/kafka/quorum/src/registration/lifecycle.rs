@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_config::Endpoint;
 use ottla_controller::features::{MetadataVersion, VersionRange};
+use ottla_controller::log_ends;
 use ottla_record::Offset;
 use ottla_wire::api::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, RequestDirectoryData, RequestPartitionData, RequestTopicData,
@@ -12,6 +13,7 @@ use ottla_wire::api::assign_replicas_to_dirs::{
 use ottla_wire::api::broker_heartbeat::BrokerHeartbeatRequest;
 use ottla_wire::api::broker_registration::{self, BrokerRegistrationRequest};
 use ottla_wire::api::controller_registration::{self, ControllerRegistrationRequest};
+use ottla_wire::codec::UnknownTaggedFields;
 use ottla_wire::{KafkaString, Uuid};
 
 use super::MisplacedReplica;
@@ -50,6 +52,8 @@ pub(super) struct Lifecycle {
     /// `metadata.version` at the last registration.
     pub(super) registered_at: Option<MetadataVersion>,
     offline_directories: Vec<Uuid>,
+    /// The report that each heartbeat carries.
+    pub(super) log_ends: UnknownTaggedFields,
     stage: Stage,
 }
 
@@ -70,6 +74,7 @@ impl Lifecycle {
             broker_epoch: -1,
             registered_at: None,
             offline_directories: Vec::new(),
+            log_ends: UnknownTaggedFields::default(),
             stage: Stage::Running,
         }
     }
@@ -129,12 +134,14 @@ impl Lifecycle {
             max_supported_version: range.max,
             ..Feature::default()
         });
+        let reports =
+            Feature { name: log_ends::FEATURE.into(), max_supported_version: 1, ..Feature::default() };
         BrokerRegistrationRequest {
             broker_id: identity.node_id,
             cluster_id: KafkaString::from(identity.cluster_id.as_str()),
             incarnation_id: identity.incarnation_id,
             listeners: identity.broker_endpoints.iter().map(listener).collect(),
-            features: features.collect(),
+            features: features.chain([reports]).collect(),
             rack: identity.rack.as_deref().map(KafkaString::from),
             log_dirs: identity.directories.clone(),
             previous_broker_epoch: identity.previous_broker_epoch,
@@ -211,7 +218,7 @@ impl Lifecycle {
             want_shut_down: self.stage == Stage::ShuttingDown,
             offline_log_dirs: if has_directories { self.offline_directories.clone() } else { Vec::new() },
             cordoned_log_dirs: has_cordoned_directories.then(|| self.identity.cordoned_directories.clone()),
-            ..BrokerHeartbeatRequest::default()
+            unknown_tagged_fields: self.log_ends.clone(),
         }
     }
 }

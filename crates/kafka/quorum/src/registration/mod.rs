@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use ottla_controller::features::MetadataVersion;
+use ottla_controller::log_ends::LogEndReport;
 use ottla_record::Offset;
 use ottla_wire::api::broker_heartbeat::BrokerHeartbeatResponse;
 use ottla_wire::api::controller_registration::ControllerRegistrationRequest;
@@ -62,6 +63,8 @@ pub(crate) enum Command {
     AssignDirectories(Vec<MisplacedReplica>, oneshot::Sender<()>),
     /// These log directories get no new replicas.
     CordonDirectories(Vec<Uuid>, oneshot::Sender<()>),
+    /// These replicas have no leader, and all others have one.
+    ReportLogEnds(LogEndReport),
     /// The broker is stopping, and needs new leaders for its partitions.
     ControlledShutdown(oneshot::Sender<()>),
     /// The metadata have changed. A new `metadata.version` may require another registration.
@@ -169,6 +172,12 @@ impl Registration {
                 }
                 let _ = done.send(());
             }
+            Command::ReportLogEnds(report) => {
+                self.lifecycle.log_ends = report.to_fields();
+                if !report.replicas.is_empty() {
+                    self.heartbeat().await;
+                }
+            }
             Command::ControlledShutdown(done) => {
                 self.shut_down().await;
                 let _ = done.send(());
@@ -273,18 +282,22 @@ impl Registration {
     /// Sends heartbeats until the controller unfences the broker. Handles other commands first.
     async fn wait_until_unfenced(&mut self, commands: &mut mpsc::UnboundedReceiver<Command>) {
         loop {
+            let applied = self.cache.applied();
             while let Ok(command) = commands.try_recv() {
                 self.handle_while_fenced(command).await;
             }
             // The controller unfences a broker only once it has applied its registration. A command reports that, while
             // an early heartbeat would have to be repeated.
-            if self.cache.applied().0 < self.lifecycle.broker_epoch
+            if applied.0 < self.lifecycle.broker_epoch && self.cache.applied() > applied {
+                continue;
+            }
+            if applied.0 < self.lifecycle.broker_epoch
                 && let Ok(Some(command)) = tokio::time::timeout(URGENT_INTERVAL, commands.recv()).await
             {
                 self.handle_while_fenced(command).await;
                 continue;
             }
-            match self.heartbeat().await {
+            match self.heartbeat_at(applied).await {
                 Some(response) if response.error_code == 0 && !response.is_fenced => return,
                 Some(_) => tokio::time::sleep(URGENT_INTERVAL).await,
                 None if self.lifecycle.is_alive() => tokio::time::sleep(RETRY).await,
@@ -296,8 +309,10 @@ impl Registration {
     /// Handles a command before the broker is unfenced for the first time. It has just registered, so changes of the
     /// metadata do not matter yet.
     async fn handle_while_fenced(&mut self, command: Command) {
-        if !matches!(command, Command::ImagePublished) {
-            self.handle(command).await;
+        match command {
+            Command::ImagePublished => {}
+            Command::ReportLogEnds(report) => self.lifecycle.log_ends = report.to_fields(),
+            command => self.handle(command).await,
         }
     }
 
@@ -325,10 +340,14 @@ impl Registration {
 
     /// Sends a heartbeat. Returns the response, if any.
     async fn heartbeat(&mut self) -> Option<BrokerHeartbeatResponse> {
+        self.heartbeat_at(self.cache.applied()).await
+    }
+
+    async fn heartbeat_at(&mut self, applied: Offset) -> Option<BrokerHeartbeatResponse> {
         if !self.lifecycle.is_alive() {
             return None;
         }
-        self.reported_offset = self.cache.applied();
+        self.reported_offset = applied;
         let version = self.cache.peek().features().metadata_version();
         let request = self.lifecycle.heartbeat(self.reported_offset, version);
         let response = self.ask(request, ELECTION_MAX).await.ok()?;

@@ -10,6 +10,7 @@ use crate::controller::elections::{BrokerTransition, change_of_broker};
 use crate::controller::error::ApiError;
 use crate::features::MetadataVersion;
 use crate::image::BrokerRegistration;
+use crate::log_ends::LogEndReport;
 use crate::outcome::{Outcome, VersionedRecord};
 
 /// The current or next state of a broker.
@@ -61,11 +62,24 @@ impl Controller {
         let is_caught_up = request.current_metadata_offset >= registered_at.0;
         if let Some(active) = &mut self.active {
             active.sessions.heard(now, broker, epoch, request.current_metadata_offset);
+            active.survivors.heard(
+                now,
+                broker,
+                &LogEndReport::within(&request.unknown_tagged_fields),
+                &self.index,
+            );
         }
         let next = self.next_state(request, is_caught_up, next_offset)?;
         let mut records = Vec::new();
         self.push_transition(version, request, next, &mut records);
         self.push_directories(version, request, &mut records);
+        if next == BrokerState::Unfenced {
+            self.active.iter_mut().for_each(|active| active.survivors.unfenced(broker));
+            // Other changes of the same partitions must be in the image first.
+            if records.is_empty() {
+                self.elect_by_report(version, broker, &mut records);
+            }
+        }
         if next == BrokerState::ControlledShutdown {
             self.settle_controlled_shutdown(broker, next_offset.0 + records.len() as i64 - 1);
         }

@@ -7,6 +7,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::api::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult, TopicPartitions,
 };
+use ottla_wire::metadata::MetadataRecord;
 
 use crate::controller::Controller;
 use crate::controller::error::{ApiError, check_size, error_fields};
@@ -55,7 +56,8 @@ impl Controller {
                 self.image.topics().iter().map(elect).collect()
             }
         };
-        check_size(records.len())?;
+        let elections = records.iter().filter(|one| matches!(one.record, MetadataRecord::PartitionChange(_)));
+        check_size(elections.count())?;
         let response =
             ElectLeadersResponse { replica_election_results: results, ..ElectLeadersResponse::default() };
         Ok(Outcome::splittable(records, response))

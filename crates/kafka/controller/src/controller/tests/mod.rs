@@ -18,6 +18,7 @@ mod residency;
 mod scram_credentials;
 mod slow_brokers;
 mod topics;
+mod unclean_elections;
 
 use std::collections::BTreeMap;
 
@@ -270,7 +271,7 @@ pub(super) fn registration(broker: i32, start: u64) -> BrokerRegistrationRequest
         max_supported_version: range.max,
         ..Feature::default()
     };
-    let supported: BTreeMap<_, _> = options("", &[]).supported_features;
+    let supported: BTreeMap<_, _> = features::registered_features(true);
     BrokerRegistrationRequest {
         broker_id: broker,
         cluster_id: "cluster".into(),

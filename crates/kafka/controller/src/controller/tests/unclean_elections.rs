@@ -1,0 +1,161 @@
+use ottla_wire::api::elect_leaders::ElectLeadersRequest;
+
+use super::*;
+use crate::controller::survivors::REPORT_WAIT_MS;
+use crate::image::NO_LEADER;
+use crate::log_ends::{FEATURE, LogEnd, LogEndReport, ReplicaLogEnd};
+
+const LOST: LogEnd = LogEnd { epoch: -1, offset: 0, is_lost: true };
+const ORDERS: [[i32; 3]; 6] = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
+
+const fn at_offset(offset: i64) -> LogEnd {
+    LogEnd { epoch: 0, offset, is_lost: false }
+}
+
+impl Cluster {
+    /// Three brokers that report their logs, and the topic `t`.
+    fn reporting(config: &str, elr: i16, replicas: &[i32]) -> Self {
+        let mut cluster =
+            Self::new(config, &[(METADATA_VERSION, 30), (ELIGIBLE_LEADER_REPLICAS_VERSION, elr)]);
+        for broker in 1..=3 {
+            cluster.register_after_crash(broker);
+            cluster.unfence(broker);
+        }
+        cluster.create_assigned("t", &[replicas]);
+        cluster
+    }
+
+    fn register_after_crash(&mut self, broker: i32) {
+        let mut request = registration(broker, self.next_offset.0 as u64);
+        request.features.push(Feature {
+            name: FEATURE.into(),
+            max_supported_version: 1,
+            ..Feature::default()
+        });
+        self.controller.broker_ended(broker);
+        assert_eq!(self.register(&request).error_code, 0);
+    }
+
+    fn fail_power(&mut self) {
+        self.controller.deactivate();
+        let outcome = self.controller.activate(self.now).unwrap();
+        self.apply(outcome);
+    }
+
+    /// A heartbeat. Returns the leader after it.
+    fn report(&mut self, broker: i32, end: LogEnd) -> i32 {
+        let topic_id = self.image().topics().topic_by_name("t").unwrap().id;
+        let partition = self.partition("t", 0);
+        let replica = ReplicaLogEnd { topic_id, partition: 0, leader_epoch: partition.leader_epoch.0, end };
+        let report = LogEndReport { replicas: if partition.has_leader() { vec![] } else { vec![replica] } };
+        self.heartbeat(&BrokerHeartbeatRequest {
+            unknown_tagged_fields: report.to_fields(),
+            ..self.caught_up(broker)
+        });
+        self.partition("t", 0).leader
+    }
+
+    fn elect_uncleanly(&mut self) -> i32 {
+        let request = ElectLeadersRequest { election_type: 1, topic_partitions: None, ..Default::default() };
+        let outcome = self.controller.handle_elect_leaders(self.now, &request);
+        self.apply(outcome);
+        self.partition("t", 0).leader
+    }
+
+    fn lost_from(&self) -> Vec<i64> {
+        self.image().losses().map(|loss| loss.from.unwrap().0).collect()
+    }
+}
+
+#[test]
+fn longest_log_leads_after_power_failure_in_any_order() {
+    let cases = [
+        (1, [LOST, LOST]),
+        (0, [LOST, LOST]),
+        (1, [LOST, at_offset(90)]),
+        (1, [at_offset(80), at_offset(90)]),
+    ];
+    for (elr, [first, second]) in cases {
+        for (registrations, ranks) in ORDERS.iter().flat_map(|one| ORDERS.map(|other| (one, other))) {
+            for reports in ORDERS {
+                let end = |broker: i32| {
+                    [first, second, at_offset(100)][ranks.iter().position(|&id| id == broker).unwrap()]
+                };
+                let mut cluster = Cluster::reporting("min.insync.replicas=2", elr, &[1, 2, 3]);
+                cluster.fail_power();
+                registrations.iter().for_each(|&broker| cluster.register_after_crash(broker));
+                let [.., leader] = reports.map(|broker| cluster.report(broker, end(broker)));
+                assert_eq!(
+                    (leader, cluster.lost_from()),
+                    (ranks[2], vec![]),
+                    "{elr} {registrations:?} {ranks:?} {reports:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn wait_for_a_report_ends() {
+    let mut cluster = Cluster::reporting("", 1, &[1, 2]);
+    cluster.fail_power();
+    cluster.register_after_crash(1);
+    cluster.register_after_crash(2);
+    assert_eq!(cluster.report(2, at_offset(5)), NO_LEADER);
+    cluster.now.0 += REPORT_WAIT_MS;
+    assert_eq!(cluster.report(2, at_offset(5)), 2);
+}
+
+#[test]
+fn stale_replicas_need_the_operator() {
+    for elr in [0, 1] {
+        let mut cluster = Cluster::reporting("", elr, &[1, 2, 3]);
+        for broker in [2, 3, 1] {
+            cluster.register_after_crash(broker);
+        }
+        cluster.report(1, LOST);
+        // Its records beyond the other's were never acknowledged.
+        cluster.report(2, at_offset(120));
+        assert_eq!(cluster.report(3, LogEnd { epoch: 1, ..at_offset(100) }), NO_LEADER);
+        assert_eq!((cluster.elect_uncleanly(), cluster.lost_from()), (3, vec![100]));
+    }
+}
+
+#[test]
+fn replica_is_stale_once_the_leader_is_heard() {
+    let mut cluster = Cluster::reporting("", 1, &[1, 2]);
+    cluster.fail_power();
+    cluster.register_after_crash(2);
+    cluster.unfence(1);
+    cluster.register_after_crash(1);
+    cluster.report(1, LOST);
+    assert_eq!(cluster.report(2, at_offset(7)), NO_LEADER);
+}
+
+#[test]
+fn automatic_unclean_election_compares_logs() {
+    let mut cluster = Cluster::reporting("unclean.leader.election.enable=true", 1, &[1, 2, 3]);
+    for broker in [2, 3] {
+        cluster.fence(broker);
+        cluster.unfence(broker);
+    }
+    cluster.fence(1);
+    assert_eq!(cluster.report(2, LOST), NO_LEADER);
+    assert_eq!((cluster.report(3, at_offset(40)), cluster.lost_from()), (3, vec![40]));
+}
+
+#[test]
+fn loss_of_the_only_replica_is_stored() {
+    for elr in [0, 1] {
+        let mut cluster = Cluster::reporting("", elr, &[3]);
+        cluster.register_after_crash(3);
+        cluster.unfence(3);
+        assert_eq!((cluster.partition("t", 0).leader, cluster.lost_from()), (3, vec![]));
+        cluster.register_after_crash(3);
+        assert_eq!((cluster.report(3, LOST), cluster.lost_from()), (3, vec![0]));
+        let records = cluster.image().records(cluster.image().features().metadata_version().unwrap());
+        let read =
+            MetadataImage::of_snapshot(cluster.image().provenance, records.iter().map(|one| &one.record));
+        assert_eq!(&read.unwrap(), cluster.image());
+    }
+}
