@@ -195,6 +195,9 @@ fn share_offsets(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     play.ask(DeleteShareGroupOffsets, delete("g@"))?;
     play.ask(DeleteShareGroupOffsets, delete("none@"))?;
     play.ask(DescribeShareGroupOffsets, describe("g@", &named))?;
+    // A new group, with a partition that does not exist.
+    play.ask(AlterShareGroupOffsets, alter("new@", "t@", 9, 3))?;
+    play.ask(ShareGroupDescribe, json!({ "groupIds": ["new@"] }))?;
     play.ask(DeleteGroups, json!({ "groupsNames": ["g@"] }))?;
     Ok(())
 }

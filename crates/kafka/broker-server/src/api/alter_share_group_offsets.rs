@@ -87,7 +87,10 @@ async fn alter(
     request: &AlterShareGroupOffsetsRequest,
     offsets: &BTreeMap<Place, i64>,
 ) -> Result<BTreeMap<Place, ErrorCode>, ErrorCode> {
-    let mut partitions = Partitions::new();
+    // As in Kafka, a topic that exists creates the group, even if none of the partitions exists.
+    let image = broker.metadata.image();
+    let topics = request.topics.iter().filter_map(|topic| image.topics().topic_id(&topic.topic_name));
+    let mut partitions: Partitions = topics.map(|topic| (topic, Default::default())).collect();
     for &(topic, partition) in offsets.keys() {
         partitions.entry(topic).or_default().insert(partition);
     }
