@@ -65,7 +65,23 @@ const FROM_4_4: &[Explained] = &[
         path: "",
         kafka: "closed",
         ottla: "{*",
-        why: "4.4 refuses a negative number of tagged fields, which 4.3 and ours read as none",
+        why: NEGATIVE_TAGS,
+    },
+    Explained {
+        script: "client ids",
+        api: "Heartbeat",
+        path: "",
+        kafka: "closed",
+        ottla: "{*",
+        why: NEGATIVE_TAGS,
+    },
+    Explained {
+        script: "*",
+        api: "ShareGroupDescribe",
+        path: "/groups/*/assignmentEpoch",
+        kafka: "4",
+        ottla: "3",
+        why: EMPTY_GROUP,
     },
     Explained {
         script: "*",
@@ -100,6 +116,8 @@ const FROM_4_4: &[Explained] = &[
         why: "ours names the partitions of an internal topic as soon as the topology can run",
     },
 ];
+
+const NEGATIVE_TAGS: &str = "4.4 refuses a negative number of tagged fields, which 4.3 and ours read as none";
 
 const EMPTY_GROUP: &str = "when the last member leaves, 4.4 raises the assignment epoch; 4.3 and ours leave that to the next member";
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use ottla_wire::api::ApiKey;
 use ottla_wire::api::add_partitions_to_txn::AddPartitionsToTxnRequest;
+use ottla_wire::api::add_raft_voter::AddRaftVoterRequest;
 use ottla_wire::api::create_partitions::CreatePartitionsRequest;
 use ottla_wire::api::join_group::JoinGroupRequest;
 use ottla_wire::protocol::consumer_subscription::ConsumerProtocolSubscription;
@@ -68,6 +69,7 @@ fn altered_request(
         ApiKey::AddPartitionsToTxn => repeats_transaction(&body, sample.version),
         ApiKey::JoinGroup => breaks_group(&body, sample.version),
         ApiKey::CreatePartitions => creates_too_many_partitions(&body, sample.version),
+        ApiKey::AddRaftVoter => has_unnamed_listener(&body, sample.version),
         _ => false,
     };
     if is_left_out {
@@ -110,6 +112,14 @@ fn creates_too_many_partitions(body: &[u8], version: i16) -> bool {
     const PARTITIONS_MAX: i32 = 10_000;
     let request = CreatePartitionsRequest::decode_prefix(&mut Bytes::copy_from_slice(body), version);
     request.is_ok_and(|request| request.topics.iter().any(|topic| topic.count > PARTITIONS_MAX))
+}
+
+/// Whether a new voter has a listener without a name, on which the process of Apache Kafka 4.4.0 ends.
+fn has_unnamed_listener(body: &[u8], version: i16) -> bool {
+    let request = AddRaftVoterRequest::decode_prefix(&mut Bytes::copy_from_slice(body), version);
+    request.is_ok_and(|request| {
+        request.listeners.iter().any(|listener| listener.name.chars().all(|letter| letter <= ' '))
+    })
 }
 
 /// Subscriptions of a future version are read as the latest known one.
@@ -158,7 +168,10 @@ fn random_request(
     let version = random.random_range(versions.first..=versions.last);
     let body = fields(random, definition.request.root, version);
     let transactions = body["transactions"].as_array().into_iter().flatten();
-    if has_duplicates(transactions.filter_map(|transaction| transaction["transactionalId"].as_str())) {
+    let mut listeners = body["listeners"].as_array().into_iter().flatten();
+    if has_duplicates(transactions.filter_map(|transaction| transaction["transactionalId"].as_str()))
+        || api == ApiKey::AddRaftVoter && listeners.any(|listener| listener["name"] == "")
+    {
         // As for changed requests.
         return Ok(Vec::new());
     }
