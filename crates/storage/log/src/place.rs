@@ -13,8 +13,8 @@ use crate::paths::{FileName, FileState};
 /// Location of a file. A node has three for every segment, so it is small; the path is built when it is needed.
 #[derive(Debug, Clone)]
 pub struct Place {
-    disk: Arc<dyn Disk>,
-    dir: Arc<Path>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) dir: Arc<Path>,
     name: FileName,
 }
 

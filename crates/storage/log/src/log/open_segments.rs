@@ -35,7 +35,7 @@ impl Log {
         self.poison_on_failure(released.map_err(StorageError::from))
     }
 
-    /// Called before the segment at `index` is read. Closes the one that was read longest ago, unless a flush will do that.
+    /// Called before the segment at `index` is read. Closes the one that was read longest ago.
     pub(super) fn note_read(&mut self, index: usize) -> Result<(), StorageError> {
         let segments = self.segments.as_slice();
         let (base_offset, read) = (segments[index].base_offset(), &mut self.read_segments.0);
@@ -45,9 +45,9 @@ impl Log {
         read.retain(|other| *other != base_offset);
         read.push_back(base_offset);
         let oldest = if read.len() > READ_SEGMENTS_MAX { read.pop_front() } else { None };
-        let synced = self.segments.floor(self.recovery_point).unwrap_or(0);
+        let active = segments.len() - 1;
         let Some(oldest) =
-            oldest.and_then(|oldest| self.segments.floor(oldest)).filter(|oldest| *oldest < synced)
+            oldest.and_then(|oldest| self.segments.floor(oldest)).filter(|oldest| *oldest < active)
         else {
             return Ok(());
         };

@@ -84,6 +84,20 @@ impl Segment {
         }
     }
 
+    /// The same segment with descriptors of its own, which are closed with it: for reading the batches of more segments than a
+    /// process may have open files.
+    pub(crate) fn reopened(&self) -> Self {
+        let place = self.log.place();
+        let found = FoundSegment {
+            base_offset: self.base_offset,
+            state: place.name().state,
+            log_len: self.size().into(),
+            modified: self.modified,
+            has_transaction_index: false,
+        };
+        Self::open(&place.disk, &place.dir, found, self.config, self.created)
+    }
+
     /// Base offset: all records have this offset or a higher one.
     pub fn base_offset(&self) -> Offset {
         self.base_offset

@@ -19,6 +19,7 @@ impl Loader<'_> {
             if !self.segments[index].fits(Offset(next.0 - 1)) && next > self.segments[index].base_offset() {
                 let end = self.end_of(index)?;
                 self.segments[index].check_fits(end)?;
+                self.segments[index].release()?;
             }
         }
         Ok(())

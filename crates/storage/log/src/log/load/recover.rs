@@ -27,10 +27,11 @@ impl Loader<'_> {
             let segment = &self.segments[index];
             if self.lacking_indexes.contains(&segment.base_offset()) {
                 tracing::warn!(log = %self.log_path(index).display(), "the segment lacks an index, rebuilding it");
-            } else if is_sane(segment.transaction_index())? {
-                continue;
+                self.rebuild_indexes(index)?;
+            } else if !is_sane(segment.transaction_index())? {
+                self.rebuild_indexes(index)?;
             }
-            self.rebuild_indexes(index)?;
+            self.segments[index].release()?;
         }
         Ok(())
     }
@@ -59,13 +60,12 @@ impl Loader<'_> {
                 return self.end_log_at(index, recovered);
             }
             self.forget_producers_before_gap(index, &recovered)?;
+            // The next flush would open the files of all unsynced segments at once. And in the last one, a crash may have interrupted
+            // a truncation: after a power loss, its records must not reappear among those that are appended from here on.
+            self.segments[index].flush()?;
+            self.segments[index].release()?;
         }
-        // A crash may have interrupted a truncation that is not durable yet. After a power loss, the truncated records
-        // must not reappear among those that are appended from here on.
-        match self.segments.last_mut() {
-            Some(last) => Ok(last.flush()?),
-            None => Ok(()),
-        }
+        Ok(())
     }
 
     /// Reads the leader epochs that the file lacks at its front from the batches. A crash can take the log start offset back below
@@ -78,6 +78,7 @@ impl Loader<'_> {
         }
         let mut restored: Vec<EpochEntry> = Vec::new();
         for segment in self.segments.iter().take_while(|segment| segment.base_offset() < end) {
+            let segment = segment.reopened();
             let Some(first) = segment.translate_offset(log_start_offset)? else { continue };
             let mut scanner = segment.scan(first.position);
             while let Some(scanned) = scanner.next()?.filter(|scanned| scanned.header.base_offset < end) {

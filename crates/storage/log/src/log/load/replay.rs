@@ -59,7 +59,8 @@ impl Replay {
             if index + 2 >= segments.len() && start == segment.base_offset() {
                 self.take_snapshot(producers)?;
             }
-            self.replay_segment(producers, segment, &mut decompressor)?;
+            let reopened = (index + 1 < segments.len()).then(|| segment.reopened());
+            self.replay_segment(producers, reopened.as_ref().unwrap_or(segment), &mut decompressor)?;
         }
         Ok(())
     }
