@@ -1,5 +1,6 @@
 //! The leader epochs of a partition and the offsets where they begin.
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -85,6 +86,20 @@ impl LeaderEpochCache {
         self.entries.push(entry);
         self.dirty = true;
         true
+    }
+
+    /// Notes that recovery has found records of this epoch.
+    pub(crate) fn recover(&mut self, epoch: LeaderEpoch, offsets: RangeInclusive<Offset>) {
+        let (start_offset, last_offset) = offsets.into_inner();
+        let is_known = |offset| self.epoch_for_offset(offset) == Some(epoch);
+        if !epoch.is_some() || (is_known(start_offset) && is_known(last_offset)) {
+            return;
+        }
+        // The file may be older than a truncation and have epochs whose records are gone. The batches are right.
+        self.truncate_from_end(start_offset);
+        if self.latest_epoch().is_none_or(|latest| epoch > latest) {
+            self.assign(EpochEntry { epoch, start_offset });
+        }
     }
 
     /// Drops the epochs that begin at or above `end_offset`.

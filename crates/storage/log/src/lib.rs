@@ -2,7 +2,7 @@
 //!
 //! A partition is a directory of segments; a segment is a log file and three indexes. The crate appends and reads
 //! batches, and recovers them after a crash. It knows bytes and offsets only: it opens no sockets, reads no clock,
-//! accesses files only through [`ottla_io::Disk`], and starts threads only to load and close log directories.
+//! accesses files only through [`ottla_io::Disk`], and starts threads only to load, checkpoint and close log directories.
 //!
 //! Start at [`log::Log`], the log of a partition. [`manager`] holds all logs of a log directory, [`cleaner`] compacts a
 //! log or erases records, and [`copy`] copies one to another disk. Their parts are [`segment::Segment`], the files of one segment;

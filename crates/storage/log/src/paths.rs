@@ -11,6 +11,15 @@ pub const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub const PARTITION_METADATA: &str = "partition.metadata";
 /// Exists if a sync of a partition's files has failed. Kafka ignores it.
 pub const FAILED_SYNC: &str = "failed-sync";
+/// The checkpoints from which the recovery of a partition resumes.
+///
+/// They are named like deleted snapshots, at offsets that no log reaches. So Apache Kafka and releases that do not know them remove
+/// them when they open the log, before they can truncate or rewrite it.
+pub const RECOVERY_CHECKPOINTS: [&str; 2] = [LATEST_RECOVERY_CHECKPOINT, DURABLE_RECOVERY_CHECKPOINT];
+/// The checkpoint that is written often, and never synced.
+pub(crate) const LATEST_RECOVERY_CHECKPOINT: &str = "09000000000000000001.snapshot.deleted";
+/// The checkpoint that is synced with its indexes.
+pub(crate) const DURABLE_RECOVERY_CHECKPOINT: &str = "09000000000000000000.snapshot.deleted";
 /// Identity of a log directory.
 pub const META_PROPERTIES: &str = "meta.properties";
 /// Locked by the process that uses the log directory.

@@ -61,6 +61,29 @@ impl<const N: usize> Entries<N> {
         Ok(())
     }
 
+    /// Keeps the first bytes of a file whose rest may be garbage. A crashed process may not have synced them.
+    pub(crate) fn keep_bytes(&mut self, len: u64) -> Result<(), DiskError> {
+        if len == 0 {
+            return self.create();
+        }
+        self.opened.take();
+        self.dirty = true;
+        self.place.open(OpenMode::Write)?.set_len(len).map_err(|source| self.place.failed("cut", source))
+    }
+
+    /// Writes entries from memory to the file, and returns the bytes of all entries. A full disk changes nothing.
+    pub(crate) fn write_out(&mut self) -> Result<u64, IndexError> {
+        let len = u64::from(self.len()?) * N as u64;
+        let opened = self.opened.get_mut().expect("opened above");
+        self.dirty |= !opened.tail.is_empty();
+        if let Err(error) = opened.write_tail(&self.place) {
+            opened.file_len = opened.file_len.max(len);
+            opened.cut_file(&self.place)?;
+            return Err(error.into());
+        }
+        Ok(len)
+    }
+
     pub(crate) fn len(&self) -> Result<u32, IndexError> {
         Ok(self.opened()?.len())
     }

@@ -48,6 +48,14 @@ impl OffsetIndex {
         self.entries.create()
     }
 
+    pub(crate) fn keep_bytes(&mut self, len: u64) -> Result<(), DiskError> {
+        self.entries.keep_bytes(len)
+    }
+
+    pub(crate) fn write_out(&mut self) -> Result<u64, IndexError> {
+        self.entries.write_out()
+    }
+
     /// Number of entries.
     pub fn len(&self) -> Result<u32, IndexError> {
         self.entries.len()

@@ -144,8 +144,18 @@ impl TransactionIndex {
 
     /// Drops all entries.
     pub fn reset(&mut self) -> Result<(), IndexError> {
+        self.keep_bytes(0)
+    }
+
+    /// Keeps the first bytes of the file.
+    pub(crate) fn keep_bytes(&mut self, len: u64) -> Result<(), IndexError> {
         self.opened()?;
-        self.cut_to(0)
+        self.cut_to(len / ENTRY_LEN as u64)
+    }
+
+    /// Bytes of all entries.
+    pub(crate) fn bytes(&self) -> Result<u64, DiskError> {
+        Ok(self.opened()?.map_or(0, |opened| opened.entries * ENTRY_LEN as u64))
     }
 
     /// Checks that all entries have a known version, and that their markers are above the base offset and in order.

@@ -14,7 +14,7 @@ use super::truncate::{deleted_name, segment_file_names};
 use crate::cleaner::LastRecord;
 use crate::error::{DiskError, SegmentError};
 use crate::offsets::LogOffsetMetadata;
-use crate::paths::{FileKind, FileName, FileState};
+use crate::paths::{FileKind, FileName, FileState, RECOVERY_CHECKPOINTS};
 use crate::place::Place;
 use crate::producer_state::ProducerStateEntry;
 use crate::segment::{CreateSegment, Segment};
@@ -59,7 +59,8 @@ impl Log {
                 path: dir.to_path_buf(),
                 source,
             })?;
-            let names = listing.iter().filter_map(|entry| FileName::parse(&entry.name));
+            let others = listing.iter().filter(|entry| !RECOVERY_CHECKPOINTS.contains(&entry.name.as_str()));
+            let names = others.filter_map(|entry| FileName::parse(&entry.name));
             let names: Vec<_> = names.filter(|name| name.state == FileState::Deleted).collect();
             DeletionJob::new(Arc::clone(&disk), &dir, &names).run()?;
             // Also without any: another thread, or the start of the node, may have removed them without a sync.
@@ -169,6 +170,7 @@ impl Log {
         let first = self.segment_index(base_offset).expect("the first segment to replace is there");
         let last = self.segment_index(last).expect("the last segment to replace is there");
 
+        self.discard_checkpoints()?;
         cleaned.change_state(FileState::Swap)?;
         // All files must have the new suffix before the first old one is removed.
         sync_dir(&*self.disk, &self.dir)?;

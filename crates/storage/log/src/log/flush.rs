@@ -37,14 +37,41 @@ pub(super) struct UnsyncedFiles {
     rolled: bool,
     /// Number of truncations. A flush that began before a truncation does not count after it.
     pub(super) truncations: u64,
-    /// Whether a job has failed. Locked while files are synced: the operating system reports a lost write only once,
-    /// and a second job that syncs the same file would take it for durable.
-    has_failed: Arc<Mutex<bool>>,
+    pub(super) gate: SyncGate,
+}
+
+/// Whether a job has failed. Locked while files are synced: the operating system reports a lost write only once,
+/// and a second job that syncs the same file would take it for durable.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SyncGate(Arc<Mutex<bool>>);
+
+impl SyncGate {
+    /// Runs the syncs of one job at a time. After a failure, all later jobs fail.
+    pub(super) fn run(
+        &self,
+        dir: &LogDirectory,
+        sync: impl FnOnce() -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        let mut has_failed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if *has_failed {
+            let source = io::Error::other("an earlier sync has failed");
+            return Err(DiskError { action: "sync", path: dir.path().to_path_buf(), source });
+        }
+        let synced = sync();
+        // If a file could not even be opened, no write is lost.
+        *has_failed = synced.as_ref().is_err_and(|error| !error.is_out_of_files());
+        synced
+    }
 }
 
 impl UnsyncedFiles {
     pub(super) fn note_roll(&mut self, segment: SegmentFlush, end_offset: Offset) {
         self.files.push(Arc::new(Unsynced::Rolled { segment, end_offset }));
+        self.rolled = true;
+    }
+
+    /// Makes a flush due, as after a roll.
+    pub(super) fn request_flush(&mut self) {
         self.rolled = true;
     }
 
@@ -98,8 +125,7 @@ pub struct FlushJob {
     /// Offset below which all transactions are decided by markers that this job syncs.
     decided: Offset,
     truncations: u64,
-    /// See [`UnsyncedFiles`].
-    has_failed: Arc<Mutex<bool>>,
+    gate: SyncGate,
 }
 
 /// Result of a [`FlushJob`].
@@ -122,26 +148,18 @@ impl FlushJob {
     /// Syncs the files, and the directory if there are new ones. Jobs of one log run one after another; after a failed
     /// one, all others fail.
     pub fn run(self) -> FlushOutcome {
-        let result = self.sync_all();
+        let result = self.gate.run(&self.dir, || self.sync_all());
         let Self { files, target, decided, truncations, .. } = self;
         FlushOutcome { files, target, decided, truncations, result }
     }
 
     fn sync_all(&self) -> Result<(), DiskError> {
-        let mut has_failed = self.has_failed.lock().unwrap_or_else(PoisonError::into_inner);
-        if *has_failed {
-            let source = io::Error::other("an earlier sync has failed");
-            return Err(DiskError { action: "sync", path: self.dir.path().to_path_buf(), source });
-        }
         let mut has_synced_names = false;
-        let synced = self.files.iter().try_for_each(|file| match &**file {
+        self.files.iter().try_for_each(|file| match &**file {
             // One sync covers all names from before the job.
             Unsynced::Directory if std::mem::replace(&mut has_synced_names, true) => Ok(()),
             file => self.sync(file),
-        });
-        // If a file could not even be opened, no write is lost.
-        *has_failed = synced.as_ref().is_err_and(|error| !error.is_out_of_files());
-        synced
+        })
     }
 
     fn sync(&self, file: &Unsynced) -> Result<(), DiskError> {
@@ -231,7 +249,7 @@ impl Log {
             target,
             decided,
             truncations: self.unsynced.truncations,
-            has_failed: Arc::clone(&self.unsynced.has_failed),
+            gate: self.unsynced.gate.clone(),
         })
     }
 

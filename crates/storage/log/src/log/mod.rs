@@ -6,12 +6,14 @@
 //! - [`Log::open`] loads the directory and, after a crash, recovers it.
 //! - [`Log::append_as_leader`] and [`Log::append_as_follower`] write, [`Log::read`] returns slices of files.
 //! - [`Log::flush_job`] and [`Log::complete_flush`] move the recovery point.
+//! - [`Log::checkpoint_job`] lets the next recovery resume within the active segment.
 //!
 //! **After a failed write or sync the log is out of use**: every later call returns [`PoisonedError`] until the log is
 //! opened again and recovered, because it is unknown which bytes reached the disk.
 
 mod anchor;
 mod append;
+mod checkpoint;
 mod cleaning;
 mod close;
 mod deletions;
@@ -41,6 +43,8 @@ use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::Uuid;
 
 pub use append::{AppendError, AppendInfo, FollowerAppendOptions, LeaderAppendOptions, SegmentSizeError};
+pub(crate) use checkpoint::Backlog;
+pub use checkpoint::{CheckpointJob, CheckpointOutcome};
 pub(crate) use cleaning::SegmentBounds;
 pub use deletions::DeletionJob;
 pub(crate) use deletions::stay_from;
@@ -62,6 +66,7 @@ use crate::offsets::{LogOffsetMetadata, OffsetAndEpoch, SegmentPosition};
 use crate::paths::{PartitionDir, PartitionDirState, TopicPartition};
 use crate::producer_state::ProducerStateManager;
 use anchor::Unanchored;
+use checkpoint::CheckpointFiles;
 use deletions::Deletions;
 use directory::LogDirectory;
 use flush::UnsyncedFiles;
@@ -105,6 +110,7 @@ pub struct Log {
     /// Timestamp of the last append, for a topic with `LogAppendTime`.
     last_append_time: Timestamp,
     unsynced: UnsyncedFiles,
+    checkpoints: CheckpointFiles,
     /// Whether any file may have been written since the last clean shutdown.
     touched: bool,
     deletions: Deletions,

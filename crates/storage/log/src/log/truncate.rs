@@ -70,6 +70,8 @@ impl Log {
         self.touched = true;
         self.segments_version += 1;
         self.unsynced.note_truncation();
+        let checkpoint = self.read_checkpoint_up_to(target);
+        self.discard_checkpoints()?;
         let last = self.segments.floor(target).expect("the first segment begins at or below the target");
         let mut removed = self.segments.split_off_newest(last + 1);
         // Newest first, so that a crash on the way leaves a shorter log, not one with a gap.
@@ -95,7 +97,7 @@ impl Log {
         self.log_start_offset = self.log_start_offset.min(end);
         self.leader_epochs.truncate_from_end(end);
         self.leader_epochs.flush()?;
-        self.rebuild_producers(now)?;
+        self.rebuild_producers(checkpoint, now)?;
         // Transactions whose markers were removed are open again.
         let decided = self.producers.first_undecided_offset().unwrap_or(end);
         self.decided_point = self.decided_point.min(decided);
@@ -116,6 +118,7 @@ impl Log {
         self.anchor()?;
         self.segments_version += 1;
         self.unsynced.note_truncation();
+        self.discard_checkpoints()?;
         let mut names = Vec::new();
         for segment in self.segments.as_mut_slice().iter_mut().rev() {
             segment.change_state(FileState::Deleted)?;

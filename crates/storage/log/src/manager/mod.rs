@@ -1,12 +1,13 @@
 //! The logs of one log directory: one entry of `log.dirs`.
 //!
 //! A [`LogManager`] locks the directory, opens its logs, creates new ones, and writes the directory's checkpoints. It
-//! reads no clock: callers pass the time and ask what is due. It starts threads only to load and to close logs.
+//! reads no clock: callers pass the time and ask what is due. It starts threads only to load, checkpoint and close logs.
 //!
 //! Logs are returned as [`LogHandle`]s. If one of them fails, the disk cannot be trusted, and the whole directory goes
 //! [offline](LogManager::take_offline). Other directories are not affected.
 
 mod background;
+mod checkpointer;
 mod checkpoints;
 mod cleaning;
 mod close;
@@ -25,6 +26,7 @@ use ottla_record::{Offset, Timestamp};
 use ottla_wire::Uuid;
 
 pub use background::{delete_old_segments, flush_log, free_room};
+pub use checkpointer::{CheckpointRound, Checkpointer, checkpoint_log};
 pub use cleaning::{CompactedLog, LastCleaning};
 pub use close::CloseOptions;
 pub use created::CreatedLogs;

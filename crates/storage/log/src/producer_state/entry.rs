@@ -51,7 +51,7 @@ impl LastBatches {
         Self { batches: [BatchMetadata::EMPTY; BATCHES_RETAINED], len: 0 }
     }
 
-    fn push(&mut self, batch: BatchMetadata) {
+    pub(super) fn push(&mut self, batch: BatchMetadata) {
         if self.len == BATCHES_RETAINED {
             self.batches.rotate_left(1);
             self.len -= 1;

@@ -5,6 +5,7 @@
 
 mod append_info;
 mod entry;
+mod image;
 mod marker;
 mod snapshot;
 mod snapshots;
@@ -23,6 +24,7 @@ use ottla_record::{Batch, BatchHeader, Decompressor, Offset, ProducerId, Timesta
 
 pub use append_info::{AppendOrigin, ProducerAppendInfo, ProducerBatch, ProducerMarker, ProducerStateError};
 pub use entry::{BATCHES_RETAINED, BatchMetadata, ProducerStateEntry};
+pub(crate) use image::ProducerImage;
 pub use snapshot::{decode_snapshot, encode_snapshot, read_snapshot};
 pub use snapshots::UnsyncedSnapshot;
 pub use transactions::CompletedTransaction;
@@ -162,7 +164,7 @@ impl ProducerStateManager {
 
     /// Ends a transaction. It limits the last stable offset until its marker is below the high watermark.
     pub fn complete_transaction(&mut self, completed: &CompletedTransaction) {
-        self.transactions.complete(completed);
+        self.transactions.end(completed.first_offset, completed.last_offset);
     }
 
     /// First offset of the oldest transaction that is open or whose marker is not replicated.
@@ -372,17 +374,20 @@ impl ProducerStateManager {
 
     fn load(&mut self, entries: Vec<ProducerStateEntry>, now: Timestamp) {
         for entry in entries {
-            if is_expired(&entry, &self.config, now) {
-                continue;
+            if !is_expired(&entry, &self.config, now) {
+                self.insert(entry);
             }
-            if let Some(first_offset) = entry.current_transaction_first_offset {
-                self.transactions.start(transactions::OngoingTransaction {
-                    producer_id: entry.producer_id,
-                    first_offset: LogOffsetMetadata::offset_only(first_offset),
-                });
-            }
-            self.producers.insert(entry.producer_id, entry);
         }
+    }
+
+    fn insert(&mut self, entry: ProducerStateEntry) {
+        if let Some(first_offset) = entry.current_transaction_first_offset {
+            self.transactions.start(transactions::OngoingTransaction {
+                producer_id: entry.producer_id,
+                first_offset: LogOffsetMetadata::offset_only(first_offset),
+            });
+        }
+        self.producers.insert(entry.producer_id, entry);
     }
 }
 

@@ -72,15 +72,13 @@ impl Transactions {
         self.ongoing.insert(transaction.first_offset.offset, transaction);
     }
 
-    pub(super) fn complete(&mut self, completed: &CompletedTransaction) {
+    pub(super) fn end(&mut self, first: Offset, last_offset: Offset) {
         // With a wrong snapshot the transaction may be missing here; it ends all the same.
-        let first_offset = match self.ongoing.remove(&completed.first_offset) {
+        let first_offset = match self.ongoing.remove(&first) {
             Some(transaction) => transaction.first_offset,
-            None => LogOffsetMetadata::offset_only(completed.first_offset),
+            None => LogOffsetMetadata::offset_only(first),
         };
-        let last_offset = completed.last_offset;
-        self.unreplicated
-            .insert(completed.first_offset, UnreplicatedTransaction { first_offset, last_offset });
+        self.unreplicated.insert(first, UnreplicatedTransaction { first_offset, last_offset });
     }
 
     /// Removes transactions whose markers are below `offset`.
@@ -108,6 +106,11 @@ impl Transactions {
     /// The oldest open transaction of another producer.
     pub(super) fn oldest_ongoing_besides(&self, producer_id: ProducerId) -> Option<&OngoingTransaction> {
         self.ongoing.values().find(|transaction| transaction.producer_id != producer_id)
+    }
+
+    /// First and last offsets of the transactions that wait for replication.
+    pub(super) fn unreplicated(&self) -> impl Iterator<Item = (Offset, Offset)> {
+        self.unreplicated.iter().map(|(first, transaction)| (*first, transaction.last_offset))
     }
 
     pub(super) fn has_unreplicated(&self) -> bool {

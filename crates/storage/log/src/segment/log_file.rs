@@ -66,6 +66,11 @@ impl LogFile {
         Ok(self.file.get_or_init(|| file))
     }
 
+    /// The file, if it is open.
+    pub(super) fn open_file(&self) -> Option<&Arc<dyn DiskFile>> {
+        self.file.get()
+    }
+
     /// A handle to the same file with its current length, for a reader that ignores later appends and renames.
     pub(super) fn share(&self) -> Result<Self, DiskError> {
         let file = OnceLock::from(Arc::clone(self.file()?));

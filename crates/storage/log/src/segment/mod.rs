@@ -4,6 +4,7 @@ mod append;
 mod cleaned;
 mod lifecycle;
 mod log_file;
+mod prefix;
 mod read;
 mod recent;
 mod recover;
@@ -20,6 +21,7 @@ use std::sync::OnceLock;
 use ottla_record::{Offset, Timestamp};
 
 pub(crate) use cleaned::SegmentReader;
+pub(crate) use prefix::{FilePrefix, PrefixFiles, SegmentPrefix};
 pub(crate) use read::RECORDS_BYTES_MAX;
 pub use scan::{BatchScanner, ScanEnd, ScannedBatch};
 pub use types::{

@@ -4,10 +4,10 @@ use std::sync::OnceLock;
 
 use ottla_record::{BatchHeader, Decompressor, Magic, Offset, Timestamp};
 
-use super::{BatchScanner, Recovered, ScannedBatch, Segment, SegmentConfig};
+use super::{BatchScanner, Recovered, ScannedBatch, Segment, SegmentConfig, SegmentPrefix};
 use crate::error::{CorruptBatchError, DiskError, IndexError, SegmentError};
 use crate::index::{OffsetIndex, OffsetPosition, TimeIndex, TimestampOffset, TransactionIndex};
-use crate::leader_epoch::{EpochEntry, LeaderEpochCache};
+use crate::leader_epoch::LeaderEpochCache;
 use crate::producer_state::ProducerStateManager;
 
 /// Largest size of a marker's batch after decompression. Markers are tiny and not compressed; this limits corrupt ones.
@@ -30,12 +30,29 @@ impl Segment {
         producer_state: &mut ProducerStateManager,
         leader_epochs: &mut LeaderEpochCache,
     ) -> Result<Recovered, SegmentError> {
+        self.recover_after(None, next_segment, producer_state, leader_epochs)
+    }
+
+    /// Recovers what follows a prefix that the segment [begins with](Segment::begins_with). The producers' state and the leader epochs
+    /// must be those at its end.
+    pub(crate) fn recover_after(
+        &mut self,
+        prefix: Option<SegmentPrefix>,
+        next_segment: Option<Offset>,
+        producer_state: &mut ProducerStateManager,
+        leader_epochs: &mut LeaderEpochCache,
+    ) -> Result<Recovered, SegmentError> {
+        let none = TimestampOffset { timestamp: Timestamp::NONE, offset: self.base_offset };
+        let (mut valid_bytes, next_offset, max) =
+            prefix.map_or((0, self.base_offset, none), |prefix| (prefix.size, prefix.end_offset, prefix.max));
+        let [offsets, times, transactions] = prefix.map(|prefix| prefix.indexes).unwrap_or_default();
         self.recent.clear();
-        self.offset_index.create()?;
-        self.time_index.create()?;
-        self.transaction_index.reset()?;
+        self.offset_index.keep_bytes(offsets.len)?;
+        self.time_index.keep_bytes(times.len)?;
+        self.transaction_index.keep_bytes(transactions.len)?;
+        let last_index_position = self.offset_index.lookup(next_offset)?.position.min(valid_bytes);
         let mut rebuild = Rebuild {
-            order: Order { next_offset: self.base_offset, next_segment },
+            order: Order { next_offset, next_segment },
             config: self.config,
             offset_index: &mut self.offset_index,
             time_index: &mut self.time_index,
@@ -43,12 +60,11 @@ impl Segment {
             producer_state,
             leader_epochs,
             decompressor: Decompressor::with_limit(MARKER_BYTES_MAX),
-            last_index_position: 0,
-            max: TimestampOffset { timestamp: Timestamp::NONE, offset: self.base_offset },
+            last_index_position,
+            max,
         };
-        let mut scanner = BatchScanner::verifying(&self.log, 0);
+        let mut scanner = BatchScanner::verifying(&self.log, valid_bytes);
         let fitting = Offset(self.base_offset.0.saturating_add(i64::from(i32::MAX)));
-        let mut valid_bytes = 0;
         let mut stopped = None;
         while let Some(scanned) = scanner.next()? {
             if let Some(what) = rebuild.order.objection(&scanned) {
@@ -185,24 +201,10 @@ impl Rebuild<'_> {
         }
         self.order.next_offset = header.next_offset();
         if header.magic == Magic::V2 {
-            self.assign_epoch(header);
+            self.leader_epochs.recover(header.partition_leader_epoch, header.base_offset..=last_offset);
             self.update_producers(scanned)?;
         }
         Ok(())
-    }
-
-    fn assign_epoch(&mut self, header: &BatchHeader) {
-        let epoch = header.partition_leader_epoch;
-        let start_offset = header.base_offset;
-        let is_known = |offset| self.leader_epochs.epoch_for_offset(offset) == Some(epoch);
-        if !epoch.is_some() || (is_known(start_offset) && is_known(header.last_offset())) {
-            return;
-        }
-        // The file may be older than a truncation and have epochs whose records are gone. The batches are right.
-        self.leader_epochs.truncate_from_end(start_offset);
-        if self.leader_epochs.latest_epoch().is_none_or(|latest| epoch > latest) {
-            self.leader_epochs.assign(EpochEntry { epoch, start_offset });
-        }
     }
 
     fn update_producers(&mut self, scanned: &ScannedBatch<'_>) -> Result<(), IndexError> {

@@ -8,6 +8,7 @@ mod files;
 mod overflow;
 mod recover;
 mod replay;
+mod resume;
 mod summary;
 
 use std::io;
@@ -22,6 +23,7 @@ pub use summary::{LoadSummary, LostFlushedRecords, OpenError, TopicIdMismatchErr
 
 use super::Log;
 use super::anchor::Unanchored;
+use super::checkpoint::CheckpointFiles;
 use super::deletions::Deletions;
 use super::directory::{LogDirectory, sync_dir};
 use super::error::StorageError;
@@ -34,7 +36,9 @@ use crate::failed_sync;
 use crate::leader_epoch::LeaderEpochCache;
 use crate::offsets::LogOffsetMetadata;
 use crate::partition_metadata::read_topic_id;
-use crate::paths::{FAILED_SYNC, FileName, FileState, PARTITION_METADATA, PartitionDir};
+use crate::paths::{
+    FAILED_SYNC, FileName, FileState, PARTITION_METADATA, PartitionDir, RECOVERY_CHECKPOINTS,
+};
 use crate::producer_state::ProducerStateManager;
 use crate::segment::{CreateSegment, Segment};
 use files::PartitionFiles;
@@ -43,7 +47,7 @@ use replay::Replay;
 impl Log {
     /// Opens the log in `dir`, which is created if it is missing.
     ///
-    /// Without a clean shutdown, all records from the recovery point on are read and checked, and the log is truncated
+    /// Without a clean shutdown, all records from the recovery point or a checkpoint on are read and checked, and the log is truncated
     /// after the last valid batch.
     ///
     /// # Errors
@@ -63,7 +67,17 @@ impl Log {
         check_topic_id(&dir, topic_id, options.topic_id)?;
         let loader = load(&disk, &dir, options, listing)?;
         let Loader {
-            disk, dir, segments, leader_epochs, producers, log_end_offset, deletions, summary, ..
+            disk,
+            dir,
+            segments,
+            leader_epochs,
+            producers,
+            log_end_offset,
+            deletions,
+            summary,
+            checkpoints,
+            recovery_point,
+            ..
         } = loader;
         let segments = Segments::new(segments);
         // If the log is empty, the process that created it may have crashed before [`Log::anchor`].
@@ -71,7 +85,7 @@ impl Log {
         let log_start_offset = start_offset(options, segments.first(), &leader_epochs);
         let local_start_offset = log_start_offset.max(segments.first().base_offset());
         let recovery_point =
-            if options.clean_shutdown { log_end_offset } else { options.recovery_point.min(log_end_offset) };
+            if options.clean_shutdown { log_end_offset } else { recovery_point.min(log_end_offset) };
         let mut log = Self {
             disk,
             shared_dir: LogDirectory::new(Arc::clone(&dir)),
@@ -96,6 +110,7 @@ impl Log {
             last_flush: options.now,
             last_append_time: Timestamp::NONE,
             unsynced: UnsyncedFiles::default(),
+            checkpoints,
             // An empty log may just have been created.
             touched: !options.clean_shutdown
                 || summary != LoadSummary::default()
@@ -185,6 +200,11 @@ struct Loader<'a> {
     has_failed_sync: bool,
     /// Base offsets of segments that lack an index.
     lacking_indexes: Vec<Offset>,
+    /// The checkpoint files that the directory had.
+    checkpoint_names: Vec<&'static str>,
+    checkpoints: CheckpointFiles,
+    /// That of the options, or the base offset of the checkpoint's segment if that is higher.
+    recovery_point: Offset,
     leader_epochs: LeaderEpochCache,
     producers: ProducerStateManager,
     log_end_offset: Offset,
@@ -201,6 +221,9 @@ impl<'a> Loader<'a> {
         mut listing: Vec<DirEntry>,
     ) -> Result<Self, StorageError> {
         let config = options.config.segment();
+        let is_listed = |name: &&str| listing.iter().any(|entry| entry.name == *name);
+        let checkpoint_names = RECOVERY_CHECKPOINTS.into_iter().filter(is_listed).collect();
+        listing.retain(|entry| !RECOVERY_CHECKPOINTS.contains(&entry.name.as_str()));
         let mut files = PartitionFiles::new(&disk, &dir, &listing);
         files.settle(config, options.now)?;
         let mut segments = Vec::new();
@@ -232,6 +255,9 @@ impl<'a> Loader<'a> {
             segments,
             has_failed_sync,
             lacking_indexes,
+            checkpoint_names,
+            checkpoints: CheckpointFiles::default(),
+            recovery_point: options.recovery_point,
             leader_epochs,
             producers,
             log_end_offset: options.log_start_offset,
@@ -241,10 +267,11 @@ impl<'a> Loader<'a> {
     }
 
     fn load(&mut self) -> Result<(), StorageError> {
+        let checkpoint = self.choose_checkpoint()?;
         if self.options.clean_shutdown {
             self.rebuild_lacking_indexes(self.segments.len())?;
         } else {
-            self.recover()?;
+            self.recover(checkpoint)?;
         }
         if self.has_failed_sync {
             // Makes the names of new files durable.
@@ -279,6 +306,7 @@ impl<'a> Loader<'a> {
                 dir = %self.dir.display(), log_end_offset = %end, %log_start_offset,
                 "the log ends below its start, as when files were removed; it begins anew at its start"
             );
+            self.checkpoints.discard(&*self.disk, &self.dir)?;
             self.delete_segments_from(0)?;
             self.leader_epochs.clear();
             self.leader_epochs.flush()?;

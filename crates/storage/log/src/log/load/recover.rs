@@ -6,6 +6,7 @@ use ottla_io::{DirEntry, EntryKind};
 use ottla_record::Offset;
 
 use super::super::Log;
+use super::super::checkpoint::Checkpoint;
 use super::super::directory::sync_dir;
 use super::super::error::StorageError;
 use super::super::truncate::segment_file_names;
@@ -17,7 +18,7 @@ use crate::index::TransactionIndex;
 use crate::leader_epoch::{EpochEntry, LeaderEpochCache};
 use crate::paths::{FileKind, FileName, FileState};
 use crate::producer_state::{ProducerStateManager, encode_snapshot, read_snapshot};
-use crate::segment::{Recovered, Segment};
+use crate::segment::{Recovered, Segment, SegmentPrefix};
 
 impl Loader<'_> {
     /// Rebuilds the indexes of the first `count` segments where one is missing or the transaction index is corrupt,
@@ -38,12 +39,15 @@ impl Loader<'_> {
 
     /// Checks every segment that may have unflushed records. The first damaged one is truncated, and all later ones are
     /// deleted.
-    pub(super) fn recover(&mut self) -> Result<(), StorageError> {
+    pub(super) fn recover(&mut self, checkpoint: Option<Checkpoint>) -> Result<(), StorageError> {
+        if let Some(checkpoint) = &checkpoint {
+            self.recovery_point = self.recovery_point.max(checkpoint.prefix.base_offset);
+        }
         let recovery_point = match self.has_failed_sync {
             // The segment that ends at the recovery point may have been truncated there, and the truncation of its
             // indexes lost.
-            true => Offset(self.options.recovery_point.0.saturating_sub(1)),
-            false => self.options.recovery_point,
+            true => Offset(self.recovery_point.0.saturating_sub(1)),
+            false => self.recovery_point,
         };
         let at_or_below = self.segments.partition_point(|segment| segment.base_offset() <= recovery_point);
         let first = at_or_below.saturating_sub(1);
@@ -54,15 +58,19 @@ impl Loader<'_> {
             let replay = Replay { first_offset, end_offset, takes_snapshots: true, now: self.options.now };
             replay.run(&mut self.producers, &self.segments[..first])?;
         }
+        let mut prefix = checkpoint.map(|checkpoint| self.resume(checkpoint));
         for index in first..self.segments.len() {
-            let recovered = self.recover_segment(index)?;
+            let recovered = self.recover_segment(index, prefix.take())?;
             if recovered.truncated_bytes > 0 || self.has_gap_after(index, &recovered) {
                 return self.end_log_at(index, recovered);
             }
             self.forget_producers_before_gap(index, &recovered)?;
             // The next flush would open the files of all unsynced segments at once. And in the last one, a crash may have interrupted
             // a truncation: after a power loss, its records must not reappear among those that are appended from here on.
-            self.segments[index].flush()?;
+            // The segment before it is left to that flush, so that a crash soon after a roll does not delay the start.
+            if index + 2 != self.segments.len() {
+                self.segments[index].flush()?;
+            }
             self.segments[index].release()?;
         }
         Ok(())
@@ -125,14 +133,20 @@ impl Loader<'_> {
         }
     }
 
-    fn recover_segment(&mut self, index: usize) -> Result<Recovered, StorageError> {
+    fn recover_segment(
+        &mut self,
+        index: usize,
+        prefix: Option<SegmentPrefix>,
+    ) -> Result<Recovered, StorageError> {
         let next_segment = self.segments.get(index + 1).map(Segment::base_offset);
         let segment = &mut self.segments[index];
-        self.producers.update_map_end_offset(segment.base_offset());
+        self.producers
+            .update_map_end_offset(prefix.map_or_else(|| segment.base_offset(), |prefix| prefix.end_offset));
         if self.has_failed_sync {
             segment.remove_indexes()?;
         }
-        let recovered = segment.recover(next_segment, &mut self.producers, &mut self.leader_epochs)?;
+        let recovered =
+            segment.recover_after(prefix, next_segment, &mut self.producers, &mut self.leader_epochs)?;
         if next_segment.is_some() {
             segment.become_inactive()?;
         }
@@ -198,6 +212,7 @@ impl Loader<'_> {
 
     /// Reads a whole segment and rebuilds its indexes. Returns the offset after its last record.
     pub(super) fn rebuild_indexes(&mut self, index: usize) -> Result<Offset, StorageError> {
+        self.checkpoints.discard(&*self.disk, &self.dir)?;
         let base_offset = self.segments[index].base_offset();
         let replay = Replay {
             first_offset: self.first_known_offset(),
@@ -230,6 +245,7 @@ impl Log {
     /// Rebuilds the indexes of the segment at `index`, which were found corrupt while the log is in use.
     pub(in super::super) fn rebuild_indexes(&mut self, index: usize) -> Result<(), StorageError> {
         self.touched = true;
+        self.discard_checkpoints()?;
         let (replay, mut producers) = self.replay_up_to(self.segments.as_slice()[index].base_offset());
         let segments = self.segments.as_mut_slice();
         let known_epochs = self.leader_epochs.entries().to_vec();

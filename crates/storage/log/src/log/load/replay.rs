@@ -3,6 +3,7 @@
 use ottla_record::{Decompressor, Offset, Timestamp};
 
 use super::super::Log;
+use super::super::checkpoint::Checkpoint;
 use super::super::error::StorageError;
 use crate::producer_state::ProducerStateManager;
 use crate::segment::Segment;
@@ -31,9 +32,27 @@ impl Replay {
         producers: &mut ProducerStateManager,
         segments: &[Segment],
     ) -> Result<(), StorageError> {
+        self.run_from(None, producers, segments)
+    }
+
+    /// Begins at the checkpoint if that is in the last segment and newer than the snapshots.
+    fn run_from(
+        &self,
+        checkpoint: Option<Checkpoint>,
+        producers: &mut ProducerStateManager,
+        segments: &[Segment],
+    ) -> Result<(), StorageError> {
         // If there are no producers up to the end offset, a truncation after it cannot restore any.
         let has_none = producers.is_empty() && producers.map_end_offset() >= self.end_offset;
         producers.truncate_and_reload(self.first_offset, self.end_offset, self.now)?;
+        if let Some(Checkpoint { prefix, producers: image, .. }) = checkpoint
+            && segments.last().is_some_and(|last| last.base_offset() == prefix.base_offset)
+            && producers.map_end_offset() < prefix.end_offset
+            && prefix.end_offset <= self.end_offset
+            && !has_none
+        {
+            producers.restore(image, prefix.end_offset);
+        }
         if !has_none && producers.map_end_offset() < self.end_offset {
             self.replay_records(producers, segments)?;
         }
@@ -95,9 +114,13 @@ impl Replay {
 
 impl Log {
     /// Brings the producers' state in line with a truncated log.
-    pub(in super::super) fn rebuild_producers(&mut self, now: Timestamp) -> Result<(), StorageError> {
+    pub(in super::super) fn rebuild_producers(
+        &mut self,
+        checkpoint: Option<Checkpoint>,
+        now: Timestamp,
+    ) -> Result<(), StorageError> {
         let (first_offset, end_offset) = (self.first_known_offset(), self.log_end_offset);
         let replay = Replay { first_offset, end_offset, takes_snapshots: true, now };
-        replay.run(&mut self.producers, self.segments.as_slice())
+        replay.run_from(checkpoint, &mut self.producers, self.segments.as_slice())
     }
 }

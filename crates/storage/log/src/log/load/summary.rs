@@ -15,8 +15,10 @@ pub struct LoadSummary {
     pub removed_files: usize,
     /// Files of compacted segments that replaced others.
     pub swapped_files: usize,
-    /// Segments that were read from end to end and checked.
+    /// Segments that were checked, from their start or from a checkpoint.
     pub recovered_segments: usize,
+    /// Offset of the checkpoint from which recovery resumed.
+    pub resumed_at: Option<Offset>,
     /// Segments whose missing or corrupt indexes were rebuilt.
     pub rebuilt_indexes: usize,
     /// The truncation, if recovery truncated the log.
