@@ -477,8 +477,10 @@ fn open_partitions(
     let summaries = || opened.summaries.iter().map(|(_, summary)| summary);
     let logs: usize = summaries().map(|summary| summary.logs).sum();
     let mended: usize = summaries().map(|summary| summary.mended.len()).sum();
+    let resumed =
+        summaries().flat_map(|summary| &summary.mended).filter_map(|log| log.summary.resumed_at).count();
     let elapsed_ms = clock.monotonic().saturating_sub(started).as_millis() as u64;
-    info!(logs, mended, elapsed_ms, "logs are loaded");
+    info!(logs, mended, resumed, elapsed_ms, "logs are loaded");
     Ok(opened)
 }
 

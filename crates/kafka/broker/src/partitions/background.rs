@@ -23,6 +23,7 @@ use ottla_wire::Uuid;
 use tokio::sync::watch;
 
 use super::Partitions;
+use super::checkpoints::CheckpointThread;
 use super::directory::Directory;
 use super::event::Event;
 
@@ -79,6 +80,7 @@ impl Task {
 pub(super) struct Background {
     events: Sender<Event>,
     thread: JoinHandle<()>,
+    checkpoints: Vec<CheckpointThread>,
 }
 
 impl Background {
@@ -87,15 +89,17 @@ impl Background {
         events: Sender<Event>,
         receiver: Receiver<Event>,
     ) -> io::Result<(Self, DirectoryLosses)> {
+        let checkpoints = CheckpointThread::start_all(partitions)?;
         let (losses, watcher) = watch::channel(Losses::default());
         let worker = Worker { partitions: Arc::downgrade(partitions), losses };
         let thread =
             std::thread::Builder::new().name("ottla-log".to_owned()).spawn(move || worker.run(&receiver))?;
-        Ok((Self { events, thread }, watcher))
+        Ok((Self { events, thread, checkpoints }, watcher))
     }
 
     fn stop(self) {
         self.events.send(Event::Stop).ok();
+        self.checkpoints.into_iter().for_each(CheckpointThread::stop);
         if self.thread.join().is_err() {
             tracing::error!("the background thread of the logs has panicked");
         }

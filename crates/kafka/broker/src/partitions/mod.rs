@@ -12,6 +12,7 @@ mod apply;
 mod assignment;
 mod background;
 mod changes;
+mod checkpoints;
 mod cleaner;
 mod deferred;
 mod describe;

@@ -92,6 +92,8 @@ section! {
             .high()
             .cluster_wide(),
 
+        /// Whether logs are synced and checkpointed in the background, so that a start after a crash reads only their newest records.
+        ottla_quick_restart_enable: bool = Key::boolean("ottla.quick.restart.enable", true).internal(),
         /// Milliseconds between two writes of the recovery point checkpoint.
         log_flush_offset_checkpoint_interval_ms: i32 =
             Key::int("log.flush.offset.checkpoint.interval.ms", 60_000)
