@@ -6,7 +6,7 @@ use ottla_sim::log::{Plant, run_round, run_rounds, trace_round};
 fn log_survives_crashes() {
     let stats = run_rounds(1, 400, 2, None).unwrap_or_else(|failure| panic!("{failure}"));
     assert!(stats.power_losses > 1000 && stats.kills > 500 && stats.batches > 5000, "{stats:?}");
-    assert!(stats.appends_without_room > 10, "{stats:?}");
+    assert!(stats.appends_without_room > 10 && stats.resumed > 300, "{stats:?}");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use ottla_io::{Clock as _, Disk as _};
 use ottla_log::cleaner::{CleanError, Cleanable, Cleaner, CleanerSettings};
 use ottla_log::config::{CleanupPolicy, LogConfig};
 use ottla_log::log::{Log, OpenOptions};
-use ottla_log::manager::{LogHandle, lock};
+use ottla_log::manager::{LogHandle, checkpoint_log, lock};
 use ottla_log::validate::ValidationScratch;
 use ottla_record::{Compressor, Offset, Timestamp};
 
@@ -158,7 +158,8 @@ impl Round {
 
     fn step(&mut self) -> Result<(), String> {
         match self.dice.below(100) {
-            0..45 => self.append_data(),
+            0..41 => self.append_data(),
+            41..45 => self.checkpoint(),
             45..60 => self.end_transaction(),
             60..66 => self.flush(),
             66..72 => self.roll(),
@@ -174,6 +175,11 @@ impl Round {
 
     pub(super) fn now(&self) -> Timestamp {
         Timestamp(self.clock.now_ms())
+    }
+
+    fn checkpoint(&mut self) -> Result<(), String> {
+        self.note(|_| "recovery checkpoint".to_owned());
+        checkpoint_log(&self.log).map_err(|error| error.to_string())
     }
 
     fn flush(&mut self) -> Result<(), String> {

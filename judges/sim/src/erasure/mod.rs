@@ -22,7 +22,7 @@ use ottla_io::Disk as _;
 use ottla_io::sim::{Dice, Names, PlantedBug, SimClock, SimDisk};
 use ottla_log::cleaner::{CleanError, Erasure, remove_deleted_files};
 use ottla_log::log::{Log, OpenOptions};
-use ottla_log::manager::{LogHandle, lock};
+use ottla_log::manager::{LogHandle, checkpoint_log, lock};
 use ottla_record::{Offset, Timestamp};
 
 use crate::rounds::{RoundFailure, Stats, changes, run_all};
@@ -128,6 +128,9 @@ fn attempt(
     disk.settle();
     let mut log = open(&disk, history, Offset(0))?;
     let durable = history.write(&mut lock(&log))?;
+    if dice.one_in(2) {
+        checkpoint_log(&log).map_err(|error| error.to_string())?;
+    }
     // The checkpoint may be old, and recovery then reads the rewritten segments.
     let checkpoint = if dice.one_in(2) { durable } else { Offset(0) };
     let (offsets, mut end) = (history.order(), history.end());

@@ -21,7 +21,7 @@ const FALLIBLE: [Operation; 10] = [
 ];
 
 /// Suffixes of the file names that a fault applies to; the empty one matches every name, also of directories.
-const SUFFIXES: [&str; 5] = [".log", "index", "", ".snapshot", "checkpoint.tmp"];
+const SUFFIXES: [&str; 6] = [".log", "index", "", ".snapshot", "checkpoint.tmp", ".deleted"];
 
 impl Round {
     /// Between two steps, may schedule a fault or end one.

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use ottla_io::sim::SimDisk;
 use ottla_io::{Disk, EntryKind};
+use ottla_log::paths::RECOVERY_CHECKPOINTS;
 
 use super::batch::Batch;
 use super::producers::Producers;
@@ -39,7 +40,10 @@ pub(super) fn read(
         if entry.kind != EntryKind::File {
             return Err(format!("stray directory {}", entry.name));
         }
-        if is_small_text_file(&entry.name) || (deleted_allowed && entry.name.ends_with(".deleted")) {
+        if is_small_text_file(&entry.name)
+            || RECOVERY_CHECKPOINTS.contains(&entry.name.as_str())
+            || (deleted_allowed && entry.name.ends_with(".deleted"))
+        {
             continue;
         }
         let (base, suffix) = entry.name.split_once('.').unwrap_or((&entry.name, ""));

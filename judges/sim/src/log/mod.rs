@@ -12,6 +12,7 @@
 //! - the log start offset is not below its checkpoint, and the recovery point not above what is durable;
 //! - retention has removed what it must and nothing else;
 //! - an append that failed on a full disk has changed nothing, and succeeds once there is room;
+//! - a recovery that resumes at a checkpoint ends as a full one does;
 //! - the directory holds no stray files.
 //!
 //! A [`Plant`] is a bug of the disk, to prove that the checkers find it.
@@ -23,6 +24,7 @@ mod faults;
 mod files;
 mod producers;
 mod recovered;
+mod resumed;
 mod retention;
 mod round;
 mod scenario;

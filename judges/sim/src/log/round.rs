@@ -31,6 +31,8 @@ pub struct RoundStats {
     pub appends_without_room: u64,
     /// Times the log was opened.
     pub openings: u64,
+    /// Recoveries that resumed at a checkpoint.
+    pub resumed: u64,
     /// Power losses.
     pub power_losses: u64,
     /// Killed processes.
@@ -46,6 +48,7 @@ impl Stats for RoundStats {
         self.appends_without_room += other.appends_without_room;
         self.openings += other.openings;
         self.power_losses += other.power_losses;
+        self.resumed += other.resumed;
         self.kills += other.kills;
         self.disk_operations += other.disk_operations;
     }
@@ -86,6 +89,8 @@ pub(super) struct Round {
     pub(super) fault: Option<Interruption>,
     /// The log was truncated, and its recovery point has not been written since.
     pub(super) truncated_since_checkpoint: bool,
+    /// A recovery checkpoint has synced the records below this offset, but perhaps not the name of their file.
+    pub(super) checkpointed: i64,
     pub(super) stats: RoundStats,
     trace: Option<Vec<String>>,
 }
@@ -115,6 +120,7 @@ impl Round {
             leader_epoch: 0,
             fault: None,
             truncated_since_checkpoint: false,
+            checkpointed: 0,
             stats: RoundStats::default(),
             trace: with_trace.then(Vec::new),
             dice,
@@ -220,7 +226,7 @@ impl Round {
     /// checksum covers them.
     fn corrupt_unflushed(&mut self) {
         const UNCOVERED: usize = 16;
-        let unflushed = self.truth.from(self.truth.durable);
+        let unflushed = self.truth.from(self.truth.durable.max(self.checkpointed));
         if unflushed.is_empty() {
             return;
         }
@@ -282,6 +288,7 @@ impl Round {
             topic_id: None,
             now: self.now(),
         };
+        let copy = self.disk.kill();
         let opened = Log::open(Arc::new(self.disk.clone()), &self.dir, &options);
         let (log, summary) = self.classify(opened)?;
         self.note(|_| format!("  {summary:?}"));
@@ -297,6 +304,10 @@ impl Round {
         }
         self.end_faults();
         self.disk.restore_power();
+        if summary.resumed_at.is_some() {
+            self.stats.resumed += 1;
+            self.compare_with_full_recovery(&log, &copy, &options).map_err(StepError::Violation)?;
+        }
         self.log = Some(log);
         self.check_opened(shutdown).map_err(StepError::Violation)
     }

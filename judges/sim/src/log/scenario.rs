@@ -41,7 +41,13 @@ impl Scenario {
         let growth = *dice.pick(&[Growth::Zeros, Growth::Either, Growth::Garbage]);
         let crash = CrashOptions {
             growth,
-            corrupt_in_flight: *dice.pick(&[None, None, Some("index"), Some(".snapshot")]),
+            corrupt_in_flight: *dice.pick(&[
+                None,
+                None,
+                Some("index"),
+                Some(".snapshot"),
+                Some(".snapshot.deleted"),
+            ]),
             ..CrashOptions::default()
         };
         Self {

@@ -17,7 +17,7 @@ use super::{answers, checkpoints, files, retention};
 type Action = fn(&mut Round) -> StepResult;
 
 /// Each operation with its weight.
-const ACTIONS: [(u64, Action); 18] = [
+const ACTIONS: [(u64, Action); 19] = [
     (30, Round::append_as_leader),
     (10, Round::append_as_follower),
     (8, Round::end_transaction),
@@ -30,6 +30,7 @@ const ACTIONS: [(u64, Action); 18] = [
     (4, Round::apply_retention),
     (3, Round::remove_files),
     (5, Round::checkpoint),
+    (12, Round::checkpoint_recovery),
     (4, Round::truncate),
     (1, Round::truncate_fully),
     (3, Round::change_leader),
@@ -239,6 +240,43 @@ impl Round {
         completed?;
         self.truth.flushed(target);
         Ok(())
+    }
+
+    fn checkpoint_recovery(&mut self) -> StepResult {
+        self.flush_if_due()?;
+        let (durable_bytes, end) = (*self.dice.pick(&[0, 500, u32::MAX]), self.truth.end);
+        self.note(|_| format!("recovery checkpoint at {end}"));
+        let Some(job) = self.log.as_mut().and_then(|log| log.checkpoint_job(durable_bytes)) else {
+            return self.check_power();
+        };
+        let truncations = self.log.as_ref().map(Log::truncations);
+        // The log is not locked while the job waits for the disk.
+        while self.dice.one_in(3) {
+            let meanwhile: [Action; 6] = [
+                Self::append_as_leader,
+                Self::append_as_follower,
+                Self::end_transaction,
+                Self::truncate,
+                Self::roll,
+                Self::apply_retention,
+            ];
+            self.dice.pick(&meanwhile)(self)?;
+        }
+        let outcome = job.run();
+        self.with_log(|log| log.complete_checkpoint(outcome))?;
+        // The job has synced the records, so they must not be corrupted as unflushed ones, even if it has failed since.
+        if self.log.as_ref().map(Log::truncations) == truncations {
+            self.checkpointed = end;
+        }
+        if durable_bytes == 0 && self.log.as_ref().and_then(Log::checkpoint_offset) == Some(Offset(end)) {
+            self.truth.flushed(end);
+        }
+        self.check_power()
+    }
+
+    /// The log does not report that a checkpoint could not be written.
+    fn check_power(&self) -> StepResult {
+        if self.disk.is_off() { Err(StepError::Fault("the power is off".to_owned())) } else { Ok(()) }
     }
 
     fn roll(&mut self) -> StepResult {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use ottla_io::sim::SimDisk;
 use ottla_log::config::{LogConfig, TierConfig, Tiering};
 use ottla_log::log::{FetchIsolation, lock};
-use ottla_log::manager::flush_log;
+use ottla_log::manager::{checkpoint_log, flush_log};
 use ottla_record::{Offset, ProducerId, Timestamp};
 use ottla_tiered::{
     Cache, Copier, LogView, PartitionId, TierError, Unavailable, erase, expire, sweep_deleted_topic,
@@ -216,6 +216,7 @@ impl Round {
             match world.dice.below(8) {
                 0 => manager.checkpoint_recovery_points().map_err(text)?,
                 1 => manager.checkpoint_log_starts().map_err(text)?,
+                2..5 => manager.uncompacted_logs().iter().try_for_each(checkpoint_log).map_err(text)?,
                 _ => {}
             }
         }
