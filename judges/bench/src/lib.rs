@@ -11,6 +11,7 @@
 //! PostgreSQL with Debezium, [`mirror`] the mirror with `MirrorMaker` 2. [`hostile`] and [`console`] measure a node under disturbing load.
 //! [`production`] has the loads of services, with TLS and a warm JVM, and [`isolation`] what clients notice of the work for other partitions.
 //! [`questions`] compares SQL over a topic with a plain read of it, and [`tiered`] reads of remote segments with local ones.
+//! [`restart`] measures the start after `kill -9`.
 
 pub mod allocations;
 mod benches;
@@ -32,6 +33,7 @@ pub mod partitions;
 pub mod production;
 pub mod questions;
 pub mod registry;
+pub mod restart;
 mod session;
 mod spread;
 pub mod sql;

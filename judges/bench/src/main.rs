@@ -19,6 +19,7 @@ use ottla_bench::partitions::{self, PartitionsOptions};
 use ottla_bench::production::{self, ProductionOptions};
 use ottla_bench::questions::{self, QuestionsOptions};
 use ottla_bench::registry::{self, RegistryOptions};
+use ottla_bench::restart::{self, RestartOptions};
 use ottla_bench::sql::{self, SqlOptions};
 use ottla_bench::tiered::{self, TieredOptions};
 use ottla_bench::transactions::{self, TransactionsOptions};
@@ -53,6 +54,8 @@ enum SideBySide {
     Isolation(IsolationOptions),
     /// What partitions without traffic cost, compared with Apache Kafka
     Partitions(PartitionsOptions),
+    /// What a node reads after `kill -9` and when it serves again, compared with Apache Kafka
+    Restart(RestartOptions),
     /// Many consumers that commit offsets at once, compared with Apache Kafka
     Commits(CommitsOptions),
     /// A thousand members in one group, compared with Apache Kafka
@@ -95,6 +98,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Production(options) => production::run(options),
             SideBySide::Isolation(options) => isolation::run(options),
             SideBySide::Partitions(options) => partitions::run(options),
+            SideBySide::Restart(options) => restart::run(options),
             SideBySide::Commits(options) => commits::run(options),
             SideBySide::Members(options) => members::run(options),
             SideBySide::Compaction(options) => compaction::run(options),

@@ -50,6 +50,9 @@ pub struct ProductionOptions {
     /// At full speed, producers wait while a group has so many of their records to read; 0 is no limit
     #[arg(long, default_value_t = 100_000)]
     unread_max: u32,
+    /// A further setting of all nodes, to measure what it costs
+    #[arg(long, value_name = "KEY=VALUE")]
+    setting: Vec<String>,
     #[command(flatten)]
     turns: Turns,
 }
@@ -124,6 +127,12 @@ impl Run<'_> {
             (METRICS_LISTENER, &metrics),
         ];
         settings.extend(QUICK_DELETION);
+        for setting in &self.options.setting {
+            let Some(setting) = setting.split_once('=') else {
+                anyhow::bail!("--setting {setting} is not KEY=VALUE")
+            };
+            settings.push(setting);
+        }
         let name = format!("bench-{product}");
         if count == 1 {
             let mut node = Node::formatted_with(self.pair, product, &name, &settings)?;
