@@ -4,15 +4,16 @@
 //! only with a login `Machine`.
 
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AwsCredential};
+use object_store::aws::AmazonS3Builder;
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::{BackoffConfig, ClientOptions, CredentialProvider, Error, RetryConfig};
-use ottla_java::Properties;
+use object_store::{BackoffConfig, ClientOptions, RetryConfig};
+
+pub use crate::checksums::ChecksummedS3;
+pub use crate::key_file::KeyFile;
 
 /// A text that `Debug` does not show.
 #[derive(Clone, PartialEq, Eq)]
@@ -102,8 +103,8 @@ pub enum S3Login {
         /// The session of a temporary key.
         token: Option<Secret>,
     },
-    /// A file with `aws.access.key.id`, `aws.secret.access.key` and perhaps `aws.session.token`, which may change at any time.
-    File(PathBuf),
+    /// A file with an access key, which may change at any time.
+    File(KeyFile),
     /// The library finds out, from the environment or the cloud's metadata address.
     Machine,
 }
@@ -129,7 +130,7 @@ impl S3 {
     pub fn builder(&self, requests: &Requests) -> AmazonS3Builder {
         let builder = match &self.login {
             S3Login::Machine => AmazonS3Builder::from_env(),
-            S3Login::File(path) => AmazonS3Builder::new().with_credentials(Arc::new(KeyFile(path.clone()))),
+            S3Login::File(file) => AmazonS3Builder::new().with_credentials(Arc::new(file.clone())),
             S3Login::Keys { id, secret, token } => {
                 let builder = AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(&secret.0);
                 match token {
@@ -145,38 +146,6 @@ impl S3 {
             .with_virtual_hosted_style_request(!self.is_path_style)
             .with_client_options(requests.client())
             .with_retry(requests.retry())
-    }
-}
-
-/// Reads its file for each request, so that keys can be rotated.
-#[derive(Debug)]
-pub(crate) struct KeyFile(pub(crate) PathBuf);
-
-impl KeyFile {
-    pub(crate) fn read(&self) -> Result<AwsCredential, String> {
-        let file = self.0.display();
-        let failed = |error: &dyn fmt::Display| format!("cannot read the credentials in {file}: {error}");
-        let bytes = std::fs::read(&self.0).map_err(|error| failed(&error))?;
-        let properties = Properties::parse(&bytes).map_err(|error| failed(&error))?;
-        let value = |key: &str| {
-            let entry = properties.get(&format!("rsm.config.storage.{key}")).or_else(|| properties.get(key));
-            entry.map(|entry| entry.value.trim().to_owned())
-        };
-        let needed = |key: &str| value(key).ok_or_else(|| format!("{file} has no line {key}=…"));
-        Ok(AwsCredential {
-            key_id: needed("aws.access.key.id")?,
-            secret_key: needed("aws.secret.access.key")?,
-            token: value("aws.session.token"),
-        })
-    }
-}
-
-#[async_trait::async_trait]
-impl CredentialProvider for KeyFile {
-    type Credential = AwsCredential;
-
-    async fn get_credential(&self) -> Result<Arc<AwsCredential>, Error> {
-        self.read().map(Arc::new).map_err(|cause| Error::Generic { store: "S3", source: cause.into() })
     }
 }
 

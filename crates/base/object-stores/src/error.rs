@@ -29,8 +29,23 @@ pub enum StoreErrorKind {
     Denied,
     /// The store asks for fewer requests.
     SlowDown,
+    /// The store answers with a failure of its own.
+    Unavailable,
+    /// No whole answer has arrived.
+    Unreachable,
+    /// The store does not take a request of this form.
+    Unsupported,
+    /// A retention period or a legal hold protects the object.
+    Locked,
     /// Any other cause.
     Other,
+}
+
+impl StoreErrorKind {
+    /// Whether the same request may succeed later, with no change by an operator.
+    pub const fn may_pass(self) -> bool {
+        matches!(self, Self::SlowDown | Self::Unavailable | Self::Unreachable)
+    }
 }
 
 impl StoreError {
@@ -62,20 +77,46 @@ impl From<io::Error> for StoreError {
 impl From<Error> for StoreError {
     fn from(error: Error) -> Self {
         let text = with_causes(&error);
-        let has_status = |status: u16| text.contains(&format!("status code: {status} "));
+        let status = status(&text).unwrap_or(0);
         let code = element(&text, "Code").unwrap_or_default();
         let kind = match error {
             _ if matches!(code.as_str(), "NoSuchBucket" | "ContainerNotFound") => StoreErrorKind::Other,
             Error::NotFound { .. } => StoreErrorKind::NotFound,
+            _ if matches!(status, 400 | 403 | 409) && names_lock(&text) => StoreErrorKind::Locked,
             Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => StoreErrorKind::Denied,
             // The library does not sort the errors of lists and of uploads in parts.
-            _ if has_status(401) || has_status(403) => StoreErrorKind::Denied,
-            _ if has_status(416) => StoreErrorKind::TooShort,
-            _ if has_status(429) || has_status(503) || code == "SlowDown" => StoreErrorKind::SlowDown,
+            _ if matches!(status, 401 | 403) || code == "ExpiredToken" => StoreErrorKind::Denied,
+            _ if status == 416 => StoreErrorKind::TooShort,
+            _ if matches!(status, 429 | 503) || code == "SlowDown" => StoreErrorKind::SlowDown,
+            _ if is_form_refused(&error) => StoreErrorKind::Unsupported,
+            _ if matches!(status, 408 | 500..) || code == "RequestTimeout" => StoreErrorKind::Unavailable,
+            _ if status == 0 && text.contains("HTTP error: ") => StoreErrorKind::Unreachable,
             _ => StoreErrorKind::Other,
         };
         Self { kind, message: shown(&error) }
     }
+}
+
+/// The library keeps the type that has the status to itself.
+fn status(text: &str) -> Option<u16> {
+    text.split_once("status code: ")?.1.get(..3)?.parse().ok()
+}
+
+/// Whether the store may take the request with other headers.
+pub(crate) fn is_form_refused(error: &Error) -> bool {
+    let text = with_causes(error);
+    let code = element(&text, "Code").unwrap_or_default();
+    matches!(status(&text), Some(400 | 501))
+        && !matches!(code.as_str(), "RequestTimeout" | "ExpiredToken" | "BadDigest")
+}
+
+/// Stores have no common code for it.
+fn names_lock(text: &str) -> bool {
+    let said =
+        ["Code", "Message"].map(|name| element(text, name).unwrap_or_default()).join(" ").to_lowercase();
+    ["immutable", "retentionpolicy", "objectlocked", "by object lock", "worm protected", "underactivehold"]
+        .iter()
+        .any(|words| said.contains(words))
 }
 
 /// The error with its causes, each once, or only what the store itself says.
@@ -169,7 +210,8 @@ mod tests {
         };
         assert_eq!(kind("403 Forbidden"), StoreErrorKind::Denied);
         assert_eq!(kind("503 Service Unavailable"), StoreErrorKind::SlowDown);
-        assert_eq!(kind("500 Internal Server Error"), StoreErrorKind::Other);
+        assert_eq!(kind("500 Internal Server Error"), StoreErrorKind::Unavailable);
+        assert_eq!(kind("501 Not Implemented"), StoreErrorKind::Unsupported);
     }
 
     #[test]
@@ -178,5 +220,15 @@ mod tests {
             without_signatures("GET http://x?sv=1&sig=a%2B in 1ms"),
             "GET http://x?sv=1&sig=[hidden] in 1ms"
         );
+    }
+
+    #[test]
+    fn lock_is_no_missing_right() {
+        for (status, code) in
+            [("403 Forbidden", "RetentionPolicyNotMet"), ("409 Conflict", "BlobImmutableDueToPolicy")]
+        {
+            let error = Error::Generic { store: "S3", source: response(status, code).into() };
+            assert_eq!(StoreError::from(error).kind, StoreErrorKind::Locked);
+        }
     }
 }

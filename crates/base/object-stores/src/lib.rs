@@ -4,12 +4,18 @@
 //! lists and deletes them, within a runtime of Tokio. The crate knows nothing of what they hold. It asks the cloud's metadata address
 //! for credentials only if the settings say so.
 
+mod checksums;
 pub mod cloud;
 mod error;
 mod folder;
+mod key_file;
+mod patience;
 mod settings;
 mod store;
+#[cfg(test)]
+mod tests;
 
 pub use error::{StoreError, StoreErrorKind, element, shown};
+pub use patience::Patience;
 pub use settings::StoreSettings;
 pub use store::{Store, Upload};

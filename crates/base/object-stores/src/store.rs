@@ -4,12 +4,12 @@ use std::io;
 use std::ops::Range;
 use std::path::Path as FilePath;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, TryStreamExt as _};
-use object_store::aws::Checksum;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
@@ -17,15 +17,21 @@ use object_store::{
     PutOptions,
 };
 
-use crate::cloud::{KeyFile, S3Login};
+use crate::cloud::{ChecksummedS3, S3Login};
 use crate::folder::{self, NewFile};
 use crate::settings::{Place, is_usable_key};
-use crate::{StoreError, StoreErrorKind, StoreSettings};
+use crate::{Patience, StoreError, StoreErrorKind, StoreSettings};
+
+/// With [`Patience`], the library only bridges single failures, so that a list of many pages need not begin again for each.
+const PATIENT_RETRIES: usize = 3;
+
+/// In a store without conditional writes: the time for the write of another process that has also found no object.
+const RIVAL_WRITE_TIME: Duration = Duration::from_secs(2);
 
 /// A bucket or a folder. Its methods take whole keys: the caller puts [`StoreSettings::prefix`] before its own.
 ///
-/// Each method fails with a [`StoreError`] after what may pass was tried again for some 20 seconds. What was written is durable, and
-/// readers see all of an object or nothing.
+/// Each method fails with a [`StoreError`] after what may pass was tried again for a few seconds, or with [`Patience`]. What was
+/// written is durable, and readers see all of an object or nothing.
 #[derive(Debug, Clone)]
 pub struct Store {
     backend: Backend,
@@ -35,6 +41,9 @@ pub struct Store {
     attributes: Attributes,
     /// Of new directories in a folder.
     mode: u32,
+    patience: Option<Arc<Patience>>,
+    /// Whether the store has refused a conditional write, and taken it without the condition.
+    lacks_conditions: Arc<AtomicBool>,
 }
 
 #[derive(Clone)]
@@ -58,7 +67,37 @@ impl Store {
             Self::backend(settings).map_err(|error| error.without_not_found().during("open", &address))?;
         let attributes =
             settings.storage_class.iter().map(|class| (Attribute::StorageClass, class.clone())).collect();
-        Ok(Self { backend, address: address.into(), attributes, mode: 0o777 })
+        Ok(Self {
+            backend,
+            address: address.into(),
+            attributes,
+            mode: 0o777,
+            patience: None,
+            lacks_conditions: Arc::default(),
+        })
+    }
+
+    /// As [`Self::open`], for a caller that waits for the store. Uploads in parts do not wait.
+    pub fn open_patient(settings: &StoreSettings, patience: Patience) -> Result<Self, StoreError> {
+        let mut settings = settings.clone();
+        settings.requests.retries = PATIENT_RETRIES;
+        Ok(Self { patience: Some(Arc::new(patience)), ..Self::open(&settings)? })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn of_client(client: impl ObjectStore, patience: Patience) -> Self {
+        let store = Self::open_patient(&StoreSettings::memory(), patience).unwrap();
+        Self { backend: Backend::Library(Arc::new(client)), ..store }
+    }
+
+    async fn repeated<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        request: impl Fn() -> F,
+    ) -> Result<T, StoreError> {
+        match &self.patience {
+            Some(patience) => Box::pin(patience.repeat(request)).await,
+            None => request().await,
+        }
     }
 
     /// In a folder, only their owner may read new files and directories. Without this the umask decides.
@@ -71,15 +110,15 @@ impl Store {
         let requests = &settings.requests;
         Ok(match &settings.place {
             Place::S3(s3) => {
-                if let S3Login::File(path) = &s3.login {
-                    KeyFile(path.clone()).read().map_err(StoreError::other)?;
+                if let S3Login::File(file) = &s3.login {
+                    file.read().map_err(StoreError::other)?;
                 }
                 // Not all stores can delete many objects with one request, and we never do.
-                let mut builder = s3.builder(requests).with_disable_bulk_delete(true);
-                if settings.sends_checksums {
-                    builder = builder.with_checksum_algorithm(Checksum::SHA256);
+                let builder = s3.builder(requests).with_disable_bulk_delete(true);
+                match settings.sends_checksums {
+                    true => Backend::Library(Arc::new(ChecksummedS3::new(builder)?)),
+                    false => Backend::Library(Arc::new(builder.build()?)),
                 }
-                Backend::Library(Arc::new(builder.build()?))
             }
             Place::Gcs(gcs) => Backend::Library(Arc::new(gcs.builder(requests).build()?)),
             Place::Azure(azure) => Backend::Library(Arc::new(azure.builder(requests).build()?)),
@@ -90,13 +129,35 @@ impl Store {
 
     /// Writes an object, or replaces it.
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.write(key, bytes, PutMode::Overwrite).await.map(|_| ())
+        self.repeated(|| self.write(key, bytes.clone(), PutMode::Overwrite)).await.map(|_| ())
     }
 
     /// Writes an object unless it exists, and returns whether it did. If an answer was lost, the object that exists may be this one.
-    /// A few stores that speak S3 ignore the condition.
+    /// A few stores that speak S3 ignore or refuse the condition. There, two writers at once may both succeed, and a read tells whose
+    /// object it is.
     pub async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<bool, StoreError> {
-        self.write(key, bytes, PutMode::Create).await
+        if !self.lacks_conditions.load(Ordering::Relaxed) {
+            match self.repeated(|| self.write(key, bytes.clone(), PutMode::Create)).await {
+                Err(error) if error.kind == StoreErrorKind::Unsupported => {}
+                other => return other,
+            }
+        }
+        // Each attempt looks again, since minutes may lie between two.
+        let written = || async {
+            Ok(!self.exists(key).await? && self.write(key, bytes.clone(), PutMode::Overwrite).await?)
+        };
+        let is_written = self.repeated(written).await?;
+        self.lacks_conditions.fetch_or(is_written, Ordering::Relaxed);
+        tokio::time::sleep(RIVAL_WRITE_TIME).await;
+        Ok(is_written)
+    }
+
+    async fn exists(&self, key: &str) -> Result<bool, StoreError> {
+        match self.read(key).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind == StoreErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     async fn write(&self, key: &str, bytes: Bytes, mode: PutMode) -> Result<bool, StoreError> {
@@ -133,6 +194,10 @@ impl Store {
 
     /// Reads a whole object.
     pub async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
+        self.repeated(|| self.read(key)).await
+    }
+
+    async fn read(&self, key: &str) -> Result<Bytes, StoreError> {
         let read = async {
             let path = path(key)?;
             match &self.backend {
@@ -152,7 +217,7 @@ impl Store {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        let read = async {
+        let read = || async {
             let path = path(key)?;
             let pieces: Vec<Bytes> = match &self.backend {
                 Backend::Library(store) => {
@@ -172,12 +237,12 @@ impl Store {
             let message = format!("it has {found} bytes from position {} on, and not {wanted}", range.start);
             Err(StoreError { kind: StoreErrorKind::TooShort, message })
         };
-        read.await.map_err(|error| error.during("read", &self.address(key)))
+        self.repeated(read).await.map_err(|error| error.during("read", &self.address(key)))
     }
 
     /// Deletes an object, if it exists. In a folder, directories go with their last file.
     pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        let deleted = async {
+        let deleted = || async {
             let path = path(key)?;
             match &self.backend {
                 Backend::Library(store) => match store.delete(&path).await.map_err(StoreError::from) {
@@ -190,12 +255,14 @@ impl Store {
                 }
             }
         };
-        deleted.await.map_err(|error| error.without_not_found().during("delete", &self.address(key)))
+        self.repeated(deleted)
+            .await
+            .map_err(|error| error.without_not_found().during("delete", &self.address(key)))
     }
 
     /// The whole keys that begin with this text, in order, with the sizes of their objects.
     pub async fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>, StoreError> {
-        let listed = async {
+        let listed = || async {
             // The library lists whole directories only.
             let directory = prefix.rsplit_once('/').map(|(directory, _)| path(directory)).transpose()?;
             let mut found: Vec<(String, u64)> = match &self.backend {
@@ -216,7 +283,7 @@ impl Store {
             found.sort_unstable();
             Ok(found)
         };
-        listed
+        self.repeated(listed)
             .await
             .map_err(|error: StoreError| error.without_not_found().during("list", &self.address(prefix)))
     }

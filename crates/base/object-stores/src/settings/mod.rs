@@ -18,7 +18,7 @@ pub struct StoreSettings {
     pub(crate) requests: Requests,
     /// S3's name of the class of new objects, such as `STANDARD_IA`.
     pub(crate) storage_class: Option<String>,
-    /// Whether S3 gets a checksum of each upload beside its signature.
+    /// Whether S3 gets a checksum of each upload beside its signature, unless it refuses that.
     pub(crate) sends_checksums: bool,
 }
 
@@ -52,7 +52,7 @@ impl StoreSettings {
 
     fn new(place: Place) -> Self {
         let requests = Requests::default();
-        Self { prefix: String::new(), place, requests, storage_class: None, sends_checksums: false }
+        Self { prefix: String::new(), place, requests, storage_class: None, sends_checksums: true }
     }
 }
 

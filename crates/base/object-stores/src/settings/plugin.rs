@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     Place, StoreSettings, boolean, check_prefix, endpoint, is_path_style_by_default, milliseconds, word,
 };
-use crate::cloud::{Azure, AzureLogin, Gcs, GcsLogin, Requests, S3, S3Login, Secret};
+use crate::cloud::{Azure, AzureLogin, Gcs, GcsLogin, KeyFile, Requests, S3, S3Login, Secret};
 
 /// These only tune Java's clients, or have no effect in the plugin itself.
 const IGNORED: &[&str] = &[
@@ -102,7 +102,7 @@ impl Keys<'_> {
         Ok(StoreSettings {
             requests,
             storage_class: self.take("storage.s3.storage.class", word)?,
-            sends_checksums: self.take("storage.aws.checksum.check.enabled", boolean)?.unwrap_or(false),
+            sends_checksums: self.take("storage.aws.checksum.check.enabled", boolean)?.unwrap_or(true),
             ..StoreSettings::new(Place::S3(s3))
         })
     }
@@ -115,7 +115,7 @@ impl Keys<'_> {
         let provider = self.take("storage.aws.credentials.provider.class", text)?;
         match (id, secret, file, provider) {
             (Some(id), Some(secret), None, None) => Ok(S3Login::Keys { id, secret, token }),
-            (None, None, Some(file), None) => Ok(S3Login::File(file.into())),
+            (None, None, Some(file), None) => Ok(S3Login::File(KeyFile { path: file.into(), profile: None })),
             (None, None, None, Some(class)) if !MACHINE_PROVIDERS.contains(&last_part(&class)) => Err(format!(
                 "rsm.config.storage.aws.credentials.provider.class is '{class}': Ottla runs no Java, and only knows {}",
                 MACHINE_PROVIDERS.join(", ")

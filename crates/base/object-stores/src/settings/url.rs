@@ -7,10 +7,19 @@ use percent_encoding::percent_decode_str;
 use super::{
     Place, StoreSettings, boolean, check_prefix, endpoint, is_path_style_by_default, milliseconds, word,
 };
-use crate::cloud::{Azure, AzureLogin, Gcs, GcsLogin, Requests, S3, S3Login, Secret};
+use crate::cloud::{Azure, AzureLogin, Gcs, GcsLogin, KeyFile, Requests, S3, S3Login, Secret};
 
-const S3_PARAMETERS: &[&str] =
-    &["endpoint", "region", "path.style", "storage.class", "credentials", "credentials.file", "timeout.ms"];
+const S3_PARAMETERS: &[&str] = &[
+    "endpoint",
+    "region",
+    "path.style",
+    "storage.class",
+    "checksums",
+    "credentials",
+    "credentials.file",
+    "profile",
+    "timeout.ms",
+];
 const GCS_PARAMETERS: &[&str] = &["endpoint", "credentials", "credentials.file", "timeout.ms"];
 const AZURE_PARAMETERS: &[&str] = &["endpoint", "account", "credentials", "timeout.ms"];
 
@@ -73,7 +82,8 @@ impl StoreSettings {
             _ => Place::Azure(source.azure(bucket)?),
         };
         let storage_class = source.checked("storage.class", word)?;
-        Ok(Self { prefix, requests, storage_class, ..Self::new(place) })
+        let sends_checksums = source.checked("checksums", boolean)?.unwrap_or(true);
+        Ok(Self { prefix, requests, storage_class, sends_checksums, ..Self::new(place) })
     }
 }
 
@@ -120,7 +130,11 @@ impl Source<'_> {
 
     /// The first of these variables that has a value.
     fn variable(&self, names: &[&str]) -> Option<String> {
-        names.iter().find_map(|name| (self.variable)(name).filter(|value| !value.trim().is_empty()))
+        // A secret that was made from a file often ends in a line break.
+        names
+            .iter()
+            .filter_map(|name| Some((self.variable)(name)?.trim().to_owned()))
+            .find(|value| !value.is_empty())
     }
 
     fn is_instance(&self) -> Result<bool, String> {
@@ -153,11 +167,16 @@ impl Source<'_> {
                     .to_owned());
             }
         };
+        let profile = self.parameters.get("profile").cloned();
+        if profile.is_some() && !self.parameters.contains_key("credentials.file") {
+            return Err("the URL has a profile, and needs its file: add credentials.file=PATH".to_owned());
+        }
         let keys = self.variable(&["AWS_ACCESS_KEY_ID"]).zip(self.variable(&["AWS_SECRET_ACCESS_KEY"]));
         let login = if self.is_instance()? {
             S3Login::Machine
         } else if let Some(file) = self.parameters.get("credentials.file") {
-            S3Login::File(file.into())
+            let profile = profile.or_else(|| self.variable(&["AWS_PROFILE"]));
+            S3Login::File(KeyFile { path: file.into(), profile })
         } else if let Some((id, secret)) = keys {
             S3Login::Keys {
                 id,
@@ -256,6 +275,7 @@ mod tests {
             ("s3://logs?regoin=a", "'regoin': known are endpoint, region"),
             ("s3://logs?region=a&region=b", "twice"),
             ("s3://logs", "needs the bucket's region"),
+            ("s3://logs?region=a&profile=b", "add credentials.file"),
             ("s3:///a", "the bucket is ''"),
             ("s3:/logs", "a store is a URL"),
             ("s3://logs//a", "must not begin with a slash"),

@@ -6,7 +6,9 @@ use object_store::aws::AmazonS3ConfigKey;
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt as _};
 use ottla_connect_core::{KeyValues, TaskError};
-use ottla_object_stores::cloud::{Azure, AzureLogin, Gcs, GcsLogin, Requests, S3, S3Login, Secret};
+use ottla_object_stores::cloud::{
+    Azure, AzureLogin, ChecksummedS3, Gcs, GcsLogin, Requests, S3, S3Login, Secret,
+};
 use ottla_object_stores::shown;
 
 use super::leftovers::Leftovers;
@@ -42,7 +44,12 @@ impl Store {
             }
             Err(error) => return Err(failed(error)),
         };
-        upload.put_part("ottla".into()).await.map_err(failed)?;
+        if upload.put_part("ottla".into()).await.is_err() {
+            // If the store has refused the part's checksum, the second upload has none. Any other failure comes again.
+            _ = upload.abort().await;
+            upload = self.files.put_multipart(&file).await.map_err(failed)?;
+            upload.put_part("ottla".into()).await.map_err(failed)?;
+        }
         if let Err(error) = upload.abort().await {
             tracing::debug!(%error, %file, "an unfinished upload remains in the store");
         }
@@ -138,8 +145,8 @@ pub(super) fn s3(values: &KeyValues<'_>, retries: Retries) -> Result<Store, Task
             builder = builder.with_config(key, name);
         }
     }
-    let files = builder.build().map_err(|error| stop(&error))?;
-    let leftovers = Leftovers::new(files.clone(), &requests.client(), &s3.region, s3.url(&requests));
+    let files = ChecksummedS3::new(builder).map_err(|error| stop(&error))?;
+    let leftovers = Leftovers::new(files.plain().clone(), &requests.client(), &s3.region, s3.url(&requests));
     Ok(Store { leftovers: Some(leftovers.map_err(|error| stop(&error))?), ..Store::new(files) })
 }
 
