@@ -1,18 +1,19 @@
 //! The objects of a backup.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
-use ottla_object_stores::{Store, StoreErrorKind, StoreSettings};
+use ottla_object_stores::{Patience, Store, StoreError, StoreErrorKind, StoreSettings};
 use ottla_record::crc32c;
 
 use crate::BackupError;
-use crate::manifest::{Manifest, Piece, Unreadable};
+use crate::manifest::{Manifest, Piece, Unreadable, from_object, to_object};
 
 /// How many manifests are read ahead, and how many objects are deleted at the same time.
-const REQUESTS_AT_ONCE: usize = 8;
+pub(crate) const REQUESTS_AT_ONCE: usize = 8;
 
 /// A place in a store that has a backup, or is to get one. `Display` shows its URL.
 #[derive(Debug, Clone)]
@@ -20,6 +21,7 @@ pub struct Backup {
     pub(crate) store: Store,
     pub(crate) prefix: String,
     url: String,
+    is_folder: bool,
 }
 
 impl fmt::Display for Backup {
@@ -34,10 +36,15 @@ impl Backup {
     /// # Errors
     ///
     /// The store's credentials cannot be read.
-    pub fn open(settings: &StoreSettings) -> Result<Self, BackupError> {
+    pub fn open(settings: &StoreSettings, patience: Patience) -> Result<Self, BackupError> {
         // A backup has the passwords of connectors.
-        let store = Store::open(settings)?.private();
-        Ok(Self { store, prefix: settings.prefix.clone(), url: settings.to_string() })
+        let store = Store::open_patient(settings, patience)?.private();
+        Ok(Self {
+            store,
+            prefix: settings.prefix.clone(),
+            url: settings.to_string(),
+            is_folder: settings.folder_path().is_some(),
+        })
     }
 
     pub(crate) fn manifest_key(&self, run: i64) -> String {
@@ -45,14 +52,30 @@ impl Backup {
     }
 
     pub(crate) fn chunk_key(&self, run: i64, token: i64, chunk: i32) -> String {
-        format!("{}{chunk:06}", self.chunk_prefix(run, token))
+        format!("{}{token:016x}-{chunk:06}", self.data_directory(run))
     }
 
-    fn chunk_prefix(&self, run: i64, token: i64) -> String {
-        format!("{}data/{run:010}/{token:016x}-", self.prefix)
+    pub(crate) fn data_directory(&self, run: i64) -> String {
+        format!("{}data/{run:010}/", self.prefix)
     }
 
-    async fn get(&self, key: &str) -> Result<Option<Bytes>, BackupError> {
+    /// The objects of all attempts at a run, with their sizes.
+    pub(crate) async fn data_sizes(&self, run: i64) -> Result<BTreeMap<String, u64>, BackupError> {
+        Ok(self.store.list(&self.data_directory(run)).await?.into_iter().collect())
+    }
+
+    /// Whether the chunks of these pieces are among the objects, and long enough.
+    pub(crate) fn has_chunks(
+        &self,
+        sizes: &BTreeMap<String, u64>,
+        run: i64,
+        token: i64,
+        pieces: &[Piece],
+    ) -> bool {
+        pieces.iter().all(|piece| sizes.get(&self.chunk_key(run, token, piece.chunk)) >= Some(&end_of(piece)))
+    }
+
+    pub(crate) async fn get(&self, key: &str) -> Result<Option<Bytes>, BackupError> {
         match self.store.get(key).await {
             Err(error) if error.kind == StoreErrorKind::NotFound => Ok(None),
             other => Ok(Some(other?)),
@@ -78,11 +101,15 @@ impl Backup {
     pub(crate) async fn last_run_or_zero(&self) -> Result<i64, BackupError> {
         let noted = self.get(&format!("{}latest", self.prefix)).await?;
         let noted = noted.and_then(|bytes| str::from_utf8(&bytes).ok()?.trim().parse().ok());
-        let mut last = match noted.filter(|run| (1..i64::from(i32::MAX)).contains(run)) {
-            Some(run) => run,
-            None => self.keys_in("runs").await?.last().map_or(0, |(run, _)| *run),
-        };
-        // A run may have died between its manifest and that note.
+        let noted = noted.filter(|run| (1..i64::from(i32::MAX)).contains(run)).unwrap_or(0);
+        if noted > 0
+            && self.get(&self.manifest_key(noted)).await?.is_some()
+            && self.get(&self.manifest_key(noted + 1)).await?.is_none()
+        {
+            return Ok(noted);
+        }
+        // A run may have died between its manifest and that note, and a locked bucket may keep the first note for ever.
+        let mut last = self.keys_in("runs").await?.last().map_or(0, |(run, _)| *run).max(noted);
         while self.get(&self.manifest_key(last + 1)).await?.is_some() {
             last += 1;
         }
@@ -118,7 +145,7 @@ impl Backup {
             BackupError::Damaged(format!("{self}/runs/{run:010}, the manifest of run {run}, is {how}"))
         };
         let bytes = self.get(&self.manifest_key(run)).await?.ok_or_else(|| damaged("missing"))?;
-        match Manifest::from_object(&bytes) {
+        match from_object::<Manifest>(&bytes) {
             Ok(manifest) if manifest.run == run => Ok(manifest),
             Ok(manifest) => Err(damaged(&format!("that of run {}", manifest.run))),
             Err(Unreadable::Damaged(cause)) => Err(damaged(&format!("damaged: {cause}"))),
@@ -171,11 +198,12 @@ impl Backup {
             Err(BackupError::Damaged(format!("{self}/{name} of run {run} is {how}, with {what}")))
         };
         let start = u64::from(first.position.unsigned_abs());
-        let end = u64::from(last.position.unsigned_abs()) + u64::from(last.size.unsigned_abs());
+        let end = end_of(last);
         let bytes = match self.store.get_range(&key, start..end).await {
             Ok(parts) if parts.len() == 1 => parts[0].clone(),
             Ok(parts) => parts.concat().into(),
             Err(error) if error.kind == StoreErrorKind::NotFound => return vec![damaged("missing", &pieces)],
+            Err(error) if error.kind.may_pass() => return vec![Err(error.into())],
             Err(error) => match self.store.list(&key).await.as_deref() {
                 Ok([(_, size), ..]) if *size < end => return vec![damaged("too short", &pieces)],
                 _ => return vec![Err(error.into())],
@@ -196,31 +224,54 @@ impl Backup {
     /// Makes a run count. Fails if another process has made a run with this number.
     pub(crate) async fn commit(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let key = self.manifest_key(manifest.run);
-        let bytes = manifest
-            .to_object()
+        let bytes = to_object(manifest)
             .map_err(|error| BackupError::Refused(format!("cannot write the manifest: {error}")))?;
         // Some stores ignore the condition of a write, and the answer to a write may be lost. So only reading decides.
-        if self.get(&key).await?.is_none() {
+        if self.is_still_there(manifest).await? && self.get(&key).await?.is_none() {
             self.store.put_if_absent(&key, bytes.clone()).await?;
         }
-        if self.get(&key).await? != Some(bytes) {
-            self.discard(manifest.run, manifest.token).await;
-            return Err(self.overtaken(manifest.run));
+        match self.get(&key).await? {
+            Some(found) if found == bytes => {}
+            Some(_) => return Err(self.overtaken(manifest.run).await),
+            None => {
+                return Err(BackupError::Unavailable(format!(
+                    "objects of {self} have vanished during run {}, which does not count; if the store is on a share, mount it",
+                    manifest.run
+                )));
+            }
         }
-        Ok(self.store.put(&format!("{}latest", self.prefix), format!("{}\n", manifest.run).into()).await?)
+        let noted =
+            self.store.put(&format!("{}latest", self.prefix), format!("{}\n", manifest.run).into()).await;
+        Ok(unless_protected(noted)?)
     }
 
-    pub(crate) fn overtaken(&self, run: i64) -> BackupError {
+    /// Whether a folder has the chunks of a new run and the run before. Its share may have been unmounted or mounted meanwhile.
+    async fn is_still_there(&self, manifest: &Manifest) -> Result<bool, BackupError> {
+        let Manifest { run, token, previous_token, .. } = *manifest;
+        Ok(!self.is_folder
+            || (self.has_chunks(&self.data_sizes(run).await?, run, token, &manifest.pieces)
+                && (previous_token == 0 || self.get(&self.manifest_key(run - 1)).await?.is_some())))
+    }
+
+    /// Deletes what this process has written in vain, and returns its error.
+    pub(crate) async fn overtaken(&self, run: i64) -> BackupError {
+        if let Ok(winner) = self.manifest(run).await {
+            // The other process tries the same.
+            let _ = self.delete_leftovers(&winner).await;
+        }
         BackupError::Refused(format!(
             "another process has made run {run} of {self} meanwhile, which counts instead of this one; let only one write there"
         ))
     }
 
-    /// Deletes the chunks of a run that will not count. If that fails, the run that does count deletes them.
-    pub(crate) async fn discard(&self, run: i64, token: i64) {
-        if let Ok(chunks) = self.store.list(&self.chunk_prefix(run, token)).await {
-            let _ = self.delete(chunks.into_iter().map(|(key, _)| key)).await;
-        }
+    /// Deletes the checkpoints of a run that counts, and the chunks that it does not use.
+    async fn delete_leftovers(&self, manifest: &Manifest) -> Result<(), BackupError> {
+        let chunks: BTreeSet<i32> = manifest.pieces.iter().map(|piece| piece.chunk).collect();
+        let used: BTreeSet<String> =
+            chunks.into_iter().map(|chunk| self.chunk_key(manifest.run, manifest.token, chunk)).collect();
+        let mut keys = self.store.list_unfinished(&self.data_directory(manifest.run)).await?;
+        keys.extend(self.data_sizes(manifest.run).await?.into_keys());
+        Ok(unless_protected(self.delete(keys.into_iter().filter(|key| !used.contains(key))).await)?)
     }
 
     /// Deletes the chunks of other attempts at a run that counts, and the runs that it no longer keeps.
@@ -229,11 +280,7 @@ impl Backup {
     ///
     /// The store fails or refuses. The run counts all the same.
     pub async fn tidy(&self, manifest: &Manifest) -> Result<(), BackupError> {
-        let own = self.chunk_prefix(manifest.run, manifest.token);
-        let directory = format!("{}data/{:010}/", self.prefix, manifest.run);
-        let mut attempts = self.store.list_unfinished(&directory).await?;
-        attempts.extend(self.store.list(&directory).await?.into_iter().map(|(key, _)| key));
-        self.delete(attempts.into_iter().filter(|key| !key.starts_with(&own))).await?;
+        self.delete_leftovers(manifest).await?;
         // The newest of the old manifests goes last, so that the next run sees whether this one has come to the end.
         let oldest = manifest.oldest_run();
         let last_old = self.manifest_key(oldest - 1);
@@ -251,7 +298,7 @@ impl Backup {
         Ok(self.store.delete(&last_old).await?)
     }
 
-    async fn delete(&self, keys: impl Iterator<Item = String>) -> Result<(), BackupError> {
+    pub(crate) async fn delete(&self, keys: impl Iterator<Item = String>) -> Result<(), StoreError> {
         let mut deleted = stream::iter(keys)
             .map(async |key| self.store.delete(&key).await)
             .buffer_unordered(REQUESTS_AT_ONCE);
@@ -259,6 +306,19 @@ impl Backup {
             result?;
         }
         Ok(())
+    }
+}
+
+/// Where a piece ends in its chunk.
+fn end_of(piece: &Piece) -> u64 {
+    u64::from(piece.position.unsigned_abs()) + u64::from(piece.size.unsigned_abs())
+}
+
+/// For changes that a backup can do without: a bucket may be set up so that objects can only be added.
+fn unless_protected(changed: Result<(), StoreError>) -> Result<(), StoreError> {
+    match changed {
+        Err(error) if matches!(error.kind, StoreErrorKind::Locked | StoreErrorKind::Denied) => Ok(()),
+        other => other,
     }
 }
 

@@ -6,6 +6,7 @@
 //! | object | content |
 //! | --- | --- |
 //! | `data/RUN/TOKEN-NUMBER` | a chunk: [pieces](manifest::Piece) of many partitions, end to end |
+//! | `data/RUN/checkpoint-…` | how far an attempt at the run has come, until the run counts |
 //! | `runs/RUN` | the manifest. It is written last, and only if no other run has written it |
 //! | `erasures/ID-CHECKSUM` | an order of `ottla forget`, which a restore applies to any run |
 //! | `latest` | the number of the last run, so that the loss of its manifest shows |
@@ -24,6 +25,7 @@ mod erasures;
 mod error;
 pub mod manifest;
 mod marker;
+mod mounts;
 pub mod restore;
 mod run;
 #[cfg(test)]
@@ -33,7 +35,8 @@ mod verify;
 pub use backup::Backup;
 pub use error::BackupError;
 pub use manifest::Manifest;
-pub use run::{RunOptions, back_up};
+pub use mounts::missing_mount;
+pub use run::{FinishedRun, RunOptions, back_up};
 pub use verify::{Verified, verify};
 
 /// The topic in which brokers keep the committed offsets of groups.

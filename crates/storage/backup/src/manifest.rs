@@ -20,7 +20,8 @@ const VERSION: i16 = 0;
 pub struct Manifest {
     /// The number of the run, from 1.
     pub run: i64,
-    /// Random, and part of the names of its chunks: two processes may try to make the same run.
+    /// Random, and part of the names of its chunks: two processes may try to make the same run. One that continues
+    /// another has the same token, and other numbers for its chunks.
     pub token: i64,
     /// The token of the run before; 0 if that is not known.
     pub previous_token: i64,
@@ -198,29 +199,29 @@ pub(crate) enum Unreadable {
     Newer(i16),
 }
 
+pub(crate) fn to_object(message: &impl Message) -> Result<Bytes, String> {
+    let message = message.to_bytes(VERSION).map_err(|error| error.to_string())?;
+    let compressed = zstd::bulk::compress(&message, 1).map_err(|error| error.to_string())?;
+    let mut bytes = [MAGIC, &VERSION.to_be_bytes(), &compressed].concat();
+    bytes.extend(crc32c(&bytes).to_be_bytes());
+    Ok(bytes.into())
+}
+
+pub(crate) fn from_object<M: Message>(bytes: &[u8]) -> Result<M, Unreadable> {
+    let damaged = |cause: &dyn std::fmt::Display| Unreadable::Damaged(cause.to_string());
+    let checked = bytes.split_last_chunk().filter(|(body, crc)| crc32c(body).to_be_bytes() == **crc);
+    let (body, _) = checked.ok_or_else(|| damaged(&"its checksum is wrong"))?;
+    let versioned = body.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk);
+    let (version, compressed) = versioned.ok_or_else(|| damaged(&"it is no manifest"))?;
+    let version = i16::from_be_bytes(*version);
+    if version != VERSION {
+        return Err(Unreadable::Newer(version));
+    }
+    let message = zstd::decode_all(compressed).map_err(|error| damaged(&error))?;
+    M::decode(message.into(), version).map_err(|error| damaged(&error))
+}
+
 impl Manifest {
-    pub(crate) fn to_object(&self) -> Result<Bytes, String> {
-        let message = self.to_bytes(VERSION).map_err(|error| error.to_string())?;
-        let compressed = zstd::bulk::compress(&message, 1).map_err(|error| error.to_string())?;
-        let mut bytes = [MAGIC, &VERSION.to_be_bytes(), &compressed].concat();
-        bytes.extend(crc32c(&bytes).to_be_bytes());
-        Ok(bytes.into())
-    }
-
-    pub(crate) fn from_object(bytes: &[u8]) -> Result<Self, Unreadable> {
-        let damaged = |cause: &dyn std::fmt::Display| Unreadable::Damaged(cause.to_string());
-        let checked = bytes.split_last_chunk().filter(|(body, crc)| crc32c(body).to_be_bytes() == **crc);
-        let (body, _) = checked.ok_or_else(|| damaged(&"its checksum is wrong"))?;
-        let versioned = body.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk);
-        let (version, compressed) = versioned.ok_or_else(|| damaged(&"it is no manifest"))?;
-        let version = i16::from_be_bytes(*version);
-        if version != VERSION {
-            return Err(Unreadable::Newer(version));
-        }
-        let message = zstd::decode_all(compressed).map_err(|error| damaged(&error))?;
-        Self::decode(message.into(), version).map_err(|error| damaged(&error))
-    }
-
     /// The oldest run that is still part of the backup.
     pub fn oldest_run(&self) -> i64 {
         self.full_runs.first().map_or(self.run, |full| full.run)
@@ -303,13 +304,13 @@ mod tests {
     #[test]
     fn any_changed_or_missing_byte_shows() {
         let manifest = Manifest { run: 3, cluster_id: "c".into(), ..Manifest::default() };
-        let bytes = manifest.to_object().unwrap();
-        assert_eq!(Manifest::from_object(&bytes), Ok(manifest));
+        let bytes = to_object(&manifest).unwrap();
+        assert_eq!(from_object::<Manifest>(&bytes), Ok(manifest));
         for position in 0..bytes.len() {
             let mut changed = bytes.to_vec();
             changed[position] ^= 1;
-            assert!(matches!(Manifest::from_object(&changed), Err(Unreadable::Damaged(_))));
-            assert!(matches!(Manifest::from_object(&bytes[..position]), Err(Unreadable::Damaged(_))));
+            assert!(matches!(from_object::<Manifest>(&changed), Err(Unreadable::Damaged(_))));
+            assert!(matches!(from_object::<Manifest>(&bytes[..position]), Err(Unreadable::Damaged(_))));
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Backups in memory, written without a cluster.
 
-use ottla_object_stores::StoreSettings;
+use std::time::Duration;
+
+use ottla_object_stores::{Patience, StoreSettings};
 use ottla_record::{
     BatchBuilder, BatchMut, BatchSettings, Compressor, EndTxnMarker, LeaderEpoch, MarkerSettings, NewRecord,
     Offset, ProducerId, Timestamp, TransactionResult,
@@ -15,13 +17,13 @@ pub(crate) struct Recorder {
     pub(crate) backup: Backup,
     /// That of the current run.
     pub(crate) manifest: Manifest,
-    chunks: Chunks,
+    pub(crate) chunks: Chunks,
 }
 
 impl Recorder {
     /// The names must be in order.
     pub(crate) fn new(names: &[&str]) -> Self {
-        let backup = Backup::open(&StoreSettings::memory()).unwrap();
+        let backup = Backup::open(&StoreSettings::memory(), Patience::new(Duration::ZERO, |_| {})).unwrap();
         let topic = |(number, name): (i64, &&str)| Topic {
             name: (*name).into(),
             partitions: vec![Partition {

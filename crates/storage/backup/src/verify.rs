@@ -148,4 +148,12 @@ mod tests {
             backup.store.list("").await.unwrap().into_iter().map(|(key, _)| key).collect();
         assert_eq!(keys, [&backup.chunk_key(3, 3, 0), "data/notes", "latest", "runs/0000000003"]);
     }
+
+    #[tokio::test]
+    async fn last_run_is_found_if_the_note_names_a_deleted_one() {
+        let backup = three_runs().await.backup;
+        backup.store.put("latest", "1".into()).await.unwrap();
+        backup.delete([1, 2].map(|run| backup.manifest_key(run)).into_iter()).await.unwrap();
+        assert_eq!(backup.last_run_or_zero().await, Ok(3));
+    }
 }

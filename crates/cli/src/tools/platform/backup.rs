@@ -1,6 +1,7 @@
 //! `backup`: adds what is new in a cluster to a backup, lists its runs, or checks it.
 
 use std::fs::DirBuilder;
+use std::io::Write as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -9,7 +10,7 @@ use anyhow::{Context as _, anyhow};
 use futures_util::StreamExt as _;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
-use ottla_backup::{Backup, BackupError, Manifest, RunOptions, back_up, verify};
+use ottla_backup::{Backup, BackupError, FinishedRun, RunOptions, back_up, missing_mount, verify};
 use ottla_cli_frame::times::parse_age;
 use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
@@ -17,7 +18,7 @@ use ottla_cli_frame::{
 };
 use ottla_client::Admin;
 use ottla_mirror::{Filter, Settings, count};
-use ottla_object_stores::StoreSettings;
+use ottla_object_stores::{Patience, StoreErrorKind, StoreSettings};
 
 use crate::tools::node::disk::size;
 
@@ -41,6 +42,14 @@ const RACK: OptionSpec = OptionSpec::value(
     "RACK",
     "The rack that URL counts as. Topics with ottla.placement are backed up only if it allows this rack.",
 );
+const EXISTING: OptionSpec =
+    OptionSpec::flag("existing", "Fail if URL has no backup yet, as when its share is not mounted.");
+pub(super) const PATIENCE: OptionSpec = OptionSpec::value(
+    "patience",
+    "DURATION",
+    "For how long each request waits for a store that is busy or away, and a restore for room on the disks.",
+)
+.with_default("10m");
 
 /// How often a long copy says how far it has come.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -49,7 +58,7 @@ pub(crate) const TOOL: Tool = Tool {
     name: "backup",
     script: None,
     summary: "Back up any Kafka cluster to S3, another object store or a folder.",
-    description: "Copies the topics of a running cluster to URL, with their configurations, the offsets of groups, ACLs and quotas. Schemas, SQL queries and connectors are in topics. URL is s3://bucket/prefix, gs://, az:// or a folder. Each run adds only what is new, and counts only once it is whole. The exit status is 1 also after a whole run, if records were deleted or lost before it could copy them. list URL shows the runs. verify URL reads everything, and names what is damaged. ottla restore brings it back.",
+    description: "Copies the topics of a running cluster to URL, with their configurations, the offsets of groups, ACLs and quotas. Schemas, SQL queries and connectors are in topics. URL is s3://bucket/prefix, gs://, az:// or a folder. Each run adds only what is new, and counts only once it is whole. The next run continues one that has failed or was killed. The exit status is 1 also after a whole run, if records were deleted or lost before it could copy them. list URL shows the runs. verify URL reads everything, and names what is damaged. ottla restore brings it back.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("URL_OR_COMMAND"), Operand::optional("URL")],
         options: &[
@@ -60,6 +69,8 @@ pub(crate) const TOOL: Tool = Tool {
             FULL,
             KEEP,
             RACK,
+            EXISTING,
+            PATIENCE,
             BOOTSTRAP_SERVER,
             TIMEOUT,
             COMMAND_CONFIG,
@@ -87,12 +98,13 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         [url] => return make_runs(arguments, url, console).await,
         _ => return Err(Stop::Usage("Give a URL alone, or after list or verify.".to_owned())),
     };
-    if let Some(option) =
-        [TOPICS, EXCLUDE, FOLLOW, INTERVAL, FULL, KEEP, RACK].iter().find(|option| arguments.has(option))
+    if let Some(option) = [TOPICS, EXCLUDE, FOLLOW, INTERVAL, FULL, KEEP, RACK, EXISTING]
+        .iter()
+        .find(|option| arguments.has(option))
     {
         return Err(Stop::Usage(format!("--{} is for a run, not for {command}.", option.name)));
     }
-    let backup = open(&store_settings(url, console)?)?;
+    let backup = open(arguments, &store_settings(url, console)?)?;
     if command == "list" { list(&backup, console).await } else { check(&backup, console).await }
 }
 
@@ -100,8 +112,18 @@ pub(super) fn store_settings(url: &str, console: &Console<'_>) -> Result<StoreSe
     StoreSettings::from_url(url, &|name| console.variable(name)).map_err(|error| anyhow!(error).into())
 }
 
-pub(super) fn open(settings: &StoreSettings) -> Result<Backup, Stop> {
-    Backup::open(settings).map_err(failed)
+pub(super) fn open(arguments: &Arguments, settings: &StoreSettings) -> Result<Backup, Stop> {
+    Backup::open(settings, Patience::new(patience(arguments)?, report_wait)).map_err(failed)
+}
+
+pub(super) fn patience(arguments: &Arguments) -> Result<Duration, Stop> {
+    Ok(length_of_time(arguments, &PATIENCE)?.unwrap_or_default())
+}
+
+/// Requests wait in tasks of their own, which cannot borrow the console.
+pub(super) fn report_wait(cause: &str) {
+    // The copy matters more than this line.
+    let _ = writeln!(std::io::stderr(), "Waiting: {cause}");
 }
 
 fn failed(error: BackupError) -> Stop {
@@ -168,10 +190,20 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
         is_full: arguments.has(&FULL),
         keep: length_of_time(arguments, &KEEP)?,
         rack: arguments.value(&RACK)?.map(str::to_owned),
+        known_run: arguments.has(&EXISTING).into(),
     };
     let settings = store_settings(url, console)?;
-    let (backup, admin) = (open(&settings)?, admin(arguments).await?);
-    if let Some(folder) = settings.folder_path() {
+    let (backup, admin) = (open(arguments, &settings)?, admin(arguments).await?);
+    if let Some(folder) = settings.folder_path().filter(|_| !arguments.has(&EXISTING)) {
+        if let Some(point) = missing_mount(folder)
+            && backup.runs().await.is_err()
+        {
+            return Err(anyhow!(
+                "no backup is begun in {backup}: /etc/fstab names {}, and nothing is mounted there; mount it",
+                point.display()
+            )
+            .into());
+        }
         // A backup has the passwords of connectors.
         let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
         created.with_context(|| format!("cannot create the folder {}", folder.display()))?;
@@ -179,8 +211,17 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
     loop {
         let began = Instant::now();
         match make_run(&admin, &backup, &options, console).await? {
-            Ok(manifest) => {
-                let tidied = Box::pin(backup.tidy(&manifest)).await;
+            Ok(FinishedRun { manifest, .. }) => {
+                let tidied = match Box::pin(backup.tidy(&manifest)).await {
+                    Err(BackupError::Store(error)) if error.kind == StoreErrorKind::Locked => {
+                        writeln!(
+                            console.out(),
+                            "Note: old runs are still locked, and a later run deletes them: {error}"
+                        )?;
+                        Ok(())
+                    }
+                    other => other,
+                };
                 if let Err(error) = &tidied {
                     writeln!(
                         console.err()?,
@@ -191,7 +232,7 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
                     let is_well = manifest.losses.is_empty() && tidied.is_ok();
                     return if is_well { Ok(()) } else { Err(Stop::Status(1)) };
                 }
-                options.is_full = false;
+                (options.is_full, options.known_run) = (false, manifest.run);
             }
             Err(error @ (BackupError::Store(_) | BackupError::Unavailable(_))) if arguments.has(&FOLLOW) => {
                 writeln!(
@@ -211,10 +252,10 @@ async fn make_run(
     backup: &Backup,
     options: &RunOptions,
     console: &mut Console<'_>,
-) -> Result<Result<Manifest, BackupError>, Stop> {
+) -> Result<Result<FinishedRun, BackupError>, Stop> {
     let began = Instant::now();
     let made = Box::pin(back_up(admin, backup, options, &mut progress(console))).await;
-    let Ok(manifest) = &made else { return Ok(made) };
+    let Ok(FinishedRun { manifest, continued_bytes }) = &made else { return Ok(made) };
     let partitions: usize = manifest.user_topics().map(|topic| topic.partitions.len()).sum();
     writeln!(
         console.out(),
@@ -228,6 +269,13 @@ async fn make_run(
         count(manifest.groups.len(), "group"),
         shown_time(manifest.time_ms)
     )?;
+    if *continued_bytes > 0 {
+        writeln!(
+            console.out(),
+            "It has continued an earlier attempt, which had copied {}.",
+            size(*continued_bytes)
+        )?;
+    }
     if partitions == 0 {
         writeln!(console.err()?, "Warning: no topic is selected, or this user may describe none.")?;
     }

@@ -1,12 +1,16 @@
 //! A restore: which records and offsets the cluster had at a moment, and their way into another one.
 
 mod groups;
+mod measure;
+mod room;
 mod send;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -20,7 +24,9 @@ use ottla_wire::KafkaString;
 use crate::manifest::{Config, Group, Manifest, Partition, Piece, Topic, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
 use groups::GroupOffsets;
+pub use room::{Disks, Paced, Shortage};
 pub use send::{Ends, Leaders, Receiver, Sender};
+pub use tiering::TIERING_KEY;
 use transactions::Transactions;
 
 /// The moment to restore.
@@ -55,7 +61,7 @@ pub struct Plan {
 }
 
 /// A topic of a [`Plan`].
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct PlannedTopic {
     /// Its name in the backup.
     pub name: KafkaString,
@@ -67,6 +73,8 @@ pub struct PlannedTopic {
     pub leader_epoch: i32,
     /// All values of its configuration.
     pub configs: Vec<Config>,
+    /// The keys of tiered storage that it gets; none before [`Self::keep_tiering`].
+    pub tiering: BTreeMap<String, String>,
     /// For how long it keeps records, if it deletes them by their age.
     pub retention_ms: Option<i64>,
     /// Its partitions in order.
@@ -74,13 +82,15 @@ pub struct PlannedTopic {
 }
 
 /// The records of a partition that are restored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Span {
     series: i64,
     /// The log start offset.
     pub start_offset: i64,
     /// Batches that begin here or later are left out.
     pub cut_offset: i64,
+    /// The least bytes that each replica keeps on its disk; 0 before [`Plan::measure`].
+    pub local_bytes: i64,
 }
 
 /// How far a series may be restored.
@@ -315,10 +325,9 @@ async fn runs_around(
             let (mut low, mut high) = (first, last + 1);
             while low < high {
                 let middle = low.midpoint(high);
-                if backup.manifest(middle).await?.time_ms > time_ms {
-                    high = middle
-                } else {
-                    low = middle + 1
+                match first_whole(backup, middle..high).await? {
+                    Some(found) if found.time_ms <= time_ms => low = found.run + 1,
+                    _ => high = middle,
                 }
             }
             (run, until) = (low.min(last), (low <= last).then_some(time_ms));
@@ -334,6 +343,17 @@ async fn runs_around(
         return Ok((None, before, None));
     }
     Ok((Some(before), after, until))
+}
+
+/// The first of these manifests that is not damaged. A search must not fail at a run that the restore does not need.
+async fn first_whole(backup: &Backup, runs: Range<i64>) -> Result<Option<Manifest>, BackupError> {
+    for run in runs {
+        match backup.manifest(run).await {
+            Err(BackupError::Damaged(_)) => {}
+            other => return other.map(Some),
+        }
+    }
+    Ok(None)
 }
 
 /// The series of the selected topics and of the groups' commits in both runs, not cut by time yet.
@@ -439,6 +459,7 @@ fn topics(
         series: partition.series,
         start_offset: partition.start_offset,
         cut_offset: cut(partition).max(partition.start_offset),
+        local_bytes: 0,
     };
     let planned = |topic: &Topic| PlannedTopic {
         name: topic.name.clone(),
@@ -451,6 +472,7 @@ fn topics(
             .max()
             .unwrap_or(0),
         configs: topic.configs.clone(),
+        tiering: BTreeMap::new(),
         retention_ms: topic.limit_ms("delete", "retention.ms"),
         partitions: topic.partitions.iter().map(span).collect(),
     };

@@ -8,7 +8,8 @@ use futures_util::TryStreamExt as _;
 use futures_util::future::join_all;
 use ottla_client::{Admin, CallOptions, Target, TopicPartition};
 use ottla_log::cleaner::BatchEraser;
-use ottla_mirror::messages::CARRIER_VERSION;
+use ottla_mirror::TopicOverview;
+use ottla_mirror::messages::{CARRIER_VERSION, Transaction};
 use ottla_mirror::restore::{Append, AppendRequest, AppendResponse};
 use ottla_record::{
     Batch, BatchHeader, BatchMut, Batches, EndTxnMarker, LeaderEpoch, Magic, MarkerSettings,
@@ -75,10 +76,19 @@ impl<'a> Sender<'a> {
     }
 
     pub(super) fn original_id(&self, id: i64) -> i64 {
-        if self.moved_ids.contains(&(id - MOVED_BY)) { id - MOVED_BY } else { id }
+        if self.taken_ids.contains(&(id - MOVED_BY)) { id - MOVED_BY } else { id }
     }
 
-    /// Sends all batches of some of the plan's topics. `progress` gets [`Self::bytes`].
+    /// Whether this sender can continue a topic that another one has begun. The marker of an open transaction must get the producer
+    /// id that its records have got, although other ids may be taken by now.
+    pub fn can_continue(&self, begun: &TopicOverview) -> bool {
+        let keeps_id = |&Transaction { producer_id: id, .. }: &Transaction| {
+            (id & MOVED_BY != 0) == self.taken_ids.contains(&(id & !MOVED_BY))
+        };
+        begun.partitions.iter().flat_map(|partition| &partition.transactions).all(keeps_id)
+    }
+
+    /// Sends the batches of some of the plan's topics, behind those that are `present` in the cluster. `progress` gets [`Self::bytes`].
     ///
     /// # Errors
     ///
@@ -86,22 +96,26 @@ impl<'a> Sender<'a> {
     pub async fn send(
         &mut self,
         topics: &[&PlannedTopic],
+        present: &[TopicOverview],
         receiver: &mut impl Receiver,
         progress: &mut dyn FnMut(i64),
     ) -> Result<Ends, BackupError> {
+        let present: BTreeMap<_, _> = present.iter().map(|topic| (&topic.name, &topic.partitions)).collect();
         let mut destinations = BTreeMap::new();
         for topic in topics {
+            let mut logs = present.get(&topic.new_name).copied().into_iter().flatten();
             for (index, span) in (0..).zip(topic.partitions.iter().copied()) {
-                let (partition, end) =
-                    (TopicPartition::new(topic.new_name.clone(), index), span.start_offset);
+                let partition = TopicPartition::new(topic.new_name.clone(), index);
+                let log = logs.next().filter(|log| log.end_offset > span.start_offset);
+                let sent = log.map(|log| log.end_offset);
                 destinations.insert(
                     span.series,
                     Destination {
                         partition,
                         span,
-                        sent: None,
-                        end,
-                        last_epoch: LeaderEpoch(0),
+                        sent,
+                        end: sent.unwrap_or(span.start_offset),
+                        last_epoch: LeaderEpoch(log.map_or(0, |log| log.last_epoch)),
                         unsent: Vec::new(),
                     },
                 );
@@ -112,9 +126,8 @@ impl<'a> Sender<'a> {
         let mut manifests = pin!(backup.manifests(first..=self.plan.run));
         while let Some(manifest) = manifests.try_next().await? {
             let mut pieces = pin!(backup.pieces(&manifest, |piece| {
-                let span = destinations.get(&piece.series).map(|destination| destination.span);
-                span.is_some_and(|span| {
-                    piece.end_offset > span.start_offset && piece.start_offset < span.cut_offset
+                destinations.get(&piece.series).is_some_and(|Destination { end, span, .. }| {
+                    piece.end_offset > *end && piece.start_offset < span.cut_offset
                 })
             }));
             while let Some((piece, bytes)) = pieces.try_next().await? {

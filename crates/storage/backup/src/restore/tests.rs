@@ -1,7 +1,9 @@
 //! Restores of backups in memory.
 
 use ottla_forget::{Order, Run};
+use ottla_mirror::messages::PartitionStatus;
 use ottla_mirror::restore::Append;
+use ottla_mirror::{Phase, TopicOverview};
 use ottla_record::{BatchSettings, LeaderEpoch, NewRecord, Offset, Timestamp, TransactionResult};
 use ottla_wire::group::offset_commit::{OffsetCommitKey, OffsetCommitValue};
 use ottla_wire::{Message as _, Uuid};
@@ -23,7 +25,9 @@ async fn restored(recorder: &Recorder, moment: Moment) -> Result<String, BackupE
     let plan = Plan::new(&recorder.backup, moment, &Filter::new(None, None).unwrap()).await?;
     let mut appends: Vec<Append> = Vec::new();
     let topics: Vec<_> = plan.topics.iter().collect();
-    Sender::new(&recorder.backup, &plan, BTreeSet::new()).send(&topics, &mut appends, &mut |_| {}).await?;
+    Sender::new(&recorder.backup, &plan, BTreeSet::new())
+        .send(&topics, &[], &mut appends, &mut |_| {})
+        .await?;
     appends.sort_by(|one, other| one.topic.cmp(&other.topic));
     let mut words = Vec::new();
     for append in appends {
@@ -146,7 +150,7 @@ async fn transaction_without_one_of_its_markers_is_committed() {
     let plan = Plan::new(&recorder.backup, Moment::Latest, &Filter::new(None, None).unwrap()).await.unwrap();
     let mut sender = Sender::new(&recorder.backup, &plan, [7].into());
     let mut appends: Vec<Append> = Vec::new();
-    sender.send(&[&plan.topics[1]], &mut appends, &mut |_| {}).await.unwrap();
+    sender.send(&[&plan.topics[1]], &[], &mut appends, &mut |_| {}).await.unwrap();
     let batch = Batches::new(&appends[0].records).flatten().next().unwrap();
     assert!(batch.producer_id.0 > 7 && batch.verify().is_ok(), "the new cluster has a producer 7 of its own");
     let commits =
@@ -274,4 +278,84 @@ fn topics_of_connect_are_known_by_their_words() {
     assert!(["connect-configs", "my_connect_configs", "connect-eu-config"].into_iter().all(has_definitions));
     assert!(["connect-offsets", "my_connect_offsets", "Connect.Offset"].into_iter().all(has_positions));
     assert!(!has_definitions("connection-configs") && !has_positions("offsets"));
+}
+
+async fn plan_of(recorder: &Recorder, moment: Moment) -> Plan {
+    Plan::new(&recorder.backup, moment, &Filter::new(None, None).unwrap()).await.unwrap()
+}
+
+/// Seven runs, at 10 to 70, each with a record. The sixth copies the partition anew, which has lost all before.
+async fn seven_runs() -> Recorder {
+    let mut recorder = Recorder::new(&["a"]);
+    for run in 1..=7 {
+        recorder.manifest.losses.clear();
+        if run == 6 {
+            *recorder.partition("a") =
+                Partition { series: first_series(6), floor_offset: i64::MAX, ..Partition::default() };
+            recorder.manifest.losses.push("all is lost".into());
+        }
+        recorder.append("a", plain(run * 10 - 1));
+        recorder.end_run(run * 10).await;
+    }
+    recorder
+}
+
+#[tokio::test]
+async fn search_for_a_time_passes_damaged_manifests_that_it_does_not_need() {
+    for damaged in 0..1 << 7 {
+        let recorder = seven_runs().await;
+        let is_damaged = |run: &i64| damaged >> (run - 1) & 1 == 1;
+        for run in (1..=7).filter(is_damaged) {
+            recorder.backup.store.put(&recorder.backup.manifest_key(run), "x".into()).await.unwrap();
+        }
+        for (time, needed, expected) in [(25, 1..=3, "a: 0 1"), (65, 6..=7, "a: 0")] {
+            let is_whole = !needed.into_iter().any(|run| is_damaged(&run));
+            let found = restored(&recorder, Moment::Until(time)).await.ok();
+            assert_eq!(found.as_deref(), is_whole.then_some(expected), "{damaged:b} {time}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn plan_knows_its_size_and_the_loss_before_an_earlier_run() {
+    let recorder = seven_runs().await;
+    let mut plan = plan_of(&recorder, Moment::Latest).await;
+    plan.measure(&recorder.backup, 100).await.unwrap();
+    assert_eq!(plan.topics[0].partitions[0].local_bytes, 2 * plain(1).len() as i64);
+    assert_eq!(plan.warnings, ["before run 6, all is lost"]);
+    assert_eq!(plan.fingerprint(), plan_of(&recorder, Moment::Run(7)).await.fingerprint());
+    assert_ne!(plan.fingerprint(), plan_of(&recorder, Moment::Until(69)).await.fingerprint());
+}
+
+fn begun(log: PartitionStatus) -> TopicOverview {
+    TopicOverview { name: "a".into(), phase: Phase::Following, partitions: vec![log] }
+}
+
+#[tokio::test]
+async fn continued_restore_reads_and_sends_only_the_rest() {
+    let recorder = seven_runs().await;
+    let (backup, plan) = (&recorder.backup, plan_of(&recorder, Moment::Run(5)).await);
+    for end_offset in 1..=5 {
+        backup.store.delete(&backup.chunk_key(end_offset, end_offset, 0)).await.unwrap();
+        let (present, mut appends) =
+            ([begun(PartitionStatus { end_offset, ..PartitionStatus::default() })], Vec::new());
+        let mut sender = Sender::new(backup, &plan, BTreeSet::new());
+        let ends = sender.send(&[&plan.topics[0]], &present, &mut appends, &mut |_| {}).await.unwrap();
+        assert!(
+            Batches::new(&appends[0].records).flatten().map(|batch| batch.base_offset.0).eq(end_offset..5)
+        );
+        assert_eq!((appends[0].previous_end_offset, ends.into_values().sum::<i64>()), (end_offset, 5));
+    }
+}
+
+#[tokio::test]
+async fn open_transaction_is_continued_only_under_the_same_producer_id() {
+    let recorder = seven_runs().await;
+    let plan = plan_of(&recorder, Moment::Latest).await;
+    let moved = 7 + (1 << 39);
+    for (producer_id, taken, expected) in [(7, 8, true), (7, 7, false), (moved, 7, true), (moved, 8, false)] {
+        let transactions = vec![Transaction { producer_id, producer_epoch: 0 }];
+        let topic = begun(PartitionStatus { transactions, ..PartitionStatus::default() });
+        assert_eq!(Sender::new(&recorder.backup, &plan, [taken].into()).can_continue(&topic), expected);
+    }
 }

@@ -1,11 +1,15 @@
 //! Turns fetched batches into pieces, and writes those in chunks.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::hash::{BuildHasher as _, RandomState};
 
+use bytes::Bytes;
 use ottla_object_stores::StoreError;
 use ottla_record::{Batches, Magic, crc32c};
+use ottla_wire::KafkaString;
 use tokio::task::JoinHandle;
 
+use super::checkpoint::Checkpoint;
 use crate::manifest::{Partition, Piece};
 use crate::marker::{follow, marker_of};
 use crate::{Backup, BackupError};
@@ -13,6 +17,12 @@ use crate::{Backup, BackupError};
 /// A chunk is written once it has this size.
 const CHUNK_BYTES: usize = 8 << 20;
 const UPLOADS_MAX: usize = 4;
+
+/// A checkpoint follows once this share of the run's bytes has none, so that a long run has few of them.
+const CHECKPOINT_SHARE: i64 = 64;
+const CHECKPOINT_BYTES_MAX: i64 = 1 << 30;
+/// A checkpoint lists all partitions, and must stay small beside the records.
+const CHECKPOINT_BYTES_PER_PARTITION: i64 = 4 << 10;
 
 /// The chunks of one run.
 #[derive(Debug)]
@@ -23,6 +33,9 @@ pub(crate) struct Chunks {
     /// The chunk that is being filled, and its number.
     buffer: Vec<u8>,
     number: i32,
+    /// The numbers of the chunks of earlier attempts.
+    inherited: BTreeSet<i32>,
+    saved: Saved,
     uploads: VecDeque<JoinHandle<Result<(), StoreError>>>,
     pub(crate) pieces: Vec<Piece>,
     /// The bytes of all pieces.
@@ -31,19 +44,47 @@ pub(crate) struct Chunks {
     pub(crate) marker_time_ms: i64,
 }
 
+/// The last checkpoint, and what it covers.
+#[derive(Debug, Default)]
+struct Saved {
+    name: KafkaString,
+    pieces: usize,
+    bytes: i64,
+}
+
 impl Chunks {
     pub(crate) fn new(backup: &Backup, run: i64, token: i64) -> Self {
-        let (buffer, uploads, pieces) = Default::default();
+        let (buffer, uploads, pieces, inherited, saved) = Default::default();
         Self {
             backup: backup.clone(),
             run,
             token,
             buffer,
             number: 0,
+            inherited,
+            saved,
             uploads,
             pieces,
             bytes: 0,
             marker_time_ms: -1,
+        }
+    }
+
+    /// Takes over the pieces up to a checkpoint, before any is added.
+    pub(crate) fn continue_after(&mut self, name: KafkaString, token: i64, pieces: Vec<Piece>) {
+        self.inherited = pieces.iter().map(|piece| piece.chunk).collect();
+        self.bytes = pieces.iter().map(|piece| i64::from(piece.size)).sum();
+        self.saved = Saved { name, pieces: pieces.len(), bytes: self.bytes };
+        (self.token, self.pieces) = (token, pieces);
+        // The process of the checkpoint may still write chunks, and so may another one that continues it.
+        self.number = (1 << 29) + (RandomState::new().hash_one(token) >> 34) as i32;
+        self.take_next_number();
+    }
+
+    fn take_next_number(&mut self) {
+        self.number += 1;
+        while self.inherited.contains(&self.number) {
+            self.number += 1;
         }
     }
 
@@ -108,37 +149,72 @@ impl Chunks {
         Ok(self.pieces.last())
     }
 
-    /// Begins to write the chunk if it is full. Waits while too many are being written.
-    pub(crate) async fn write_if_full(&mut self) -> Result<(), BackupError> {
-        if self.buffer.len() >= CHUNK_BYTES {
-            self.wait_until(UPLOADS_MAX - 1).await?;
-            self.write();
+    pub(crate) const fn is_full(&self) -> bool {
+        self.buffer.len() >= CHUNK_BYTES
+    }
+
+    pub(crate) fn is_checkpoint_due(&self, partitions: usize) -> bool {
+        let interval = (self.bytes / CHECKPOINT_SHARE).min(CHECKPOINT_BYTES_MAX);
+        self.bytes - self.saved.bytes >= interval.max(partitions as i64 * CHECKPOINT_BYTES_PER_PARTITION)
+    }
+
+    /// Whether the run is so large that the next attempt should not copy it again.
+    pub(crate) const fn is_worth_saving(&self) -> bool {
+        self.bytes >= CHUNK_BYTES as i64
+    }
+
+    /// Begins to write the chunk, and a checkpoint with this state of the run. Waits while too many are being written.
+    pub(crate) async fn write(&mut self, state: Option<Checkpoint>) -> Result<(), BackupError> {
+        self.wait_until(UPLOADS_MAX - 1).await?;
+        let mut objects: Vec<(String, Bytes)> = Vec::new();
+        if !self.buffer.is_empty() {
+            objects.push((
+                self.backup.chunk_key(self.run, self.token, self.number),
+                std::mem::take(&mut self.buffer).into(),
+            ));
+            self.take_next_number();
         }
+        if let (Some(state), pieces @ [.., last]) = (state, &self.pieces[self.saved.pieces..]) {
+            let name = Checkpoint::name(self.token, self.bytes, last.chunk);
+            let checkpoint = Checkpoint {
+                previous: self.saved.name.clone(),
+                token: self.token,
+                pieces: pieces.to_vec(),
+                ..state
+            };
+            objects.push((format!("{}{name}", self.backup.data_directory(self.run)), checkpoint.object()?));
+            self.saved = Saved { name, pieces: self.pieces.len(), bytes: self.bytes };
+        }
+        let store = self.backup.store.clone();
+        self.uploads.push_back(tokio::spawn(async move {
+            for (key, bytes) in objects {
+                store.put(&key, bytes).await?;
+            }
+            Ok(())
+        }));
         Ok(())
     }
 
     /// Writes the rest, and waits until the store has all.
     pub(crate) async fn finish(&mut self) -> Result<(), BackupError> {
-        if !self.buffer.is_empty() {
-            self.write();
-        }
+        self.write(None).await?;
         self.wait_until(0).await
     }
 
-    /// Deletes what was written.
-    pub(crate) async fn discard(mut self) {
-        while self.wait_until(0).await.is_err() {}
-        if self.number > 0 {
-            self.backup.discard(self.run, self.token).await;
-        }
+    /// Ends the writes after one has failed. Those after it are of no use to the next attempt.
+    pub(crate) fn abort(self) {
+        self.uploads.iter().for_each(JoinHandle::abort);
     }
 
-    fn write(&mut self) {
-        let (store, key) =
-            (self.backup.store.clone(), self.backup.chunk_key(self.run, self.token, self.number));
-        let bytes = std::mem::take(&mut self.buffer).into();
-        self.uploads.push_back(tokio::spawn(async move { store.put(&key, bytes).await }));
-        self.number += 1;
+    /// Deletes the chunks that no checkpoint covers. If that fails, the run that counts deletes them.
+    pub(crate) async fn discard_unsaved(mut self) {
+        while self.wait_until(0).await.is_err() {}
+        let chunks = self.pieces[self.saved.pieces..].iter().map(|piece| piece.chunk);
+        let written: BTreeSet<i32> = chunks.filter(|chunk| *chunk != self.number).collect();
+        let _ = self
+            .backup
+            .delete(written.into_iter().map(|chunk| self.backup.chunk_key(self.run, self.token, chunk)))
+            .await;
     }
 
     async fn wait_until(&mut self, uploads: usize) -> Result<(), BackupError> {

@@ -14,7 +14,7 @@ use ottla_wire::{ErrorCode, Uuid, Versions};
 use tokio::time::Instant;
 
 use super::{PATIENCE, Run};
-use crate::manifest::run_of;
+use crate::manifest::{first_series, run_of};
 use crate::{BackupError, OFFSETS_TOPIC};
 
 const PARTITION_BYTES_MAX: i32 = 4 << 20;
@@ -110,11 +110,7 @@ impl Run<'_> {
                         // The leader lacks the epoch of the last batch, and does not say where the logs part.
                         if end.end_offset >= partition.end_offset {
                             let last = partition.end_offset - 1;
-                            let loss = format!(
-                                "the cluster has replaced the last records up to offset {last} of {}-{}, which only earlier runs have",
-                                topic.topic, job.partition
-                            );
-                            self.manifest.losses.push(loss.into());
+                            self.note_loss(job, &format!("replaced the last records up to offset {last}"));
                         }
                         self.begin_anew(job, is_shorter.then_some(end.end_offset));
                     }
@@ -176,7 +172,11 @@ impl Run<'_> {
                         return Err(BackupError::Unavailable(text));
                     }
                     queue.extend((end < job.limit).then_some(job));
-                    self.chunks.write_if_full().await?;
+                    if self.chunks.is_full() {
+                        self.write_chunk().await?;
+                        // The wait for the store says nothing about the brokers.
+                        moved_at = Instant::now();
+                    }
                 }
                 queues.extend((!queue.is_empty()).then_some((broker, queue)));
             }
@@ -266,8 +266,13 @@ impl Run<'_> {
             }
         };
         // Compaction may have removed a tombstone that no run has seen. Its key would be back after a restore.
-        let since_ms = self.previous.as_ref().map(|previous| super::now_ms() - previous.time_ms);
-        let is_old = run_of(partition.series) < self.manifest.run;
+        let continued = self.continued.unwrap_or_default().series;
+        let is_old = partition.series <= first_series(self.manifest.run) + continued;
+        let seen_ms = match run_of(partition.series) < self.manifest.run {
+            true => self.previous.as_ref().map(|previous| previous.time_ms),
+            false => Some(self.began_ms),
+        };
+        let since_ms = seen_ms.map(|seen_ms| super::now_ms() - seen_ms);
         if has_holes && is_old && tombstones_ms.is_some_and(|kept| since_ms > Some(kept)) {
             self.begin_anew(job, None);
         } else if let Some(kept) = tombstones_ms.filter(|_| !is_old) {

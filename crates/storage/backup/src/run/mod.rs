@@ -4,6 +4,7 @@
 //! follows after any trouble, and after one that took long: compaction has then had little time to remove a record for the sake of a
 //! newer one that the run does not copy.
 
+mod checkpoint;
 pub(crate) mod chunks;
 mod copy;
 mod survey;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use crate::erasures::orders_of;
 use crate::manifest::{FullRun, Manifest, Partition, Topic, first_series, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
+use checkpoint::Continued;
 use chunks::Chunks;
 use copy::{Job, Jobs};
 use survey::{Offsets, name_of};
@@ -47,21 +49,37 @@ pub struct RunOptions {
     pub keep: Option<Duration>,
     /// The rack that the place of the backup counts as. A run is refused if it has a topic whose region does not allow that.
     pub rack: Option<String>,
+    /// A run that the backup is known to have, or 0. A place without it is another one, as the folder below a share is.
+    pub known_run: i64,
 }
 
-/// Makes a run, and returns its manifest. `progress` gets the bytes that are copied so far. [`Backup::tidy`] should follow.
+/// A run that counts.
+#[derive(Debug)]
+pub struct FinishedRun {
+    /// What it has.
+    pub manifest: Manifest,
+    /// The bytes that earlier attempts had copied for it.
+    pub continued_bytes: i64,
+}
+
+/// Makes a run, or continues one that has not ended. `progress` gets the bytes that are copied so far. [`Backup::tidy`] should follow.
 ///
 /// # Errors
 ///
-/// The cluster or the store fails for longer than a minute, or refuses. The backup is then as it was, unless the store has failed
-/// after it took the manifest.
+/// The cluster fails for a minute, the store for longer than its patience, or one of them refuses. The backup then has the same runs,
+/// unless the store has failed after it took the manifest.
 pub async fn back_up(
     admin: &Admin,
     backup: &Backup,
     options: &RunOptions,
     progress: &mut dyn FnMut(i64),
-) -> Result<Manifest, BackupError> {
+) -> Result<FinishedRun, BackupError> {
     let last = backup.last_run_or_zero().await?;
+    if last < options.known_run {
+        return Err(BackupError::Unavailable(format!(
+            "the store {backup} lacks the earlier runs, so no run is made; check the URL, and if it is on a share, mount it"
+        )));
+    }
     let (previous, mut full_runs) = match last {
         0 => (None, Vec::new()),
         _ => match backup.manifest(last).await {
@@ -102,6 +120,8 @@ pub async fn back_up(
         previous,
         manifest,
         chunks,
+        began_ms: now_ms(),
+        continued: None,
         next_series: 0,
         reads_offsets_topic: true,
         has_advanced_before_failure: false,
@@ -110,11 +130,9 @@ pub async fn back_up(
     };
     run.inherit();
     if let Err(error) = Box::pin(run.rounds()).await {
-        run.chunks.discard().await;
-        // The process that has made this run first deletes the files that this one is writing.
-        let is_overtaken = matches!(error, BackupError::Store(_)) && backup.manifest(last + 1).await.is_ok();
-        return Err(if is_overtaken { backup.overtaken(last + 1) } else { error });
+        return Err(Box::pin(run.give_up(error)).await);
     }
+    let continued_bytes = run.continued.unwrap_or_default().bytes;
     let mut manifest = run.finish();
     if is_full {
         full_runs.push(FullRun { run: manifest.run, time_ms: manifest.time_ms });
@@ -128,7 +146,7 @@ pub async fn back_up(
         ),
     }
     backup.commit(&manifest).await?;
-    Ok(manifest)
+    Ok(FinishedRun { manifest, continued_bytes })
 }
 
 pub(crate) fn now_ms() -> i64 {
@@ -156,6 +174,10 @@ struct Run<'a> {
     /// Its topics have the series as far as they are copied.
     manifest: Manifest,
     chunks: Chunks,
+    /// When its first attempt has begun.
+    began_ms: i64,
+    /// `None` until it has looked for earlier attempts.
+    continued: Option<Continued>,
     /// How many series it has begun.
     next_series: i64,
     /// Until the cluster refuses that.
@@ -200,6 +222,7 @@ impl Run<'_> {
                 Ok(has_all_partitions) => {
                     (complete, failing_since) = (complete + 1, None);
                     if complete == ROUNDS_MAX || (has_all_partitions && began.elapsed() < SHORT_ROUND) {
+                        self.save().await?;
                         return self.chunks.finish().await;
                     }
                 }
@@ -213,12 +236,32 @@ impl Run<'_> {
         }
     }
 
+    /// Leaves what the next attempt can use, and returns the error to tell.
+    async fn give_up(mut self, error: BackupError) -> BackupError {
+        let (backup, run) = (self.backup, self.manifest.run);
+        if let BackupError::Store(cause) = &error {
+            self.chunks.abort();
+            // The process that has made this run first deletes the files that this one is writing.
+            let is_overtaken = !cause.kind.may_pass() && backup.manifest(run).await.is_ok();
+            return if is_overtaken { backup.overtaken(run).await } else { error };
+        }
+        // After a refusal, such as that of a damaged batch, a partition may be ahead of its pieces.
+        if matches!(error, BackupError::Unavailable(_)) {
+            let _ = self.save().await;
+        }
+        self.chunks.discard_unsaved().await;
+        error
+    }
+
     /// Returns false if the cluster has got partitions meanwhile, to which a transaction may have written.
     async fn round(&mut self) -> Result<bool, BackupError> {
         let (admin, filter) = (self.admin, &self.options.topics);
         let (cluster_id, mut topics) = survey::metadata(admin, filter).await?;
         self.check_cluster(cluster_id)?;
         self.check_topics(&topics)?;
+        if self.continued.is_none() {
+            self.continued = Some(Box::pin(self.continue_attempt(&topics)).await?);
+        }
         let all = survey::partitions_of(&topics);
         topics.retain(|topic| self.reads_offsets_topic || name_of(topic) != OFFSETS_TOPIC);
         let partitions = survey::partitions_of(&topics);
@@ -366,14 +409,23 @@ impl Run<'_> {
         (partition.series, partition.first_offset, partition.end_offset) = (series, start, start);
         (partition.last_epoch, partition.open) = (-1, Vec::new());
         if let Some(from) = lost_from {
-            let name = &self.manifest.topics[job.topic].name;
-            let loss = format!(
-                "the cluster has lost offsets {from} to {} of {name}-{}, which only earlier runs have",
-                end - 1,
-                job.partition
-            );
-            self.manifest.losses.push(loss.into());
+            self.note_loss(job, &format!("lost offsets {from} to {}", end - 1));
         }
+    }
+
+    /// Says what the cluster has done to records of a partition, and how to get them back.
+    fn note_loss(&mut self, job: &Job, what: &str) {
+        let Topic { name, id, .. } = &self.manifest.topics[job.topic];
+        let mut loss = format!("the cluster has {what} of {name}-{}", job.partition);
+        let has_topic = |previous: &&Manifest| {
+            *name != OFFSETS_TOPIC && previous.topic(name).is_some_and(|topic| topic.id == *id)
+        };
+        if let Some(Manifest { run, .. }) = self.previous.as_ref().filter(has_topic) {
+            loss += &format!(
+                ", which only earlier runs have; to get them beside the topic: ottla restore URL --run {run} --topics {name} --rename {name}={name}-recovered"
+            );
+        }
+        self.manifest.losses.push(loss.into());
     }
 
     fn finish(self) -> Manifest {

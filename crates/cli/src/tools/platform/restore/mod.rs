@@ -1,9 +1,11 @@
 //! `restore`: brings the topics and groups of a backup into a cluster, with the same offsets.
 //!
 //! The topics are created as those of a mirror without a source, so they take no writes until all are whole. A restore that has
-//! ended early leaves such topics, and the next one replaces them.
+//! ended early leaves such topics. The same command continues them, and another one replaces them.
 
 mod access;
+mod command;
+mod space;
 mod target;
 
 use std::collections::BTreeSet;
@@ -12,15 +14,18 @@ use std::time::Instant;
 use anyhow::anyhow;
 use jiff::{Timestamp, Zoned};
 use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender, has_definitions};
+use ottla_backup::{Backup, BackupError};
 use ottla_cli_frame::times::{EXAMPLES, parse_time};
 use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
     Tool, YES, confirm,
 };
-use ottla_mirror::{count, listed};
+use ottla_mirror::{Filter, Overview, count, listed};
 
-use super::backup::{EXCLUDE, TOPICS, open, shown_time, store_settings, topic_filter};
+use super::backup::{EXCLUDE, PATIENCE, TOPICS, admin, open, shown_time, store_settings, topic_filter};
+use super::mirror::cluster::Mirror;
 use crate::tools::node::disk::size;
+use command::Name;
 use target::Target;
 
 const UNTIL: OptionSpec = OptionSpec::value(
@@ -42,22 +47,40 @@ const NO_RETENTION: OptionSpec = OptionSpec::flag(
     "no-retention",
     "Set retention.ms to -1 on the topics, so that old records are not deleted at once.",
 );
+const MISSING: OptionSpec = OptionSpec::flag(
+    "missing",
+    "Only the topics that the cluster lacks, or whose partitions are all empty there.",
+);
+const LOCAL_BYTES: OptionSpec = OptionSpec::value(
+    "local-bytes",
+    "BYTES",
+    "Set local.retention.bytes on the tiered topics, for smaller disks than before.",
+)
+.long();
+const IGNORE_SPACE: OptionSpec = OptionSpec::flag(
+    "ignore-space",
+    "Begin although the disks seem too small, as those that compress or grow do.",
+);
 
 pub(crate) const TOOL: Tool = Tool {
     name: "restore",
     script: None,
     summary: "Restore topics and groups from a backup, with the same offsets.",
-    description: "Restores the last run of the backup at URL, or the moment of --until or --run. Records keep their offsets and timestamps, and each transaction counts in all of its partitions or in none. Groups, schemas, SQL queries and connectors go on from that moment. Without --topics, ACLs and quotas are restored, too. It says what it will do, and asks. It never overwrites a topic that has records, and the topics take no writes until all of them are whole. All nodes of the cluster must run Ottla.",
+    description: "Restores the last run of the backup at URL, or the moment of --until or --run. Records keep their offsets and timestamps, and each transaction counts in all of its partitions or in none. Groups, schemas, SQL queries and connectors go on from that moment. Without --topics and --missing, ACLs and quotas are restored, too. It says what it will do, and asks. It never overwrites a topic that has records, and the topics take no writes until all of them are whole. After a failure or a kill, the same command continues. Tiered topics stay tiered if the cluster has a store. All nodes of the cluster must run Ottla.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("URL")],
         options: &[
             TOPICS,
             EXCLUDE,
+            MISSING,
             UNTIL,
             RUN,
             RENAME,
             WITHOUT,
             NO_RETENTION,
+            LOCAL_BYTES,
+            IGNORE_SPACE,
+            PATIENCE,
             YES,
             BOOTSTRAP_SERVER,
             TIMEOUT,
@@ -88,11 +111,66 @@ struct Parts {
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let url = arguments.words().first().map_or("", String::as_str);
-    let (moment, filter, parts) = (moment(arguments)?, topic_filter(arguments)?, parts(arguments)?);
-    let backup = open(&store_settings(url, console)?)?;
-    let mut plan = Box::pin(Plan::new(&backup, moment, &filter))
-        .await
-        .map_err(|error| anyhow!("nothing is restored: {error}{}", target::remedy(&error)))?;
+    let (moment, parts, settings) = (moment(arguments)?, parts(arguments)?, store_settings(url, console)?);
+    let backup = open(arguments, &settings)?;
+    let asked = plan(arguments, &backup, moment).await?;
+    let mirror = Mirror {
+        admin: admin(arguments).await?,
+        name: "",
+        filter: Filter::new(None, None).map_err(Stop::Usage)?,
+    };
+    let overviews = target::overviews(&mirror).await?;
+    let (name, mut plan) = Box::pin(unfinished_or(asked, arguments, &backup, &overviews)).await?;
+    let name = name.to_string();
+    let mut target =
+        Box::pin(Target::survey(arguments, Mirror { name: &name, ..mirror }, overviews, &mut plan)).await?;
+    if plan.topics.is_empty() {
+        plan.warnings.iter().try_for_each(|warning| writeln!(console.err()?, "Warning: {warning}"))?;
+        return Ok(writeln!(
+            console.out(),
+            "Nothing is restored: no topic of run {} is missing or empty here. {EARLIER}",
+            plan.run
+        )?);
+    }
+    Box::pin(space::fit(arguments, &backup, &target, &mut plan)).await?;
+    if !parts.offsets {
+        plan.groups.clear();
+    }
+    describe(&backup.to_string(), &plan, &parts, &target, console)?;
+    confirm(arguments, console, "Restore?")?;
+
+    let began = Instant::now();
+    let mut sender = Sender::new(&backup, &plan, target.taken_producer_ids().await?);
+    let folder = settings.folder_path().and_then(|folder| std::path::absolute(folder).ok());
+    let source =
+        command::source(arguments, folder.as_ref().and_then(|folder| folder.to_str()).unwrap_or(url), &plan);
+    Box::pin(target.start(&source, &plan, &sender, console)).await?;
+    let notes = match Box::pin(restore(&mut target, &plan, &parts, &mut sender, console)).await {
+        Err(Stop::Failed(error)) => {
+            target.end_if_empty().await;
+            let state = "The restore has not ended. The topics that it has created take no writes. To continue, run the same command again, or";
+            return Err(anyhow!("{error:#}\n{state}: ottla restore {source}").into());
+        }
+        other => other?,
+    };
+    notes.iter().try_for_each(|note| writeln!(console.out(), "Note: {note}"))?;
+    describe_ends(&plan, moment, console)?;
+    let (topics, bytes, seconds) =
+        (count(plan.topics.len(), "topic"), size(sender.bytes), began.elapsed().as_secs_f64());
+    Ok(writeln!(
+        console.out(),
+        "Restored {topics} with {bytes} in {seconds:.1} s, as of {}.",
+        shown_time(plan.time_ms)
+    )?)
+}
+
+fn unreadable(error: BackupError) -> anyhow::Error {
+    anyhow!("nothing is restored: {error}{}", target::remedy(&error))
+}
+
+async fn plan(arguments: &Arguments, backup: &Backup, moment: Moment) -> Result<Plan, Stop> {
+    let filter = topic_filter(arguments)?;
+    let mut plan = Box::pin(Plan::new(backup, moment, &filter)).await.map_err(unreadable)?;
     if plan.topics.is_empty() {
         let known = listed(plan.base.user_topics().map(|topic| &topic.name));
         return Err(anyhow!(
@@ -111,34 +189,52 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         }
     }
     rename(&mut plan, &arguments.values(&RENAME))?;
-    if !parts.offsets {
-        plan.groups.clear();
-    }
-    let name = format!("restore-{:08x}", u128::from_be_bytes(ottla_cli_frame::random::random_bytes()) as u32);
-    let mut target = Target::survey(arguments, &name, &plan).await?;
-    target.keeps_all_records = arguments.has(&NO_RETENTION);
-    describe(&backup.to_string(), &plan, &parts, &target, console)?;
-    confirm(arguments, console, "Restore?")?;
+    Ok(plan)
+}
 
-    let began = Instant::now();
-    let mut sender = Sender::new(&backup, &plan, target.taken_producer_ids().await?);
-    target.start(&backup).await?;
-    let notes = match Box::pin(restore(&mut target, &plan, &parts, &mut sender, console)).await {
-        Err(Stop::Failed(error)) => {
-            target.end_if_empty().await;
-            let state = "The restore has not ended. The topics that it has created take no writes, and the next restore replaces them.";
-            return Err(anyhow!("{error:#}\n{state}").into());
+/// The name and the plan of the restore that this command has begun before, or else those of a new one.
+async fn unfinished_or(
+    asked: Plan,
+    arguments: &Arguments,
+    backup: &Backup,
+    mirrors: &[Overview],
+) -> Result<(Name, Plan), Stop> {
+    let new = Name::new(arguments, &asked)?;
+    let restores = || mirrors.iter().filter_map(|mirror| Some((Name::parse(&mirror.name)?, mirror)));
+    if let Some((name, _)) = restores().find(|(name, _)| name.content == new.content) {
+        return Ok((name, asked));
+    }
+    for (name, mirror) in
+        restores().filter(|(name, mirror)| name.typed_moment == new.typed_moment && !mirror.topics.is_empty())
+    {
+        let Some(moment) = command::moment_in(&mirror.source) else { continue };
+        // It may be a restore of another backup, or of a run that is deleted by now.
+        let Ok(mut begun) = plan(arguments, backup, moment).await else { continue };
+        // A full run is the remedy for damage, which may have stopped that restore.
+        let is_superseded = asked.base.full_runs.last().is_some_and(|full| full.run > begun.run);
+        if Name::new(arguments, &begun)? == name && !is_superseded {
+            begun.warnings.push(format!("the restore keeps the moment with which it has begun; {} begins anew with what the command would mean now", command::exact_moment(&asked)));
+            return Ok((name, begun));
         }
-        other => other?,
-    };
-    notes.iter().try_for_each(|note| writeln!(console.out(), "Note: {note}"))?;
-    let (topics, bytes, seconds) =
-        (count(plan.topics.len(), "topic"), size(sender.bytes), began.elapsed().as_secs_f64());
-    Ok(writeln!(
-        console.out(),
-        "Restored {topics} with {bytes} in {seconds:.1} s, as of {}.",
-        shown_time(plan.time_ms)
-    )?)
+    }
+    Ok((new, asked))
+}
+
+/// Says from where on producers must send their records again. A renamed topic stands beside one that may have them.
+fn describe_ends(plan: &Plan, moment: Moment, console: &mut Console<'_>) -> Result<(), Stop> {
+    let mut topics = plan.topics.iter().filter(|topic| topic.name == topic.new_name).peekable();
+    if topics.peek().is_some() {
+        let unless = if moment == Moment::Latest { "" } else { " unless a later moment has them" };
+        writeln!(console.out(), "Later records, if there were any, are lost{unless}:")?;
+    }
+    for PlannedTopic { name, partitions, .. } in topics {
+        let ends = partitions
+            .iter()
+            .enumerate()
+            .map(|(index, span)| format!("{name}-{index} from offset {}", span.cut_offset));
+        writeln!(console.out(), "  {}", ends.collect::<Vec<_>>().join(", "))?;
+    }
+    Ok(())
 }
 
 /// Returns what the user should know.
@@ -192,7 +288,7 @@ fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
 }
 
 fn parts(arguments: &Arguments) -> Result<Parts, Stop> {
-    let is_whole = !arguments.has(&TOPICS);
+    let is_whole = !arguments.has(&TOPICS) && !arguments.has(&MISSING);
     let mut parts = Parts { offsets: true, acls: is_whole, quotas: is_whole, users: is_whole };
     for name in arguments.value(&WITHOUT)?.unwrap_or_default().split(',').map(str::trim) {
         match name {
@@ -266,11 +362,20 @@ fn describe(
             writeln!(out, "  {}", count(number, noun))?;
         }
     }
-    if !target.replaced.is_empty() {
+    let tiered =
+        listed(plan.topics.iter().filter(|topic| !topic.tiering.is_empty()).map(|topic| &topic.new_name));
+    if !tiered.is_empty() {
+        writeln!(out, "  into tiered storage: {tiered}")?;
+    }
+    let (begun, replaced): (Vec<_>, Vec<_>) = target.replaced.keys().partition(|name| target.has_begun(name));
+    if !begun.is_empty() {
+        writeln!(out, "It continues a restore that has not ended: {}", listed(begun))?;
+    }
+    if !replaced.is_empty() {
         writeln!(
             out,
             "It replaces these topics, which are empty or from a restore that has not ended: {}",
-            listed(target.replaced.keys())
+            listed(replaced)
         )?;
     }
     if !target.is_origin {

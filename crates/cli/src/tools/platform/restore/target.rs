@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
-use ottla_backup::restore::{Ends, Leaders, Plan, PlannedTopic, Sender};
-use ottla_backup::{Backup, BackupError};
+use ottla_backup::BackupError;
+use ottla_backup::restore::{Ends, Leaders, Paced, Plan, PlannedTopic, Sender};
 use ottla_cli_frame::membership::describe_all_topics;
 use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_client::admin::{
@@ -15,11 +15,13 @@ use ottla_client::admin::{
 use ottla_client::{ClientError, TopicPartition};
 use ottla_mirror::messages::{Action, MirrorRequest, Pair, SourceTopic};
 use ottla_mirror::topics::{SourceValue, configuration};
-use ottla_mirror::{Filter, Overview, Part, Phase, Settings, listed};
+use ottla_mirror::{Overview, Part, Phase, Settings, listed};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::Instant;
 
-use crate::tools::platform::backup::{admin, progress};
+use super::command::is_restore;
+use super::{MISSING, NO_RETENTION};
+use crate::tools::platform::backup::{patience, progress, report_wait};
 use crate::tools::platform::mirror::cluster::Mirror;
 use crate::tools::platform::mirror::records::has_no_schemas;
 
@@ -34,9 +36,13 @@ pub(super) struct Target<'a> {
     /// Those of them that the restore deletes, with their ids.
     pub(super) replaced: BTreeMap<KafkaString, Uuid>,
     /// The mirrors of restores that have not ended, and the topics that they hold.
-    unfinished: BTreeMap<KafkaString, Vec<KafkaString>>,
+    unfinished: BTreeMap<KafkaString, BTreeSet<KafkaString>>,
+    /// The topics that an earlier attempt at this restore has begun, and that it continues.
+    continued: BTreeSet<KafkaString>,
+    /// For how long it waits for room on the disks.
+    patience: Duration,
     /// The values that topics inherit there.
-    defaults: BTreeMap<String, String>,
+    pub(super) defaults: BTreeMap<String, String>,
     /// Whether it is the cluster of the backup, which has given out the producer ids in it.
     pub(super) is_origin: bool,
     /// Whether the topics get no limit for the age of their records.
@@ -55,23 +61,30 @@ pub(super) fn remedy(error: &BackupError) -> &'static str {
     }
 }
 
+/// The cluster's mirrors, with those of restores that have not ended.
+pub(super) async fn overviews(mirror: &Mirror<'_>) -> anyhow::Result<Vec<Overview>> {
+    mirror.overviews().await.map_err(|error| {
+        let cause = if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) {
+            "nothing is restored, since the brokers do not answer; try again"
+        } else {
+            "nothing is restored: a restore needs a cluster whose nodes all run Ottla"
+        };
+        error.context(cause)
+    })
+}
+
 impl<'a> Target<'a> {
-    /// Changes nothing. Fails if the plan would overwrite records.
-    pub(super) async fn survey(arguments: &Arguments, name: &'a str, plan: &Plan) -> Result<Self, Stop> {
-        let filter = Filter::new(None, None).map_err(Stop::Usage)?;
-        let mirror = Mirror { admin: admin(arguments).await?, name, filter };
-        let overviews = mirror.overviews().await.map_err(|error| {
-            let cause = if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) {
-                "nothing is restored, since the brokers do not answer; try again"
-            } else {
-                "nothing is restored: a restore needs a cluster whose nodes all run Ottla"
-            };
-            error.context(cause)
-        })?;
+    /// Changes nothing in the cluster. Fails if the plan would overwrite records; with `--missing`, takes such topics out of it.
+    pub(super) async fn survey(
+        arguments: &Arguments,
+        mirror: Mirror<'a>,
+        overviews: Vec<Overview>,
+        plan: &mut Plan,
+    ) -> Result<Self, Stop> {
         let (restores, mirrors): (Vec<_>, Vec<_>) =
             overviews.into_iter().partition(|overview| is_restore(&overview.name));
         let held = |overview: Overview| {
-            (overview.name, overview.topics.into_iter().map(|topic| topic.name).collect::<Vec<_>>())
+            (overview.name, overview.topics.into_iter().map(|topic| topic.name).collect::<BTreeSet<_>>())
         };
         let mirrored: BTreeSet<KafkaString> =
             mirrors.into_iter().flat_map(|overview| held(overview).1).collect();
@@ -80,9 +93,11 @@ impl<'a> Target<'a> {
             mirror,
             replaced: BTreeMap::new(),
             unfinished: restores.into_iter().map(held).collect(),
+            continued: BTreeSet::new(),
+            patience: patience(arguments)?,
             defaults: BTreeMap::new(),
             is_origin: false,
-            keeps_all_records: false,
+            keeps_all_records: arguments.has(&NO_RETENTION),
             notes: Vec::new(),
         };
         // A cluster that is built anew often gets the id of the lost one, but never those of its topics.
@@ -91,22 +106,38 @@ impl<'a> Target<'a> {
         let has_topic = |id: Uuid| target.topics.iter().any(|topic| topic.id == id);
         let has_common_topic = plan.base.topics.iter().any(|topic| has_topic(topic.id));
         target.is_origin = has_common_topic && cluster.cluster_id.as_deref() == Some(&plan.base.cluster_id);
-        let names: BTreeSet<&KafkaString> = plan.topics.iter().map(|topic| &topic.new_name).collect();
+        let mut names: BTreeSet<KafkaString> =
+            plan.topics.iter().map(|topic| topic.new_name.clone()).collect();
         let existing: Vec<&TopicDescription> =
             target.topics.iter().filter(|topic| names.contains(&topic.name)).collect();
         let mut used = target.used(&existing).await?;
         used.extend(mirrored.into_iter().filter(|name| names.contains(name)));
-        if !used.is_empty() {
+        if arguments.has(&MISSING) {
+            let held: BTreeSet<_> = target.unfinished.values().flatten().collect();
+            let ordinary: BTreeSet<_> =
+                existing.iter().map(|topic| &topic.name).filter(|name| !held.contains(name)).collect();
+            plan.topics.retain(|topic| {
+                let was_empty = topic.partitions.iter().all(|span| span.cut_offset == 0);
+                !(used.contains(&topic.new_name) || (was_empty && ordinary.contains(&topic.new_name)))
+            });
+            names = plan.topics.iter().map(|topic| topic.new_name.clone()).collect();
+            plan.groups
+                .retain(|group| group.offsets.iter().any(|committed| names.contains(&committed.topic)));
+        } else if !used.is_empty() {
             let remedy =
-                "delete them, restore them under other names with --rename, or leave them out with --exclude";
+                "delete them, restore them under other names with --rename, or leave them out with --missing";
             return Err(anyhow!(
                 "nothing is restored, since these topics have records here: {}; {remedy}",
                 listed(used)
             )
             .into());
         }
-        target.replaced = existing.iter().map(|topic| (topic.name.clone(), topic.id)).collect();
-        target.try_names(names.into_iter()).await?;
+        target.replaced = existing
+            .iter()
+            .filter(|topic| names.contains(&topic.name))
+            .map(|topic| (topic.name.clone(), topic.id))
+            .collect();
+        target.try_names(names.iter()).await?;
         Ok(target)
     }
 
@@ -126,7 +157,7 @@ impl<'a> Target<'a> {
         let mut used = BTreeSet::new();
         for (partition, end) in admin.list_offsets(wanted, IsolationLevel::ReadUncommitted).await {
             let topic = partition.topic;
-            let end = end.with_context(|| format!("cannot tell whether {topic} has records"))?;
+            let end = end.with_context(|| format!("cannot tell whether {topic} has records; start its brokers, use --rename or --exclude, or delete it if it is lost"))?;
             // A registry writes a record without content when it starts.
             if end.offset.0 != 0 && !(topic == "_schemas" && has_no_schemas(admin, &topic).await?) {
                 used.insert(topic);
@@ -183,12 +214,37 @@ impl<'a> Target<'a> {
         Ok(ids)
     }
 
-    pub(super) async fn start(&self, backup: &Backup) -> anyhow::Result<()> {
+    /// Whether an earlier attempt at this restore has created a topic.
+    pub(super) fn has_begun(&self, topic: &str) -> bool {
+        self.unfinished.get(self.mirror.name).is_some_and(|topics| topics.contains(topic))
+    }
+
+    /// Starts the mirror, or decides which of its topics are continued.
+    pub(super) async fn start(
+        &mut self,
+        source: &str,
+        plan: &Plan,
+        sender: &Sender<'_>,
+        console: &mut Console<'_>,
+    ) -> Result<(), Stop> {
         let without = [Part::Acls, Part::Offsets].into();
-        let settings = Settings { backup: Some(backup.to_string()), without, ..Settings::default() };
+        let settings = Settings { backup: Some(source.to_owned()), without, ..Settings::default() };
         let started =
             self.mirror.send(&MirrorRequest::with_settings(Action::Start, self.mirror.name, &settings)).await;
-        started.context("nothing is restored").map(drop)
+        let generation = started.context("nothing is restored")?.generation;
+        let spans: BTreeMap<_, _> =
+            plan.topics.iter().map(|topic| (&topic.new_name, &topic.partitions)).collect();
+        for topic in self.settled(generation, console).await?.topics {
+            let Some(spans) = spans.get(&topic.name) else { continue };
+            // A stopped topic takes no more batches, and a crash or a promotion by hand may have left it short.
+            let is_whole =
+                topic.partitions.iter().zip(*spans).all(|(log, span)| log.end_offset >= span.cut_offset);
+            if (topic.phase == Phase::Following || is_whole) && sender.can_continue(&topic) {
+                self.replaced.remove(&topic.name);
+                self.continued.insert(topic.name);
+            }
+        }
+        Ok(())
     }
 
     /// Creates topics, sends their batches, and ends their open transactions. They stay read-only.
@@ -203,7 +259,9 @@ impl<'a> Target<'a> {
         }
         self.delete_replaced(topics).await?;
         let generation = self.create(topics).await?;
-        let created = self.settled(generation, console).await?;
+        let names: BTreeSet<_> = topics.iter().map(|topic| &topic.new_name).collect();
+        let mut created = self.settled(generation, console).await?;
+        created.topics.retain(|topic| names.contains(&topic.name));
         let partitions: BTreeMap<_, _> =
             created.topics.iter().map(|topic| (&topic.name, topic.partitions.len())).collect();
         if let Some(topic) =
@@ -216,21 +274,35 @@ impl<'a> Target<'a> {
             )
             .into());
         }
-        let mut leaders = Leaders { admin: &self.mirror.admin, mirror: self.mirror.name };
-        let sent = Box::pin(sender.send(topics, &mut leaders, &mut progress(console))).await;
+        let following = created.topics.iter().filter(|topic| topic.phase == Phase::Following);
+        let following: BTreeSet<_> = following.map(|topic| &topic.name).collect();
+        let unfilled: Vec<_> =
+            topics.iter().copied().filter(|topic| following.contains(&topic.new_name)).collect();
+        let admin = &self.mirror.admin;
+        let mut leaders =
+            Paced::new(Leaders { admin, mirror: self.mirror.name }, admin, self.patience, report_wait);
+        let sent =
+            Box::pin(sender.send(&unfilled, &created.topics, &mut leaders, &mut progress(console))).await;
         let ends = sent.map_err(|error| anyhow!("{error}{}", remedy(&error)))?;
 
         let generation = self.mirror.command(Action::Stop, created.topics_in(Phase::Following)).await?;
         let mut stopped = self.settled(generation, console).await?;
-        stopped.topics.retain(|topic| topic.phase == Phase::Stopped);
+        stopped.topics.retain(|topic| names.contains(&topic.name));
         check_ends(&stopped, &ends, i64::eq)?;
+        // Topics that an earlier attempt has filled may have markers behind their last batches.
+        let cuts = topics.iter().flat_map(|topic| {
+            (0..)
+                .zip(&topic.partitions)
+                .map(|(index, span)| (TopicPartition::new(topic.new_name.clone(), index), span.cut_offset))
+        });
+        check_ends(&stopped, &cuts.collect(), i64::ge)?;
         let transactions =
             stopped.open_transactions().into_iter().filter(|open| sender.commits(open)).collect();
         let request =
             MirrorRequest { transactions, ..MirrorRequest::new(Action::EndTransactions, self.mirror.name) };
         let generation = self.mirror.send_for(&request, stopped.topics_in(Phase::Stopped)).await?;
         self.settled(generation, console).await?;
-        Ok(ends)
+        Ok(ends_of(&stopped))
     }
 
     async fn delete_replaced(&self, topics: &[&PlannedTopic]) -> anyhow::Result<()> {
@@ -259,7 +331,7 @@ impl<'a> Target<'a> {
                 .collect::<Result<(), _>>()
                 .context("cannot delete a topic to replace it")?;
         }
-        for name in self.unfinished.keys() {
+        for name in self.unfinished.keys().filter(|name| name.as_str() != self.mirror.name) {
             // It ends if it has no topics left. If that fails, it only stays in the list of mirrors.
             let _ = self.mirror.send(&MirrorRequest::new(Action::Open, name)).await;
         }
@@ -268,6 +340,13 @@ impl<'a> Target<'a> {
 
     /// Returns the generation of the mirror that has the topics.
     async fn create(&mut self, topics: &[&PlannedTopic]) -> anyhow::Result<i64> {
+        if self.unfinished.contains_key(self.mirror.name) {
+            // A mirror does not create a topic again that was deleted, unless it is told so.
+            let absent = topics.iter().filter(|topic| !self.continued.contains(&topic.new_name));
+            let absent =
+                absent.map(|topic| SourceTopic { name: topic.new_name.clone(), ..SourceTopic::default() });
+            self.mirror.command(Action::CopyAnew, absent.collect()).await?;
+        }
         let mut left_out = Vec::new();
         let wanted = topics.iter().map(|topic| {
             let values = topic.configs.iter().map(|config| SourceValue {
@@ -276,6 +355,8 @@ impl<'a> Target<'a> {
                 is_own: config.is_own,
             });
             let mut configuration = configuration(values, &self.defaults);
+            configuration.left_out.retain(|key| !topic.tiering.contains_key(key));
+            configuration.values.extend(topic.tiering.clone());
             left_out.extend(configuration.left_out.iter().map(|key| format!("{key} of {}", topic.new_name)));
             if self.keeps_all_records && topic.retention_ms.is_some() {
                 configuration.values.insert("retention.ms".to_owned(), "-1".to_owned());
@@ -331,12 +412,6 @@ impl<'a> Target<'a> {
     }
 }
 
-fn is_restore(mirror: &str) -> bool {
-    mirror
-        .strip_prefix("restore-")
-        .is_some_and(|number| number.len() == 8 && u32::from_str_radix(number, 16).is_ok())
-}
-
 fn partitions_of<'a>(topics: impl Iterator<Item = &'a TopicDescription>) -> Vec<TopicPartition> {
     let of_topic = |topic: &'a TopicDescription| {
         (0..).take(topic.partitions.len()).map(|index| TopicPartition::new(topic.name.clone(), index))
@@ -344,12 +419,16 @@ fn partitions_of<'a>(topics: impl Iterator<Item = &'a TopicDescription>) -> Vec<
     topics.flat_map(of_topic).collect()
 }
 
-/// Fails unless each partition is there, and its end offset `fits` what was sent.
-fn check_ends(overview: &Overview, ends: &Ends, fits: fn(&i64, &i64) -> bool) -> anyhow::Result<()> {
-    let found = overview.partitions().map(|(topic, partition)| {
+fn ends_of(overview: &Overview) -> Ends {
+    let ends = overview.partitions().map(|(topic, partition)| {
         (TopicPartition::new(topic.name.clone(), partition.index), partition.end_offset)
     });
-    let found: Ends = found.collect();
+    ends.collect()
+}
+
+/// Fails unless each partition is there, and its end offset `fits` what was sent.
+fn check_ends(overview: &Overview, ends: &Ends, fits: fn(&i64, &i64) -> bool) -> anyhow::Result<()> {
+    let found = ends_of(overview);
     match ends.iter().find(|(partition, end)| !found.get(*partition).is_some_and(|found| fits(found, end))) {
         Some((TopicPartition { topic, partition }, end)) => {
             bail!("{topic}-{partition} was deleted, or does not end at offset {end} as it must")
