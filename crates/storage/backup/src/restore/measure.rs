@@ -1,6 +1,6 @@
 //! What a plan comes to in all of its runs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 
 use futures_util::TryStreamExt as _;
@@ -12,7 +12,7 @@ use crate::{Backup, BackupError};
 
 impl Plan {
     /// Reads all manifests that the restore needs. Sets [`Span::local_bytes`](super::Span::local_bytes), and warns of the losses that
-    /// earlier runs have seen: a backup goes on after a loss, and its later runs look whole.
+    /// earlier runs have seen: a backup goes on after a loss, and its later runs look whole. It may be called again.
     ///
     /// # Errors
     ///
@@ -21,6 +21,7 @@ impl Plan {
         let mut spans = BTreeMap::new();
         for topic in &mut self.topics {
             let limits = topic.local_limits();
+            topic.partitions.iter_mut().for_each(|span| span.local_bytes = 0);
             spans.extend(topic.partitions.iter_mut().map(|span| (span.series, (span, limits))));
         }
         let first = spans.keys().next().map_or(self.run + 1, |series| run_of(*series));
@@ -40,6 +41,8 @@ impl Plan {
                 }
             }
         }
+        let mut seen = BTreeSet::new();
+        self.warnings.retain(|warning| seen.insert(warning.clone()));
         Ok(())
     }
 

@@ -143,7 +143,7 @@ impl<'a, R> Paced<'a, R> {
             let cause = format!("a disk of broker {broker} is nearly full");
             if began.elapsed() >= self.patience {
                 return Err(BackupError::Unavailable(format!(
-                    "{cause}; add space, or keep less of the tiered topics there with --local-bytes. ottla disk shows what fills it, and whether the tiered store fails"
+                    "{cause}; add space, or keep less of the tiered topics there with --local-bytes 0. ottla disk shows what fills it, and whether the tiered store fails"
                 )));
             }
             if began.elapsed() >= report_due {

@@ -320,7 +320,9 @@ async fn search_for_a_time_passes_damaged_manifests_that_it_does_not_need() {
 async fn plan_knows_its_size_and_the_loss_before_an_earlier_run() {
     let recorder = seven_runs().await;
     let mut plan = plan_of(&recorder, Moment::Latest).await;
-    plan.measure(&recorder.backup, 100).await.unwrap();
+    for _ in 0..2 {
+        plan.measure(&recorder.backup, 100).await.unwrap();
+    }
     assert_eq!(plan.topics[0].partitions[0].local_bytes, 2 * plain(1).len() as i64);
     assert_eq!(plan.warnings, ["before run 6, all is lost"]);
     assert_eq!(plan.fingerprint(), plan_of(&recorder, Moment::Run(7)).await.fingerprint());

@@ -122,13 +122,20 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let overviews = target::overviews(&mirror).await?;
     let (name, mut plan) = Box::pin(unfinished_or(asked, arguments, &backup, &overviews)).await?;
     let name = name.to_string();
+    if arguments.has(&MISSING) {
+        // The user looks for what is lost, also in the topics that stay. Damage that only these have must not stop the others.
+        match plan.measure(&backup, Timestamp::now().as_millisecond()).await {
+            Ok(()) | Err(BackupError::Damaged(_)) => {}
+            Err(error) => return Err(unreadable(error).into()),
+        }
+    }
     let mut target =
         Box::pin(Target::survey(arguments, Mirror { name: &name, ..mirror }, overviews, &mut plan)).await?;
     if plan.topics.is_empty() {
         plan.warnings.iter().try_for_each(|warning| writeln!(console.err()?, "Warning: {warning}"))?;
         return Ok(writeln!(
             console.out(),
-            "Nothing is restored: no topic of run {} is missing or empty here. {EARLIER}",
+            "Nothing is restored: run {} has nothing for a topic that is missing or empty here. {EARLIER}",
             plan.run
         )?);
     }

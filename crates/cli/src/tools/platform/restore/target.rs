@@ -113,16 +113,8 @@ impl<'a> Target<'a> {
         let mut used = target.used(&existing).await?;
         used.extend(mirrored.into_iter().filter(|name| names.contains(name)));
         if arguments.has(&MISSING) {
-            let held: BTreeSet<_> = target.unfinished.values().flatten().collect();
-            let ordinary: BTreeSet<_> =
-                existing.iter().map(|topic| &topic.name).filter(|name| !held.contains(name)).collect();
-            plan.topics.retain(|topic| {
-                let was_empty = topic.partitions.iter().all(|span| span.cut_offset == 0);
-                !(used.contains(&topic.new_name) || (was_empty && ordinary.contains(&topic.new_name)))
-            });
+            target.select_missing(plan, &used).await;
             names = plan.topics.iter().map(|topic| topic.new_name.clone()).collect();
-            plan.groups
-                .retain(|group| group.offsets.iter().any(|committed| names.contains(&committed.topic)));
         } else if !used.is_empty() {
             let remedy =
                 "delete them, restore them under other names with --rename, or leave them out with --missing";
@@ -139,6 +131,32 @@ impl<'a> Target<'a> {
             .collect();
         target.try_names(names.iter()).await?;
         Ok(target)
+    }
+
+    /// Leaves in the plan what the cluster lacks wholly, and warns of the partitions that it lacks in part.
+    async fn select_missing(&self, plan: &mut Plan, used: &BTreeSet<KafkaString>) {
+        let cuts = cuts_of(plan.topics.iter().filter(|topic| used.contains(&topic.new_name)));
+        let partitions = partitions_of(self.topics.iter().filter(|topic| used.contains(&topic.name)));
+        let wanted = partitions.into_iter().map(|partition| (partition, OffsetSpec::Latest)).collect();
+        let ends = self.mirror.admin.list_offsets(wanted, IsolationLevel::ReadUncommitted).await;
+        let short = listed(ends.into_iter().filter_map(|(partition, end)| {
+            let (end, cut) = (end.ok()?.offset.0, *cuts.get(&partition)?);
+            (end < cut).then(|| format!("{partition} offsets {end} to {}", cut - 1))
+        }));
+        if !short.is_empty() {
+            plan.warnings.push(format!(
+                "topics that still have records have lost others, which only --rename restores: {short}"
+            ));
+        }
+        let held: BTreeSet<_> = self.unfinished.values().flatten().collect();
+        let ordinary: BTreeSet<_> =
+            self.topics.iter().map(|topic| &topic.name).filter(|name| !held.contains(name)).collect();
+        plan.topics.retain(|topic| {
+            let was_empty = topic.partitions.iter().all(|span| span.cut_offset == 0);
+            !(used.contains(&topic.new_name) || (was_empty && ordinary.contains(&topic.new_name)))
+        });
+        let names: BTreeSet<_> = plan.topics.iter().map(|topic| &topic.new_name).collect();
+        plan.groups.retain(|group| group.offsets.iter().any(|committed| names.contains(&committed.topic)));
     }
 
     /// The topics among these that a restore must not replace.
@@ -290,12 +308,7 @@ impl<'a> Target<'a> {
         stopped.topics.retain(|topic| names.contains(&topic.name));
         check_ends(&stopped, &ends, i64::eq)?;
         // Topics that an earlier attempt has filled may have markers behind their last batches.
-        let cuts = topics.iter().flat_map(|topic| {
-            (0..)
-                .zip(&topic.partitions)
-                .map(|(index, span)| (TopicPartition::new(topic.new_name.clone(), index), span.cut_offset))
-        });
-        check_ends(&stopped, &cuts.collect(), i64::ge)?;
+        check_ends(&stopped, &cuts_of(topics.iter().copied()), i64::ge)?;
         let transactions =
             stopped.open_transactions().into_iter().filter(|open| sender.commits(open)).collect();
         let request =
@@ -415,6 +428,15 @@ impl<'a> Target<'a> {
 fn partitions_of<'a>(topics: impl Iterator<Item = &'a TopicDescription>) -> Vec<TopicPartition> {
     let of_topic = |topic: &'a TopicDescription| {
         (0..).take(topic.partitions.len()).map(|index| TopicPartition::new(topic.name.clone(), index))
+    };
+    topics.flat_map(of_topic).collect()
+}
+
+fn cuts_of<'a>(topics: impl Iterator<Item = &'a PlannedTopic>) -> Ends {
+    let of_topic = |topic: &'a PlannedTopic| {
+        (0..)
+            .zip(&topic.partitions)
+            .map(|(index, span)| (TopicPartition::new(topic.new_name.clone(), index), span.cut_offset))
     };
     topics.flat_map(of_topic).collect()
 }
