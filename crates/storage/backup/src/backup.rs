@@ -92,9 +92,9 @@ impl Backup {
         Ok(self.store.list(&prefix).await?.into_iter().filter_map(numbered).collect())
     }
 
-    /// The number of the first manifest that is there.
-    pub(crate) async fn first_listed_run(&self) -> Result<Option<i64>, BackupError> {
-        Ok(self.keys_in("runs").await?.first().map(|(run, _)| *run))
+    /// The numbers of the manifests that are there, in order.
+    pub(crate) async fn listed_runs(&self) -> Result<Vec<i64>, BackupError> {
+        Ok(self.keys_in("runs").await?.into_iter().map(|(run, _)| run).collect())
     }
 
     /// The number of the last run that has ended; 0 if there is none. Its manifest may be lost.
@@ -109,7 +109,7 @@ impl Backup {
             return Ok(noted);
         }
         // A run may have died between its manifest and that note, and a locked bucket may keep the first note for ever.
-        let mut last = self.keys_in("runs").await?.last().map_or(0, |(run, _)| *run).max(noted);
+        let mut last = self.listed_runs().await?.pop().unwrap_or(0).max(noted);
         while self.get(&self.manifest_key(last + 1)).await?.is_some() {
             last += 1;
         }
@@ -130,7 +130,9 @@ impl Backup {
         }
         match self.manifest(last).await {
             Ok(manifest) => Ok(manifest.oldest_run()..=last),
-            Err(BackupError::Damaged(_)) => Ok(self.first_listed_run().await?.unwrap_or(last)..=last),
+            Err(BackupError::Damaged(_)) => {
+                Ok(self.listed_runs().await?.first().copied().unwrap_or(last)..=last)
+            }
             Err(error) => Err(error),
         }
     }
@@ -153,6 +155,20 @@ impl Backup {
                 "run {run} of {self} has version {version} of the format: use a later release of ottla"
             ))),
         }
+    }
+
+    /// The first of these manifests that is not damaged.
+    pub(crate) async fn first_whole(
+        &self,
+        runs: impl Iterator<Item = i64>,
+    ) -> Result<Option<Manifest>, BackupError> {
+        for run in runs {
+            match self.manifest(run).await {
+                Err(BackupError::Damaged(_)) => {}
+                other => return other.map(Some),
+            }
+        }
+        Ok(None)
     }
 
     /// The manifests of these runs in order. One that does not continue the one before is an error.

@@ -10,7 +10,6 @@ mod tiering;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -325,7 +324,8 @@ async fn runs_around(
             let (mut low, mut high) = (first, last + 1);
             while low < high {
                 let middle = low.midpoint(high);
-                match first_whole(backup, middle..high).await? {
+                // The search must not fail at a run that the restore does not need.
+                match backup.first_whole(middle..high).await? {
                     Some(found) if found.time_ms <= time_ms => low = found.run + 1,
                     _ => high = middle,
                 }
@@ -343,17 +343,6 @@ async fn runs_around(
         return Ok((None, before, None));
     }
     Ok((Some(before), after, until))
-}
-
-/// The first of these manifests that is not damaged. A search must not fail at a run that the restore does not need.
-async fn first_whole(backup: &Backup, runs: Range<i64>) -> Result<Option<Manifest>, BackupError> {
-    for run in runs {
-        match backup.manifest(run).await {
-            Err(BackupError::Damaged(_)) => {}
-            other => return other.map(Some),
-        }
-    }
-    Ok(None)
 }
 
 /// The series of the selected topics and of the groups' commits in both runs, not cut by time yet.

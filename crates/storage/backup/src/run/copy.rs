@@ -106,13 +106,15 @@ impl Run<'_> {
                         end.end_offset >= partition.end_offset && end.leader_epoch == partition.last_epoch;
                     let is_gone = partition.start_offset >= partition.end_offset;
                     if !has_all && !is_gone {
-                        let is_shorter = (0..partition.end_offset).contains(&end.end_offset);
+                        let lost_from = [end.end_offset, job.limit]
+                            .into_iter()
+                            .find(|from| (0..partition.end_offset).contains(from));
                         // The leader lacks the epoch of the last batch, and does not say where the logs part.
-                        if end.end_offset >= partition.end_offset {
+                        if lost_from.is_none() {
                             let last = partition.end_offset - 1;
                             self.note_loss(job, &format!("replaced the last records up to offset {last}"));
                         }
-                        self.begin_anew(job, is_shorter.then_some(end.end_offset));
+                        self.begin_anew(job, lost_from);
                     }
                     self.partition(job).leader_epoch = job.leader_epoch;
                 }

@@ -84,15 +84,12 @@ pub async fn back_up(
         0 => (None, Vec::new()),
         _ => match backup.manifest(last).await {
             Ok(previous) => (Some(previous.clone()), previous.full_runs),
-            Err(BackupError::Damaged(_)) if options.is_full => (
-                None,
-                backup
-                    .first_listed_run()
-                    .await?
-                    .map(|run| FullRun { run, time_ms: now_ms() })
-                    .into_iter()
-                    .collect(),
-            ),
+            Err(BackupError::Damaged(_)) if options.is_full => {
+                // An earlier run still shows what the cluster has lost.
+                let listed = backup.listed_runs().await?;
+                let first = listed.first().map(|&run| FullRun { run, time_ms: now_ms() });
+                (backup.first_whole(listed.into_iter().rev()).await?, first.into_iter().collect())
+            }
             Err(BackupError::Damaged(cause)) => {
                 return Err(BackupError::Damaged(format!(
                     "{cause}; --full makes a run that does not need it"
@@ -106,7 +103,10 @@ pub async fn back_up(
     let manifest = Manifest {
         run: last + 1,
         token: (RandomState::new().hash_one(last) >> 1 | 1).cast_signed(),
-        previous_token: previous.as_ref().map_or(0, |previous| previous.token),
+        previous_token: previous
+            .as_ref()
+            .filter(|previous| previous.run == last)
+            .map_or(0, |previous| previous.token),
         ..Manifest::default()
     };
     let admin = &admin.with_timeout(REQUEST_TIMEOUT);
@@ -258,7 +258,10 @@ impl Run<'_> {
         let (admin, filter) = (self.admin, &self.options.topics);
         let (cluster_id, mut topics) = survey::metadata(admin, filter).await?;
         self.check_cluster(cluster_id)?;
-        self.check_topics(&topics)?;
+        if self.check_topics(&topics).is_err() {
+            // The known topics may only be left out.
+            self.check_topics(&Box::pin(survey::all_metadata(admin)).await?.topics)?;
+        }
         if self.continued.is_none() {
             self.continued = Some(Box::pin(self.continue_attempt(&topics)).await?);
         }
@@ -295,8 +298,11 @@ impl Run<'_> {
         }
         self.compare(&jobs).await?;
         for job in jobs.values().flatten() {
-            let series = self.partition(job).series;
-            if self.is_full && run_of(series) < self.manifest.run {
+            let Partition { series, end_offset, .. } = *self.partition(job);
+            // Only after the comparison: a log that is shorter may have been written again from a lower offset.
+            if end_offset > job.limit {
+                self.begin_anew(job, Some(job.limit));
+            } else if self.is_full && run_of(series) < self.manifest.run {
                 self.begin_anew(job, None);
             }
         }
@@ -377,9 +383,7 @@ impl Run<'_> {
                 let partition = self.partition(&job);
                 (partition.start_offset, partition.stable_offset) = (start, stable);
                 partition.floor_offset = floor.clamp(start, job.limit);
-                if partition.end_offset > job.limit {
-                    self.begin_anew(&job, Some(job.limit));
-                } else if partition.series == 0 || partition.end_offset < start {
+                if partition.series == 0 || partition.end_offset < start {
                     self.begin_anew(&job, None);
                 }
                 jobs.entry(found.leader_id).or_default().push(job);

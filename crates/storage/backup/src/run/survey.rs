@@ -11,7 +11,7 @@ use ottla_client::{Admin, CallOptions, ClientError, Target, TopicPartition};
 use ottla_mirror::Filter;
 use ottla_residency::{PLACEMENT, Region, rack_text};
 use ottla_security::AccessFilter;
-use ottla_wire::api::metadata::{MetadataRequest, MetadataResponseTopic};
+use ottla_wire::api::metadata::{MetadataRequest, MetadataResponse, MetadataResponseTopic};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::{Instant, sleep};
 
@@ -29,11 +29,7 @@ const MARKER_POLL: Duration = Duration::from_millis(20);
 
 pub(super) type Offsets = BTreeMap<TopicPartition, i64>;
 
-/// The id of the cluster, and the selected topics with `__consumer_offsets`. Topics and partitions are in order.
-pub(super) async fn metadata(
-    admin: &Admin,
-    filter: &Filter,
-) -> Result<(KafkaString, Vec<MetadataResponseTopic>), BackupError> {
+pub(super) async fn all_metadata(admin: &Admin) -> Result<MetadataResponse, BackupError> {
     let request =
         MetadataRequest { topics: None, allow_auto_topic_creation: false, ..MetadataRequest::default() };
     let response = admin
@@ -45,6 +41,15 @@ pub(super) async fn metadata(
     if response.brokers.is_empty() {
         return Err(BackupError::Unavailable("the cluster has no live brokers".to_owned()));
     }
+    Ok(response)
+}
+
+/// The id of the cluster, and the selected topics with `__consumer_offsets`. Topics and partitions are in order.
+pub(super) async fn metadata(
+    admin: &Admin,
+    filter: &Filter,
+) -> Result<(KafkaString, Vec<MetadataResponseTopic>), BackupError> {
+    let response = all_metadata(admin).await?;
     let mut topics = response.topics;
     topics.retain(|topic| {
         name_of(topic) == OFFSETS_TOPIC || (!topic.is_internal && filter.selects(&name_of(topic)))
