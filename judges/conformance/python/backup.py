@@ -375,6 +375,72 @@ def accidents(work, cluster):
     assert "is whole: 2 runs" in run(OTTLA, "backup", "verify", url).stdout
 
 
+def second_attempts(work, cluster):
+    url, only = work / "attempts", ["--topics", "large|small"]
+    values = [f"{number:010000}" for number in range(3000)]
+    cluster.create("large", 1, {"segment.bytes": "1048576"})
+    cluster.create("small", 1)
+    cluster.write("large", values[:-1])
+    cluster.write("small", "ab")
+
+    yield "a run that has failed is continued, and copies nothing again"
+    assert "lacks the earlier runs" in cluster.tool("backup", url, "--existing", status=1)
+    url.mkdir()
+    (url / "runs").symlink_to("nowhere")
+    assert "cannot write" in cluster.tool("backup", url, *only, status=1)
+    chunks = sorted(path for path in url.glob("data/*/*") if "checkpoint" not in path.name)
+    (url / "runs").unlink()
+    cluster.write("large", values[-1:])
+    assert "has continued an earlier attempt" in cluster.tool("backup", url, *only)
+    [added] = set(url.glob("data/*/*")) - set(chunks)
+    assert added.stat().st_size < 1_000_000 and "is whole" in run(OTTLA, "backup", "verify", url).stdout
+
+    yield "a restore that has failed is continued, also after a newer run, and reads nothing again"
+    restore = ["restore", url, "--rename", "large=copy", "--missing", "--yes"]
+    added.rename(work / "last-chunk")
+    assert f"ottla restore {url} --rename large=copy --missing --run 1" in cluster.tool(*restore, status=1)
+    (work / "last-chunk").rename(added)
+    cluster.write("large", ["later"])
+    cluster.tool("backup", url, *only)
+    chunks[1].rename(work / "early-chunk")
+    assert "It continues a restore that has not ended: copy" in cluster.tool(*restore)
+    assert cluster.values("copy") == values
+
+    yield "--missing restores the deleted topic, and leaves the other"
+    cluster.delete("small")
+    assert "small-0 from offset 2" in cluster.tool("restore", url, "--missing", "--yes")
+    assert cluster.values("small") == list("ab")
+    cluster.delete("small")
+    cluster.create("small", 1)
+    cluster.write("small", "x")
+    assert "only --rename restores: small-0 offsets 1 to 1" in cluster.tool("restore", url, "--missing", "--yes")
+
+
+def into_tiers(work):
+    yield "a tiered topic is restored onto a smaller disk, and refused first without a store"
+    url, values = work / "of-tiered", [f"{number:010000}" for number in range(6000)]
+    source = ottla(work, "tiered-source", "--remote", work / "old-tier").connect()
+    source.create("archive", 1, {"remote.storage.enable": "true", "segment.bytes": "1048576"})
+    source.write("archive", values)
+    source.tool("backup", url, "--topics", "archive")
+    source.destroy()
+    small = work / "small-disk"
+    small.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=48m", "tmpfs", small)
+    target = ottla(small, "plain").connect()
+    assert "give all nodes a store" in target.tool("restore", url, "--yes", status=1)
+    assert "archive" not in target.tool("topics", "--list")
+    target.destroy()
+    quick = ["log.retention.check.interval.ms=200", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=0"]
+    quick.append(f"rsm.config.fetch.chunk.cache.path={work / 'cache'}")
+    target = ottla(small, "tiered", "--remote", work / "new-tier", *(word for key in quick for word in ("--override", key))).connect()
+    assert "--local-bytes" in target.tool("restore", url, "--yes", status=1)
+    assert "into tiered storage: archive" in target.tool("restore", url, "--local-bytes", "1000000", "--yes")
+    assert target.values("archive") == values
+    target.destroy()
+    run("umount", "--lazy", small)
+
+
 def from_apache_kafka(work):
     yield "from Apache Kafka under load, whole and up to a time"
     url, source = work / "of-kafka", Cluster(work / "kafka", KAFKA, KAFKA_ADDRESS).connect()
@@ -410,6 +476,15 @@ def lost_records(work):
     for number, expected in (("1", "abcd"), ("2", "abxyz")):
         cluster.tool("restore", url, "--topics", "notes", "--run", number, "--rename", f"notes=notes{number}", "--yes")
         assert cluster.values(f"notes{number}") == list(expected)
+
+    yield "a shorter log is lost from where it was written again, also for a full run after a damaged manifest"
+    cluster.tool("backup", url)
+    (url / "runs" / "0000000003").write_text("x")
+    cluster.kill()
+    os.truncate(segment, size)
+    cluster.start()
+    cluster.connect().write("notes", "q")
+    assert "has lost offsets 2 to 4 of notes-0" in cluster.tool("backup", url, "--full", status=1)
 
     yield "2,000 partitions; a restore that is killed is run again"
     cluster.create("wide", 2000)
@@ -496,7 +571,9 @@ def story(work):
     run("ip", "link", "set", "lo", "up")
     cluster = yield from disaster(work, "folder", work / "folder")
     yield from accidents(work, cluster)
+    yield from second_attempts(work, cluster)
     cluster.destroy()
+    yield from into_tiers(work)
     yield from from_apache_kafka(work)
     if not IS_QUICK:
         yield from lost_records(work)
