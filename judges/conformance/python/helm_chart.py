@@ -30,6 +30,10 @@ EVERYTHING = {
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"key": "kafka", "operator": "Exists"}],
     "podAnnotations": {"prometheus.io/port": "9404"},
+    "podLabels": {"team": "shop"},
+    "serviceAccount": {"create": True, "annotations": {"example.com/role": "archive"}},
+    "extraVolumes": [{"name": "bucket", "secret": {"secretName": "bucket"}}],
+    "extraVolumeMounts": [{"name": "bucket", "mountPath": "/etc/bucket"}],
     "shareMachines": True,
 }
 
@@ -113,12 +117,17 @@ def chart():
         labels = only(objects, "StatefulSet")["spec"]["template"]["metadata"]["labels"]
         for selector in [each["spec"]["selector"] for each in objects if "spec" in each]:
             assert selector.get("matchLabels", selector).items() <= labels.items()
+    pod = only(objects, "StatefulSet")["spec"]["template"]["spec"]
+    assert labels["team"] == "shop" and pod["serviceAccountName"] == only(objects, "ServiceAccount")["metadata"]["name"]
+    assert pod["volumes"][-1]["name"] == pod["containers"][0]["volumeMounts"][-1]["name"] == "bucket"
     assert "log.retention.bytes=50000000000\n" in only(objects, "ConfigMap")["data"]["server.properties"]
     assert "quorum.voters" not in str(only(objects, "ConfigMap")), "a refused upgrade would still change the voters"
 
     yield "wrong values are refused, and scaling changes no pod"
     for values, reason in ({"nodes": 2}, "raise nodes"), ({"node": 4}, "node"), ({"config": {"log.dirs": "/a"}}, "sets this key itself"):
         assert reason in template(values, status=1).stderr
+    for values in {"podLabels": {"app.kubernetes.io/name": "a"}}, {"extraVolumes": [{"name": "data"}]}:
+        assert "itself" in template(values, status=1).stderr
     assert len({json.dumps(only(render({"nodes": nodes}), "StatefulSet")["spec"]["template"]) for nodes in (3, 4)}) == 1
 
 

@@ -19,6 +19,7 @@ config: {}
 env: []
 
 storage:
+  # After a change, helm upgrade prints the commands that enlarge the volumes.
   size: 100Gi
   # By default the cluster's default class.
   className: ""
@@ -46,6 +47,20 @@ shareMachines: false
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+podLabels: {}
+
+# The account of the pods, such as for a cloud's role. Without create and name, the namespace's default one.
+serviceAccount:
+  create: false
+  # With create, by default the name of the release.
+  name: ""
+  annotations: {}
+  # Whether pods get a token for the API of Kubernetes.
+  automountToken: false
+
+# Further volumes and their mounts, in the format of Kubernetes, such as a secret with the key file of a bucket.
+extraVolumes: []
+extraVolumeMounts: []
 
 # A stopping node hands over its partitions, for five minutes at most, and syncs its logs.
 terminationGracePeriodSeconds: 600

@@ -14,7 +14,21 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* The certificate and the authority, for nodes and for tools in their pods. */}}
+{{/* Empty for the namespace's default account. With --reuse-values, a release of an earlier chart lacks these values. */}}
+{{- define "ottla.serviceAccount" -}}
+{{- with .Values.serviceAccount }}{{ if .name }}{{ .name }}{{ else if .create }}{{ $.Release.Name }}{{ end }}{{ end }}
+{{- end }}
+
+{{/* Kubernetes refuses to change the size in a StatefulSet, so one that exists keeps its own. */}}
+{{- define "ottla.claimSize" -}}
+{{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name).spec }}
+{{- (first .volumeClaimTemplates).spec.resources.requests.storage }}
+{{- else }}
+{{- .Values.storage.size }}
+{{- end }}
+{{- end }}
+
+{{/* The certificate and the authority, for nodes and for tools in their pods. Nodes follow changes of these files. */}}
 {{- define "ottla.stores" -}}
 config.providers=secret
 config.providers.secret.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider

@@ -1,11 +1,24 @@
 {{- if lt (int .Values.nodes) (int .Values.controllers) }}
 {{- fail (printf "nodes is %d, but the first %d pods are controllers: raise nodes, or install with controllers=1" (int .Values.nodes) (int .Values.controllers)) }}
 {{- end }}
+{{- range $key, $_ := .Values.podLabels }}
+{{- if or (eq $key "ottla/controllers") (hasKey (include "ottla.labels" $ | fromYaml) $key) }}
+{{- fail (printf "podLabels.%s: the chart sets this label itself" $key) }}
+{{- end }}
+{{- end }}
+{{- range .Values.extraVolumes }}
+{{- if has .name (list "data" "config" "tmp" "tls") }}
+{{- fail (printf "extraVolumes: the chart has a volume %s itself; choose another name" .name) }}
+{{- end }}
+{{- end }}
 {{- /* Nothing is found at an installation, or by `helm template`. */}}
 {{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name).spec }}
 {{- $controllers := index .selector.matchLabels "ottla/controllers" }}
 {{- if and $controllers (ne (int $controllers) (int $.Values.controllers)) }}
 {{- fail (printf "controllers was %s at the installation, and cannot be changed" $controllers) }}
+{{- end }}
+{{- if ne ((first .volumeClaimTemplates).spec.storageClassName | default "") $.Values.storage.className }}
+{{- fail "storage.className cannot be changed: volumes keep their class" }}
 {{- end }}
 {{- $hadTls := false }}
 {{- range .template.spec.volumes }}
@@ -39,6 +52,9 @@ spec:
       labels:
         {{- include "ottla.labels" . | nindent 8 }}
         ottla/controllers: {{ .Values.controllers | quote }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         ottla/config-checksum: {{ include "ottla.server" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
@@ -48,7 +64,10 @@ spec:
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       # A service called kafka would set KAFKA_PORT and others, which the node takes for settings.
       enableServiceLinks: false
-      automountServiceAccountToken: false
+      {{- with include "ottla.serviceAccount" . }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
+      automountServiceAccountToken: {{ (.Values.serviceAccount).automountToken | default false }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -144,6 +163,9 @@ spec:
             {{- if .Values.tls.secretName }}
             - {name: tls, mountPath: /etc/kafka/secrets, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: config
           configMap:
@@ -155,6 +177,9 @@ spec:
           secret:
             secretName: {{ .Values.tls.secretName | quote }}
         {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -165,4 +190,4 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.storage.size | quote }}
+            storage: {{ include "ottla.claimSize" . | quote }}
