@@ -46,10 +46,18 @@ fn with_variables_resolved(mut written: Written) -> Result<Written, String> {
     for (key, value) in written.iter().filter(|(_, value)| value.text.contains("${")) {
         let text = providers.resolve(&value.text);
         let text = text.map_err(|unknown| format!("{}: {key}: {unknown}", value.origin))?;
-        resolved.push((key.to_owned(), text.into_owned(), value.origin.clone()));
+        resolved.push((
+            key.to_owned(),
+            text.into_owned(),
+            value.origin.clone(),
+            providers.file_of(&value.text),
+        ));
     }
-    for (key, text, origin) in resolved {
-        written.set(key, text, origin);
+    for (key, text, origin, file) in resolved {
+        written.set(key.as_str(), text, origin);
+        if let Some(file) = file {
+            written.set_file(key, file);
+        }
     }
     Ok(written)
 }

@@ -101,7 +101,12 @@ fn is_final(none: &NoNodeAnswers, is_node_starting: impl Fn() -> bool) -> bool {
 
 fn remedy(none: &NoNodeAnswers, longer: &str) -> String {
     let any = |is_cause: fn(&ConnectionError) -> bool| none.causes.iter().any(|(_, error)| is_cause(error));
-    if any(|error| matches!(error, ConnectionError::Connect { .. }) && !error.is_controller_port()) {
+    if any(|error| error.to_string().contains("node's certificate has expired")) {
+        "A node reads a replaced file by itself. On its machine, this names the file: ottla server FILE --check".to_owned()
+    } else if any(|error| error.to_string().contains("CertificateExpired")) {
+        // With TLS 1.3, the node's refusal arrives after the handshake.
+        "This client's certificate has expired: replace its key store.".to_owned()
+    } else if any(|error| matches!(error, ConnectionError::Connect { .. }) && !error.is_controller_port()) {
         format!(
             "Run ottla in another terminal to start one, or name another with --bootstrap-server.{longer}"
         )

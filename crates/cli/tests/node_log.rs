@@ -215,3 +215,60 @@ fn second_node_on_a_directory_names_the_first() -> io::Result<()> {
     node.stop()?;
     Ok(())
 }
+
+/// Key and certificate are files of a provider, as in the Helm chart.
+#[test]
+fn expired_certificate_is_named_until_its_files_are_replaced() {
+    let directory = TempDir::new().unwrap();
+    let folder = directory.path().display();
+    let issue = |year| {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        fs::write(format!("{folder}/tls.key"), key.serialize_pem()).unwrap();
+        fs::write(format!("{folder}/tls.crt"), params.self_signed(&key).unwrap().pem()).unwrap();
+    };
+    issue(2020);
+    let keys = format!(
+        "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n\
+         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT\nconfig.providers=files\n\
+         config.providers.files.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\nssl.keystore.type=PEM\n\
+         ssl.keystore.key=${{files:{folder}:tls.key}}\nssl.keystore.certificate.chain=${{files:{folder}:tls.crt}}\n\
+         ottla.console.listener=https://127.0.0.1:0\n"
+    );
+    let file = formatted(directory.path(), &keys).unwrap();
+    let client = format!("{folder}/client.properties");
+    fs::write(
+        &client,
+        format!("security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={folder}/tls.crt"),
+    )
+    .unwrap();
+    let said = |words: &[&str]| {
+        let output = Command::new(OTTLA).args(words).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let check = said(&["server", file.to_str().unwrap(), "--check"]);
+    assert!(
+        check.contains("stops connections:\n  SSL, console: ") && !check.contains("Nothing stops"),
+        "{check}"
+    );
+
+    let mut node = Node::start(&file).unwrap();
+    let [plain, encrypted, _] = ["PLAINTEXT", "SSL", "console"].map(|name| node.address_of(name).unwrap());
+    let top = |more: &[&str]| said(&[&["top", "--interval", "1ms", "--bootstrap-server"][..], more].concat());
+    let both = || [top(&[&plain]), top(&[&encrypted, "--command-config", &client])];
+    let before = both();
+    issue(2200);
+    let after = both();
+    let log = node.stop().unwrap();
+    assert!(
+        before[0].contains("tls.crt expired on 2020-01-01 at 00:00 UTC. Ports: SSL, console"),
+        "{before:?}"
+    );
+    assert!(before[1].contains("the node's certificate has expired"), "{before:?}");
+    assert!(
+        after.iter().all(|page| page.contains("Brokers: 1") && !page.contains("certificate")),
+        "{after:?}"
+    );
+    assert!(log.iter().any(|line| line.contains("ERROR") && line.contains("tls.crt expired")), "{log:#?}");
+}

@@ -26,6 +26,7 @@ pub mod server;
 mod summary;
 mod tiers;
 
+pub use crate::core::health::QUORUM_REMEDY;
 pub use crate::core::tiers::{PartitionTiers, StoreFailure, Tiers};
 pub use empty_tails::EmptyTails;
 pub use questions::{QuestionAnswer, Questions};

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use ottla_client::admin::{IsolationLevel, LogDir, OffsetSpec, Results};
 use ottla_client::{Admin, ClientError, TopicPartition};
+use ottla_controller::incidents::IncidentReport;
 use ottla_tiered::report::TierReport;
 use ottla_wire::KafkaString;
 
+use crate::core::incidents::Incidents;
 use crate::core::tiers::{PartitionTiers, Tiers};
 
 impl Tiers {
@@ -16,9 +18,23 @@ impl Tiers {
         admin: &Admin,
         brokers: &[i32],
     ) -> (Self, Results<i32, BTreeMap<KafkaString, LogDir>>) {
+        Self::with_incidents(admin, brokers, &mut Incidents::default()).await
+    }
+
+    /// The same answers have the reports of incidents.
+    pub(crate) async fn with_incidents(
+        admin: &Admin,
+        brokers: &[i32],
+        incidents: &mut Incidents,
+    ) -> (Self, Results<i32, BTreeMap<KafkaString, LogDir>>) {
         let (mut tiers, mut log_dirs) = (Self::default(), Results::new());
-        for (broker, found) in admin.describe_log_dirs_with(brokers, &TierReport::default().to_fields()).await
-        {
+        let mut wanted = TierReport::default().to_fields();
+        IncidentReport::default().add_to(&mut wanted);
+        for (broker, found) in admin.describe_log_dirs_with(brokers, &wanted).await {
+            if let Some(report) = found.as_ref().ok().and_then(|found| IncidentReport::within(&found.fields))
+            {
+                incidents.add(broker, report);
+            }
             if let Some(report) = found.as_ref().ok().and_then(|found| TierReport::within(&found.fields)) {
                 tiers.add(broker, &report);
             }

@@ -49,6 +49,11 @@ fn explain(error: &io::Error, host: &str) -> String {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::Other(_))) => {
             format!("the certificate of {host} is not trusted: add it or its authority to the trust store")
         }
+        Some(Error::InvalidCertificate(
+            CertificateError::Expired | CertificateError::ExpiredContext { .. },
+        )) => {
+            format!("the certificate of {host} has expired: replace it, or check this machine's clock")
+        }
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
             "the port speaks no TLS".to_owned()
         }

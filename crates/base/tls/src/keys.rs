@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys};
 
 use crate::error::TlsError;
@@ -25,14 +25,14 @@ impl KeyPair {
     }
 
     /// The pair as it is presented to peers. Checks that key and certificate belong together.
-    pub(crate) fn presented(self, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, TlsError> {
+    pub(crate) fn presented(self, provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, TlsError> {
         let certified = self.certified(provider).map_err(|error| match error {
             Error::InconsistentKeys(_) => TlsError::Settings(
                 "the private key does not belong to the first certificate of its chain".to_owned(),
             ),
             error => TlsError::Rustls(error.to_string()),
         })?;
-        Ok(Arc::new(SingleCertAndKey::from(certified)))
+        Ok(Arc::new(certified))
     }
 
     fn certified(self, provider: &CryptoProvider) -> Result<CertifiedKey, Error> {

@@ -8,21 +8,29 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::CertificateDer;
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ServerSessionMemoryCache, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion, version};
 use tracing::warn;
 
 use crate::any_certificate::AnyCertificate;
 use crate::error::TlsError;
+use crate::expiry::Expiry;
+use crate::handshake::{ClientStores, ClientVerifier, Hints, ServerStores};
 use crate::keys::{Entries, KeyPair};
 use crate::own_certificate::OwnCertificate;
+use crate::renewal::{Renewed, StoreWatch};
 use crate::trust::{ClientTrust, ServerTrust, TrustStore};
 use crate::{jks, pem, pkcs12};
 
 const KEYSTORE: &str = "ssl.keystore.location";
 const KEYSTORE_KEY: &str = "ssl.keystore.key";
+const KEYSTORE_CHAIN: &str = "ssl.keystore.certificate.chain";
 const TRUSTSTORE: &str = "ssl.truststore.location";
 const TRUSTSTORE_CERTIFICATES: &str = "ssl.truststore.certificates";
+
+/// How many sessions clients can resume at a port; the default of rustls.
+const SESSIONS_MAX: usize = 256;
 
 /// Whether clients need a certificate: `ssl.client.auth`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -65,6 +73,16 @@ pub struct TlsSettings {
     pub cipher_suites: Vec<String>,
     /// `ssl.endpoint.identification.algorithm`; if it is empty, the server's host name is not checked.
     pub endpoint_identification_algorithm: String,
+    /// See [`with_files`](Self::with_files).
+    pub pem_files: PemFiles,
+}
+
+/// The files from which a configuration provider has taken values in PEM.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PemFiles {
+    key: Option<String>,
+    chain: Option<String>,
+    trusted: Option<String>,
 }
 
 /// Without passwords and keys.
@@ -104,7 +122,23 @@ impl TlsSettings {
             enabled_protocols: list("ssl.enabled.protocols")?,
             cipher_suites: list("ssl.cipher.suites")?,
             endpoint_identification_algorithm: text("ssl.endpoint.identification.algorithm", "https")?,
+            pem_files: PemFiles::default(),
         })
+    }
+
+    /// Follows the files that values in PEM came from. `file_of` returns the file whose content is a key's value, if there is one.
+    #[must_use]
+    pub fn with_files<'a>(self, file_of: impl Fn(&str) -> Option<&'a str>) -> Self {
+        let [key, chain, trusted] = [KEYSTORE_KEY, KEYSTORE_CHAIN, TRUSTSTORE_CERTIFICATES]
+            .map(|key| file_of(key).map(str::to_owned));
+        Self { pem_files: PemFiles { key, chain, trusted }, ..self }
+    }
+
+    pub(crate) fn files(&self) -> impl Iterator<Item = &str> {
+        let PemFiles { key, chain, trusted } = &self.pem_files;
+        [&self.keystore_location, key, chain, &self.truststore_location, trusted]
+            .into_iter()
+            .filter_map(Option::as_deref)
     }
 
     /// The settings of a server. Reads the stores.
@@ -113,17 +147,68 @@ impl TlsSettings {
     ///
     /// There is no key store, a store cannot be read, or the settings contradict each other.
     pub fn server(&self, client_auth: ClientAuth) -> Result<Arc<ServerConfig>, TlsError> {
+        Ok(self.watched_server(client_auth)?.0)
+    }
+
+    /// The settings of a server, and a watch on the stores that it uses.
+    ///
+    /// # Errors
+    ///
+    /// As [`server`](Self::server).
+    pub fn watched_server(
+        &self,
+        client_auth: ClientAuth,
+    ) -> Result<(Arc<ServerConfig>, StoreWatch), TlsError> {
+        let stores = Renewed::new(self, move |settings| settings.server_stores(client_auth))?;
+        let verifier = ClientVerifier { stores: Arc::clone(&stores), hints: Hints::default() };
+        let mut config = ServerConfig::builder_with_provider(self.provider()?)
+            .with_protocol_versions(&self.versions()?)
+            .map_err(refused)?
+            .with_client_cert_verifier(Arc::new(verifier))
+            .with_cert_resolver(Arc::<Renewed<_>>::clone(&stores));
+        config.session_storage = Arc::<Renewed<_>>::clone(&stores);
+        // Responses may be gigabytes, and each small TLS record would add a tag.
+        config.max_fragment_size = None;
+        Ok((Arc::new(config), stores.watch()))
+    }
+
+    /// A watch on stores that no server of this process uses.
+    ///
+    /// # Errors
+    ///
+    /// A store cannot be read.
+    pub fn watch(&self) -> Result<StoreWatch, TlsError> {
+        let stores = Renewed::new(self, |settings| {
+            let provider = settings.provider()?;
+            let key = settings.key_pair()?.map(|pair| pair.presented(&provider)).transpose()?;
+            let chain = key.as_ref().map(|key| key.cert.as_slice()).unwrap_or_default();
+            Ok(((), settings.expiries(chain, &settings.trust_store()?.unwrap_or_default())))
+        });
+        Ok(stores?.watch())
+    }
+
+    fn expiries(&self, chain: &[CertificateDer<'_>], trusted: &[CertificateDer<'_>]) -> Vec<Expiry> {
+        let of_chain = self.keystore_location.as_ref().or(self.pem_files.chain.as_ref());
+        let of_trusted = self.truststore_location.as_ref().or(self.pem_files.trusted.as_ref());
+        Expiry::relevant(
+            Expiry::all(chain, of_chain.map_or(KEYSTORE_CHAIN, String::as_str)),
+            Expiry::all(trusted, of_trusted.map_or(TRUSTSTORE_CERTIFICATES, String::as_str)),
+        )
+    }
+
+    fn server_stores(&self, client_auth: ClientAuth) -> Result<(ServerStores, Vec<Expiry>), TlsError> {
         let provider = self.provider()?;
         let pair = self.key_pair()?.ok_or_else(|| {
             TlsError::Settings(format!(
                 "a listener with TLS needs a key and its certificate: set {KEYSTORE}, or {KEYSTORE_KEY} with ssl.keystore.certificate.chain"
             ))
         })?;
-        let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&self.versions()?)
-            .map_err(refused)?;
-        let builder = match client_auth {
-            ClientAuth::None => builder.with_no_client_auth(),
+        let (verifier, trusted): (Arc<dyn ClientCertVerifier>, _) = match client_auth {
+            // The server needs no trust store, but its authority may be there.
+            ClientAuth::None => (
+                WebPkiClientVerifier::no_client_auth(),
+                self.trust_store().ok().flatten().unwrap_or_default(),
+            ),
             ClientAuth::Requested | ClientAuth::Required => {
                 let (roots, certificates) = self.trusted()?;
                 let store =
@@ -134,13 +219,13 @@ impl TlsSettings {
                     _ => verifier,
                 };
                 let webpki = verifier.build().map_err(|error| TlsError::Rustls(error.to_string()))?;
-                builder.with_client_cert_verifier(Arc::new(ClientTrust { webpki, store }))
+                let trusted = store.certificates.clone();
+                (Arc::new(ClientTrust { webpki, store }), trusted)
             }
         };
-        let mut config = builder.with_cert_resolver(pair.presented(&provider)?);
-        // Responses may be gigabytes, and each small TLS record would add a tag.
-        config.max_fragment_size = None;
-        Ok(Arc::new(config))
+        let expiries = self.expiries(&pair.chain, &trusted);
+        let sessions = ServerSessionMemoryCache::new(SESSIONS_MAX);
+        Ok((ServerStores { key: pair.presented(&provider)?, verifier, sessions }, expiries))
     }
 
     /// The settings of a client. Reads the stores.
@@ -149,7 +234,7 @@ impl TlsSettings {
     ///
     /// A store cannot be read, or the settings contradict each other.
     pub fn client(&self) -> Result<Arc<ClientConfig>, TlsError> {
-        self.client_of(self.trusted()?, None)
+        self.client_of(|settings, _| settings.server_verifier(settings.trusted()?))
     }
 
     /// The settings of a client for other servers of the same service. They may also have this key store's certificate, whose host
@@ -159,41 +244,51 @@ impl TlsSettings {
     ///
     /// As [`client`](Self::client).
     pub fn peer_client(&self) -> Result<Arc<ClientConfig>, TlsError> {
-        let own = self.key_pair()?.and_then(|pair| pair.chain.into_iter().next());
-        let trusted = self.trusted().or_else(|error| {
-            let own = own.clone().ok_or(error)?;
-            let mut roots = RootCertStore::empty();
-            roots.add_parsable_certificates([own]);
-            Ok((Arc::new(roots), Vec::new()))
-        })?;
-        self.client_of(trusted, own)
+        self.client_of(|settings, own| {
+            let Some(own) = own else { return settings.server_verifier(settings.trusted()?) };
+            let trusted = settings.trusted().unwrap_or_else(|_| {
+                let mut roots = RootCertStore::empty();
+                roots.add_parsable_certificates([own.clone()]);
+                (Arc::new(roots), Vec::new())
+            });
+            Ok(Arc::new(OwnCertificate { own, others: settings.server_verifier(trusted)? }))
+        })
     }
 
+    /// `verifier` gets the client's own certificate.
     fn client_of(
         &self,
-        (roots, certificates): (Arc<RootCertStore>, Vec<CertificateDer<'static>>),
-        own: Option<CertificateDer<'static>>,
+        verifier: impl Fn(&Self, Option<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, TlsError>
+        + Send
+        + Sync
+        + 'static,
     ) -> Result<Arc<ClientConfig>, TlsError> {
+        let stores = Renewed::new(self, move |settings| {
+            let provider = settings.provider()?;
+            let key = settings.key_pair()?.map(|pair| pair.presented(&provider)).transpose()?;
+            let verifier = verifier(settings, key.as_ref().and_then(|key| key.cert.first().cloned()))?;
+            Ok((ClientStores { key, verifier }, Vec::new()))
+        })?;
+        let config = ClientConfig::builder_with_provider(self.provider()?)
+            .with_protocol_versions(&self.versions()?)
+            .map_err(refused)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::<Renewed<_>>::clone(&stores))
+            .with_client_cert_resolver(stores);
+        Ok(Arc::new(config))
+    }
+
+    fn server_verifier(
+        &self,
+        (roots, certificates): (Arc<RootCertStore>, Vec<CertificateDer<'static>>),
+    ) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
         let provider = self.provider()?;
         let store = TrustStore { certificates, algorithms: provider.signature_verification_algorithms };
         let webpki = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider))
             .build()
             .map_err(|error| TlsError::Rustls(error.to_string()))?;
         let checks_host = !self.endpoint_identification_algorithm.trim().is_empty();
-        let mut verifier: Arc<dyn ServerCertVerifier> = Arc::new(ServerTrust { webpki, store, checks_host });
-        if let Some(own) = own {
-            verifier = Arc::new(OwnCertificate { own, others: verifier });
-        }
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&self.versions()?)
-            .map_err(refused)?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier);
-        let config = match self.key_pair()? {
-            Some(pair) => builder.with_client_cert_resolver(pair.presented(&provider)?),
-            None => builder.with_no_client_auth(),
-        };
-        Ok(Arc::new(config))
+        Ok(Arc::new(ServerTrust { webpki, store, checks_host }))
     }
 
     /// The settings of a client that accepts any certificate, for users who ask for encryption only.
@@ -202,18 +297,9 @@ impl TlsSettings {
     ///
     /// The key store cannot be read, or the settings contradict each other.
     pub fn unchecked_client(&self) -> Result<Arc<ClientConfig>, TlsError> {
-        let provider = self.provider()?;
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&self.versions()?)
-            .map_err(refused)?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyCertificate(
-                provider.signature_verification_algorithms,
-            )));
-        Ok(Arc::new(match self.key_pair()? {
-            Some(pair) => builder.with_client_cert_resolver(pair.presented(&provider)?),
-            None => builder.with_no_client_auth(),
-        }))
+        self.client_of(|settings, _| {
+            Ok(Arc::new(AnyCertificate(settings.provider()?.signature_verification_algorithms)))
+        })
     }
 
     /// The private key and certificates of the key store, if there is one.
@@ -229,7 +315,9 @@ impl TlsSettings {
                     "{KEYSTORE_KEY} is set without ssl.keystore.certificate.chain"
                 )));
             };
-            let pair = pem::key_pair(key, chain, self.key_password.as_deref());
+            let key = newest(KEYSTORE_KEY, key, self.pem_files.key.as_deref())?;
+            let chain = newest(KEYSTORE_CHAIN, chain, self.pem_files.chain.as_deref())?;
+            let pair = pem::key_pair(&key, &chain, self.key_password.as_deref());
             return pair.map(Some).map_err(|problem| TlsError::store(KEYSTORE_KEY, problem));
         }
         if self.keystore_certificate_chain.is_some() {
@@ -295,7 +383,8 @@ impl TlsSettings {
     fn trust_store(&self) -> Result<Option<Vec<CertificateDer<'static>>>, TlsError> {
         if let Some(text) = &self.truststore_certificates {
             self.refuse_location(TRUSTSTORE_CERTIFICATES, &self.truststore_location, &self.truststore_type)?;
-            let found = pem::certificates(text);
+            let found =
+                pem::certificates(&newest(TRUSTSTORE_CERTIFICATES, text, self.pem_files.trusted.as_deref())?);
             return found.map(Some).map_err(|problem| TlsError::store(TRUSTSTORE_CERTIFICATES, problem));
         }
         let Some(path) = &self.truststore_location else {
@@ -389,6 +478,12 @@ fn open_store(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) 
 
 fn read(key: &'static str, path: &str) -> Result<Vec<u8>, TlsError> {
     fs::read(path).map_err(|error| TlsError::Unreadable { key, path: path.to_owned(), error })
+}
+
+/// A value, or what its file has now.
+fn newest(key: &'static str, value: &str, file: Option<&str>) -> Result<String, TlsError> {
+    let Some(file) = file else { return Ok(value.to_owned()) };
+    Ok(String::from_utf8_lossy(&read(key, file)?).into_owned())
 }
 
 fn refused(error: rustls::Error) -> TlsError {

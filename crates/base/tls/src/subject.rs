@@ -39,7 +39,7 @@ pub(crate) fn host_in_common_name(certificate: &CertificateDer<'_>) -> Option<St
     common_name.as_str().ok().map(str::to_owned)
 }
 
-fn name(name: &X509Name<'_>) -> String {
+pub(crate) fn name(name: &X509Name<'_>) -> String {
     let parts: Vec<_> =
         name.iter_rdn().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+")).collect();
     parts.into_iter().rev().collect::<Vec<_>>().join(",")

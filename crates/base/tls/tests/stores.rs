@@ -1,6 +1,8 @@
 //! Key stores created by `keytool` and `openssl`, and TLS handshakes with them.
 
 mod handshake;
+#[cfg(test)]
+mod renewal;
 
 use handshake::{shake_hands, shake_hands_as};
 use ottla_tls::{ClientAuth, TlsSettings, distinguished_name};

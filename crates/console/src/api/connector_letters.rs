@@ -28,7 +28,7 @@ pub(super) async fn count(context: &Context, connectors: &Value) -> BTreeMap<Str
     let Ok(view) = context.access.view().await else { return BTreeMap::new() };
     let mut partitions = Vec::new();
     for topic in view.topics.iter().filter(|topic| names.contains(topic.name.as_str())) {
-        let led = (0..topic.partitions as i32).filter(|index| !topic.leaderless.contains(index));
+        let led = topic.led_partitions();
         partitions.extend(led.map(|index| TopicPartition::new(topic.name.as_str(), index)));
     }
     let admin = &context.access.admin;

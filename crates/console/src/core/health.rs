@@ -4,8 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::{ClusterDescription, QuorumDescription, QuorumReplica};
 
-use super::concern::{Concern, count, names};
+use super::concern::{Concern, names};
+use super::incidents::Incidents;
+use super::partition_health::DegradedPartition;
 use super::tiers::Tiers;
+
+/// What brings back a metadata quorum.
+pub const QUORUM_REMEDY: &str = "Start the controllers until a majority runs. If most are gone for good, stop a surviving node, and see what \
+                                 it has left: ottla recover --config FILE";
 
 /// Percent of free disk space below which there is a warning.
 const FREE_PERCENT_MIN: i64 = 10;
@@ -28,6 +34,7 @@ pub(crate) struct ClusterView {
     pub(crate) topics: Vec<TopicSummary>,
     pub(crate) disks: Vec<DiskSummary>,
     pub(crate) tiers: Tiers,
+    pub(crate) incidents: Incidents,
     /// Errors of requests, such as missing rights.
     pub(crate) failures: Vec<String>,
 }
@@ -40,10 +47,12 @@ pub(crate) struct TopicSummary {
     pub(crate) partitions: usize,
     /// The replication factor.
     pub(crate) replicas: usize,
-    /// Partitions without a leader.
-    pub(crate) leaderless: Vec<i32>,
+    /// Partitions without a leader, in order.
+    pub(crate) leaderless: Vec<DegradedPartition>,
     /// Under-replicated partitions.
-    pub(crate) under_replicated: Vec<i32>,
+    pub(crate) under_replicated: Vec<DegradedPartition>,
+    /// Its `min.insync.replicas`; 0 if that is unknown.
+    pub(crate) min_in_sync: usize,
     /// How many of its replicas each broker has.
     pub(crate) replicas_by_broker: BTreeMap<i32, usize>,
     /// Brokers with offline replicas.
@@ -79,68 +88,48 @@ impl ClusterView {
             let remedy = "See its log, and check that clients can reach its advertised address.";
             Concern::urgent(format!("Broker {broker} does not answer."), remedy)
         }));
-        found.extend(self.leaderless());
-        found.extend(self.under_replicated());
-        found.extend(self.disks.iter().filter_map(DiskSummary::concern));
+        found.extend(self.partition_concerns());
+        found.extend(self.disks.iter().filter_map(|disk| disk.concern(self)));
         found.extend(self.tiers.failures(None).map(|failure| failure.concern(now_ms)));
         found.extend(self.controllers(now_ms, &down));
+        found.extend(self.incidents.concerns(now_ms));
         found.extend(self.empty_brokers());
         found.extend_from_slice(of_groups);
         found.sort_by_key(|concern| !concern.is_urgent);
         found
     }
 
-    fn leaderless(&self) -> Option<Concern> {
-        let (count, list) = self.partitions(|topic| &topic.leaderless, ["has", "have"])?;
-        let text = format!("{count} no leader and can neither be read nor written: {list}");
-        Some(Concern::urgent(text, self.start_missing()))
+    pub(super) fn is_up(&self, id: i32) -> bool {
+        self.cluster.nodes.iter().any(|node| node.id == id && !node.is_fenced)
     }
 
-    fn under_replicated(&self) -> Option<Concern> {
-        let (count, list) = self.partitions(|topic| &topic.under_replicated, ["is", "are"])?;
-        Some(Concern::mild(format!("{count} under-replicated: {list}"), self.start_missing()))
-    }
-
-    /// The number of some partitions with a verb, and their names. Internal ones are counted apart, since the overview's total leaves them out.
-    fn partitions(
-        &self,
-        of: fn(&TopicSummary) -> &Vec<i32>,
-        [one, many]: [&str; 2],
-    ) -> Option<(String, String)> {
-        let named = |is_internal: bool| -> Vec<String> {
-            let topics = self.topics.iter().filter(|topic| topic.is_internal == is_internal);
-            topics.flat_map(|topic| of(topic).iter().map(|index| format!("{}-{index}", topic.name))).collect()
+    /// The ways to free a disk of a node, those that lose nothing first.
+    fn space_remedy(&self, node: i32) -> String {
+        let tiered = self
+            .topics
+            .iter()
+            .filter(|topic| topic.remote_bytes.is_some() && topic.replicas_by_broker.contains_key(&node));
+        let first = match tiered.max_by_key(|topic| topic.bytes) {
+            None => String::new(),
+            Some(topic) if self.tiers.failures(Some(&topic.name)).next().is_some() => {
+                "Repair tiered storage first: segments stay on the disk until they are copied, whatever local.retention.bytes says. ".to_owned()
+            }
+            Some(topic) => format!(
+                "Keep less of a tiered topic on the disk; its records stay in the store: ottla configs --alter --topic {} --add-config \
+                 local.retention.bytes={}. ",
+                topic.name,
+                topic.sizes.iter().max().map_or(0, |bytes| bytes / 2)
+            ),
         };
-        let (own, internal) = (named(false), named(true));
-        let counts = [(own.len(), "partition"), (internal.len(), "internal partition")];
-        let counts = counts.iter().filter(|(number, _)| *number > 0);
-        let counts: Vec<String> =
-            counts.map(|(number, noun)| count(*number, noun, &format!("{noun}s"))).collect();
-        let all = [own, internal].concat();
-        let verb = if all.len() == 1 { one } else { many };
-        (!all.is_empty()).then(|| (format!("{} {verb}", counts.join(" and ")), names(&all)))
-    }
-
-    fn start_missing(&self) -> String {
-        let mut missing: Vec<i32> =
-            self.topics.iter().flat_map(|topic| topic.missing_brokers.iter().copied()).collect();
-        missing.sort_unstable();
-        missing.dedup();
-        if let Some(gone) = missing.iter().find(|id| self.cluster.nodes.iter().all(|node| node.id != **id)) {
-            return format!(
-                "Broker {gone} is not in the cluster. Start it, or, if it is gone for good, move its replicas: ottla drain {gone}"
-            );
-        }
-        match missing.len() {
-            0 => "The replicas are catching up. If they do not, see the logs of the brokers.".to_owned(),
-            1 => format!("Start broker {}.", missing[0]),
-            _ => format!("Start the brokers {}.", names(&missing)),
-        }
+        format!(
+            "{first}Enlarge the volume, or remove other files from it. Or move partitions to brokers with room, after adding one with ottla \
+             join if none has any: ottla balance. The last resort loses older records, also in tiered storage: ottla configs --alter \
+             --topic TOPIC --add-config retention.ms=MS"
+        )
     }
 
     /// Brokers that are fenced or gone, and controllers that have stopped fetching.
     fn down_nodes(&self, now_ms: i64) -> Vec<i32> {
-        let is_up = |id: &i32| self.cluster.nodes.iter().any(|node| node.id == *id && !node.is_fenced);
         let mut nodes: BTreeSet<i32> = self.cluster.nodes.iter().map(|node| node.id).collect();
         nodes.extend(self.topics.iter().flat_map(|topic| &topic.missing_brokers));
         if let Ok(Some(quorum)) = &self.quorum {
@@ -150,7 +139,7 @@ impl ClusterView {
             });
             nodes.extend(silent.map(|voter| voter.id));
         }
-        nodes.into_iter().filter(|id| !is_up(id)).collect()
+        nodes.into_iter().filter(|id| !self.is_up(*id)).collect()
     }
 
     fn down(&self, nodes: &[i32]) -> Option<Concern> {
@@ -170,7 +159,7 @@ impl ClusterView {
             Ok(Some(quorum)) => quorum,
             Ok(None) => return Vec::new(),
             Err(error) => {
-                let remedy = "Topics, configurations and ACLs cannot be changed until a majority of the controllers runs.";
+                let remedy = format!("Nothing can be changed, and no leaders are elected. {QUORUM_REMEDY}");
                 return vec![Concern::urgent(format!("The controllers do not answer: {error}"), remedy)];
             }
         };
@@ -211,14 +200,22 @@ impl ClusterView {
         let replicas: usize = self.topics.iter().flat_map(|topic| topic.replicas_by_broker.values()).sum();
         let is_empty = |id: &i32| self.topics.iter().all(|topic| !topic.replicas_by_broker.contains_key(id));
         let empty: Vec<i32> = running().filter(is_empty).collect();
-        let remedy = "ottla balance spreads the partitions over all brokers. A drained broker leaves with: ottla drain ID --unregister";
+        let remedy = "Spread the partitions over all brokers: ottla balance. A drained broker leaves with: ottla drain ID --unregister";
         (!empty.is_empty() && replicas >= 2 * running().count())
             .then(|| Concern::mild(format!("Brokers without partitions: {}", names(&empty)), remedy))
     }
 }
 
+impl TopicSummary {
+    /// The partitions that have a leader.
+    pub(crate) fn led_partitions(&self) -> impl Iterator<Item = i32> {
+        (0..self.partitions as i32)
+            .filter(|index| self.leaderless.binary_search_by_key(index, |partition| partition.index).is_err())
+    }
+}
+
 impl DiskSummary {
-    fn concern(&self) -> Option<Concern> {
+    fn concern(&self, view: &ClusterView) -> Option<Concern> {
         let Self { node, path, .. } = self;
         if !self.is_online {
             let remedy = "Other brokers lead its partitions if they have in-sync replicas. Repair the disk, then restart the node.";
@@ -233,7 +230,7 @@ impl DiskSummary {
             return None;
         }
         let text = format!("The disk of {path} on node {node} is nearly full: {percent} % is free.");
-        let remedy = "Free some space, or lower retention.ms or retention.bytes of topics. Producers fail when the disk is full.";
+        let remedy = view.space_remedy(*node);
         Some(if percent < FREE_PERCENT_URGENT {
             Concern::urgent(text, remedy)
         } else {
@@ -291,6 +288,7 @@ mod tests {
             }],
             disks: Vec::new(),
             tiers: Tiers::default(),
+            incidents: Incidents::default(),
             failures: Vec::new(),
         }
     }
@@ -307,7 +305,7 @@ mod tests {
     #[test]
     fn warnings_about_groups_follow_those_about_the_cluster() {
         let mut view = view();
-        view.topics[0].under_replicated = vec![0];
+        view.topics[0].under_replicated = vec![degraded(0, &[2])];
         let groups = [Concern::urgent("Group a is stuck.", ""), Concern::mild("Group b has no members.", "")];
         let found: Vec<String> =
             view.concerns(NOW, &groups).into_iter().map(|concern| concern.text).collect();
@@ -316,27 +314,89 @@ mod tests {
         assert_eq!(found, expected);
     }
 
+    fn degraded(index: i32, absent: &[i32]) -> DegradedPartition {
+        DegradedPartition { index, in_sync: 1, absent: absent.to_vec() }
+    }
+
     #[test]
     fn partitions_without_a_leader_come_first() {
         let mut view = view();
-        view.topics[0].under_replicated = vec![0, 1];
-        view.topics[0].leaderless = vec![2];
-        view.topics[0].missing_brokers = vec![2, 2];
-        assert_eq!(
-            texts(&view),
-            [
-                "1 partition has no leader and can neither be read nor written: orders-2 Start broker 2.",
-                "2 partitions are under-replicated: orders-0, orders-1 Start broker 2."
-            ]
-        );
+        view.cluster.nodes[1].is_fenced = true;
+        view.topics[0].under_replicated = vec![degraded(0, &[2]), degraded(1, &[2])];
+        view.topics[0].leaderless = vec![degraded(2, &[1, 2])];
+        let texts = texts(&view);
+        assert!(texts[1].starts_with(
+            "1 partition has no leader and can neither be read nor written: orders-2 Start broker 2."
+        ));
+        assert_eq!(texts[2], "2 partitions are under-replicated: orders-0, orders-1 Start broker 2.");
+    }
+
+    #[test]
+    fn broker_with_a_new_disk_is_not_told_to_start() {
+        let mut view = view();
+        view.topics[0].leaderless = vec![degraded(0, &[1, 2])];
+        view.topics[0].missing_brokers = vec![2];
+        let text = texts(&view).concat();
+        assert!(!text.contains("Start") && text.ends_with("unclean --all-topic-partitions"), "{text}");
+    }
+
+    #[test]
+    fn election_spares_partitions_whose_broker_or_disk_can_return() {
+        let (mut down, mut failed) = (view(), view());
+        down.cluster.nodes[1].is_fenced = true;
+        failed.disks.push(DiskSummary {
+            node: 2,
+            path: "/data".to_owned(),
+            is_online: false,
+            bytes: 0,
+            volume: None,
+        });
+        for mut view in [down, failed] {
+            view.topics[0].leaderless = vec![degraded(0, &[1]), degraded(1, &[1, 2])];
+            let text = texts(&view).concat();
+            let commands = ["--topic orders --partition 0", "--partition 1", "--all-topic-partitions"];
+            assert_eq!(commands.map(|command| text.contains(command)), [true, false, false], "{text}");
+        }
+    }
+
+    #[test]
+    fn partition_below_min_isr_is_urgent() {
+        let mut view = view();
+        view.topics[0].under_replicated = vec![degraded(0, &[2])];
+        for (min_in_sync, is_refusing) in [(1, false), (2, true)] {
+            view.topics[0].min_in_sync = min_in_sync;
+            let first = view.concerns(NOW, &[]).remove(0);
+            assert_eq!([first.is_urgent, first.text.contains("acks=all")], [is_refusing; 2]);
+        }
+    }
+
+    #[test]
+    fn internal_topic_with_one_replica_is_named_unless_the_broker_is_alone() {
+        let mut view = view();
+        (view.topics[0].name, view.topics[0].replicas) = ("__consumer_offsets".to_owned(), 1);
+        assert!(texts(&view)[0].contains("__consumer_offsets Add replicas: ottla balance."));
+        view.cluster.nodes.pop();
+        assert_eq!(texts(&view), [""; 0]);
+    }
+
+    #[test]
+    fn full_disk_gets_the_local_limit_first_and_retention_last() {
+        let mut view = view();
+        view.topics[0].replicas_by_broker = BTreeMap::from([(1, 3)]);
+        assert!(!view.space_remedy(1).contains("local.retention"));
+        (view.topics[0].remote_bytes, view.topics[0].sizes) = (Some(0), vec![10, 800]);
+        let remedy = view.space_remedy(1);
+        let steps =
+            ["orders --add-config local.retention.bytes=400", "ottla balance", "loses", "retention.ms"];
+        assert!(steps.map(|step| remedy.find(step).unwrap()).is_sorted(), "{remedy}");
     }
 
     #[test]
     fn replicas_of_an_unregistered_broker_are_to_be_moved() {
         let mut view = view();
-        view.topics[0].under_replicated = vec![0];
+        view.topics[0].under_replicated = vec![degraded(0, &[4])];
         view.topics[0].missing_brokers = vec![4];
-        assert!(texts(&view)[1].ends_with("move its replicas: ottla drain 4"), "{:?}", texts(&view));
+        assert!(texts(&view)[1].ends_with("move its replicas: `ottla drain 4`."), "{:?}", texts(&view));
     }
 
     #[test]
@@ -345,7 +405,7 @@ mod tests {
         view.topics[0].replicas_by_broker = BTreeMap::from([(1, 3)]);
         assert_eq!(texts(&view), [""; 0]);
         view.topics[0].replicas_by_broker = BTreeMap::from([(1, 4)]);
-        assert!(texts(&view)[0].starts_with("Brokers without partitions: 2 ottla balance"));
+        assert!(texts(&view)[0].starts_with("Brokers without partitions: 2 Spread"));
     }
 
     #[test]
@@ -369,14 +429,14 @@ mod tests {
             bytes: 0,
             volume: Some((1000, free)),
         };
-        assert_eq!(disk(100).concern(), None);
-        assert!(disk(99).concern().is_some_and(|concern| !concern.is_urgent));
+        assert_eq!(disk(100).concern(&view()), None);
+        assert!(disk(99).concern(&view()).is_some_and(|concern| !concern.is_urgent));
         assert!(
             disk(29)
-                .concern()
+                .concern(&view())
                 .is_some_and(|concern| concern.is_urgent && concern.text.contains("2 % is free"))
         );
-        assert_eq!(DiskSummary { volume: None, ..disk(0) }.concern(), None);
+        assert_eq!(DiskSummary { volume: None, ..disk(0) }.concern(&view()), None);
     }
 
     #[test]
@@ -388,6 +448,7 @@ mod tests {
         assert!(texts(&view)[0].starts_with("Controllers that lag behind the metadata quorum: 2 "));
         view.quorum = Err("no leader".to_owned());
         assert!(view.concerns(NOW, &[])[0].is_urgent);
+        assert!(texts(&view)[0].ends_with("ottla recover --config FILE"));
     }
 
     #[test]
@@ -397,7 +458,7 @@ mod tests {
         if let Ok(Some(quorum)) = &mut view.quorum {
             quorum.voters[1].last_caught_up = None;
         }
-        view.topics[0].under_replicated = vec![0];
+        view.topics[0].under_replicated = vec![degraded(0, &[2])];
         let offsets = TopicSummary {
             name: "__consumer_offsets".to_owned(),
             is_internal: true,

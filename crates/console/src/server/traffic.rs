@@ -28,7 +28,7 @@ pub(super) async fn measure(access: &ClusterAccess) {
     let mut asked = BTreeMap::new();
     for topic in &view.topics {
         let name = KafkaString::from(topic.name.as_str());
-        let indexes = (0..topic.partitions as i32).filter(|index| !topic.leaderless.contains(index));
+        let indexes = topic.led_partitions();
         asked.extend(
             indexes.map(|partition| (TopicPartition { topic: name.clone(), partition }, OffsetSpec::Latest)),
         );

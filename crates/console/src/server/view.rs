@@ -3,12 +3,16 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use ottla_client::admin::{ClusterDescription, DescribeClusterOptions};
+use ottla_client::admin::{
+    ClusterDescription, ConfigResource, ConfigResourceType, DescribeClusterOptions, DescribeConfigsOptions,
+};
 use ottla_client::{Admin, CallOptions, ClientError, Target};
 use ottla_wire::api::metadata::{MetadataRequest, MetadataResponseTopic};
 use ottla_wire::{ErrorCode, KafkaString, Versions};
 
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
+use crate::core::incidents::Incidents;
+use crate::core::partition_health::DegradedPartition;
 use crate::core::tiers::Tiers;
 
 /// The topics that Connect and SQL create for themselves.
@@ -56,7 +60,11 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
         .collect();
     let mut disks = Vec::new();
     let mut sizes: HashMap<KafkaString, TopicSizes> = HashMap::new();
-    let (tiers, log_dirs) = Tiers::with_log_dirs(admin, &brokers).await;
+    let mut incidents = Incidents::default();
+    let ((tiers, log_dirs), ()) = tokio::join!(
+        Tiers::with_incidents(admin, &brokers, &mut incidents),
+        Box::pin(add_min_in_sync(admin, &mut topics))
+    );
     for (node, directories) in log_dirs {
         let directories = match directories {
             Ok(directories) => directories,
@@ -93,7 +101,28 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
         }
         quorum => quorum.map(Some).map_err(|error| error.to_string()),
     };
-    Ok(ClusterView { cluster, silent, quorum, topics, disks, tiers, failures })
+    Ok(ClusterView { cluster, silent, quorum, topics, disks, tiers, incidents, failures })
+}
+
+/// Asks only about under-replicated topics. Without the right to, they are still named as under-replicated.
+async fn add_min_in_sync(admin: &Admin, topics: &mut [TopicSummary]) {
+    const KEY: &str = "min.insync.replicas";
+    let topics: Vec<_> = topics.iter_mut().filter(|topic| !topic.under_replicated.is_empty()).collect();
+    if topics.is_empty() {
+        return;
+    }
+    let resources: Vec<_> = topics
+        .iter()
+        .map(|topic| ConfigResource::new(ConfigResourceType::Topic, topic.name.as_str()))
+        .collect();
+    let options =
+        DescribeConfigsOptions { keys: Some(vec![KEY.into()]), ..DescribeConfigsOptions::default() };
+    let mut described = admin.describe_configs(&resources, &options).await;
+    for (topic, resource) in topics.into_iter().zip(&resources) {
+        let entries = described.remove(resource).and_then(Result::ok).unwrap_or_default();
+        let entry = entries.iter().find(|entry| entry.name.as_str() == KEY);
+        topic.min_in_sync = entry.and_then(|entry| entry.value.as_deref()?.parse().ok()).unwrap_or(0);
+    }
 }
 
 /// Bytes of a topic's replicas.
@@ -147,18 +176,23 @@ fn summary(topic: &MetadataResponseTopic) -> Option<TopicSummary> {
         ..TopicSummary::default()
     };
     for partition in &topic.partitions {
+        let degraded = |in_sync: &[i32]| DegradedPartition {
+            index: partition.partition_index,
+            in_sync: in_sync.len(),
+            absent: partition.replica_nodes.iter().copied().filter(|id| !in_sync.contains(id)).collect(),
+        };
         if partition.leader_id < 0 {
-            summary.leaderless.push(partition.partition_index);
+            summary.leaderless.push(degraded(&[]));
         } else if partition.isr_nodes.len() < partition.replica_nodes.len() {
-            summary.under_replicated.push(partition.partition_index);
+            summary.under_replicated.push(degraded(&partition.isr_nodes));
         }
         for broker in &partition.replica_nodes {
             *summary.replicas_by_broker.entry(*broker).or_default() += 1;
         }
         summary.missing_brokers.extend_from_slice(&partition.offline_replicas);
     }
-    summary.leaderless.sort_unstable();
-    summary.under_replicated.sort_unstable();
+    summary.leaderless.sort_by_key(|partition| partition.index);
+    summary.under_replicated.sort_by_key(|partition| partition.index);
     summary.missing_brokers.sort_unstable();
     summary.missing_brokers.dedup();
     Some(summary)

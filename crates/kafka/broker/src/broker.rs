@@ -26,7 +26,7 @@ use crate::metrics::{IdleShare, RequestMetrics, ServiceMetrics};
 use crate::mirror::Mirrors;
 use crate::partitions::Partitions;
 use crate::quotas::Quotas;
-use crate::security::AccessControl;
+use crate::security::{AccessControl, Certificates};
 use crate::share::SharePartitionManager;
 use crate::telemetry::Telemetry;
 
@@ -68,6 +68,8 @@ pub struct Broker {
     pub telemetry: Telemetry,
     /// Metrics of connectors and other services that run in the process.
     pub services: ServiceMetrics,
+    /// The certificates at all ports.
+    pub certificates: Certificates,
     /// The schemas for the contracts of topics.
     pub contracts: Contracts,
     /// Mirrors of other clusters.

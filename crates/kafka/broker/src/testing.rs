@@ -161,6 +161,7 @@ impl Rig {
             gates: Gates::new(&config, &node_clock),
             telemetry: Telemetry::new(&config),
             services: ServiceMetrics::default(),
+            certificates: Default::default(),
             contracts: Default::default(),
             mirrors: Mirrors::default(),
             quotas: Arc::new(Quotas::new(&config, &node_clock)),

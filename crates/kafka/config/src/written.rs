@@ -58,6 +58,8 @@ impl fmt::Debug for WrittenValue {
 pub struct Written {
     values: BTreeMap<String, WrittenValue>,
     misread: Vec<String>,
+    /// The keys whose value is the content of a file, with that file.
+    files: BTreeMap<String, String>,
 }
 
 /// A malformed properties file.
@@ -109,11 +111,25 @@ impl Written {
 
     /// Sets a value and replaces the previous one.
     pub fn set(&mut self, key: impl Into<String>, text: impl Into<String>, origin: Origin) {
-        self.values.insert(key.into(), WrittenValue { text: text.into(), origin });
+        let key = key.into();
+        self.files.remove(&key);
+        self.values.insert(key, WrittenValue { text: text.into(), origin });
+    }
+
+    /// Notes that the present value of a key is the content of a file.
+    pub fn set_file(&mut self, key: String, file: String) {
+        self.files.insert(key, file);
+    }
+
+    /// The file whose content is the value of a key. A value of the key behind the prefix comes first.
+    pub fn file_of(&self, prefix: &str, key: &str) -> Option<&str> {
+        let own = format!("{prefix}{key}");
+        self.files.get(if self.contains(&own) { own.as_str() } else { key }).map(String::as_str)
     }
 
     /// Removes a value.
     pub fn remove(&mut self, key: &str) -> Option<WrittenValue> {
+        self.files.remove(key);
         self.values.remove(key)
     }
 

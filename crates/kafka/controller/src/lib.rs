@@ -11,6 +11,7 @@ mod controller;
 pub mod features;
 pub mod health;
 pub mod image;
+pub mod incidents;
 pub mod log_ends;
 mod outcome;
 

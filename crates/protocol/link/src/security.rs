@@ -328,6 +328,12 @@ fn explain(error: &std::io::Error) -> String {
         Some(Error::AlertReceived(AlertDescription::CertificateRequired)) => {
             "the node wants a certificate: set ssl.keystore.location".to_owned()
         }
+        Some(Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. })) => {
+            "the node's certificate has expired: replace its key store, or check this machine's clock".to_owned()
+        }
+        Some(Error::AlertReceived(AlertDescription::CertificateExpired)) => {
+            "this client's certificate has expired: replace its key store".to_owned()
+        }
         Some(error) => error.to_string(),
         None if error.kind() == std::io::ErrorKind::UnexpectedEof => {
             "the node closed the connection: its port may speak no TLS".to_owned()

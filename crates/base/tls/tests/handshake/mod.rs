@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::sync::Arc;
 
 use ottla_tls::rustls::pki_types::ServerName;
-use ottla_tls::rustls::{ClientConfig, ClientConnection, ServerConnection};
+use ottla_tls::rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 use ottla_tls::{ClientAuth, TlsSettings};
 
 /// Runs a handshake until it succeeds or one side fails.
@@ -24,8 +24,16 @@ pub(crate) fn shake_hands_as(
     client: Arc<ClientConfig>,
     host: &str,
 ) -> Result<(), String> {
-    let mut server =
-        ServerConnection::new(server.server(auth).map_err(|error| error.to_string())?).expect("in memory");
+    connect(server.server(auth).map_err(|error| error.to_string())?, client, host)
+}
+
+/// The same for a server with these settings of rustls.
+pub(crate) fn connect(
+    server: Arc<ServerConfig>,
+    client: Arc<ClientConfig>,
+    host: &str,
+) -> Result<(), String> {
+    let mut server = ServerConnection::new(server).expect("in memory");
     let name = ServerName::try_from(host.to_owned()).expect("in memory");
     let mut client = ClientConnection::new(client, name).expect("in memory");
     client.writer().write_all(b"hello").expect("in memory");

@@ -12,7 +12,7 @@ use ottla_cli_frame::{
 use ottla_cli_kafka::consumer_groups::consumer_groups;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, TopicPartition};
-use ottla_console::{ClusterObserver, ClusterSummary};
+use ottla_console::{ClusterObserver, ClusterSummary, QUORUM_REMEDY};
 use ottla_wire::KafkaString;
 
 use super::lag::{GROUP_COLUMNS, group_cells, lags_of};
@@ -54,11 +54,21 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let wrong =
         || Stop::Usage(format!("--interval {text} is no length of time: 500ms, 2s or 1m would be right."));
     let interval = parse_duration(text).filter(|interval| !interval.is_zero()).ok_or_else(wrong)?;
-    let (admin, limit) = arguments.reporting_admin().await?;
+    let (admin, limit) = arguments.reporting_admin().await.map_err(with_quorum_remedy)?;
     let mut signals = StopSignals::listen()?;
     tokio::select! {
         ended = watch(&admin, limit, interval, console) => ended,
         _ = signals.next() => Ok(()),
+    }
+}
+
+/// Without a quorum, a restarted broker does not open its port. A message about TLS or a login comes from one that has.
+fn with_quorum_remedy(stop: Stop) -> Stop {
+    match stop {
+        Stop::Message(text) if text.contains("--bootstrap-server") => Stop::Message(format!(
+            "{text}\nA broker that has restarted answers only once it reaches the controllers. {QUORUM_REMEDY}"
+        )),
+        other => other,
     }
 }
 

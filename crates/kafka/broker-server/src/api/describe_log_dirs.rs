@@ -10,6 +10,8 @@ use ottla_broker::partitions::{Directory, Partitions};
 use ottla_broker::remote;
 use ottla_broker::request::RequestContext;
 use ottla_contract::BreachReport;
+use ottla_controller::incidents::IncidentReport;
+use ottla_record::Timestamp;
 use ottla_security::AclOperation;
 use ottla_tiered::report::TierReport;
 use ottla_wire::api::describe_log_dirs::{
@@ -37,6 +39,9 @@ pub(super) async fn handle(
             partitions.topics().by_name(&topic).filter(|_| may_see).map(|topic| topic.state.breaches.all());
         unknown_tagged_fields = BreachReport { topic, breaches: breaches.unwrap_or_default() }.to_fields();
     }
+    if IncidentReport::within(&request.unknown_tagged_fields).is_some() {
+        incidents(broker, context).await.add_to(&mut unknown_tagged_fields);
+    }
     let describe = move || {
         let wanted = request.topics.as_deref().map(wanted);
         let directories = partitions.directories().iter();
@@ -58,6 +63,19 @@ pub(super) async fn handle(
             error_code: ErrorCode::UnknownServerError.number(),
             ..DescribeLogDirsResponse::default()
         },
+    }
+}
+
+async fn incidents(broker: &Broker, context: &RequestContext) -> IncidentReport {
+    let (certificates, now_ms) = (broker.certificates.clone(), broker.clock.now_ms());
+    let certificates =
+        tokio::task::spawn_blocking(move || certificates.problems(now_ms)).await.unwrap_or_default();
+    let access = context.access(broker);
+    let is_visible =
+        |topic: &str| access.as_ref().is_none_or(|access| access.topic(AclOperation::Describe, topic));
+    IncidentReport {
+        certificates,
+        ..IncidentReport::of(&broker.metadata.image(), Timestamp(now_ms), is_visible)
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_broker::gates::Gates;
 use ottla_broker::partitions::{Partition, Partitions};
 use ottla_broker::quotas::Quotas;
-use ottla_broker::security::{AccessControl, ListenerSecurity, NodeLogins};
+use ottla_broker::security::{AccessControl, Certificates, ListenerSecurity, NodeLogins};
 use ottla_config::ServerConfig;
 use ottla_controller::image::{MetadataDelta, MetadataImage};
 use ottla_controller::log_ends::{LogEnd, LogEndReport, ReplicaLogEnd};
@@ -172,6 +172,7 @@ impl MetadataPublisher for QuotasPublisher {
 pub(super) struct CertificatesPublisher {
     listeners: Vec<Arc<ListenerSecurity>>,
     logins: NodeLogins,
+    certificates: Certificates,
     config: Arc<DynamicConfig>,
     /// The configuration that was applied last.
     applied: Arc<ServerConfig>,
@@ -181,10 +182,12 @@ impl CertificatesPublisher {
     pub(super) fn new(
         listeners: Vec<Arc<ListenerSecurity>>,
         logins: NodeLogins,
+        certificates: Certificates,
         config: Arc<DynamicConfig>,
     ) -> Self {
         let applied = config.current();
-        Self { listeners, logins, config, applied }
+        certificates.watch_listeners(&applied, &listeners);
+        Self { listeners, logins, certificates, config, applied }
     }
 }
 
@@ -194,6 +197,7 @@ impl MetadataPublisher for CertificatesPublisher {
         if !Arc::ptr_eq(&self.applied, &config) {
             self.listeners.iter().for_each(|listener| listener.reload(&config));
             self.logins.reload(&config);
+            self.certificates.watch_listeners(&config, &self.listeners);
             self.applied = config;
         }
     }

@@ -98,10 +98,12 @@ impl ServingOptions {
                         _ = stop.wait_for(|stop| *stop) => {}
                     }
                 });
+                let certificates = broker.certificates.clone();
                 let (watching, mut stop) = (watch_health(Arc::clone(&broker), prober), stopped.clone());
                 tasks.spawn(async move {
                     tokio::select! {
                         () = watching => {}
+                        () = certificates.check_forever() => {}
                         _ = stop.wait_for(|stop| *stop) => {}
                     }
                 });

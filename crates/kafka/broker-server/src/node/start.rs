@@ -317,6 +317,7 @@ fn broker(
         requests: RequestMetrics::new(),
         telemetry: Telemetry::new(config),
         services: ServiceMetrics::default(),
+        certificates: Default::default(),
         contracts: Default::default(),
         mirrors: Mirrors::default(),
         idle_share: IdleShare::default(),
@@ -340,8 +341,12 @@ fn publishers(
     peers: &Arc<dyn Peers>,
 ) -> Vec<Box<dyn MetadataPublisher>> {
     let config = || Arc::clone(&broker.dynamic_config);
-    let certificates =
-        CertificatesPublisher::new(securities.values().cloned().collect(), logins.clone(), config());
+    let certificates = CertificatesPublisher::new(
+        securities.values().cloned().collect(),
+        logins.clone(),
+        broker.certificates.clone(),
+        config(),
+    );
     vec![
         Box::new(PartitionsPublisher::new(Arc::clone(&broker.partitions), config())),
         // Coordinators come after the partitions, since they load their logs.

@@ -37,6 +37,12 @@ fn exported_metrics_are_those_of_the_table() {
     };
     rig.broker.services.read_from(Box::new(samples));
     rig.broker.shares.dead_letters.count(&"g".into(), Some(1));
+    let stores = ottla_tls::TlsSettings {
+        truststore_type: "PEM".to_owned(),
+        truststore_certificates: Some(include_str!("../../../../base/tls/tests/stores/ca.pem").to_owned()),
+        ..Default::default()
+    };
+    rig.broker.certificates.watch("SSL", stores.watch().unwrap());
     crate::tests::mirrors::follow(&rig);
     let tiered = crate::tests::tiered::after_a_remote_read();
     let text = text(&rig.broker, Format::Text) + &text(&tiered.broker, Format::Text);

@@ -1,5 +1,8 @@
 //! Collects all metrics of a node when they are read.
 
+use ottla_controller::incidents::IncidentReport;
+use ottla_record::Timestamp;
+
 use super::exposition::{Exposition, Format, Labels};
 use super::table::node;
 use super::{clients, controller, mirrors, partitions, remote, shares, sockets};
@@ -12,6 +15,7 @@ pub fn text(broker: &Broker, format: Format) -> String {
     let now = broker.clock.monotonic();
     whole_node(&mut out, broker.idle_share.value(now));
     health(&mut out, broker);
+    incidents(&mut out, broker);
     controller::encode(&mut out, broker);
     broker.requests.encode(&mut out, now);
     sockets::encode(&mut out, &broker.gates, now);
@@ -39,4 +43,23 @@ fn health(out: &mut Exposition, broker: &Broker) {
     let observed = broker.health.observation();
     out.gauges(&node::SILENT_BROKERS, [(Labels::new(), observed.silent.len() as f64)]);
     out.gauges(&node::STALLED_DISK, [(Labels::new(), f64::from(u8::from(observed.has_stalled_disk)))]);
+}
+
+fn incidents(out: &mut Exposition, broker: &Broker) {
+    let now_ms = broker.clock.now_ms();
+    let losses = IncidentReport::of(&broker.metadata.image(), Timestamp(now_ms), |_| true).losses;
+    out.gauges(&node::RECENT_LOSSES, [(Labels::new(), losses.len() as f64)]);
+    let ports = broker.certificates.check();
+    let left = ports.iter().filter_map(|(port, stores)| {
+        Some((
+            vec![("listener", port.clone())],
+            (stores.certificates.first()?.end_ms - now_ms) as f64 / 1000.0,
+        ))
+    });
+    out.gauges(&node::CERTIFICATE_LEFT, left);
+    let due =
+        ports.iter().filter(|(_, stores)| stores.certificates.iter().any(|end| end.warning_ms <= now_ms));
+    out.gauges(&node::CERTIFICATE_DUE, [(Labels::new(), due.count() as f64)]);
+    let refused = ports.iter().filter(|(_, stores)| stores.failure.is_some());
+    out.gauges(&node::CERTIFICATE_REFUSED, [(Labels::new(), refused.count() as f64)]);
 }

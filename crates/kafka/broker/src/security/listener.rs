@@ -4,16 +4,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use ottla_config::{ConfigErrors, Endpoint, SecurityProtocol, ServerConfig, SslConfig};
+use ottla_config::{ConfigErrors, Endpoint, ListenerName, SecurityProtocol, ServerConfig, SslConfig};
 use ottla_quorum::metadata::cache::MetadataCache;
 use ottla_sasl::{JaasError, LoginModule, Mechanism, Secret};
 use ottla_security::{CredentialStore, Principal, PrincipalRules, PrincipalRulesError, SaslOptions};
 use ottla_tls::rustls::pki_types::CertificateDer;
-use ottla_tls::{ClientAuth, TlsError, TlsSettings, distinguished_name, rustls};
+use ottla_tls::{ClientAuth, PemFiles, StoreWatch, TlsError, TlsSettings, distinguished_name, rustls};
 use tracing::warn;
 
 use super::bearer::BearerTokens;
 use super::credentials::ListenerCredentials;
+
+/// The ports of the probes count as a listener of this name.
+pub(super) const PROBES: &str = "PROBES";
+
+type Tls = (Arc<rustls::ServerConfig>, StoreWatch);
 
 /// The security configuration of a listener cannot be applied.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +53,7 @@ impl SecurityError {
 pub struct ListenerSecurity {
     pub(super) endpoint: Endpoint,
     /// None without TLS.
-    tls: Option<ArcSwap<rustls::ServerConfig>>,
+    tls: Option<ArcSwap<Tls>>,
     /// None without SASL.
     pub sasl: Option<Arc<SaslOptions>>,
     /// The credentials that logins are checked against.
@@ -84,7 +89,8 @@ impl ListenerSecurity {
     ) -> Result<Self, SecurityProblem> {
         let keys = config.for_listener(&endpoint.listener)?;
         let protocol = endpoint.security_protocol;
-        let tls = if protocol.uses_tls() { Some(ArcSwap::new(tls(config, endpoint)?)) } else { None };
+        let tls =
+            if protocol.uses_tls() { Some(ArcSwap::from_pointee(tls(config, endpoint)?)) } else { None };
         let token_secret = keys.delegation_token.delegation_token_secret_key.as_ref();
         let mut credentials = ListenerCredentials {
             metadata: Arc::clone(metadata),
@@ -133,15 +139,19 @@ impl ListenerSecurity {
 
     /// The current TLS configuration, if the listener uses TLS.
     pub fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
-        self.tls.as_ref().map(ArcSwap::load_full)
+        self.tls.as_ref().map(|tls| Arc::clone(&tls.load().0))
     }
 
-    /// Reads the key store and trust store again, after a change of their configuration or files. Open connections stay as they
+    pub(super) fn stores(&self) -> Option<StoreWatch> {
+        self.tls.as_ref().map(|tls| tls.load().1.clone())
+    }
+
+    /// Reads the key store and trust store again, after a change of their configuration. Open connections stay as they
     /// are. If the new stores cannot be read, the old ones stay in use.
     pub fn reload(&self, config: &ServerConfig) {
         let Some(current) = &self.tls else { return };
         match tls(config, &self.endpoint) {
-            Ok(tls) => current.store(tls),
+            Ok(tls) => current.store(Arc::new(tls)),
             Err(error) => {
                 warn!(listener = %self.endpoint.listener, %error, "cannot reload certificates: the old ones stay in use");
             }
@@ -166,17 +176,19 @@ impl ListenerSecurity {
     }
 }
 
-fn tls(config: &ServerConfig, endpoint: &Endpoint) -> Result<Arc<rustls::ServerConfig>, SecurityProblem> {
+fn tls(config: &ServerConfig, endpoint: &Endpoint) -> Result<Tls, SecurityProblem> {
     let keys = config.for_listener(&endpoint.listener)?;
-    Ok(tls_settings(&keys.ssl).server(client_auth(config, endpoint, &keys.ssl))?)
+    Ok(tls_settings(config, &endpoint.listener)?.watched_server(client_auth(config, endpoint, &keys.ssl))?)
 }
 
-/// The settings of TLS for the ports of the probes, which count as the listener `PROBES`.
+/// The settings of TLS for the ports of the probes.
 pub fn probes_tls(config: &ServerConfig) -> Result<Arc<rustls::ServerConfig>, SecurityError> {
-    let listener = ottla_config::ListenerName::new("PROBES").expect("the name is not blank");
+    let listener = ListenerName::new(PROBES).expect("the name is not blank");
     let security_protocol = SecurityProtocol::Ssl;
     let endpoint = Endpoint { listener, security_protocol, host: None, port: 0 };
-    tls(config, &endpoint).map_err(|problem| SecurityError::new(&endpoint.listener, problem))
+    tls(config, &endpoint)
+        .map(|(tls, _)| tls)
+        .map_err(|problem| SecurityError::new(&endpoint.listener, problem))
 }
 
 fn unavailable(mechanism: &str) -> SecurityProblem {
@@ -220,9 +232,13 @@ fn client_auth(config: &ServerConfig, endpoint: &Endpoint, keys: &SslConfig) -> 
     }
 }
 
-pub(super) fn tls_settings(keys: &SslConfig) -> TlsSettings {
+pub(super) fn tls_settings(
+    config: &ServerConfig,
+    listener: &ListenerName,
+) -> Result<TlsSettings, ConfigErrors> {
+    let keys = &config.for_listener(listener)?.ssl;
     let secret = |password: &Option<Secret>| password.as_ref().map(|password| password.expose().to_owned());
-    TlsSettings {
+    let settings = TlsSettings {
         keystore_type: keys.ssl_keystore_type.clone(),
         keystore_location: keys.ssl_keystore_location.clone(),
         keystore_password: secret(&keys.ssl_keystore_password),
@@ -236,5 +252,7 @@ pub(super) fn tls_settings(keys: &SslConfig) -> TlsSettings {
         enabled_protocols: keys.ssl_enabled_protocols.clone(),
         cipher_suites: keys.ssl_cipher_suites.clone(),
         endpoint_identification_algorithm: keys.ssl_endpoint_identification_algorithm.clone(),
-    }
+        pem_files: PemFiles::default(),
+    };
+    Ok(settings.with_files(|key| config.file_of(listener, key)))
 }

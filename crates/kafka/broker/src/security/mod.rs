@@ -2,6 +2,7 @@
 
 mod access;
 mod bearer;
+mod certificates;
 mod credentials;
 mod delegation;
 mod jwks;
@@ -11,6 +12,7 @@ mod node_logins;
 mod signing_keys;
 
 pub use access::{AUTHORIZER_CLASS, Access, AccessControl};
+pub use certificates::Certificates;
 pub use delegation::answer_service;
 pub use listener::{ListenerSecurity, SecurityError, probes_tls};
 pub use local_access::LocalAccess;

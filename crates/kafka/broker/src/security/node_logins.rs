@@ -52,9 +52,7 @@ impl NodeLogins {
     /// for a certificate would refuse the old one once it has expired.
     pub fn reload(&self, config: &ServerConfig) {
         let renew = |security: &Security, listener: &ListenerName| {
-            let read = || {
-                Ok::<_, SecurityProblem>(security.renew(tls_settings(&config.for_listener(listener)?.ssl))?)
-            };
+            let read = || Ok::<_, SecurityProblem>(security.renew(tls_settings(config, listener)?)?);
             if let Err(error) = read() {
                 warn!(%listener, %error, "cannot reload certificates for connections to other nodes: the old ones stay in use");
             }
@@ -66,15 +64,14 @@ impl NodeLogins {
     }
 }
 
-fn controller_listener(config: &ServerConfig) -> Option<ListenerName> {
+pub(super) fn controller_listener(config: &ServerConfig) -> Option<ListenerName> {
     ListenerName::new(config.listeners.controller_listener_names.first()?)
 }
 
 fn security(config: &ServerConfig, endpoint: &Endpoint, mechanism: &str) -> Result<Security, SecurityError> {
     let read = || {
-        let keys = config.for_listener(&endpoint.listener)?;
         let protocol = endpoint.security_protocol;
-        let tls = protocol.uses_tls().then(|| tls_settings(&keys.ssl));
+        let tls = protocol.uses_tls().then(|| tls_settings(config, &endpoint.listener)).transpose()?;
         let login = if protocol.uses_sasl() { Some(login(config, endpoint, mechanism)?) } else { None };
         Ok::<_, SecurityProblem>(Security::new(tls, login)?)
     };

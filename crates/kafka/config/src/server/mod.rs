@@ -209,6 +209,11 @@ impl ServerConfig {
         self.written.text(key)
     }
 
+    /// The file whose content is a listener's value of a key.
+    pub fn file_of(&self, listener: &ListenerName, key: &str) -> Option<&str> {
+        self.written.file_of(&listener.config_prefix(), key)
+    }
+
     /// Whether a key is set for this listener.
     pub fn is_set_for_listener(&self, listener: &ListenerName, key: &str) -> bool {
         self.written.contains(&format!("{}{key}", listener.config_prefix()))

@@ -76,6 +76,15 @@ impl ConfigProviders {
         Self { read_secret: Some(read_secret), ..self }
     }
 
+    /// The file whose content a text stands for, if the text is one variable of a `DirectoryConfigProvider`.
+    pub fn file_of(&self, text: &str) -> Option<String> {
+        let variable =
+            text.trim().strip_prefix("${")?.strip_suffix('}').filter(|inner| !inner.contains('}'))?;
+        let (name, place) = variable.split_once(':')?;
+        let (path, key) = place.split_once(':')?;
+        matches!(self.providers.get(name)?, Provider::Directory(_)).then(|| format!("{path}/{key}"))
+    }
+
     /// Replaces the variables in a text. Those of unknown providers are left unchanged, as in Kafka.
     ///
     /// # Errors

@@ -120,12 +120,15 @@ fn quorum(config: &ServerConfig, cluster: &Cluster) -> anyhow::Result<()> {
     }
     // With other voters, a node could elect itself and found a second cluster with the same id.
     let own: BTreeSet<i32> = config.quorum_voters.keys().copied().collect();
+    // `recover quorum` makes static voters dynamic, and leaves the files as they are.
+    let is_former_list =
+        cluster.has_dynamic_voters && own.is_superset(&voters) && own.iter().any(|voter| *voter != id);
     ensure!(
-        own == voters || own.is_empty() && !is_static_controller,
+        own == voters || is_former_list || own.is_empty() && !is_static_controller,
         "controller.quorum.voters names the nodes {own:?}, but the voters of the cluster are {voters:?}"
     );
     ensure!(
-        own.is_empty() || !cluster.has_dynamic_voters || !config.process_roles.controller,
+        own.is_empty() || is_former_list || !cluster.has_dynamic_voters || !config.process_roles.controller,
         "the voters of this cluster are dynamic: replace controller.quorum.voters by controller.quorum.bootstrap.servers"
     );
     ensure!(
@@ -203,5 +206,12 @@ mod tests {
         wishes(&same, &config, "a").unwrap();
         let error = wishes(&Wishes { is_controller: true, ..same }, &config, "a").unwrap_err().to_string();
         assert!(error.starts_with("a exists, and its process.roles differs from --controller"), "{error}");
+    }
+
+    #[test]
+    fn static_file_fits_a_recovered_quorum() {
+        let mut recovered = Cluster { has_dynamic_voters: true, ..cluster(&[]) };
+        recovered.membership.quorum.voters.truncate(1);
+        fits(&config(&cluster(&[]), 2, &[]), &recovered).unwrap();
     }
 }

@@ -55,6 +55,16 @@ impl Cluster {
         Ok(Self { contact, membership, has_dynamic_voters, topics, model })
     }
 
+    /// The partitions, as `TOPIC-N`, whose only replica is on this broker.
+    pub(super) fn only_replicas(&self, broker: i32) -> Vec<String> {
+        let mut names = Vec::new();
+        for topic in &self.topics {
+            let single = topic.partitions.iter().filter(|partition| partition.replicas == [broker]);
+            names.extend(single.map(|partition| format!("{}-{}", topic.name, partition.index)));
+        }
+        names
+    }
+
     /// An id above all that the cluster knows. That of an unregistered broker counts while partitions have replicas on it.
     pub(super) fn free_id(&self) -> i32 {
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);

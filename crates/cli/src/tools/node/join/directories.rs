@@ -1,5 +1,6 @@
 //! The log directories of a joining node.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -82,6 +83,15 @@ impl<'a> Directories<'a> {
         Ok(false)
     }
 
+    /// Those of these partitions that no directory has.
+    pub(super) fn lacking(&self, mut partitions: Vec<String>) -> anyhow::Result<Vec<String>> {
+        for dir in self.found.formatted.keys() {
+            let present: BTreeSet<String> = folders(dir)?.into_iter().collect();
+            partitions.retain(|partition| !present.contains(partition));
+        }
+        Ok(partitions)
+    }
+
     /// Gives the directories of a node without partitions to another id. Their copy of the metadata is the same for all nodes.
     pub(super) fn change_node_id(&self, cluster_id: &str, id: i32) -> anyhow::Result<()> {
         for (dir, properties) in &self.found.formatted {
@@ -141,5 +151,16 @@ mod tests {
         fs::create_dir(old.join("orders-0")).unwrap();
         fs::remove_file(old.join("meta.properties")).unwrap();
         assert!(format(4, &[&old], "shop").unwrap_err().to_string().contains("holds orders-0"));
+    }
+
+    #[test]
+    fn only_partitions_of_the_replaced_disk_are_lacking() {
+        let root = tempfile::tempdir().unwrap();
+        let (old, new) = (root.path().join("old"), root.path().join("new"));
+        let config = config(4, &[&old, &new]);
+        Directories::read(&config).format("shop").unwrap();
+        fs::create_dir(old.join("orders-0")).unwrap();
+        let partitions = vec!["orders-0".to_owned(), "orders-1".to_owned()];
+        assert_eq!(Directories::read(&config).lacking(partitions).unwrap(), ["orders-1"]);
     }
 }

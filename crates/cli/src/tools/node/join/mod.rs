@@ -211,6 +211,13 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
             join.cluster.membership.cluster_id
         )?;
     }
+    for partition in Directories::read(&config).lacking(join.cluster.only_replicas(config.node_id))? {
+        writeln!(
+            console.out(),
+            "{partition} has lost its records from offset 0 on, unless they are in tiered storage: its only replica was on the old disk of node {}.",
+            config.node_id
+        )?;
+    }
     if arguments.has(&NO_START) {
         return Ok(join.write_next_steps(&config, console)?);
     }
@@ -427,6 +434,7 @@ impl Join<'_> {
         if !config.process_roles.broker {
             return Ok(());
         }
+        let single = self.cluster.only_replicas(config.node_id).len();
         match partitions_on(&self.cluster.topics, config.node_id).len() {
             0 if self.cluster.model.balances_itself => {
                 writeln!(
@@ -435,6 +443,11 @@ impl Join<'_> {
                 )
             }
             0 => writeln!(console.out(), "It has no partitions yet: `ottla balance` gives it its share."),
+            count if single > 0 => writeln!(
+                console.out(),
+                "{single} of its {count} partitions have no other replica; `ottla balance --replication-factor N` adds some. \
+                 `ottla top` shows replicas that have not caught up."
+            ),
             count => writeln!(
                 console.out(),
                 "Its replicas, {count} in all, catch up with their leaders; `ottla top` shows those that have not."

@@ -129,7 +129,16 @@ pub(super) fn notes(overview: &Overview) -> Vec<String> {
 
 fn problems(overview: &Overview) -> Vec<String> {
     let mut problems = overview.decisions();
-    if overview.topics.iter().any(|topic| topic.phase != Phase::Following) {
+    let is_restore = overview.name.starts_with("restore-") || overview.name.as_str() == "recover-tiers";
+    if is_restore
+        && !overview.topics.is_empty()
+        && overview.topics.iter().all(|topic| topic.phase != Phase::Following)
+    {
+        problems.push(
+            "a restore has not ended; if it no longer runs, ottla top names the command that continues it"
+                .to_owned(),
+        );
+    } else if overview.topics.iter().any(|topic| topic.phase != Phase::Following) {
         problems.push(format!(
             "a promotion has not ended; if it no longer runs, ottla mirror promote {} finishes it",
             overview.name

@@ -20,7 +20,7 @@ family! { "Cluster":
         minutes: 1,
         severity: Severity::Critical,
         summary: "The cluster {{ $labels.clusterId }} has no active controller: topics cannot change, and partitions get no new leaders.",
-        remedy: "A majority of the controllers must run and reach each other; ottla metadata-quorum describe --status shows more.",
+        remedy: "A majority of the controllers must run and reach each other; ottla metadata-quorum describe --status shows more. If most are gone for good, stop a survivor and run ottla recover --config FILE.",
     });
     ACTIVE_BROKERS = Metric::gauge(
         "kafka_controller_kafkacontroller_activebrokercount", Unit::Number, "Active brokers"
@@ -54,7 +54,7 @@ family! { "Cluster":
         minutes: 1,
         severity: Severity::Critical,
         summary: "{{ $value }} partitions of the cluster {{ $labels.clusterId }} have no leader, and can be neither written nor read.",
-        remedy: "Restart the nodes that have their replicas; ottla topics --describe --unavailable-partitions lists them.",
+        remedy: "Start the brokers that ottla top names. If all run, ottla leader-election --election-type unclean --all-topic-partitions elects the longest logs, and loses the records that these lack.",
     });
     PREFERRED_REPLICA_IMBALANCE = Metric::gauge(
         "kafka_controller_kafkacontroller_preferredreplicaimbalancecount",

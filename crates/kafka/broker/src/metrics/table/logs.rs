@@ -35,7 +35,7 @@ family! { "Logs and disks":
         minutes: 0,
         severity: Severity::Critical,
         summary: "{{ $labels.instance }} refuses producers because {{ $labels.logDirectory }} is full.",
-        remedy: "Free space: lower retention.ms or retention.bytes of large topics, delete topics, or enlarge the volume.",
+        remedy: "For tiered topics, check the store and lower local.retention.bytes. Enlarge the volume, or add a broker and run ottla balance. Only then lower retention.ms: that deletes records, also in the store.",
     });
     OFFLINE_DIRECTORIES = Metric::gauge(
         "kafka_log_logmanager_offlinelogdirectorycount", Unit::Number, "Log directories that have failed"

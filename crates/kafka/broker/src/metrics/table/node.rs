@@ -40,4 +40,45 @@ family! { "Node":
     .advice("The node's log names them.");
     STALLED_DISK = Metric::gauge("ottla_disk_stalled", Unit::Number, "1 while appends in a log directory stall, or the metadata log has no room")
     .advice("Other in-sync replicas lead the node's partitions meanwhile.");
+    RECENT_LOSSES = Metric::gauge("ottla_recent_record_losses", Unit::Number, "Elections of the last 24 hours in which a partition of the cluster may have lost records")
+    .alert(Alert {
+        name: "OttlaRecordsWereLost",
+        expression: "max by (job) (ottla_recent_record_losses)",
+        limit: Limit::Above(0.0),
+        minutes: 0,
+        severity: Severity::Critical,
+        summary: "Partitions have continued with a replica that may lack acknowledged records.",
+        remedy: "ottla top names the partitions and offsets. Produce these records again, or restore them from a backup under another name.",
+    });
+    CERTIFICATE_LEFT = Metric::gauge("ottla_certificate_remaining_seconds", Unit::Seconds, "Time until the first certificate of a port's chain and trust store expires")
+    .by(&["listener"])
+    .alert(Alert {
+        name: "OttlaCertificateHasExpired",
+        expression: "ottla_certificate_remaining_seconds",
+        limit: Limit::Below(0.0),
+        minutes: 0,
+        severity: Severity::Critical,
+        summary: "A certificate of {{ $labels.listener }} on {{ $labels.instance }} has expired: new connections fail.",
+        remedy: "Replace the file that the node's log names. The node reads it without a restart.",
+    });
+    CERTIFICATE_DUE = Metric::gauge("ottla_certificate_expiring_ports", Unit::Number, "Ports with a certificate that has less than 30 days and less than a quarter of its life left")
+    .alert(Alert {
+        name: "OttlaCertificateExpiresSoon",
+        expression: "ottla_certificate_expiring_ports",
+        limit: Limit::Above(0.0),
+        minutes: 5,
+        severity: Severity::Warning,
+        summary: "A certificate of {{ $labels.instance }} expires soon.",
+        remedy: "Replace the file that ottla top and the node's log name. The node reads it without a restart.",
+    });
+    CERTIFICATE_REFUSED = Metric::gauge("ottla_certificate_stale_ports", Unit::Number, "Ports that keep their old certificates, since the changed files cannot be used")
+    .alert(Alert {
+        name: "OttlaCertificateCannotBeRead",
+        expression: "ottla_certificate_stale_ports",
+        limit: Limit::Above(0.0),
+        minutes: 5,
+        severity: Severity::Warning,
+        summary: "{{ $labels.instance }} cannot use its changed key store or trust store, and would not start with it.",
+        remedy: "Correct the file; ottla top and the node's log name the cause.",
+    });
 }

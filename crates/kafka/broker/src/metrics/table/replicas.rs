@@ -43,7 +43,7 @@ family! { "Replicas":
         minutes: 1,
         severity: Severity::Critical,
         summary: "{{ $value }} partitions led by {{ $labels.instance }} refuse producers with acks=all.",
-        remedy: "Restart the nodes that have their other replicas.",
+        remedy: "Start the brokers that ottla top names, or free their disks. Replicas on running brokers catch up by themselves.",
     });
     AT_MIN_ISR = Metric::gauge(
         "kafka_server_replicamanager_atminisrpartitioncount",

@@ -3,6 +3,7 @@ use ottla_wire::api::elect_leaders::ElectLeadersRequest;
 use super::*;
 use crate::controller::survivors::REPORT_WAIT_MS;
 use crate::image::NO_LEADER;
+use crate::incidents::IncidentReport;
 use crate::log_ends::{FEATURE, LogEnd, LogEndReport, ReplicaLogEnd};
 
 const LOST: LogEnd = LogEnd { epoch: -1, offset: 0, is_lost: true };
@@ -158,4 +159,18 @@ fn loss_of_the_only_replica_is_stored() {
             MetadataImage::of_snapshot(cluster.image().provenance, records.iter().map(|one| &one.record));
         assert_eq!(&read.unwrap(), cluster.image());
     }
+}
+
+#[test]
+fn loss_is_reported_for_a_day_to_users_who_see_the_topic() {
+    let mut cluster = Cluster::reporting("", 1, &[1]);
+    cluster.register_after_crash(1);
+    cluster.report(1, LOST);
+    let time = cluster.image().losses().next().unwrap().time;
+    let reported = |hours: i64, visible: &str| {
+        let now = Timestamp(time.0 + hours * 3_600_000);
+        let report = IncidentReport::of(cluster.image(), now, |topic| topic == visible);
+        report.losses.first().map(|loss| (loss.partition, loss.from))
+    };
+    assert_eq!([reported(23, "t"), reported(24, "t"), reported(0, "other")], [Some((0, 0)), None, None]);
 }

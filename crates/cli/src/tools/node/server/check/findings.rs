@@ -1,4 +1,4 @@
-//! What the check has found, in three groups.
+//! What the check has found, in groups.
 
 use std::io::{self, Write};
 
@@ -7,6 +7,7 @@ use std::io::{self, Write};
 pub(super) struct Findings {
     notes: Vec<String>,
     stops: Vec<String>,
+    connection_stops: Vec<String>,
     differences: Vec<String>,
 }
 
@@ -19,6 +20,16 @@ impl Findings {
     /// Adds a reason for which the node would not start.
     pub(super) fn stop(&mut self, line: String) {
         add(&mut self.stops, line);
+    }
+
+    /// Adds a reason for which clients or other nodes could not connect.
+    pub(super) fn stop_connections(&mut self, line: String) {
+        add(&mut self.connection_stops, line);
+    }
+
+    /// Whether the node would start and take connections.
+    pub(super) fn is_fit(&self) -> bool {
+        self.stops().is_empty() && self.connection_stops.is_empty()
     }
 
     /// Adds something that will be different from Apache Kafka.
@@ -40,10 +51,14 @@ impl Findings {
     /// Prints the groups that have lines, or that there are none.
     pub(super) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         self.notes.iter().try_for_each(|note| writeln!(out, "{note}"))?;
-        if !self.notes.is_empty() && !self.stops.is_empty() {
+        if !self.notes.is_empty() && !self.is_fit() {
             writeln!(out)?;
         }
+        if !self.connection_stops.is_empty() {
+            write_group(out, "stops connections", &self.connection_stops)?;
+        }
         match (self.stops.is_empty(), self.differences.is_empty()) {
+            (true, _) if !self.is_fit() => {}
             (true, true) => writeln!(out, "Nothing stops the node, and nothing will be different.")?,
             (true, false) => writeln!(out, "Nothing stops the node.")?,
             (false, _) => write_group(out, "stops the node", &self.stops)?,

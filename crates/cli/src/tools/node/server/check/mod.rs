@@ -4,6 +4,7 @@
 //! It changes nothing, and Apache Kafka's node may still run. Each file looks at one thing; [`StartCheck`] runs the steps
 //! that a start begins with.
 
+mod certificates;
 mod directories;
 mod environment;
 mod file;
@@ -27,7 +28,7 @@ use self::environment::Environment;
 use self::findings::Findings;
 use self::running::RunningNode;
 
-/// Checks the node of a configuration file. Ends with status 1 if it would not start.
+/// Checks the node of a configuration file. Ends with status 1 if it would not start, or a certificate has expired.
 pub(super) fn run<'a>(
     file: &str,
     overrides: impl IntoIterator<Item = &'a str>,
@@ -36,7 +37,7 @@ pub(super) fn run<'a>(
     let mut findings = Findings::default();
     check(file, overrides, &|name| console.variable(name), &mut findings);
     findings.write(console.out())?;
-    if findings.stops().is_empty() { Ok(()) } else { Err(Stop::Status(1)) }
+    if findings.is_fit() { Ok(()) } else { Err(Stop::Status(1)) }
 }
 
 fn check<'a>(
@@ -64,6 +65,7 @@ fn check<'a>(
         loggers: Arc::default(),
     });
     check.configuration().iter().for_each(|error| findings.stop(error.to_string()));
+    certificates::check(&config, findings);
     file::compare(&written, &config, findings);
     if directories::check(&config, running.as_ref(), findings) {
         metadata::check(&check, &written, &config, findings);

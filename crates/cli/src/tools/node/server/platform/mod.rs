@@ -126,6 +126,14 @@ const SERVICES: [Service; 8] = [
     },
 ];
 
+/// The names of the services whose ports have TLS.
+pub(super) fn encrypted_services(config: &ServerConfig) -> impl Iterator<Item = &'static str> {
+    SERVICES.into_iter().filter_map(move |service| {
+        let address = (service.address)(&config.keys.platform).as_deref()?;
+        (config.process_roles.broker && address.starts_with(service.schemes[0])).then_some(service.name)
+    })
+}
+
 /// What starts a service, besides a connection.
 enum Need {
     Nothing,
@@ -192,6 +200,9 @@ impl Site<'_> {
         let (peer, metrics) = (Peer { url, tls: context.peer_tls.clone(), cluster }, context.metrics.clone());
         let (server, need) = (service.open)(self, listener, context)?;
         self.peers.push((name, peer));
+        if let Some((broker, stores)) = self.node.monitor().broker().zip(port.stores) {
+            broker.certificates.watch(name, stores);
+        }
         if address.ip().is_loopback() {
             self.local_peers.push(name);
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_config::Written;
 use ottla_security::PrincipalRules;
-use ottla_tls::{ClientAuth, TlsSettings, rustls};
+use ottla_tls::{ClientAuth, StoreWatch, TlsSettings, rustls};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
@@ -23,6 +23,7 @@ pub(super) struct Port<'a> {
     /// `HOST:PORT`.
     pub(super) host: &'a str,
     pub(super) tls: Option<Arc<rustls::ServerConfig>>,
+    pub(super) stores: Option<StoreWatch>,
     /// For calls to this port, and to the same one of other nodes.
     pub(super) peer_tls: Option<Arc<rustls::ClientConfig>>,
     /// `ssl.principal.mapping.rules`, if the port asks for certificates.
@@ -70,9 +71,12 @@ impl<'a> Stores<'a> {
         let Ok(settings) = TlsSettings::from_keys(|key| Ok::<_, Infallible>(value(key).map(str::to_owned)));
         let mapping = value("ssl.principal.mapping.rules").unwrap_or("DEFAULT").parse();
         let mapping = mapping.map_err(|error| format!("ssl.principal.mapping.rules: {error}"))?;
+        let settings = settings.with_files(|key| self.0.file_of(&prefix, key));
+        let (tls, stores) = settings.watched_server(client_auth).map_err(|error| error.to_string())?;
         Ok(Port {
             host,
-            tls: Some(settings.server(client_auth).map_err(|error| error.to_string())?),
+            tls: Some(tls),
+            stores: Some(stores),
             peer_tls: Some(settings.peer_client().map_err(|error| error.to_string())?),
             certificates: (client_auth != ClientAuth::None).then_some(mapping),
             needs_certificate,
