@@ -112,7 +112,7 @@ impl ClusterView {
         let first = match tiered.max_by_key(|topic| topic.bytes) {
             None => String::new(),
             Some(topic) if self.tiers.failures(Some(&topic.name)).next().is_some() => {
-                "Repair tiered storage first: segments stay on the disk until they are copied, whatever local.retention.bytes says. ".to_owned()
+                "First follow the warning about tiered storage: segments stay on the disk until they are copied, whatever local.retention.bytes says. ".to_owned()
             }
             Some(topic) => format!(
                 "Keep less of a tiered topic on the disk; its records stay in the store: ottla configs --alter --topic {} --add-config \
