@@ -253,6 +253,7 @@ impl Planner {
             .with_runtime_env(Arc::clone(&self.shared.environment))
             .with_catalog_list(Arc::new(catalogs))
             .with_analyzer_rule(Arc::new(self.sizes()))
+            .with_relation_planners(vec![Arc::new(self.sizes())])
             .with_optimizer_rules(dialect::optimizer_rules())
             .with_physical_optimizer_rules(physical_rules())
             .with_expr_planners(planners)
@@ -272,9 +273,10 @@ impl Planner {
 
 impl Plan {
     pub(crate) async fn execute(&self) -> Result<SendableRecordBatchStream> {
-        let watched = self.cancellation.watch(self.state.optimize(&self.logical)?)?;
+        let optimized = self.sizes.guard_delimiters(self.state.optimize(&self.logical)?)?;
+        let watched = self.cancellation.watch(optimized)?;
         let mut state = self.state.clone();
-        let batch_rows = self.sizes.check_constants(&watched)?.min(state.config().batch_size());
+        let batch_rows = self.sizes.batch_rows(&watched)?.min(state.config().batch_size());
         *state.config_mut() = state.config().clone().with_batch_size(batch_rows);
         let physical = state.query_planner().create_physical_plan(&watched, &state).await?;
         Ok(execute_stream(physical, state.task_ctx())?)

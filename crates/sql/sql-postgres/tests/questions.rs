@@ -415,7 +415,15 @@ async fn values_past_the_limits_fail_their_question() {
         "s like repeat('_', 2000000)",
         "json_typeof('[' || repeat('1,', 2000000) || '1]')",
         "null::int[2000000000]",
-        "string_agg(s, repeat('x', 60000))",
+        "(select string_agg('a', repeat('x', 60000) order by n) from generate_series(1, 60000) n)",
+        "(select max(x) from (select string_agg('a', repeat('x', 60000)) x from generate_series(1, 60000) n group by n / 9) t)",
+        "(select count(*) from range(length(replace(repeat('x', 60000), 'x', repeat('y', 60000)))))",
+        "(select count(*) from shop.stock, lateral generate_series(1, length(lpad('x', 2000000000))) g)",
+        "arrow_cast(null, 'FixedSizeBinary(2000000000)')",
+        "arrow_try_cast(null, 'FixedSizeList(4000 x FixedSizeList(4000 x Int64))')",
+        "arrow_cast(null, 'List(FixedSizeBinary(4000))')",
+        "replace(arrow_cast(s, 'Dictionary(Int32, Utf8)'), 'x', s)",
+        &format!("arrow_cast(null, '{}Int8{}')", "List(".repeat(5000), ")".repeat(5000)),
         &format!("array_to_string({letters}, s)"),
         &format!("array_replace_all({letters}, 'x', s)"),
         &format!("concat_ws(s{})", ", 'a'".repeat(400)),
@@ -430,8 +438,6 @@ async fn values_past_the_limits_fail_their_question() {
         let error = shop.answer(question).await.map(drop).expect_err(question);
         assert_eq!(error.code, "54000", "{question:.80}: {error}");
     }
-    let planned = "select * from range(length(replace(repeat('x', 60000), 'x', repeat('y', 60000))))";
-    assert_eq!(shop.answer(planned).await.unwrap_err().code, "0A000");
 }
 
 #[tokio::test]
@@ -453,6 +459,21 @@ async fn values_within_the_limits_are_built() {
         (
             "select upper(_key) || '!', count(*) filter (where _key || 'a' = 'ka') from shop.stock group by rollup(1) order by 1",
             "K! | 1",
+        ),
+        ("select arrow_cast('7', 'Int8'), arrow_try_cast(_key, 'Int64') from shop.stock", "7 | null"),
+        ("select arrow_cast(_key, 'Dictionary(Int32, Utf8)') from shop.stock group by 1", "k"),
+        ("select cardinality(arrow_cast(array[1, 2], 'FixedSizeList(2 x Int32)'))", "2"),
+        ("select count(*) from range(ascii(upper('a')), strpos(repeat('x', 69) || 1, '1'))", "5"),
+        ("select count(*) from range(now(), now() + interval '3 hours', interval '1 hour')", "3"),
+        ("select sum(n) from shop.stock, lateral generate_series(1, sqrt(9)::bigint) g(n)", "6"),
+        ("select length(string_agg(s, repeat('x', 60000))) from shop.stock", "60000"),
+        (
+            "select length(string_agg(distinct (n % 3)::text, repeat('-', 300))) from generate_series(1, 9) n",
+            "603",
+        ),
+        (
+            "select replace(string_agg(n::text, repeat('-', 300) order by n desc), repeat('-', 300), '+') from generate_series(1, 5) n group by n % 2 order by 1",
+            "4+2",
         ),
         ("select sum(octet_length(n || repeat('x', 60000))) from generate_series(1000, 2999) n", "120008000"),
         ("select count(*) from shop.stock cross join lateral generate_series(1, least(3::int, 4)) g", "3"),

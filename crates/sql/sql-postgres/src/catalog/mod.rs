@@ -28,6 +28,7 @@ use parking_lot::Mutex;
 use crate::answer::AnswerColumn;
 use crate::error::Result;
 use crate::settings::Settings;
+use crate::sizes::casts;
 use crate::statement::Question;
 use crate::topics::{Extras, Moment, View};
 use crate::walk::walk_expressions;
@@ -35,7 +36,7 @@ use crate::walk::walk_expressions;
 /// Topics whose columns are looked for at the same time.
 const SAMPLED_AT_ONCE: usize = 8;
 
-/// DataFusion's functions that questions do not get. Some make values of any size, which the limit of memory does not see.
+/// DataFusion's functions that are left out or replaced. Some make values of any size, which the limit of memory does not see.
 const WITHHELD: [&str; 8] = [
     "array_repeat",
     "array_resize",
@@ -133,7 +134,7 @@ impl Library {
             .filter(|(name, function)| *name == function.name() && !WITHHELD.contains(&name.as_str()));
         Ok(Self {
             parser: PostgresCompatibilityParser::new(),
-            scalar_functions: functions.map(|(_, function)| Arc::clone(function)).collect(),
+            scalar_functions: functions.map(|(_, function)| Arc::clone(function)).chain(casts()).collect(),
             table_functions: state.table_functions().clone(),
             static_tables: Arc::new(PgCatalogStaticTables::try_new()?),
         })

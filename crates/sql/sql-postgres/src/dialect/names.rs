@@ -8,11 +8,10 @@ use datafusion::sql::sqlparser::ast::{
     TableAlias, TableFactor, TableWithJoins, VisitorMut,
 };
 
-use super::functions::{ROUNDED, TIMEZONE, TO_INSTANT, TO_NUMERIC, TO_TIMESTAMP, TYPED_LIKE};
 use super::syntax::{expressions, folded, last_name, text_of};
 use crate::error::{QueryError, Result, code};
 use crate::topics::View;
-use crate::walk::{walk, walk_expressions};
+use crate::walk::walk;
 
 /// DataFusion wants unique names of columns. What follows this character in a name only serves that.
 const UNIQUE_MARK: char = '\u{1}';
@@ -49,7 +48,6 @@ pub(crate) fn name_tables(statement: &mut Statement, database: &str) -> Result<R
         type Break = QueryError;
 
         fn post_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<QueryError> {
-            refuse_computed_arguments(table)?;
             let TableFactor::Table { name, alias, args, .. } = table else {
                 return ControlFlow::Continue(());
             };
@@ -102,33 +100,6 @@ pub(crate) fn name_tables(statement: &mut Statement, database: &str) -> Result<R
     }
     let mut tables = Tables(References::default(), database);
     walk(statement, &mut tables).break_value().map_or(Ok(tables.0), Err)
-}
-
-/// DataFusion computes the arguments of its table functions while it plans, before [`crate::sizes`] guards their calls.
-fn refuse_computed_arguments(table: &TableFactor) -> ControlFlow<QueryError> {
-    /// Functions whose result cannot be much larger than their arguments.
-    #[rustfmt::skip]
-    const BOUNDED: &[&str] = &[
-        "now", "current_date", "current_timestamp", "date_trunc", "date_bin", "date_part", "to_timestamp", "to_date", "make_date",
-        "least", "greatest", "coalesce", "abs", "ceil", "floor", "round", "power", "length", "array_length", "cardinality",
-        ROUNDED, TIMEZONE, TO_INSTANT, TO_NUMERIC, TO_TIMESTAMP, TYPED_LIKE,
-    ];
-    let (TableFactor::Table { name, .. } | TableFactor::Function { name, .. }) = table else {
-        return ControlFlow::Continue(());
-    };
-    let mut parts = name.0.iter().filter_map(ObjectNamePart::as_ident).map(folded);
-    if !parts.any(|part| part != "unnest" && is_table_function(&part)) {
-        return ControlFlow::Continue(());
-    }
-    walk_expressions(&mut table.clone(), |expr| match expr {
-        Expr::Function(call) if !BOUNDED.contains(&&*last_name(&call.name)) => {
-            let message = format!(
-                "the arguments of {name} cannot call this function here; SELECT generate_series(…) can"
-            );
-            ControlFlow::Break(QueryError::new(code::UNSUPPORTED, message))
-        }
-        _ => ControlFlow::Continue(()),
-    })
 }
 
 fn table_call(function: &str, arguments: &[&Expr], index: usize) -> Result<TableCall> {

@@ -14,13 +14,11 @@ use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
 
 use super::functions::{self as own, function};
 use crate::error::{QueryError, code};
+use crate::sizes::FIXED_ITEMS_MAX;
 use crate::times::{LOCAL, Zone};
 
 /// The digits after the point that a dividend has at least. Arrow's quotient has four more.
 const DIVIDEND_SCALE: i8 = 10;
-
-/// The items of a type such as `int[3]`. Even a null of that type has room for all of them.
-const FIXED_ITEMS_MAX: u64 = 4096;
 
 #[derive(Debug)]
 struct Postgres(Zone);

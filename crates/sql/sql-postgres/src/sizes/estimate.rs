@@ -154,6 +154,7 @@ fn bytes(array: &dyn Array, rows: Range<usize>) -> usize {
         DataType::LargeUtf8 => between(array.as_string::<i64>().value_offsets(), &rows).len(),
         DataType::Binary => between(array.as_binary::<i32>().value_offsets(), &rows).len(),
         DataType::LargeBinary => between(array.as_binary::<i64>().value_offsets(), &rows).len(),
+        DataType::FixedSizeBinary(length) => rows.len() * length.as_usize(),
         DataType::Utf8View => viewed(array.as_string_view().views()),
         DataType::BinaryView => viewed(array.as_binary_view().views()),
         // As text, each row has the names of the fields.

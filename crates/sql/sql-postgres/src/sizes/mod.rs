@@ -3,10 +3,12 @@
 //! [`SizeLimits`] puts a guard around each call that returns texts, bytes or arrays, before the optimiser computes constants. The guard
 //! takes an upper bound of the result from [`estimate`], and only then runs the function.
 
+mod arguments;
+mod casts;
+mod collector;
 mod estimate;
 mod guard;
 mod parsed;
-mod window;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,10 +25,14 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::AnalyzerRule;
 
+pub(crate) use self::casts::casts;
 use crate::error::{QueryError, code};
 
-/// The pool sees the items of `string_agg`, but not the delimiters between them.
-const DELIMITER_BYTES_MAX: usize = 256;
+/// The pool sees the items of `string_agg`, but not the delimiters between them. Longer ones than this are counted.
+const SHORT_DELIMITER_BYTES: usize = 256;
+
+/// The items of a type such as `int[3]`. Even a null of that type has room for all of them.
+pub(crate) const FIXED_ITEMS_MAX: u64 = 4096;
 
 /// The limits of one question.
 #[derive(Debug, Clone, Copy)]
@@ -51,28 +57,55 @@ impl SizeLimits {
         Self { growth_bytes: (memory_bytes / 8).max(16 << 20), total_bytes: memory_bytes.max(64 << 20) }
     }
 
-    /// Checks the constants of an optimised plan. Returns how many rows a batch may have, since each may get a copy of them.
-    pub(crate) fn check_constants(self, plan: &LogicalPlan) -> Result<usize> {
+    /// How many rows a batch of an optimised plan may have, since each may get a copy of its constants.
+    pub(crate) fn batch_rows(self, plan: &LogicalPlan) -> Result<usize> {
         let mut bytes = 1;
         let mut visit = |expr: &Expr| {
-            match expr {
-                // Long lists of short constants are compared, and not copied.
-                Expr::Literal(value, _) if value.size() > 1024 => bytes += value.size(),
-                Expr::AggregateFunction(call)
-                    if call.func.name() == "string_agg"
-                        && let [_, delimiter] = &call.params.args[..]
-                        && let Expr::Literal(delimiter, _) = delimiter.clone().unalias()
-                        && delimiter.try_as_str().flatten().map_or(0, str::len) > DELIMITER_BYTES_MAX =>
-                {
-                    let message = format!("the delimiter of string_agg may have {DELIMITER_BYTES_MAX} bytes");
-                    return Err(QueryError::new(code::LIMIT, message).into());
-                }
-                _ => {}
+            // Long lists of short constants are compared, and not copied.
+            if let Expr::Literal(value, _) = expr
+                && value.size() > 1024
+            {
+                bytes += value.size();
             }
             Ok(TreeNodeRecursion::Continue)
         };
         plan.apply_with_subqueries(|plan| plan.apply_expressions(|expr| expr.apply(&mut visit)))?;
         Ok((self.growth_bytes / 2 / bytes).max(1))
+    }
+
+    /// Guards each `string_agg` with a long delimiter. Only an optimised plan has the delimiters as constants.
+    pub(crate) fn guard_delimiters(self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        let account = self.account(&Arc::default());
+        let guard = |mut expr: Expr| {
+            if let Expr::AggregateFunction(call) = &mut expr
+                && call.func.name() == "string_agg"
+                && let [_, delimiter] = &call.params.args[..]
+                && let Expr::Literal(delimiter, _) = delimiter.clone().unalias()
+                && delimiter.try_as_str().flatten().map_or(0, str::len) > SHORT_DELIMITER_BYTES
+            {
+                call.func = collector::of_groups(Arc::clone(&call.func), account.clone());
+                return Ok(Transformed::yes(expr));
+            }
+            Ok(Transformed::no(expr))
+        };
+        let plan = plan.transform_up_with_subqueries(|plan| match plan {
+            LogicalPlan::Aggregate(_) => plan.map_expressions(|expr| expr.transform_up(guard)),
+            other => Ok(Transformed::no(other)),
+        });
+        Ok(plan?.data)
+    }
+
+    /// Guards all calls in an expression whose types are coerced.
+    fn guard(self, expr: Expr, schema: &DFSchema, total: &Arc<AtomicUsize>) -> Result<Transformed<Expr>> {
+        expr.transform_up(|mut expr| {
+            let has_checks = parsed::guard_operands(&mut expr);
+            Transformed::new_transformed(expr, has_checks)
+                .transform_data(|expr| Ok(guarded(expr, schema, &|| self.account(total))))
+        })
+    }
+
+    fn account(self, total: &Arc<AtomicUsize>) -> Account {
+        Account { limits: self, total: Arc::clone(total), own: Arc::default() }
     }
 }
 
@@ -83,17 +116,11 @@ impl AnalyzerRule for SizeLimits {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let total = Arc::default();
-        let account = || Account { limits: *self, total: Arc::clone(&total), own: Arc::default() };
         let plan = plan.transform_up_with_subqueries(|plan| {
             let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
             plan.map_expressions(|expr| {
                 let name = names.save(&expr);
-                let expr = expr.transform_up(|mut expr| {
-                    let has_checks = parsed::guard_operands(&mut expr);
-                    Transformed::new_transformed(expr, has_checks)
-                        .transform_data(|expr| Ok(guarded(expr, &schema, &account)))
-                })?;
-                Ok(expr.update_data(|expr| name.restore(expr)))
+                Ok(self.guard(expr, &schema, &total)?.update_data(|expr| name.restore(expr)))
             })
         });
         Ok(plan?.data)
@@ -117,7 +144,7 @@ fn guarded(expr: Expr, schema: &DFSchema, account: &dyn Fn() -> Account) -> Tran
             if let WindowFunctionDefinition::AggregateUDF(function) = &mut call.fun
                 && matches!(function.name(), "array_agg" | "string_agg")
             {
-                *function = window::collector(Arc::clone(function), account().limits.total_bytes);
+                *function = collector::of_window(Arc::clone(function), account().limits.total_bytes);
             }
             Expr::WindowFunction(call)
         }
