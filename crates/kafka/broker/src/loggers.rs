@@ -31,6 +31,10 @@ const NAMES: &[&str] = &[
     "ottla_broker.security",
     "ottla_broker.share",
     "ottla_broker.telemetry",
+    "ottla_broker_server.api",
+    "ottla_broker_server.net",
+    "ottla_broker_server.node",
+    "ottla_broker_server.probes",
     "ottla_cli",
     "ottla_connect",
     "ottla_connectors",
@@ -70,6 +74,7 @@ const RENAMED: &[(&str, &str)] = &[
 ];
 
 /// Loggers, and the crates or modules under other names that have their code. Users' settings outlive a move of code.
+/// Lines of the log have the second name, so that is a logger too, and inherits from the first.
 const MODULES: &[(&str, &str)] = &[
     ("ottla_broker", "ottla_broker_server"),
     ("ottla_broker.net", "ottla_broker.gates"),
@@ -137,7 +142,8 @@ impl Loggers {
     /// If the root has no level.
     pub fn new(levels: LogLevels, apply: impl Fn(&LogLevels) + Send + Sync + 'static) -> Self {
         assert!(levels.contains_key(ROOT), "the root logger has a level");
-        let known = NAMES.iter().chain(RENAMED.iter().map(|(old, _)| old)).map(|name| (*name).to_owned());
+        let others = RENAMED.iter().map(|(old, _)| old).chain(MODULES.iter().map(|(_, module)| module));
+        let known = NAMES.iter().chain(others).map(|name| (*name).to_owned());
         let names = known.chain(levels.keys().cloned()).collect();
         let levels = levels.into_iter().map(|(name, level)| (current_name(&name), level)).collect();
         let loggers = Self { names, levels: Mutex::new(levels), apply: Box::new(apply) };
@@ -147,7 +153,7 @@ impl Loggers {
 
     /// All loggers with their effective levels.
     pub fn levels(&self) -> Vec<(&str, LogLevel)> {
-        let levels = self.levels.lock();
+        let levels = by_module(&self.levels.lock());
         self.names.iter().map(|name| (name.as_str(), level_of(name, &levels))).collect()
     }
 
@@ -258,6 +264,7 @@ mod tests {
             all.filter_map(|name| name.strip_prefix(prefix)).map(str::to_owned).collect()
         };
         assert_eq!(named("ottla_broker."), &modules_that_log("broker") | &modules_that_log("broker-server"));
+        assert_eq!(named("ottla_broker_server."), modules_that_log("broker-server"));
         assert_eq!(named("ottla_log."), modules_that_log("../storage/log"));
         for krate in ["../cli", "controller", "group", "quorum", "raft", "replica", "txn"] {
             let has_logger = named("ottla_").contains(krate.trim_start_matches("../"));
@@ -281,6 +288,25 @@ mod tests {
         ] {
             assert_eq!(modules[module], level, "{module}");
         }
+    }
+
+    #[test]
+    fn names_in_lines_of_the_log_are_loggers() {
+        use LogLevel::{Debug, Info, Trace, Warn};
+        let loggers = Loggers::default();
+        let level = |name: &str| loggers.levels().iter().find(|(other, _)| *other == name).unwrap().1;
+        loggers.set(&[
+            ("ottla_broker.net", Some(Debug)),
+            ("ottla_broker_server.net", Some(Trace)),
+            ("ottla_remote", Some(Warn)),
+            ("ottla_debezium", Some(Debug)),
+        ]);
+        assert_eq!(
+            ["ottla_broker_server.net", "ottla_tiered", "ottla_debezium", "ottla_connectors"].map(level),
+            [Trace, Warn, Debug, Info]
+        );
+        loggers.set(&[("ottla_broker_server.net", None), ("ottla_broker_server", Some(Warn))]);
+        assert_eq!(["ottla_broker_server.net", "ottla_broker_server.api"].map(level), [Debug, Warn]);
     }
 
     #[test]
