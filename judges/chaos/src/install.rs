@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context;
-use ottla_rival::files::renew;
-use ottla_rival::{Kafka, install_packages, run, virtual_environment};
+use ottla_rival::{Kafka, build_commit, install_packages, run, virtual_environment};
 
 /// The folder of this crate.
 pub(crate) const SOURCES: &str = env!("CARGO_MANIFEST_DIR");
@@ -58,22 +57,8 @@ impl Installed {
     /// Builds the former binary, unless it is there.
     pub(crate) fn build_former(&self) -> anyhow::Result<()> {
         let _lock = self.lock()?;
-        if self.former().exists() {
-            return Ok(());
-        }
-        eprintln!("building commit {FORMER}, once");
-        let (source, archive) = (self.work.join("former"), self.work.join("former/source.tar"));
-        renew(&source)?;
-        let mut git = Command::new("git");
-        git.current_dir(Path::new(SOURCES).join("../..")).args(["archive", FORMER, "-o"]).arg(&archive);
-        run(&mut git)
-            .context("the blow `upgrade` needs the history of the repository; --blows can leave it out")?;
-        run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&source))?;
-        let mut cargo = Command::new("cargo");
-        cargo.args(["build", "--locked", "--package", "ottla-cli", "--target-dir", "target"]);
-        run(cargo.env("CARGO_INCREMENTAL", "0").current_dir(&source))?;
-        fs::rename(source.join("target/debug/ottla"), self.former())?;
-        Ok(fs::remove_dir_all(source)?)
+        build_commit(FORMER, &self.former())
+            .context("the blow `upgrade` has no former binary; --blows can leave it out")
     }
 
     fn lock(&self) -> anyhow::Result<File> {

@@ -35,6 +35,7 @@ mod programs;
 mod questions;
 mod recipes;
 mod registries;
+mod releases;
 mod replacement;
 mod residency;
 mod rest;
@@ -142,6 +143,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(forget::copies::SCENARIO, Long, &[Java], 300),
     entry(vector_sinks::SCENARIO, Long, &[], 300),
     entry(replacement::SCENARIO, Full, &[Java, Python], 900),
+    entry(releases::SCENARIO, Full, &[Python], 900),
     entry(streams::SCENARIO, Full, &[Java], 600),
     entry(connect::CHANGES, Full, &[Kcat], 600),
     entry(connect::MIRROR, Full, &[Java, Kcat], 300),

@@ -124,6 +124,13 @@ impl TestBed {
         self.pair.tool(product, name)
     }
 
+    /// The binary of an earlier commit, which is built once.
+    pub(crate) fn former(&self, commit: &str) -> anyhow::Result<PathBuf> {
+        let binary = self.shared.join(format!("ottla-{commit}"));
+        ottla_rival::build_commit(commit, &binary)?;
+        Ok(binary)
+    }
+
     /// One of our Java classes.
     pub(crate) fn java(&self, class: &str) -> Command {
         let mut java = self.pair.kafka.java(HEAP_MIB);
