@@ -7,7 +7,7 @@ use crate::shell;
 
 #[derive(Debug, Args)]
 pub(crate) struct Options {
-    /// --rounds, --seed, --blows, --against, --quick and others; see the crate's own --help. --ottla FILE spares the build of a release
+    /// --rounds, --seed, --blows, --against, --quick, --pairs and others; see the crate's own --help. --ottla FILE spares the build of a release
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<String>,
 }

@@ -6,10 +6,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use bytes::{Bytes, BytesMut};
-use ottla_wire::Message;
+use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord, Timestamp};
 use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use ottla_wire::api::produce::{
+    PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData,
+};
 use ottla_wire::api::{RequestBody, ResponseBody, encode_request};
 use ottla_wire::header::{RequestHeader, ResponseHeader};
+use ottla_wire::{ErrorCode, Message};
 
 use crate::network::{self, BROKER_PORT};
 
@@ -20,6 +24,10 @@ const LOOK: Duration = Duration::from_millis(50);
 
 const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
 const METADATA_VERSION: i16 = 12;
+
+/// How long a producer waits for a leader that stays the leader.
+const PRODUCE_TIMEOUT: Duration = Duration::from_secs(2);
+const PRODUCE_VERSION: i16 = 9;
 
 #[derive(Debug)]
 pub(crate) struct Connection {
@@ -44,6 +52,37 @@ impl Connection {
             ResponseBody::Metadata(response) => Ok(response),
             other => bail!("the response to Metadata is {other:?}"),
         }
+    }
+
+    /// Sends one batch with `acks=all`. It stops waiting early if `goes_on` says so.
+    pub(crate) fn produce(
+        &mut self,
+        (topic, index): (&str, i32),
+        values: &[String],
+        timestamp: Timestamp,
+        goes_on: impl Fn() -> bool,
+    ) -> anyhow::Result<PartitionProduceResponse> {
+        let mut batch = BatchBuilder::new(BatchSettings::default());
+        for value in values {
+            batch.append(&NewRecord { timestamp, key: None, value: Some(value.as_bytes()), headers: &[] })?;
+        }
+        let records = Some(batch.build(&mut Compressor::new())?.into());
+        let partition_data = vec![PartitionProduceData { index, records, ..Default::default() }];
+        let topic_data =
+            vec![TopicProduceData { name: topic.to_owned().into(), partition_data, ..Default::default() }];
+        let timeout_ms = PRODUCE_TIMEOUT.as_millis().try_into()?;
+        let request =
+            RequestBody::Produce(ProduceRequest { acks: -1, timeout_ms, topic_data, ..Default::default() });
+        let end = Instant::now() + PRODUCE_TIMEOUT;
+        let ResponseBody::Produce(response) =
+            self.ask(PRODUCE_VERSION, &request, || Instant::now() < end && goes_on())?
+        else {
+            bail!("the response is not that to Produce");
+        };
+        let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
+        let partition = partitions.next().context("the response has no partition")?;
+        check_code(partition.error_code)?;
+        Ok(partition)
     }
 
     /// Sends a request, and waits for the response as long as `goes_on` says.
@@ -81,6 +120,12 @@ impl Connection {
         stream.set_nodelay(true)?;
         Ok(stream)
     }
+}
+
+/// Fails with the name of an error code.
+pub(crate) fn check_code(code: i16) -> anyhow::Result<()> {
+    ensure!(code == 0, "{}", ErrorCode::from_number(code).map_or("an unknown error", ErrorCode::name));
+    Ok(())
 }
 
 fn fill(stream: &mut TcpStream, mut buffer: &mut [u8], goes_on: &impl Fn() -> bool) -> anyhow::Result<()> {

@@ -32,6 +32,14 @@ impl Disk {
         Ok(Self { dir })
     }
 
+    /// A disk that needs no loop device, and cannot be frozen.
+    pub(crate) fn mount_small(name: &str, bytes: usize) -> anyhow::Result<Self> {
+        let dir = Path::new(ROOT).join(name);
+        fs::create_dir_all(&dir)?;
+        run(Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={bytes}"), "tmpfs"]).arg(&dir))?;
+        Ok(Self { dir })
+    }
+
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }

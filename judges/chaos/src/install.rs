@@ -14,12 +14,9 @@ pub(crate) const SOURCES: &str = env!("CARGO_MANIFEST_DIR");
 const FORMER: &str = "9ccdbc39";
 
 /// Files that a run needs, each with its package of Debian.
-const PACKAGES: [(&str, &str); 4] = [
-    ("/sbin/ip", "iproute2"),
-    ("/usr/sbin/nft", "nftables"),
-    ("/sbin/mkfs.ext4", "e2fsprogs"),
-    ("/usr/lib/postgresql/15/bin/initdb", "postgresql-15"),
-];
+const NETWORK_PACKAGES: [(&str, &str); 2] = [("/sbin/ip", "iproute2"), ("/usr/sbin/nft", "nftables")];
+const OTHER_PACKAGES: [(&str, &str); 2] =
+    [("/sbin/mkfs.ext4", "e2fsprogs"), ("/usr/lib/postgresql/15/bin/initdb", "postgresql-15")];
 
 /// The work directory.
 #[derive(Debug)]
@@ -33,14 +30,16 @@ impl Installed {
         Ok(Self { work: work.canonicalize()? })
     }
 
+    /// Installs only what the sandbox's network needs.
+    pub(crate) fn complete_network(&self) -> anyhow::Result<()> {
+        let _lock = self.lock()?;
+        install_missing(&NETWORK_PACKAGES)
+    }
+
     /// Installs what is missing, except the former binary.
     pub(crate) fn complete(&self) -> anyhow::Result<()> {
         let _lock = self.lock()?;
-        let missing = PACKAGES.iter().filter(|(file, _)| !Path::new(file).exists());
-        let missing: Vec<&str> = missing.map(|(_, package)| *package).collect();
-        if !missing.is_empty() {
-            install_packages(&missing)?;
-        }
+        install_missing(&[NETWORK_PACKAGES, OTHER_PACKAGES].concat())?;
         Kafka::prepare(&self.work, None, None)?;
         virtual_environment(
             &self.work.join("venv"),
@@ -85,4 +84,10 @@ impl Installed {
         python.arg("-B").arg(Path::new(SOURCES).join("python").join(program));
         python
     }
+}
+
+fn install_missing(packages: &[(&str, &str)]) -> anyhow::Result<()> {
+    let missing = packages.iter().filter(|(file, _)| !Path::new(file).exists());
+    let missing: Vec<&str> = missing.map(|(_, package)| *package).collect();
+    if missing.is_empty() { Ok(()) } else { install_packages(&missing) }
 }

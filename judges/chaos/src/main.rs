@@ -5,6 +5,8 @@
 //! has recovered. Clients tell the [`history`] what they sent and read. At the end the [`verdict`] reads the topics, and the
 //! [`checker`], which has no IO, compares them with the history. A [`table`] shows each blow's longest [`silence`].
 //!
+//! With `--pairs`, it plays [`pairs`] of faults instead, and judges the advice for their repair.
+//!
 //! It needs root, Java 17, Maven, Python 3, `cc` and Debian's `apt-get`. It is never part of the product.
 
 mod checker;
@@ -16,6 +18,7 @@ mod install;
 mod load;
 mod network;
 mod node;
+mod pairs;
 mod plan;
 mod recorder;
 mod round;
@@ -41,7 +44,7 @@ struct Options {
     /// How many rounds Ottla plays; by default one for each kind of blow
     #[arg(long, value_name = "COUNT")]
     rounds: Option<usize>,
-    /// The seed that chooses blows and victims
+    /// The seed that chooses blows and victims; with --pairs, that of the first pair
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     /// The kinds of blows; all by default
@@ -59,6 +62,8 @@ struct Options {
     /// Play a few short rounds, as CI does
     #[arg(long, conflicts_with = "blows")]
     quick: bool,
+    #[command(flatten)]
+    pairs: pairs::Options,
     /// The directory for downloads, logs and histories, which stay there
     #[arg(long, default_value = "target/chaos")]
     work: PathBuf,
@@ -89,10 +94,12 @@ impl Options {
 
 fn main() -> anyhow::Result<ExitCode> {
     let options = Options::parse();
+    options.ottla.metadata().with_context(|| format!("no binary {}", options.ottla.display()))?;
     let is_right = match &options.inside {
+        Some(dir) if options.pairs.is_chosen() => pairs::play_one(&options, dir)?,
+        None if options.pairs.is_chosen() => pairs::play_all(&options)?,
         Some(dir) => play(&options, dir)?,
         None => {
-            options.ottla.metadata().with_context(|| format!("no binary {}", options.ottla.display()))?;
             let upgrades = |(product, rounds): &(Product, Vec<Round>)| {
                 *product == Product::Ottla && plan::has_upgrade(rounds)
             };
@@ -101,7 +108,8 @@ fn main() -> anyhow::Result<ExitCode> {
             if options.plans().iter().any(upgrades) {
                 installed.build_former()?;
             }
-            sandbox::run_inside(&options.work)?
+            let (dir, _lock) = sandbox::claim_directory(&options.work)?;
+            sandbox::run_inside(&dir, std::env::args_os().skip(1))?
         }
     };
     Ok(if is_right { ExitCode::SUCCESS } else { ExitCode::FAILURE })

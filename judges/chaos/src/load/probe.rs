@@ -6,14 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
-use anyhow::{Context, bail, ensure};
-use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord, Timestamp};
-use ottla_wire::api::produce::{
-    PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData,
-};
-use ottla_wire::api::{RequestBody, ResponseBody};
+use ottla_record::Timestamp;
+use ottla_wire::api::produce::PartitionProduceResponse;
 use parking_lot::Mutex;
 
 use super::{PARTITIONS, Shared};
@@ -25,11 +21,6 @@ use crate::network::NODES;
 pub(crate) const NAME: &str = "probe";
 
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// How long it waits for a leader that stays the leader.
-const TIMEOUT: Duration = Duration::from_secs(2);
-
-const PRODUCE_VERSION: i16 = 9;
 
 /// An acknowledged record.
 #[derive(Debug, Clone, Copy)]
@@ -126,31 +117,11 @@ impl Probe {
     }
 
     fn send(&self, connection: &mut Connection, id: &RecordId) -> anyhow::Result<PartitionProduceResponse> {
-        let mut batch = BatchBuilder::new(BatchSettings::default());
-        batch.append(&NewRecord {
-            timestamp: now(),
-            key: None,
-            value: Some(id.value().as_bytes()),
-            headers: &[],
-        })?;
-        let records = Some(batch.build(&mut Compressor::new())?.into());
-        let partition_data = vec![PartitionProduceData { index: id.lane, records, ..Default::default() }];
-        let topic_data = vec![TopicProduceData { name: NAME.into(), partition_data, ..Default::default() }];
-        let timeout_ms = TIMEOUT.as_millis().try_into()?;
-        let request =
-            RequestBody::Produce(ProduceRequest { acks: -1, timeout_ms, topic_data, ..Default::default() });
-        let (end, node) = (Instant::now() + TIMEOUT, connection.node);
-        let goes_on = || Instant::now() < end && self.leader(id.lane) == Some(node);
-        let ResponseBody::Produce(response) = connection.ask(PRODUCE_VERSION, &request, goes_on)? else {
-            bail!("the response is not that to Produce");
-        };
-        let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
-        let partition = partitions.next().context("the response has no partition")?;
-        ensure!(partition.error_code == 0, "error {}", partition.error_code);
-        Ok(partition)
+        let node = connection.node;
+        connection.produce((NAME, id.lane), &[id.value()], now(), || self.leader(id.lane) == Some(node))
     }
 }
 
-fn now() -> Timestamp {
+pub(crate) fn now() -> Timestamp {
     Timestamp(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64)
 }
