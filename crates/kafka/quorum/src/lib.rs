@@ -30,6 +30,7 @@ mod log;
 mod messages;
 pub mod metadata;
 pub mod network;
+pub mod offline;
 mod outputs;
 pub mod registration;
 mod round;
@@ -77,13 +78,11 @@ pub enum MetadataFailure {
     )]
     OtherCluster(String),
     #[error(
-        "the quorum has another history than this node: {0}. Controllers that had lost their metadata have elected a leader. \
-         This node keeps its data, which may be the last copy: save the directories of all nodes first. If all nodes were \
-         restored from volume snapshots and this node's is a moment newer, delete its __cluster_metadata-0/last-committed and \
-         start it again: it gives up the metadata changes of that moment. Otherwise, to keep this node's \
-         history, stop all nodes, empty and format those of the other history, and start all without \
-         ottla.quorum.absent.voters; that needs a controller with this history. To give it up, empty this node's directories \
-         and run `ottla join`"
+        "the quorum has another history than this node: {0}. A controller that lacks this node's metadata leads. \
+         This node keeps its data, which may be the last copy: `ottla recover --config FILE` shows it. To follow the quorum with \
+         this node's partitions, as after its recovery or a restore of volume snapshots, run `ottla recover rejoin --config FILE`. \
+         To keep this node's history instead, stop all nodes, run `ottla recover quorum --config FILE` here, and \
+         `ottla recover rejoin` on the others"
     )]
     OtherHistory(ottla_raft::OtherHistory),
 }

@@ -18,6 +18,7 @@ use ottla_log::paths::LOCK;
 use ottla_raft::{Raft, SnapshotId};
 use ottla_record::{Offset, Timestamp};
 use ottla_wire::Uuid;
+use ottla_wire::metadata::MetadataRecord;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -409,6 +410,14 @@ impl MetadataJoin {
 /// The image of the whole log on this node's disk. Partitions are opened with it before the quorum knows which records
 /// are committed.
 fn provisional_image(log: &mut MetadataLog) -> Result<Arc<MetadataImage>, StartMetadataError> {
+    Ok(Arc::clone(replay_all(log, |_| {})?.published()))
+}
+
+/// Replays and publishes the whole log. `look` gets each record after the snapshot.
+pub(crate) fn replay_all(
+    log: &mut MetadataLog,
+    mut look: impl FnMut(&MetadataRecord),
+) -> Result<MetadataLoader, StartMetadataError> {
     let mut loader = MetadataLoader::new();
     let replay_failed = |offset| move |source: ReplayError| MetadataFailure::Replay { offset, source };
     let mut offset = Offset(0);
@@ -423,11 +432,12 @@ fn provisional_image(log: &mut MetadataLog) -> Result<Arc<MetadataImage>, StartM
     {
         offset = last.end_offset;
         for (provenance, record) in batches.iter().flat_map(|batch| batch.records()) {
+            look(&record.record);
             loader.replay(provenance, &record.record).map_err(replay_failed(provenance.offset))?;
         }
     }
     loader.publish();
-    Ok(Arc::clone(loader.published()))
+    Ok(loader)
 }
 
 fn lock(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn DiskLock>, StartMetadataError> {

@@ -38,6 +38,15 @@ impl RegistrationFailure {
         }
     }
 
+    fn remedy(self) -> &'static str {
+        match self {
+            Self::NoAnswer(ControllerUnavailable::NoneActive) => {
+                ". Start the controllers; if most are lost for good, run `ottla recover --config FILE`"
+            }
+            _ => "",
+        }
+    }
+
     /// Whether a retry would fail in the same way.
     pub(super) fn is_final(self) -> bool {
         matches!(
@@ -55,8 +64,8 @@ pub enum RegistrationError {
     #[error("{0}")]
     Refused(RegistrationFailure),
     #[error(
-        "{cause}; the broker has tried to register for {} s (initial.broker.registration.timeout.ms)",
-        .timeout.as_secs_f32()
+        "{cause}; the broker has tried to register for {} s (initial.broker.registration.timeout.ms){}",
+        .timeout.as_secs_f32(), .cause.remedy()
     )]
     TimedOut { cause: RegistrationFailure, timeout: Duration },
 }
@@ -87,7 +96,8 @@ mod tests {
         assert_eq!(
             error.to_string(),
             "no controller is active; the broker has tried to register for 60 s \
-             (initial.broker.registration.timeout.ms)"
+             (initial.broker.registration.timeout.ms). Start the controllers; if most are lost for good, run \
+             `ottla recover --config FILE`"
         );
     }
 }
