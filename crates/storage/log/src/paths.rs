@@ -20,6 +20,8 @@ pub const RECOVERY_CHECKPOINTS: [&str; 2] = [LATEST_RECOVERY_CHECKPOINT, DURABLE
 pub(crate) const LATEST_RECOVERY_CHECKPOINT: &str = "09000000000000000001.snapshot.deleted";
 /// The checkpoint that is synced with its indexes.
 pub(crate) const DURABLE_RECOVERY_CHECKPOINT: &str = "09000000000000000000.snapshot.deleted";
+/// File in a partition's directory with its highest leader epoch at `ottla recover rejoin`. Apache Kafka ignores it.
+pub const REJOINED: &str = "rejoined";
 /// Identity of a log directory.
 pub const META_PROPERTIES: &str = "meta.properties";
 /// Locked by the process that uses the log directory.

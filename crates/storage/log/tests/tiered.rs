@@ -286,3 +286,16 @@ fn offsets_of_the_tiers_are_listed() {
     configure(&mut rig, OFF);
     assert_eq!(list(&mut rig), [(10, 2), (10, 2), (-1, -1), (-1, -1)]);
 }
+
+#[test]
+fn saved_tail_has_the_batches_from_the_offset_on() {
+    let mut rig = four_segments();
+    let dir = rig.log.save_tail(Offset(13)).expect("saves");
+    let (disk, mut offsets) = (rig.sim.crash(1), Vec::new());
+    for file in disk.list(&dir).expect("is durable") {
+        let bytes = disk.read(&dir.join(file.name), u64::MAX).expect("reads");
+        offsets
+            .extend(ottla_record::Batches::new(&bytes).map(|batch| batch.expect("is whole").base_offset.0));
+    }
+    assert_eq!(offsets, [13, 14, 15, 16, 17]);
+}

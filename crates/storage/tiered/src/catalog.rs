@@ -21,6 +21,7 @@ pub struct Segments {
     /// The sizes of the segments in each state.
     bytes: [u64; 4],
     counts: [usize; 4],
+    held: usize,
 }
 
 impl Segments {
@@ -51,6 +52,11 @@ impl Segments {
         self.bytes[state as usize]
     }
 
+    /// Whether a [recovery](crate::recovery) holds any of them.
+    pub fn has_held(&self) -> bool {
+        self.held > 0
+    }
+
     /// Their number.
     pub fn len(&self) -> usize {
         self.by_end.len()
@@ -67,10 +73,12 @@ impl Segments {
         {
             self.bytes[old.state as usize] -= u64::from(old.size);
             self.counts[old.state as usize] -= 1;
+            self.held -= usize::from(old.held_from().is_some());
         }
         if segment.state != SegmentState::DeleteFinished {
             self.bytes[segment.state as usize] += u64::from(segment.size);
             self.counts[segment.state as usize] += 1;
+            self.held += usize::from(segment.held_from().is_some());
             self.ends.insert(segment.id, segment.end_offset);
             self.by_end.insert((segment.end_offset, segment.id), Arc::new(segment));
         }

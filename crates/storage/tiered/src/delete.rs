@@ -39,6 +39,9 @@ pub struct Expired {
 ///
 /// If a step fails. The next round goes on.
 pub async fn expire(tier: &impl Tier) -> Result<Expired, TierError> {
+    if let Some(postponed) = crate::recovery::postponed_round(tier) {
+        return postponed;
+    }
     mend_log_start(tier).await?;
     while look(tier, false, tier.now()).await?.has_work {
         tier.confirm_metadata().await?;
@@ -185,7 +188,7 @@ fn is_unneeded(
     let is_turned_off = log.config.tiering == Tiering::Off { deletes_remote: true };
     let needed_end = lineage.common_end(segment).filter(|end| *end > log.log_start && !is_turned_off);
     match segment.state {
-        _ if log.config.tiering == Tiering::Unknown => false,
+        _ if log.config.tiering == Tiering::Unknown || segments.has_held() => false,
         // Its writer may finish it just before the deletion begins, and replicas would rely on it. So another copy must have its records.
         SegmentState::CopyStarted => {
             let is_replaced =

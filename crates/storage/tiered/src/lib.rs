@@ -21,6 +21,7 @@ mod erase;
 mod layout;
 mod lineage;
 mod manifest;
+pub mod recovery;
 pub mod report;
 mod segment;
 mod tier;
@@ -29,7 +30,7 @@ pub use cache::{Cache, CacheCounts, CacheOptions, Download, RemoteRead, RemoteRe
 pub use catalog::{Catalog, Segments};
 pub use copy::{Copier, LogParts};
 pub use delete::{Expired, expire, sweep_deleted_topic};
-pub use erase::{ErasureView, copies_to_erase, erase};
+pub use erase::{ErasureView, contains, copies_to_erase, erase};
 pub use layout::{CustomField, Format, Layout};
 pub use lineage::{Lineage, LogView, Span, note_copies};
 pub use segment::{METADATA_TOPIC, PartitionId, RemoteSegment, SegmentState};

@@ -82,7 +82,7 @@ impl Manifest {
             "chunkIndex": chunks,
             "segmentIndexes": INDEX_NAMES.iter().zip(&self.indexes).map(place).collect::<Map<_, _>>(),
             "compression": self.compressed.is_some(),
-            // For people who look into the bucket. No program reads it back.
+            // `ottla recover tiers` lists the segment again from this.
             "remoteLogSegmentMetadata": {
                 "remoteLogSegmentId": {
                     "topicIdPartition": {"topicId": segment.partition.topic.to_string(), "topicPartition": partition},

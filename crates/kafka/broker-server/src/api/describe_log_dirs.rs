@@ -52,10 +52,12 @@ pub(super) async fn handle(
         let is_wanted =
             |topic: &str, index| wanted.as_ref().is_none_or(|wanted| wanted.contains(&(topic, index)));
         let tiers = wants_tiers.then(|| remote::report(&partitions, is_wanted)).flatten();
-        (directories.map(describe).collect(), tiers)
+        let held = wants_tiers.then(|| remote::held_report(&partitions)).flatten();
+        (directories.map(describe).collect(), tiers, held)
     };
     match tokio::task::spawn_blocking(describe).await {
-        Ok((results, tiers)) => {
+        Ok((results, tiers, held)) => {
+            held.iter().for_each(|held| held.add_to(&mut unknown_tagged_fields));
             tiers.iter().for_each(|tiers| tiers.add_to(&mut unknown_tagged_fields));
             DescribeLogDirsResponse { results, unknown_tagged_fields, ..DescribeLogDirsResponse::default() }
         }

@@ -45,6 +45,9 @@ pub(super) enum FollowError {
     /// The log rejects the records, or the disk failed.
     #[error(transparent)]
     Append(#[from] AppendError),
+    /// Records must be saved before they are cut off.
+    #[error("the records that the leader lacks stay until they can be saved: {0}")]
+    Unsaved(StorageError),
     /// The log cannot be truncated.
     #[error(transparent)]
     Truncate(#[from] ManagerError),
@@ -57,7 +60,9 @@ impl FollowError {
             Self::Append(AppendError::Storage(error)) | Self::Truncate(ManagerError::Storage(error)) => {
                 Some(error)
             }
-            Self::NotFollowing(_) | Self::NoRoom | Self::Append(_) | Self::Truncate(_) => None,
+            Self::NotFollowing(_) | Self::NoRoom | Self::Append(_) | Self::Unsaved(_) | Self::Truncate(_) => {
+                None
+            }
         }
     }
 }
@@ -96,10 +101,13 @@ impl Partition {
                 self.append_as_follower(epoch, records, &options, log_start)?;
                 self.apply_leader_offsets(epoch, high_watermark, log_start)
             }
-            Step::Truncate(target) => self.truncate(epoch, |name, manager| {
-                self.awaits_checkpoint.store(true, Ordering::Release);
-                manager.truncate_before_checkpoint(LogKind::Current, name, target, now)
-            }),
+            Step::Truncate(target) => {
+                self.save_given_up(epoch, target).map_err(FollowError::Unsaved)?;
+                self.truncate(epoch, |name, manager| {
+                    self.awaits_checkpoint.store(true, Ordering::Release);
+                    manager.truncate_before_checkpoint(LogKind::Current, name, target, now)
+                })
+            }
             Step::StartAt(start) => self.truncate(epoch, |name, manager| {
                 manager.truncate_fully_and_start_at(LogKind::Current, name, start, None, now)
             }),

@@ -33,6 +33,7 @@ mod partition;
 pub mod quota;
 mod read;
 mod replication;
+mod rescue;
 mod role;
 mod room;
 mod safe;

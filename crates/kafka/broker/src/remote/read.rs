@@ -90,7 +90,10 @@ impl RemoteTier {
         segment: &Arc<RemoteSegment>,
         log_start: Offset,
     ) -> Result<RemoteStart, RemoteFailure> {
-        let start = self.ask_cache(partition, |_| self.cache.start_behind(segment, log_start, self.now()));
+        let start = self.ask_cache(partition, |segments| {
+            let start = self.cache.start_behind(segment, log_start, self.now())?;
+            Ok(super::recovery::with_older_epochs(start, segments))
+        });
         self.count(&segment.topic, |counts| {
             counts.follower_starts += u64::from(start.is_ok());
             counts.follower_start_errors += u64::from(matches!(start, Err(RemoteFailure::Failed(_))));

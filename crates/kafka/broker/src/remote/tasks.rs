@@ -177,6 +177,7 @@ struct Need {
 fn survey(remote: &RemoteTier, partitions: &Partitions, seen: &BTreeSet<i32>) -> Vec<Need> {
     let need = |partition: Arc<Partition>| {
         let (segments, is_led) = (remote.segments(&partition)?, partition.is_leader());
+        super::recovery::adopt_held(remote, &partition, &segments);
         let (topic, id) = (partition.topic().name.clone(), partition.remote_id());
         let mut need = Need { topic, id, is_led, has_copy_due: false, starts_too_low: false, unseen: None };
         partition.with_log(|log| {

@@ -27,6 +27,7 @@ mod open_segments;
 mod options;
 mod producers;
 mod read;
+mod rescue;
 mod retention;
 mod roll;
 mod segments;

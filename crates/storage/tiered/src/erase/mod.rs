@@ -33,7 +33,9 @@ pub fn copies_to_erase<'a>(
     segments: &'a Segments,
     erased: &'a Offsets,
 ) -> impl Iterator<Item = &'a Arc<RemoteSegment>> {
-    segments.iter().filter(|segment| segment.state == SegmentState::CopyFinished && may_hold(segment, erased))
+    segments.iter().filter(|segment| {
+        !segments.has_held() && segment.state == SegmentState::CopyFinished && may_hold(segment, erased)
+    })
 }
 
 /// One round of a leader: replaces the finished copies that may hold erased records, whichever history they belong to.
@@ -69,7 +71,7 @@ pub async fn erase(tier: &impl Tier) -> Result<(), TierError> {
 }
 
 /// Whether one segment has all records of another.
-fn contains(outer: &RemoteSegment, inner: &RemoteSegment) -> bool {
+pub fn contains(outer: &RemoteSegment, inner: &RemoteSegment) -> bool {
     let epoch = outer.epochs.iter().rfind(|entry| entry.start_offset <= inner.end_offset);
     outer.start_offset <= inner.start_offset
         && inner.end_offset <= outer.end_offset

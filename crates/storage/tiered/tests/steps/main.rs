@@ -2,4 +2,5 @@
 
 mod damage;
 mod erasure;
+mod recovery;
 mod rig;

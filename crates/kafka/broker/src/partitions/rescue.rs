@@ -1,0 +1,85 @@
+//! Changes of a replica's log after `ottla recover`.
+
+use std::ops::Range;
+
+use ottla_log::leader_epoch::EpochEntry;
+use ottla_log::log::{Log, RemoteStart, StorageError};
+use ottla_quorum::offline::EPOCH_LEAP;
+use ottla_record::{LeaderEpoch, Offset, Timestamp};
+use ottla_tiered::RemoteSegment;
+
+use super::Partition;
+
+impl Partition {
+    /// Saves what a follower is about to cut off, if a recovery of the quorum may have given it up: this may be the last copy.
+    pub(super) fn save_given_up(&self, epoch: LeaderEpoch, target: Offset) -> Result<(), StorageError> {
+        if self.is_mirrored() {
+            return Ok(());
+        }
+        self.with_log(|log| {
+            let last = Offset(log.log_end_offset().0 - 1);
+            let own = log.leader_epochs().epoch_for_offset(last).unwrap_or(LeaderEpoch(0));
+            let has_leapt = epoch.0 >= EPOCH_LEAP && epoch.0 - own.0 >= EPOCH_LEAP / 2;
+            if target <= last && (has_leapt || log.predates_rejoin(own)) {
+                let dir = log.save_tail(target)?;
+                tracing::error!(
+                    partition = %log.partition(), first = %target, %last, dir = %dir.display(),
+                    "the leader lacks these offsets, which a recovery has given up; this replica has saved them, and \
+                     `ottla dump-log --print-data-log` reads them"
+                );
+            }
+            Ok(())
+        })
+    }
+
+    /// Whether this node leads with an empty log that ends before the segment does.
+    pub(crate) fn may_continue_behind(&self, segment: &RemoteSegment) -> bool {
+        self.with_log(|log| self.epoch_behind(log, segment).is_some())
+    }
+
+    fn epoch_behind(&self, log: &Log, segment: &RemoteSegment) -> Option<LeaderEpoch> {
+        let is_empty =
+            log.size() == 0 && !log.has_remote_part() && log.log_end_offset() <= segment.end_offset;
+        self.leader_epoch().filter(|epoch| is_empty && Some(*epoch) >= segment.last_epoch())
+    }
+
+    /// Continues such a log behind the segment, unless a producer has written meanwhile.
+    pub(crate) fn continue_behind(&self, segment: &RemoteSegment, start: &RemoteStart, now: Timestamp) {
+        let continued = self.with_log(|log| {
+            let Some(epoch) = self.epoch_behind(log, segment) else { return Ok(()) };
+            log.start_behind_remote(start, now)?;
+            if !self.is_mirrored() {
+                log.assign_epoch_start_offset(EpochEntry { epoch, start_offset: start.next_offset });
+            }
+            self.note_append(log);
+            tracing::info!(partition = %log.partition(), offset = %start.next_offset, "continuing behind recovered segments");
+            Ok(())
+        });
+        continued.unwrap_or_else(|error| self.report_failure(&error));
+        self.waiters().wake_all();
+    }
+
+    /// Lets the log start where these epochs do, also after a crash.
+    pub(crate) fn lower_log_start(&self, epochs: impl FnOnce(&Log) -> Vec<EpochEntry>) {
+        let _no_other_role = self.truncating.lock();
+        let lowered = self.change_log(|manager| {
+            let has_moved = self.with_log(|log| {
+                let epochs = epochs(log);
+                log.lower_log_start_offset(&epochs)
+            })?;
+            if has_moved {
+                manager.checkpoint_log_starts()?;
+                tracing::info!(partition = %self.name(), start = %self.log_start_offset(), "the log starts at recovered segments");
+            }
+            Ok(has_moved)
+        });
+        lowered.unwrap_or_else(|error| self.directory().report(&error));
+        self.waiters().note_change();
+    }
+
+    /// The log's offsets, after the checkpoint of a start that is being lowered.
+    pub(crate) fn settled_offsets(&self) -> Range<Offset> {
+        let _not_lowering = self.truncating.lock();
+        self.with_log(|log| log.log_start_offset()..log.log_end_offset())
+    }
+}

@@ -1,0 +1,71 @@
+//! What `ottla recover` needs of a log: a start that moves down again, and a copy of records before they are cut off.
+
+use std::path::PathBuf;
+
+use ottla_io::OpenMode;
+use ottla_record::{LeaderEpoch, Offset};
+
+use super::Log;
+use super::error::StorageError;
+use crate::error::DiskError;
+use crate::leader_epoch::EpochEntry;
+use crate::paths::{FileKind, FileName, PartitionDirState, REJOINED, partition_dir_name};
+
+/// Bytes that are copied at once.
+const PIECE_BYTES: u32 = 1 << 20;
+
+impl Log {
+    /// Lets a tiered log start where `epochs` do, which are its own and those of older remote segments. Returns whether it moved.
+    ///
+    /// The next checkpoint of the log directory makes the new start durable.
+    pub fn lower_log_start_offset(&mut self, epochs: &[EpochEntry]) -> Result<bool, StorageError> {
+        self.check_usable()?;
+        let start = epochs.first().map_or(self.log_start_offset, |first| first.start_offset);
+        if start >= self.log_start_offset || !self.config.tiering.may_be_remote() {
+            return Ok(false);
+        }
+        self.leader_epochs.replace(epochs);
+        let flushed = self.leader_epochs.flush().map_err(StorageError::from);
+        self.poison_on_failure(flushed)?;
+        self.log_start_offset = start;
+        self.update_first_unstable_offset();
+        Ok(true)
+    }
+
+    /// Whether records of this epoch are from before `ottla recover rejoin`. In doubt they are.
+    pub fn predates_rejoin(&self, epoch: LeaderEpoch) -> bool {
+        match self.disk.read(&self.dir.join(REJOINED), 32) {
+            Ok(text) => String::from_utf8_lossy(&text).parse().ok().is_none_or(|last: i32| epoch.0 <= last),
+            Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        }
+    }
+
+    /// Copies the batches from `start` on to a stray directory beside the log, and returns it. The log stays usable if that fails.
+    pub fn save_tail(&mut self, start: Offset) -> Result<PathBuf, StorageError> {
+        self.check_usable()?;
+        // Another attempt for the same records overwrites what this one leaves.
+        let epoch = self.latest_epoch().map_or(0, |epoch| epoch.0);
+        let unique = (epoch as u128) << 96 ^ (start.0 as u128) << 48 ^ self.log_end_offset.0 as u128;
+        let dir =
+            self.dir.with_file_name(partition_dir_name(&self.partition, PartitionDirState::Stray, unique));
+        let failed = |source| DiskError { action: "save records in", path: dir.clone(), source };
+        self.disk.create_dir_all(&dir).map_err(failed)?;
+        for index in self.segments.floor(start).unwrap_or(0)..self.segments.as_slice().len() {
+            let (first, from, size) = self.query_segment_and_release(index, |segment| {
+                let first = segment.translate_offset(start.max(segment.base_offset()))?;
+                Ok((first, segment.log_place().open(OpenMode::Read)?, segment.size()))
+            })?;
+            let Some(first) = first else { continue };
+            let path = FileName::live(first.base_offset, FileKind::Log).in_dir(&dir);
+            let (to, mut piece) = (self.disk.open(&path, OpenMode::Create).map_err(failed)?, Vec::new());
+            for position in (first.position..size).step_by(PIECE_BYTES as usize) {
+                piece.resize(PIECE_BYTES.min(size - position) as usize, 0);
+                from.read_exact_at(&mut piece, position.into()).map_err(failed)?;
+                to.write_all_at(&piece, (position - first.position).into()).map_err(failed)?;
+            }
+            to.sync().map_err(failed)?;
+        }
+        dir.ancestors().take(2).try_for_each(|dir| self.disk.sync_dir(dir)).map_err(failed)?;
+        Ok(dir)
+    }
+}
