@@ -27,6 +27,7 @@ pub(crate) static TOOLS: &[&Tool] = &[
     &node::test_server::TOOL,
     &node::server::TOOL,
     &node::join::TOOL,
+    &node::recover::TOOL,
     &node::server_stop::TOOL,
     &node::container::TOOL,
     &node::scripts::TOOL,

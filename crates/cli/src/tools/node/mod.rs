@@ -5,6 +5,7 @@ pub(crate) mod container;
 pub(crate) mod demo;
 pub(crate) mod disk;
 pub(crate) mod join;
+pub(crate) mod recover;
 pub(crate) mod scripts;
 pub(crate) mod server;
 pub(crate) mod server_stop;

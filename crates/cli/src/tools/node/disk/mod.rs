@@ -2,7 +2,7 @@
 
 mod orphans;
 mod remote;
-mod segments;
+pub(super) mod segments;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -11,14 +11,14 @@ use ottla_wire::ErrorCode;
 
 /// The segments as far as the topic was read.
 #[derive(Default)]
-pub(super) struct SegmentReader {
-    pub(super) catalog: Catalog,
+pub(crate) struct SegmentReader {
+    pub(crate) catalog: Catalog,
     positions: BTreeMap<TopicPartition, Offset>,
 }
 
 impl SegmentReader {
     /// Reads on to the ends that the partitions have now. A cluster without the topic has no segments.
-    pub(super) async fn read_to_end(&mut self, admin: &Admin) -> anyhow::Result<()> {
+    pub(crate) async fn read_to_end(&mut self, admin: &Admin) -> anyhow::Result<()> {
         Box::pin(self.read(admin)).await.with_context(|| format!("cannot read the topic {METADATA_TOPIC}"))
     }
 

@@ -1,6 +1,6 @@
 //! `mirror`: lets this cluster follow another one with the same offsets, and take its place.
 
-pub(super) mod cluster;
+pub(crate) mod cluster;
 mod cut;
 mod offsets;
 mod promote;
