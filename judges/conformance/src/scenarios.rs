@@ -142,6 +142,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(console::LARGE, Long, &[Kcat], 300),
     entry(forget::copies::SCENARIO, Long, &[Java], 300),
     entry(vector_sinks::SCENARIO, Long, &[], 300),
+    entry(operating::RECOVERING, Long, &[Python], 300),
     entry(replacement::SCENARIO, Full, &[Java, Python], 900),
     entry(releases::SCENARIO, Full, &[Python], 900),
     entry(streams::SCENARIO, Full, &[Java], 600),

@@ -2,7 +2,7 @@
 //! step and then its outcome.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -27,6 +27,13 @@ pub(super) const KUBERNETES: Scenario = Scenario {
     about: "the Helm chart against Kubernetes' schemas; its pods, and one of Strimzi, played in namespaces",
     is_of_our_tools: false,
     run: |bed, report| tell(bed, report, "helm_chart", || Ok(vec![helm(bed)?, container::assemble(bed)?])),
+};
+
+pub(super) const RECOVERING: Scenario = Scenario {
+    name: "recovering",
+    about: "ottla recover: one survivor becomes the quorum, a lost node returns, and the tiers come back from their store",
+    is_of_our_tools: false,
+    run: |bed, report| tell(bed, report, "recovering", || Ok(kafka_server(bed))),
 };
 
 const TIMEOUT: Duration = Duration::from_secs(900);
@@ -69,4 +76,11 @@ pub(super) fn follow_story(
 
 fn helm(bed: &TestBed) -> anyhow::Result<PathBuf> {
     own_or_from_conda(bed.work(), "helm", "kubernetes-helm=4")
+}
+
+/// The command that starts Apache Kafka, without its file.
+fn kafka_server(bed: &TestBed) -> Vec<PathBuf> {
+    let server = bed.pair.server(Product::Kafka, Path::new(""));
+    let words = [server.get_program()].into_iter().chain(server.get_args());
+    words.filter(|word| !word.is_empty()).map(PathBuf::from).collect()
 }
