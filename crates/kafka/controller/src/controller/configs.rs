@@ -16,6 +16,7 @@ use super::{Controller, Via, topic_name};
 use crate::features::{MetadataVersion, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
 use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
 use crate::outcome::VersionedRecord;
+use crate::state_topics::StateTopic;
 
 /// In-sync replicas that a record needs before it is acknowledged.
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
@@ -124,6 +125,7 @@ impl Controller {
         }
         if !is_new {
             self.check_exists(resource)?;
+            check_state_stays(resource, &existing, &altered)?;
         }
         let is_broker = resource.resource_type == ConfigResourceType::Broker;
         let records = changes.iter().filter_map(|change| {
@@ -286,6 +288,30 @@ impl Controller {
         }
         records
     }
+}
+
+/// Refuses values with which an internal topic would lose records.
+fn check_state_stays(
+    resource: &ConfigResource,
+    old: &BTreeMap<String, String>,
+    new: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
+    let (ConfigResourceType::Topic, Some(topic)) = (resource.resource_type, StateTopic::of(&resource.name))
+    else {
+        return Ok(());
+    };
+    for key in old.keys().chain(new.keys()) {
+        if let Some(safe) =
+            topic.violated(key, old.get(key).map(String::as_str), new.get(key).map(String::as_str))
+        {
+            let message = format!(
+                "{} is an internal topic, and needs {key}={safe} to keep its state. Leave it out of this change.",
+                resource.name
+            );
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
+    }
+    Ok(())
 }
 
 /// The changes after which a resource has exactly these values.

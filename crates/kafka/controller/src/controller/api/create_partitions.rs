@@ -14,6 +14,7 @@ use crate::controller::error::{ApiError, RECORDS_PER_REQUEST_MAX, error_fields};
 use crate::features::MetadataVersion;
 use crate::image::TopicImage;
 use crate::outcome::{Outcome, VersionedRecord};
+use crate::state_topics::StateTopic;
 
 impl Controller {
     /// Adds partitions to each valid topic. The response has an error for each of the others.
@@ -56,6 +57,13 @@ impl Controller {
         let topic = topic.ok_or(ApiError { code: ErrorCode::UnknownTopicOrPartition, message: None })?;
         self.check_not_mirrored(&topic.name, None)?;
         let additional = additional(&topic, requested)?;
+        if StateTopic::of(&topic.name).is_some() {
+            let message = format!(
+                "{} is an internal topic. With more partitions, the state in it would no longer be found.",
+                topic.name
+            );
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
         if additional > max {
             let message = "Excessively large number of partitions per request.";
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));

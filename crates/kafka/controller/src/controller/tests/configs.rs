@@ -217,3 +217,34 @@ fn copies_and_consent_for_dead_letters_need_share_version_2() {
     assert_eq!(alter(&mut cluster, TOPIC, "t", &[(key, 0, Some("true"))]), ErrorCode::InvalidConfig);
     assert_eq!(alter(&mut cluster, TOPIC, "t", &[(key, 0, Some("false"))]), ErrorCode::None);
 }
+
+#[test]
+fn internal_topics_refuse_changes_that_destroy_them() {
+    use ottla_wire::api::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+    for (name, key, safe, harmful) in [
+        ("__remote_log_metadata", "retention.ms", "-1", "1000"),
+        ("__remote_log_metadata", "cleanup.policy", "delete", "compact"),
+        ("_confluent-ksql-default__command_topic", "retention.bytes", "-1", "1"),
+        ("__consumer_offsets", "cleanup.policy", "compact", "compact,delete"),
+        ("_schemas", "cleanup.policy", "compact", "delete"),
+        ("_ottla_console_boards", "cleanup.policy", "compact", "delete"),
+        ("_ottla_mcp_calls", "cleanup.policy", "compact", "delete"),
+    ] {
+        let mut cluster = Cluster::with_brokers(1);
+        cluster.create_assigned(name, &[&[1]]);
+        let expected = if name == "_ottla_mcp_calls" { ErrorCode::None } else { ErrorCode::PolicyViolation };
+        assert_eq!(replace(&mut cluster, name, &[(key, safe), ("flush.messages", "1")]), ErrorCode::None);
+        assert_eq!(alter(&mut cluster, TOPIC, name, &[(key, 0, Some(harmful))]), expected, "{name}");
+        assert_eq!(alter(&mut cluster, TOPIC, name, &[(key, 1, None)]), expected, "{name}");
+        assert_eq!(replace(&mut cluster, name, &[("flush.messages", "2")]), expected, "{name}");
+        let topics = vec![CreatePartitionsTopic {
+            name: name.into(),
+            count: 2,
+            assignments: None,
+            ..Default::default()
+        }];
+        let request = CreatePartitionsRequest { topics, ..Default::default() };
+        let outcome = cluster.controller.handle_create_partitions(cluster.now, &request);
+        assert_code(outcome.response.results[0].error_code, expected);
+    }
+}
