@@ -107,6 +107,8 @@ impl Tiers {
         let is_like = |known: &StoreFailure| {
             known.action == problem.action.as_str()
                 && known.store == store
+                // Each gap has its own offsets.
+                && (known.action != "list" || known.message == problem.message.as_str())
                 && without_digits(known.cause()).eq(without_digits(cause(&problem.message)))
         };
         let index = self.failures.iter().position(is_like).unwrap_or_else(|| {
@@ -178,6 +180,13 @@ impl StoreFailure {
     pub fn headline(&self, since: &str) -> String {
         let store = &self.store;
         let what = match self.action.as_str() {
+            "list" => return self.message.clone(),
+            "keep" => {
+                return format!(
+                    "A disk ran out of space at {since}, so segments that are in {store} have left it early."
+                );
+            }
+            "resume" => format!("Comparing a new leader's log with {store}"),
             "copy" => format!("Copying to {store}"),
             "read" => format!("Reading from {store}"),
             "delete" => format!("Deleting from {store}"),
@@ -196,6 +205,10 @@ impl StoreFailure {
             "delete" => "Expired segments stay in the store. ",
             "erase" => "Records that ottla forget is to erase stay in the store. ",
             "metadata" => "Segments may not be copied, deleted or read from the store meanwhile. ",
+            "resume" => {
+                "Clients wait, since new records would hide those in the store. To go on without them, set \
+                         remote.log.copy.disable=true for a moment. "
+            }
             _ => "",
         };
         let brokers: Vec<_> = self.brokers.iter().collect();
@@ -203,6 +216,18 @@ impl StoreFailure {
             format!("{} {}", if brokers.len() == 1 { "broker" } else { "brokers" }, names(&brokers));
         let partitions = names(&self.partitions.iter().collect::<Vec<_>>());
         let at_least = if self.is_cut { "at least " } else { "" };
+        if self.action == "list" {
+            return format!(
+                "List the store's segments again, with the file of {brokers}: ottla recover tiers --config FILE. If the store lacks \
+                 them too, delete-records lets consumers go on behind them."
+            );
+        }
+        if self.action == "keep" {
+            return format!(
+                "All records can still be read, but producers pause each time. Lower local.retention.bytes or local.retention.ms for \
+                 {at_least}{partitions}, or enlarge the disk of {brokers}."
+            );
+        }
         if partitions.is_empty() {
             return format!("{effect}It is tried again on {brokers}.");
         }
@@ -211,15 +236,20 @@ impl StoreFailure {
 
     /// The whole message of the first failure, unless the headline has all of it.
     pub fn details(&self) -> Option<&str> {
-        Some(self.message.as_str()).filter(|message| message.trim_end_matches('.') != self.cause())
+        Some(self.message.as_str())
+            .filter(|message| self.action != "list" && message.trim_end_matches('.') != self.cause())
     }
 
     pub(crate) fn concern(&self, now_ms: i64) -> Concern {
         let since = Moment::new(self.since_ms, now_ms);
-        let (text, remedy) = (self.headline(&since.text), self.effect());
+        let (text, mut remedy) = (self.headline(&since.text), self.effect());
+        // `top` shows no details, so it needs their advice here.
+        if let Some((_, advice)) = self.message.rsplit_once(&format!("{}. ", self.cause())) {
+            remedy = format!("{remedy} {}.", advice.trim_end_matches('.'));
+        }
         Concern {
-            is_urgent: self.action == "read",
-            since: Some(since),
+            is_urgent: matches!(self.action.as_str(), "read" | "list" | "resume"),
+            since: text.contains(&since.text).then_some(since),
             details: self.details().map(str::to_owned),
             ..Concern::mild(text, remedy)
         }
@@ -315,5 +345,19 @@ mod tests {
         assert_eq!(PartitionTiers::of_offsets(7..9, 7, -1).text(), "nothing remote · local from 7");
         assert_eq!(PartitionTiers::of_offsets(7..9, 0, 5).text(), "nothing remote · local from 7");
         assert_eq!(PartitionTiers::of_offsets(0..9, 5, -1).text(), "remote 0 to 4 · local from 5");
+    }
+
+    #[test]
+    fn each_gap_is_named_with_the_command_that_closes_it() {
+        let gap = |partition| {
+            problem("list", partition, 0, &format!("orders-{partition} cannot read offsets 0 to 9."))
+        };
+        let concerns: Vec<_> =
+            reported(vec![vec![gap(0), gap(1)]]).failures(None).map(|failure| failure.concern(0)).collect();
+        assert_eq!(concerns[1].text, "orders-1 cannot read offsets 0 to 9.");
+        assert!(
+            concerns[1].is_urgent
+                && concerns[1].remedy.contains("broker 1: ottla recover tiers --config FILE. ")
+        );
     }
 }

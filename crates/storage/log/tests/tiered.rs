@@ -10,7 +10,7 @@ use ottla_io::Disk as _;
 use ottla_log::config::{LogConfig, TierConfig, Tiering};
 use ottla_log::leader_epoch::EpochEntry;
 use ottla_log::log::{FetchIsolation, Log, OpenOptions, ReadError, RemoteStart, TimestampQuery};
-use ottla_log::manager::{LogManager, ManagerOptions};
+use ottla_log::manager::{LogManager, ManagerOptions, free_room, lock};
 use ottla_log::producer_state::decode_snapshot;
 use ottla_record::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
@@ -75,6 +75,19 @@ fn remote_start() -> RemoteStart {
         epochs: segment.epochs,
         producers,
     }
+}
+
+#[test]
+fn full_volume_overrules_local_limits_and_copy_lag() {
+    let mut rig = four_segments();
+    configure(&mut rig, Tiering::On(TierConfig { local_retention_bytes: None, copy_lag_ms: None, ..TIER }));
+    rig.log.set_copied_end_offset(Some(Offset(10)));
+    assert_eq!(due_segment(&mut rig, NOW), None);
+    let handle = Arc::new(std::sync::Mutex::new(rig.log));
+    assert_eq!(free_room(&handle, NOW).expect("deletes"), 2);
+    let mut log = lock(&handle);
+    assert_eq!((offsets(&log), log.last_eviction()), ((0, 10, 18), Some(NOW)));
+    assert!(log.is_copy_due(NOW).expect("looks"));
 }
 
 #[test]

@@ -18,6 +18,7 @@ const BATCH_BYTES_MAX: usize = 64 << 20;
 pub struct Segments {
     by_end: BTreeMap<(Offset, Uuid), Arc<RemoteSegment>>,
     ends: BTreeMap<Uuid, Offset>,
+    deleted_end: Option<Offset>,
     /// The sizes of the segments in each state.
     bytes: [u64; 4],
     counts: [usize; 4],
@@ -40,6 +41,27 @@ impl Segments {
         let later =
             self.by_end.range((offset, Uuid::from_halves(1 << 63, 1 << 63))..).map(|(_, segment)| segment);
         later.filter(|segment| segment.state == SegmentState::CopyFinished)
+    }
+
+    /// The offset behind the records whose last copy a leader has deleted. Only below it are segments missing on purpose.
+    pub fn deleted_end(&self) -> Option<Offset> {
+        self.deleted_end
+    }
+
+    /// Called before the deletion of a segment begins.
+    fn note_deletion(&mut self, deleted: &RemoteSegment) {
+        /// So many overlapping copies are searched for one that replaces it, as after an erasure.
+        const OVERLAPS_MAX: usize = 64;
+        let replaces = |other: &Arc<RemoteSegment>| {
+            other.id != deleted.id
+                && other.start_offset <= deleted.start_offset
+                && other.epochs.iter().any(|entry| Some(entry.epoch) == deleted.last_epoch())
+        };
+        if self.get(deleted.id).is_some_and(|known| known.state == SegmentState::CopyFinished)
+            && !self.finished_from(deleted.end_offset).take(OVERLAPS_MAX).any(replaces)
+        {
+            self.deleted_end = self.deleted_end.max(Some(deleted.next_offset()));
+        }
     }
 
     /// The number of segments in a state.
@@ -99,7 +121,10 @@ impl Catalog {
 
     /// The partitions that have segments, also those of deleted topics.
     pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, &Arc<Segments>)> {
-        self.partitions.iter().map(|(id, segments)| (*id, segments))
+        self.partitions
+            .iter()
+            .filter(|(_, segments)| !segments.is_empty())
+            .map(|(id, segments)| (*id, segments))
     }
 
     /// Applies a record. One that does not fit the state of its segment is dropped, as Kafka drops it.
@@ -133,8 +158,11 @@ impl Catalog {
         let Some(segment) = changed else { return };
         let partition = segment.partition;
         let segments = Arc::make_mut(self.partitions.entry(partition).or_default());
+        if segment.state == SegmentState::DeleteStarted {
+            segments.note_deletion(&segment);
+        }
         segments.set(segment);
-        if segments.is_empty() {
+        if segments.is_empty() && segments.deleted_end.is_none() {
             self.partitions.remove(&partition);
         }
     }
@@ -216,5 +244,20 @@ pub(crate) mod tests {
             (segments.count(CopyFinished), segments.bytes(CopyFinished), segments.bytes(CopyStarted)),
             (2, 2000, 0)
         );
+    }
+
+    #[test]
+    fn only_the_deletion_of_the_last_copy_explains_a_gap() {
+        let (mut catalog, copies) = (Catalog::default(), [1, 2].map(|id| segment(id, &[(0, 0)], 9)));
+        for copy in &copies {
+            catalog.apply(&copy.first_record());
+            catalog.apply(&copy.update(CopyFinished, 1, Timestamp(0)));
+        }
+        let ends = copies.map(|copy| {
+            catalog.apply(&copy.update(DeleteStarted, 1, Timestamp(0)));
+            catalog.apply(&copy.update(DeleteFinished, 1, Timestamp(0)));
+            catalog.segments(PARTITION).deleted_end()
+        });
+        assert_eq!((ends, catalog.partitions().count()), ([None, Some(Offset(10))], 0));
     }
 }

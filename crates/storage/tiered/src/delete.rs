@@ -85,8 +85,8 @@ pub async fn sweep_deleted_topic(tier: &impl Tier) -> Result<Expired, TierError>
     finish_deletions(tier).await
 }
 
-/// Raises the log start offset to the first record that exists. A former leader may have deleted segments before its followers or its
-/// checkpoint had the new start.
+/// Raises the log start offset over segments that a former leader has deleted before its followers or its checkpoint had the new
+/// start. Segments that the list merely lacks may still be in the store, so the log keeps their offsets.
 async fn mend_log_start(tier: &impl Tier) -> Result<(), TierError> {
     let log = tier.with_leader_log(|log| LogView::of(log)).await?;
     let first_record = || {
@@ -94,8 +94,9 @@ async fn mend_log_start(tier: &impl Tier) -> Result<(), TierError> {
         log.lineage(&segments)
             .at_or_after(log.log_start)
             .map_or(log.local_start, |span| span.start.min(log.local_start))
+            .min(segments.deleted_end().unwrap_or(log.log_start))
     };
-    if first_record() == log.log_start {
+    if first_record() <= log.log_start {
         return Ok(());
     }
     // A copy of the records below that local start was finished before this call.
@@ -103,7 +104,7 @@ async fn mend_log_start(tier: &impl Tier) -> Result<(), TierError> {
     let (start, epochs) = (first_record(), log.epochs.clone());
     tier.with_leader_log(move |log| {
         if log.leader_epochs().entries() == epochs && log.maybe_increment_log_start_offset(start).unwrap_or(false) {
-            tracing::warn!(partition = %log.partition(), %start, "the store has no older segments, so the log starts here");
+            tracing::warn!(partition = %log.partition(), %start, "older segments were deleted from the store, so the log starts here");
         }
     })
     .await

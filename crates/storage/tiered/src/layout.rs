@@ -40,6 +40,8 @@ pub struct Layout {
     pub format: Format,
     /// Stands before each key.
     pub prefix: String,
+    /// The longest name of a directory. The name of a topic is cut to fit, since its id tells it apart.
+    pub directory_bytes_max: usize,
     /// Bytes of a segment that are compressed together.
     pub chunk_bytes: u32,
     /// Whether chunks are compressed with zstd.
@@ -58,6 +60,7 @@ impl Layout {
         Self {
             format: Format::Aiven,
             prefix,
+            directory_bytes_max: usize::MAX,
             chunk_bytes: 4 << 20,
             compresses: false,
             skips_compressed: false,
@@ -86,10 +89,18 @@ impl Layout {
     fn name(&self, segment: &RemoteSegment) -> String {
         let RemoteSegment { topic, partition, id, start_offset, .. } = segment;
         let (topic_id, index, offset) = (partition.topic, partition.index, start_offset.0);
+        let directory = |end: String| {
+            let start = self.prefix.rsplit('/').next().unwrap_or_default();
+            let kept = self.directory_bytes_max.saturating_sub(start.len() + end.len());
+            format!("{}{end}", topic.as_str().get(..kept).unwrap_or(topic))
+        };
         match self.format {
-            Format::Aiven => format!("{topic}-{topic_id}/{index}/{offset:020}-{id}"),
+            Format::Aiven => format!("{}/{index}/{offset:020}-{id}", directory(format!("-{topic_id}"))),
             Format::KafkaTests => {
-                format!("kafka-tiered-storage/{topic}-{index}-{topic_id}/{offset:020}-{id}")
+                format!(
+                    "kafka-tiered-storage/{}/{offset:020}-{id}",
+                    directory(format!("-{index}-{topic_id}"))
+                )
             }
         }
     }
@@ -165,5 +176,13 @@ mod tests {
         segment.custom_metadata = old.custom_metadata(&segment, 100);
         assert_eq!(segment.custom_metadata.as_deref(), Some(&b"\x02\x00\x02\xc8\x01\x01\x03\x03a/"[..]));
         assert_eq!(Layout::plain("b/".to_owned()).keys(&segment), old.keys(&segment));
+    }
+
+    #[test]
+    fn long_topic_is_cut_only_where_directories_have_a_limit() {
+        let segment = RemoteSegment { topic: "t".repeat(240).into(), ..segment(9, &[(0, 0)], 9) };
+        let bucket = Layout::plain("a-".to_owned());
+        assert_eq!(bucket.key(&segment, LOG).find('/'), Some(265));
+        assert_eq!(Layout { directory_bytes_max: 255, ..bucket }.key(&segment, LOG).find('/'), Some(255));
     }
 }

@@ -4,6 +4,7 @@
 //! leader epoch at an offset have the same records up to there. So a segment counts up to the last offset where its epochs and
 //! the log's agree.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_log::config::LogConfig;
@@ -42,6 +43,25 @@ impl LogView {
             epochs: log.leader_epochs().entries().to_vec(),
             config: Arc::clone(log.config()),
         }
+    }
+
+    /// The first offsets that are neither on the disk nor in these segments.
+    pub fn first_gap(&self, segments: &Segments) -> Option<Range<Offset>> {
+        let lineage = self.lineage(segments);
+        let start = lineage.copied_end(self.log_start);
+        let end =
+            lineage.at_or_after(start).map_or(self.local_start, |span| span.start.min(self.local_start));
+        (start < end).then_some(start..end)
+    }
+
+    /// The last segment of the newest history, if the log ends before it and has no later records of its own.
+    pub fn segment_ahead<'a>(&self, segments: &'a Segments) -> Option<&'a Arc<RemoteSegment>> {
+        let own =
+            self.epochs.iter().rfind(|entry| entry.start_offset < self.log_end).map(|entry| entry.epoch);
+        let newest = segments
+            .finished_from(Offset(0))
+            .max_by_key(|segment| (segment.last_epoch(), segment.end_offset))?;
+        (newest.next_offset() > self.log_end && newest.last_epoch() >= own).then_some(newest)
     }
 
     /// Its finished copies among these segments.
@@ -159,5 +179,26 @@ mod tests {
             spans(&[(0, 0)], &[segment(1, &[(0, 0)], 9), segment(2, &[(0, 20)], 29)], 0),
             [(1, 0, 10)]
         );
+    }
+
+    #[test]
+    fn store_is_ahead_unless_the_log_has_a_later_history() {
+        let segments = finished(&[segment(1, &[(0, 0)], 99), segment(2, &[(0, 0), (2, 20)], 49)]);
+        let ahead = |own: &[(i32, i64)], end| {
+            let (start, end) = (Offset(0), Offset(end));
+            let log = LogView {
+                log_start: start,
+                local_start: start,
+                high_watermark: end,
+                log_end: end,
+                epochs: epochs(own),
+                config: Arc::default(),
+            };
+            log.segment_ahead(&segments).map(|segment| segment.end_offset.0)
+        };
+        assert_eq!(ahead(&[(5, 0)], 0), Some(49));
+        assert_eq!(ahead(&[(0, 0), (2, 20), (5, 30)], 30), Some(49));
+        assert_eq!(ahead(&[(0, 0), (2, 20), (5, 50)], 50), None);
+        assert_eq!(ahead(&[(0, 0), (3, 10), (5, 30)], 30), None);
     }
 }

@@ -28,7 +28,8 @@ pub struct TierReport {
 /// A failure that goes on.
 #[derive(Clone, Debug, PartialEq, Eq, Struct)]
 pub struct Problem {
-    /// What fails: `copy`, `read`, `delete`, `erase` or `metadata`.
+    /// What fails: `copy`, `read`, `delete`, `erase` or `metadata`; `list` for a gap in the list of segments, `resume` for a leader
+    /// that may be behind the store, and `keep` for local limits that the disk is too small for.
     pub action: KafkaString,
     /// The topic; empty if it concerns the whole broker.
     pub topic: KafkaString,

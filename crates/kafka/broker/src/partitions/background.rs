@@ -304,10 +304,11 @@ impl Partitions {
         Ok(())
     }
 
-    /// Removes deleted files after `file.delete.delay.ms`, or at once if the volume is full. Readers still have them
+    /// Removes deleted files after `file.delete.delay.ms`, or at once if space is short. Readers still have them
     /// open.
     fn remove_due_files(&self, directory: &Directory) -> Result<(), ManagerError> {
-        let now = || if directory.is_full() { Timestamp(i64::MAX) } else { self.now() };
+        let is_short = directory.is_full() || !directory.has_ample_room();
+        let now = || if is_short { Timestamp(i64::MAX) } else { self.now() };
         let jobs = directory.manager_for_all_logs().as_ref().map(|manager| manager.due_file_deletions(now()));
         for job in jobs.unwrap_or_default() {
             job.run()?;

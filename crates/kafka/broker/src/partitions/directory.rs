@@ -147,6 +147,11 @@ impl Directory {
         self.room.take(bytes, origin, || self.disk.space(&self.path).ok())
     }
 
+    /// Whether the list of remote segments may grow by this many bytes.
+    pub(super) fn has_room_for_list(&self, bytes: usize) -> bool {
+        self.disk.space(&self.path).ok().is_none_or(|space| room::has_room_for_list(space, bytes))
+    }
+
     /// Limit of the segment size, in addition to `segment.bytes`.
     pub(super) fn segment_bytes_max(&self) -> u64 {
         self.room.segment_bytes_max()
@@ -162,8 +167,8 @@ impl Directory {
             (false, true) => {
                 tracing::error!(
                     %dir,
-                    "a log directory is full: producers are refused until there is space; delete topics or records, or lower \
-                     retention.ms of topics"
+                    "a log directory is full: producers are refused until there is space; segments that are in a remote \
+                     store leave now; else enlarge the volume, or add a broker and run ottla balance"
                 );
             }
             (true, false) => tracing::info!(%dir, "a log directory has space again: producers are accepted"),

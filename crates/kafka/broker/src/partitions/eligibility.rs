@@ -30,6 +30,9 @@ use super::{Partition, Partitions};
 /// How recently a follower must have caught up to replace a leader without space. One that has not may be dead.
 const SUCCESSOR_LAG_MAX_MS: i64 = 3000;
 
+/// With room for this many bytes, a replica of the list of remote segments does its work.
+const LIST_BYTES_MIN: usize = 64 << 10;
+
 /// Why a replica must not lead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum IneligibleReason {
@@ -183,13 +186,18 @@ impl Partition {
         let assigned = self.assigned_directory()?;
         let mut eligibility = self.eligibility.lock();
         let candidates = eligibility.candidates.clone();
+        // Without enough replicas of the list in sync, no segment could leave a full disk.
+        let has_reserve = self.is_segment_list() && directory.has_room_for_list(LIST_BYTES_MIN);
         match eligibility.ineligible {
             // A leader that only serves reads is better than none.
-            Some(IneligibleReason::NoRoom) if has_ample_room || candidates.is_awaited => {
+            Some(IneligibleReason::NoRoom) if has_ample_room || has_reserve || candidates.is_awaited => {
                 eligibility.ineligible = None;
                 eligibility.is_returning = candidates.is_awaited;
             }
-            None if !eligibility.is_returning && self.blocks_others(directory, &candidates) => {
+            None if !has_reserve
+                && !eligibility.is_returning
+                && self.blocks_others(directory, &candidates) =>
+            {
                 eligibility.ineligible = Some(IneligibleReason::NoRoom);
             }
             _ => {}

@@ -191,8 +191,10 @@ pub enum DeleteFailure {
     /// The partition cannot be changed.
     #[error(transparent)]
     Partition(#[from] PartitionError),
-    /// The topic is compacted without `delete` in its `cleanup.policy`, or follows another cluster.
-    #[error("records of a mirrored topic, or of one without cleanup.policy=delete, cannot be deleted")]
+    /// The topic is compacted without `delete` in its `cleanup.policy`, follows another cluster, or is internal.
+    #[error(
+        "records of a mirrored or internal topic, or of one without cleanup.policy=delete, cannot be deleted"
+    )]
     Policy,
     /// The offset is negative.
     #[error("offset {0} is negative; only -1 is allowed, for the high watermark")]

@@ -98,7 +98,11 @@ impl Partition {
 
     /// Whether its log directory has space for an append of this many bytes.
     pub(super) fn has_room(&self, bytes: usize, origin: AppendOrigin) -> bool {
-        self.home.0.load().directory.has_room(bytes, origin)
+        self.has_room_in(&self.home.0.load().directory, bytes, origin)
+    }
+
+    pub(super) fn has_room_in(&self, directory: &Directory, bytes: usize, origin: AppendOrigin) -> bool {
+        directory.has_room(bytes, origin) || self.is_segment_list() && directory.has_room_for_list(bytes)
     }
 
     /// Reports a failure to its log directory.

@@ -84,7 +84,8 @@ pub use partition::{Append, Partition, TimestampAnswer};
 pub use read::{FollowerFetch, Found, PartitionRead, Read, Reader};
 use replication::Replication;
 pub(crate) use replication::ReplicationMetrics;
-pub use room::is_ample;
+pub(crate) use room::room_for_cache;
+pub use room::{is_ample, may_refuse_clients};
 #[cfg(any(test, feature = "testing"))]
 pub use settings::TopicSettings;
 pub(crate) use topic::TopicTable;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU32, Ordering};
 
+use ottla_controller::state_topics::StateTopic;
 use ottla_coordinator::{TransactionEnd, TransactionalProducer};
 use ottla_log::config::LogConfig;
 use ottla_log::log::{
@@ -78,6 +79,8 @@ pub struct Partition {
     retired: AtomicBool,
     /// Whether a mirror keeps the partition read-only.
     pub(super) is_mirrored: AtomicBool,
+    /// Whether this node leads with a log that may end before the remote segments do.
+    pub(super) may_trail_store: AtomicBool,
     /// A copy of the log's high watermark, which requests read without the lock.
     pub(super) high_watermark: AtomicI64,
     waiters: Waiters,
@@ -150,6 +153,7 @@ impl Partition {
             in_sync: AtomicU32::new(0),
             retired: AtomicBool::new(false),
             is_mirrored: AtomicBool::new(false),
+            may_trail_store: AtomicBool::new(false),
             high_watermark: AtomicI64::new(high_watermark.0),
             waiters: Waiters::default(),
             explains_gaps_until: AtomicI64::new(i64::MIN),
@@ -217,7 +221,7 @@ impl Partition {
     }
 
     fn check_leader_in(&self, home: &Home) -> Result<LeaderEpoch, PartitionError> {
-        if self.retired.load(Ordering::Acquire) {
+        if self.retired.load(Ordering::Acquire) || self.awaits_store() {
             return Err(PartitionError::NotLeader);
         }
         if !home.directory.is_online() {
@@ -234,7 +238,7 @@ impl Partition {
 
     /// Checks the request's leader epoch, and that this replica is readable, as leader or follower.
     pub(super) fn check_replica_epoch(&self, known: Option<LeaderEpoch>) -> Result<(), PartitionError> {
-        if self.retired.load(Ordering::Acquire) {
+        if self.retired.load(Ordering::Acquire) || self.awaits_store() {
             return Err(PartitionError::NotLeader);
         }
         if !self.is_online() {
@@ -325,7 +329,7 @@ impl Partition {
                 return Err(AppendFailure::NotEnoughReplicas { in_sync, needed });
             }
         }
-        if !home.directory.has_room(records.len(), append.origin) {
+        if !self.has_room_in(&home.directory, records.len(), append.origin) {
             return Err(AppendFailure::NoRoom);
         }
         let options = ValidationOptions { origin: append.origin, now: append.now };
@@ -485,18 +489,26 @@ impl Partition {
         let leader_epoch = self.check_epoch(current_leader_epoch)?;
         read_segment_times(&self.home().log, query);
         // The answer of the local segments and the local start must be of one moment.
-        let (local, remote) = self.with_log(|log| {
+        let (local_max, local, remote) = self.with_log(|log| {
+            let needs_max = matches!(query, TimestampQuery::MaxTimestamp) && log.has_remote_part();
             (
+                needs_max.then(|| log.offset_for_timestamp(query)),
                 self.timestamp_answer(query, isolation, leader_epoch, log),
                 log.has_remote_part().then(|| LogView::of(log)),
             )
         });
-        if let (TimestampQuery::At(timestamp), Some(log)) = (query, remote)
-            && let Some(found) = self.remote()?.offset_for_timestamp(self, &log, timestamp)?
-        {
-            return Ok(TimestampAnswer::Found(found));
-        }
-        local
+        let found = match (query, remote, local_max.transpose()?) {
+            (TimestampQuery::At(timestamp), Some(log), _) => {
+                self.remote()?.offset_for_timestamp(self, &log, timestamp)?
+            }
+            (_, Some(log), Some(max)) => self.remote()?.offset_of_max_timestamp(
+                self,
+                &log,
+                max.map_or(Timestamp(0), |max| max.timestamp),
+            )?,
+            _ => None,
+        };
+        found.map_or(local, |found| Ok(TimestampAnswer::Found(found)))
     }
 
     fn timestamp_answer(
@@ -548,7 +560,9 @@ impl Partition {
         const HIGH_WATERMARK: i64 = -1;
         self.check_leader()?;
         let policy = self.topic.settings().log.cleanup_policy;
-        if (policy.compact && !policy.delete) || self.is_mirrored() {
+        let is_needed =
+            StateTopic::of(&self.topic.name) == Some(StateTopic::Whole) && !self.is_damaged_list();
+        if (policy.compact && !policy.delete) || is_needed || self.is_mirrored() {
             return Err(DeleteFailure::Policy);
         }
         self.with_log(|log| {

@@ -71,6 +71,7 @@ impl Partition {
             self.lead(&mut role, assignment, log);
         } else {
             let has_leader = assignment.leader >= 0;
+            self.may_trail_store.fetch_and(!has_leader, Ordering::AcqRel);
             *role = if has_leader { Role::Follows(assignment.leader) } else { Role::Idle };
             let epoch = if has_leader { FOLLOWING } else { NOT_LEADING };
             self.leader_epoch.store(epoch, Ordering::Release);
@@ -106,6 +107,9 @@ impl Partition {
         {
             // After a restart within the same epoch the log already has an entry for it.
             log.assign_epoch_start_offset(EpochEntry { epoch, start_offset: log_end });
+        }
+        if is_new_epoch && (assignment.is_recovering || log_end == Offset(0) && epoch.0 > 0) {
+            self.await_store();
         }
         self.leader_epoch.store(epoch.0, Ordering::Release);
         // A new leader makes all replicated records visible at once, even unflushed ones, since its coordinators load

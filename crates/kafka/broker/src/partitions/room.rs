@@ -4,6 +4,9 @@
 //! cannot even delete records. Clients are therefore refused while some space is left, and accepted again once there is
 //! more. Asking the operating system costs a system call. So it is asked again only when clients may have used half of
 //! the space last reported, and periodically, since other processes write to the volume as well.
+//!
+//! Coordinators may use the reserve down to a half, followers to a quarter, the cache of remote segments to an eighth, and the list
+//! of remote segments to a sixteenth. The list comes last, since no segment can leave the disk without a record in it.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
@@ -141,6 +144,21 @@ fn reserve_of(space: DiskSpace) -> u64 {
 /// Whether clients have at least as much space as the reserve.
 pub fn is_ample(space: DiskSpace) -> bool {
     space.usable / 2 >= reserve_of(space)
+}
+
+/// Whether a large append of a client would be refused.
+pub fn may_refuse_clients(space: DiskSpace) -> bool {
+    available_bytes(space, 1) < WANTED_BYTES_MAX
+}
+
+/// The bytes by which the cache of remote segments may grow at most; negative if it must shrink.
+pub(crate) fn room_for_cache(space: DiskSpace) -> i64 {
+    available_bytes(space, 8)
+}
+
+/// Whether the list of remote segments may grow by this many bytes.
+pub(super) fn has_room_for_list(space: DiskSpace, bytes: usize) -> bool {
+    usize::try_from(available_bytes(space, 16)).is_ok_and(|left| left >= bytes)
 }
 
 /// The free bytes beyond the reserve, or beyond the reserve divided by `part`.

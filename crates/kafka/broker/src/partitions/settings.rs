@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_config::{ServerConfig, TopicConfig, Written};
 use ottla_controller::image::{ConfigResource, MetadataImage};
+use ottla_controller::state_topics::StateTopic;
 use ottla_log::config::{CleanupPolicy, CompressionPolicy, LogConfig, TierConfig, Tiering};
 use ottla_record::{Codec, Compression, TimestampType};
 use ottla_tiered::METADATA_TOPIC;
@@ -66,14 +67,20 @@ impl TopicSettings {
     /// The settings of a topic with its overrides in the metadata. An override that was valid in an older release and
     /// is not now must not disable the others: without its `cleanup.policy`, retention would delete a compacted topic.
     fn with_overrides(image: &MetadataImage, topic: &KafkaString, node: &ServerConfig) -> Self {
-        let Some(overrides) = image.configs().values(&ConfigResource::topic(topic.clone())) else {
+        let mut overrides = image.configs().texts(&ConfigResource::topic(topic.clone()));
+        if let Some(whole @ StateTopic::Whole) = StateTopic::of(topic) {
+            // The defaults of the cluster must not remove its records.
+            for &(key, safe) in whole.safe_configs() {
+                overrides.entry(key.to_owned()).or_insert_with(|| safe.to_owned());
+            }
+        }
+        if overrides.is_empty() {
             return Self::new(&node.topic_defaults, node);
-        };
+        }
         // The node reads these topics itself, from its disk. Kafka does not tier them either.
         let is_internal = INTERNAL_TOPICS.contains(&topic.as_str()) || topic.as_str() == METADATA_TOPIC;
         let overrides =
-            overrides.iter().filter(|(key, _)| !is_internal || key.as_str() != "remote.storage.enable");
-        let overrides = overrides.map(|(key, value)| (key.to_string(), value.to_string()));
+            overrides.into_iter().filter(|(key, _)| !is_internal || key.as_str() != "remote.storage.enable");
         let (config, errors) = node.lenient_topic_config(&Written::from_metadata_log(overrides));
         for error in errors {
             tracing::warn!(%topic, %error, "a setting of a topic is invalid, the node's default applies");

@@ -40,13 +40,21 @@ struct Progress {
     position: Offset,
     /// Whether it has reached the high watermark once.
     is_ready: bool,
+    /// Whether the record at `position` cannot be read.
+    is_damaged: bool,
     /// When the last fetch has succeeded.
     fetched: Instant,
 }
 
 impl Default for Progress {
     fn default() -> Self {
-        Self { catalog: Catalog::default(), position: Offset(0), is_ready: false, fetched: Instant::now() }
+        Self {
+            catalog: Catalog::default(),
+            position: Offset(0),
+            is_ready: false,
+            is_damaged: false,
+            fetched: Instant::now(),
+        }
     }
 }
 
@@ -79,6 +87,15 @@ impl MetadataState {
     pub(super) fn segments(&self, partition: PartitionId) -> Option<Arc<Segments>> {
         let progress = self.progress(self.place_of(partition)).read();
         progress.is_ready.then(|| progress.catalog.segments(partition))
+    }
+
+    pub(super) fn is_damaged(&self, index: i32) -> bool {
+        self.partitions.get(index as usize).is_some_and(|progress| progress.read().is_damaged)
+    }
+
+    /// Whether all partitions of the topic are read.
+    pub(super) fn is_ready(&self) -> bool {
+        self.partitions.iter().all(|progress| progress.read().is_ready)
     }
 
     /// All partitions that have segments, as far as their records are read.
@@ -131,8 +148,14 @@ impl Worker {
     pub async fn watch_metadata_topic(&self, is_needed: bool) {
         let (state, image) = (&self.remote.metadata, self.broker.metadata.image());
         let (topic, count) = (image.topics().topic_by_name(METADATA_TOPIC), state.partitions.len());
-        let id = topic.filter(|topic| topic.partitions.len() == count).map(|topic| topic.id);
-        if *state.topic.borrow() != id {
+        let known = *state.topic.borrow();
+        let id = match topic {
+            Some(topic) if known == Some(topic.id) || Box::pin(self.was_created_with(topic, count)).await => {
+                Some(topic.id)
+            }
+            _ => None,
+        };
+        if known != id {
             state.partitions.iter().for_each(|progress| *progress.write() = Progress::default());
             state.topic.send_replace(id);
         }
@@ -145,8 +168,8 @@ impl Worker {
             Some(topic) if self.remote.settings.adapts_replicas && image.cluster().brokers.len() >= 3 => {
                 topic.partitions.values().any(|partition| partition.replicas.len() == 1).then(|| {
                     format!(
-                        "{METADATA_TOPIC} has one replica, from when the cluster had one node. If that disk is lost, no remote segment \
-                         can be found: add replicas with ottla reassign-partitions"
+                        "{METADATA_TOPIC} has one replica, from when the cluster had one node, so all remote records depend on one \
+                         disk; add replicas with `ottla balance`"
                     )
                 })
             }
@@ -159,6 +182,16 @@ impl Worker {
             Some(problem) => self.remote.problems.note(&subject(-1), problem),
             None => self.remote.problems.clear(&subject(-1)),
         }
+    }
+
+    /// Apache Kafka's controller lets users add partitions to the topic. Those stay empty.
+    async fn was_created_with(&self, topic: &TopicImage, count: usize) -> bool {
+        for (index, added) in topic.partitions.iter().skip(count) {
+            if self.offset_on(added.leader, *index, -1).await != Ok(Offset(0)) {
+                return false;
+            }
+        }
+        topic.partitions.len() >= count
     }
 
     async fn create_metadata_topic(&self) -> Result<(), String> {
@@ -206,6 +239,7 @@ impl Worker {
             let led: Vec<i32> = topic
                 .partitions
                 .iter()
+                .take(state.partitions.len())
                 .filter(|(_, led)| led.leader == leader)
                 .map(|(index, _)| *index)
                 .collect();
@@ -281,10 +315,12 @@ impl Worker {
             return Ok(());
         }
         check(data.error_code)?;
-        let Progress { catalog, position, is_ready, fetched } = &mut *progress.write();
+        let Progress { catalog, position, is_ready, is_damaged, fetched } = &mut *progress.write();
         let applied = catalog.apply_batches(&data.records.unwrap_or_default(), position);
+        *is_damaged = applied.is_err();
         applied.map_err(|cause| {
-            failed(format!("the record at offset {position} of partition {index} cannot be read: {cause}"))
+            failed(format!("the record at offset {position} of partition {index} cannot be read: {cause}. Let another replica lead; \
+                 else delete all records of that partition, and run `ottla recover tiers --config FILE`"))
         })?;
         *is_ready |= position.0 >= data.high_watermark;
         *fetched = Instant::now();
@@ -306,6 +342,10 @@ impl Worker {
 
     /// Asks as a consumer, which a new leader answers only once it knows its high watermark.
     async fn offset(&self, index: i32, timestamp: i64) -> Result<Offset, TierError> {
+        self.offset_on(self.metadata_leader(index)?.1, index, timestamp).await
+    }
+
+    async fn offset_on(&self, leader: i32, index: i32, timestamp: i64) -> Result<Offset, TierError> {
         let asked =
             ListOffsetsPartition { partition_index: index, timestamp, ..ListOffsetsPartition::default() };
         let topic = ListOffsetsTopic {
@@ -315,13 +355,12 @@ impl Worker {
         };
         let request =
             ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..ListOffsetsRequest::default() };
-        let answer =
-            match self.ask(self.metadata_leader(index)?.1, REMOTE_WRITES_CHANNEL, request.into()).await? {
-                ResponseBody::ListOffsets(mut response) => {
-                    response.topics.pop().and_then(|mut topic| topic.partitions.pop())
-                }
-                _ => None,
-            };
+        let answer = match self.ask(leader, REMOTE_WRITES_CHANNEL, request.into()).await? {
+            ResponseBody::ListOffsets(mut response) => {
+                response.topics.pop().and_then(|mut topic| topic.partitions.pop())
+            }
+            _ => None,
+        };
         let answer = answer.ok_or_else(|| failed("the response has no offset"))?;
         check(answer.error_code).map(|()| Offset(answer.offset))
     }
@@ -371,7 +410,13 @@ impl Worker {
             _ => None,
         };
         let answer = answer.ok_or_else(|| failed("the response has no offset"))?;
-        check(answer.error_code).map(|()| Offset(answer.base_offset))
+        match answer.error_message {
+            // The code does not tell a full disk from a broken one.
+            Some(message) if answer.error_code == ErrorCode::KafkaStorageError.number() => {
+                Err(failed(format!("on broker {leader}, {message}")))
+            }
+            _ => check(answer.error_code).map(|()| Offset(answer.base_offset)),
+        }
     }
 
     async fn read_up_to(&self, index: i32, end: Offset) -> Result<(), TierError> {

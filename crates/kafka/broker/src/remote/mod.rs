@@ -4,7 +4,9 @@
 //! the partitions that this broker leads. It hands all work on the disk to other threads. Requests [`read`] from the cache in their
 //! own turn, and never wait for the store there.
 
+pub mod archive;
 mod erasure;
+mod folder;
 mod metadata;
 mod problems;
 mod read;
@@ -44,7 +46,7 @@ pub use self::settings::RemoteSettings;
 use crate::broker::Broker;
 use crate::internode::Peers;
 use crate::io_pool::WatchedDisk;
-use crate::partitions::Partitions;
+use crate::partitions::{Partitions, room_for_cache};
 
 /// What a broker without a store says about a tiered topic.
 pub(crate) const NO_STORE: &str =
@@ -53,7 +55,7 @@ pub(crate) const NO_STORE: &str =
 /// Bytes of a segment that are downloaded at once.
 const PIECE_BYTES: u32 = 4 << 20;
 
-/// The cache keeps this size even on a full volume. With less, a reader might never have all pieces of a batch.
+/// The cache keeps this size on a full volume, as far as its reserve allows. With less, a reader might never have all pieces of a batch.
 const CACHE_BYTES_MIN: u64 = 32 << 20;
 
 /// What this broker has done for a topic since it started.
@@ -146,14 +148,15 @@ impl RemoteTier {
         const FREE_BYTES_MAX: u64 = 1 << 30;
         let (used, configured) = (self.cache.counts().bytes, self.settings.cache_bytes);
         let bytes_max = self.disk.space(self.cache.dir()).map_or_else(
-            |_| configured.unwrap_or(used),
+            |_| configured.unwrap_or(used).max(CACHE_BYTES_MIN),
             |space| {
                 let room =
                     used.saturating_add(space.usable).saturating_sub((space.total / 8).min(FREE_BYTES_MAX));
-                configured.unwrap_or(space.total / 10).min(room)
+                let least = CACHE_BYTES_MIN.min(used.saturating_add_signed(room_for_cache(space)));
+                configured.unwrap_or(space.total / 10).min(room).max(least)
             },
         );
-        self.cache.trim(bytes_max.max(CACHE_BYTES_MIN), self.now(), |segment| {
+        self.cache.trim(bytes_max, self.now(), |segment| {
             self.metadata
                 .segments(segment.partition)
                 .is_none_or(|segments| segments.get(segment.id).is_some())

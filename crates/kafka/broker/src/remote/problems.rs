@@ -22,10 +22,13 @@ pub enum Action {
     Delete,
     Erase,
     Metadata,
+    List,
+    Resume,
 }
 
 impl Action {
-    pub(crate) const ALL: [Self; 5] = [Self::Copy, Self::Read, Self::Delete, Self::Erase, Self::Metadata];
+    pub(crate) const ALL: [Self; 7] =
+        [Self::Copy, Self::Read, Self::Delete, Self::Erase, Self::Metadata, Self::List, Self::Resume];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -34,6 +37,8 @@ impl Action {
             Self::Delete => "delete",
             Self::Erase => "erase",
             Self::Metadata => "metadata",
+            Self::List => "list",
+            Self::Resume => "resume",
         }
     }
 }

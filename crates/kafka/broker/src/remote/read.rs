@@ -51,6 +51,11 @@ impl RemoteTier {
         self.metadata.segments(partition.remote_id())
     }
 
+    /// Whether a partition of the metadata topic has a record that cannot be read.
+    pub(crate) fn is_list_damaged(&self, index: i32) -> bool {
+        self.metadata.is_damaged(index)
+    }
+
     /// Reads from the cache. The reader sees the records below `visible_end`.
     pub(crate) fn read(
         &self,
@@ -68,6 +73,18 @@ impl RemoteTier {
         self.ask_cache(partition, |segments| {
             self.cache
                 .read(&RemoteRead { log, segments, options, visible_end, now: self.now() }, local_aborts)
+        })
+    }
+
+    /// The first record with the largest timestamp, unless the disk has a larger one than the store.
+    pub(crate) fn offset_of_max_timestamp(
+        &self,
+        partition: &Partition,
+        log: &LogView,
+        local: Timestamp,
+    ) -> Result<Option<TimestampAndOffset>, RemoteFailure> {
+        self.ask_cache(partition, |segments| {
+            self.cache.offset_of_max_timestamp(log, segments, local, self.now())
         })
     }
 

@@ -13,6 +13,9 @@ use crate::partitions::{Partition, Partitions};
 /// The most problems in a report. When a store is away, each partition has the same one.
 const PROBLEMS_MAX: usize = 100;
 
+/// For so long a report tells that segments have left a full disk early.
+const EVICTION_TOLD_MS: i64 = 60_000;
+
 /// The report about the partitions that are wanted; `None` if the broker has no store and needs none. Waits for the locks of their logs.
 pub fn report(partitions: &Partitions, is_wanted: impl Fn(&str, i32) -> bool) -> Option<TierReport> {
     if let Some(remote) = partitions.remote() {
@@ -32,6 +35,7 @@ pub fn report(partitions: &Partitions, is_wanted: impl Fn(&str, i32) -> bool) ->
 impl RemoteTier {
     fn report(&self, partitions: &Partitions, is_wanted: impl Fn(&str, i32) -> bool) -> TierReport {
         let mut problems = self.problems();
+        problems.extend(partitions.tiered().iter().filter_map(|partition| self.eviction(partition)));
         problems.truncate(PROBLEMS_MAX);
         let led = self.led(partitions).into_iter().map(|(led, _)| led);
         TierReport {
@@ -41,6 +45,17 @@ impl RemoteTier {
             problems,
             partitions: led.filter(|led| is_wanted(&led.topic, led.partition)).collect(),
         }
+    }
+
+    fn eviction(&self, partition: &Partition) -> Option<Problem> {
+        let time = partition.with_log(|log| log.last_eviction())?;
+        (self.now() - time < EVICTION_TOLD_MS).then(|| Problem {
+            action: "keep".into(),
+            topic: partition.topic().name.clone(),
+            partition: partition.index(),
+            since_ms: time.0,
+            message: "the disk is too small for the local retention".into(),
+        })
     }
 
     /// The tiered partitions that this broker leads, with their remote segments. Waits for the locks of their logs.

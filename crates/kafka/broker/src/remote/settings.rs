@@ -105,6 +105,9 @@ impl RemoteSettings {
         let custom_bytes_max =
             usize::try_from(keys.remote_log_metadata_custom_metadata_max_bytes).unwrap_or(0);
         let mut layout = Layout { format, custom_bytes_max, ..Layout::plain(store.prefix.clone()) };
+        if store.folder_path().is_some() {
+            layout.directory_bytes_max = super::folder::NAME_BYTES_MAX;
+        }
         if format == Format::Aiven {
             plugin.apply_to(&mut layout)?;
         }

@@ -21,7 +21,7 @@ use super::erasure::{self, Settled};
 use super::problems::Subject;
 use super::store::{Pace, Requests, blocking};
 use super::tier::PartitionTier;
-use super::{Action, RemoteTier};
+use super::{Action, RemoteTier, archive, folder};
 use crate::broker::Broker;
 use crate::internode::Peers;
 use crate::partitions::{Partition, Partitions};
@@ -64,6 +64,8 @@ pub struct Worker {
     led: RefCell<BTreeSet<PartitionId>>,
     /// The brokers whose copies this one has found in its store since it started, its own included.
     seen: RefCell<BTreeSet<i32>>,
+    /// Whether a store in a folder has had its marker since the start.
+    pub(super) has_seen_marker: Cell<bool>,
 }
 
 /// Limits how much work of one kind runs at once. The limit may change.
@@ -106,6 +108,7 @@ impl Worker {
     pub fn new(broker: Arc<Broker>, remote: Arc<RemoteTier>, peers: Arc<dyn Peers>) -> Rc<Self> {
         Rc::new(Self {
             seen: RefCell::default(),
+            has_seen_marker: Cell::new(false),
             broker,
             remote,
             peers,
@@ -131,7 +134,14 @@ fn milliseconds(ms: i64) -> Duration {
 
 /// Runs until it is dropped.
 pub(super) async fn run(worker: Rc<Worker>) {
-    tokio::join!(read_metadata(&worker), lead(&worker), run_downloads(&worker), trim_cache(&worker));
+    tokio::join!(
+        read_metadata(&worker),
+        lead(&worker),
+        run_downloads(&worker),
+        trim_cache(&worker),
+        resume_leaders(&worker),
+        folder::mark_unused(&worker)
+    );
 }
 
 async fn read_metadata(worker: &Rc<Worker>) {
@@ -148,6 +158,24 @@ async fn read_metadata(worker: &Rc<Worker>) {
         {
             let worker = Rc::clone(worker);
             readers.start(leader, async move { worker.read_from(leader).await });
+        }
+        sleep(METADATA_TICK).await;
+    }
+}
+
+async fn resume_leaders(worker: &Rc<Worker>) {
+    let (mut resuming, mut waiting) = (Running(BTreeMap::new()), BTreeSet::new());
+    loop {
+        resuming.forget_ended();
+        let former = std::mem::take(&mut waiting);
+        for partition in worker.broker.partitions.tiered() {
+            if partition.awaits_store() && partition.is_leader() {
+                waiting.insert((partition.topic().name.clone(), partition.index()));
+                resuming.start(partition.remote_id(), archive::resume(Rc::clone(worker), partition));
+            }
+        }
+        for (topic, partition) in former.difference(&waiting).cloned() {
+            worker.remote.problems.clear(&Subject { action: Action::Resume, topic, partition });
         }
         sleep(METADATA_TICK).await;
     }
@@ -256,7 +284,8 @@ async fn lead(worker: &Rc<Worker>) {
             } else {
                 worker.led.borrow_mut().remove(&id);
             }
-            if starts_too_low {
+            let gap = Subject { action: Action::List, topic: topic.clone(), partition: id.index };
+            if starts_too_low || worker.remote.problems.of(&gap).is_some() {
                 deleting
                     .start(id, delete(PartitionTier::new(worker, Action::Delete, topic.clone(), id), false));
             }
@@ -346,6 +375,8 @@ async fn delete(tier: PartitionTier, is_topic_deleted: bool) {
     let round =
         async || if is_topic_deleted { sweep_deleted_topic(&tier).await } else { expire(&tier).await };
     let remote = &worker.remote;
+    // A list that cannot be read is reported by its reader.
+    let _ = Box::pin(archive::report_gap(&tier)).await;
     // A round deletes a limited number of segments, so that other partitions get their turn.
     loop {
         match worker.deletions.run(Box::pin(round())).await {

@@ -117,14 +117,18 @@ impl Tier for PartitionTier {
     }
 
     async fn upload(&self, key: &str, parts: LogParts) -> Result<LogParts, TierError> {
-        Box::pin(self.requests.upload(key, parts, || self.led().is_some())).await
+        self.requests.change(Box::pin(self.requests.upload(key, parts, || self.led().is_some()))).await
     }
 
     async fn put(&self, key: &str, bytes: Bytes) -> Result<(), TierError> {
-        self.requests.run("put", self.worker().remote.store.put(key, bytes)).await
+        self.requests
+            .change(Box::pin(self.requests.run("put", self.worker().remote.store.put(key, bytes))))
+            .await
     }
 
     async fn delete(&self, key: &str) -> Result<(), TierError> {
-        self.requests.run("delete", self.worker().remote.store.delete(key)).await
+        self.requests
+            .change(Box::pin(self.requests.run("delete", self.worker().remote.store.delete(key))))
+            .await
     }
 }

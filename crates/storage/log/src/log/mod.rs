@@ -97,6 +97,10 @@ pub struct Log {
     copied_end_offset: Option<Offset>,
     /// Whether local retention is suspended.
     keeps_copied: bool,
+    /// Segments below this offset are copied without their lag, since the volume was full.
+    urgent_copy_end: Offset,
+    /// When a full volume has last removed segments that the local limits would have kept.
+    last_eviction: Option<Timestamp>,
     /// Offset of the next record.
     log_end_offset: Offset,
     /// At least the log start offset, at most the log end offset.

@@ -7,6 +7,9 @@ use super::error::StorageError;
 use crate::config::Tiering;
 use crate::segment::Segment;
 
+/// A smaller active segment is not rolled for a full volume: it would free little, and the store would fill with tiny objects.
+const EVICTED_BYTES_MIN: u32 = 1 << 20;
+
 impl Log {
     /// Deletes the oldest segments that are below the log start offset or beyond the limits of age and size. Returns
     /// their number.
@@ -45,6 +48,23 @@ impl Log {
             deleted += self.delete_oldest(beyond_age, now)?;
         }
         Ok(deleted)
+    }
+
+    /// For a full volume: removes all copied segments, whatever the local limits say, and has the others copied. If any were removed, run
+    /// [`Log::directory_sync`].
+    pub(crate) fn evict_copied(&mut self, now: Timestamp) -> Result<usize, StorageError> {
+        self.check_usable()?;
+        if self.config.tiering.copying().is_none() {
+            return Ok(0);
+        }
+        let keeps_active = self.segments.active().size() < EVICTED_BYTES_MIN;
+        let removed = self.remove_copied(self.segments.as_slice().len() - usize::from(keeps_active), now);
+        let removed = self.poison_on_failure(removed)?;
+        self.urgent_copy_end = self.active_segment_base_offset();
+        if removed > 0 {
+            self.last_eviction = Some(now);
+        }
+        Ok(removed)
     }
 
     /// Removes the oldest `count` segments from the disk, as far as they are copied. The log start offset stays. If the active
@@ -157,6 +177,10 @@ impl Log {
         }
         let new_start = self.segments.as_slice()[count].base_offset();
         self.raise_log_start_offset(new_start);
+        if self.config.tiering.may_be_remote() && self.check_room_for_segment().is_ok() {
+            // With its former start, the log would look for these records in the store after a crash.
+            self.leader_epochs.flush()?;
+        }
         self.segments_version += 1;
         let removed = self.segments.split_off_oldest(count);
         tracing::info!(partition = %self.partition, count, log_start_offset = %self.log_start_offset, "deleted old segments");

@@ -99,6 +99,11 @@ impl Log {
         self.keeps_copied = keeps;
     }
 
+    /// When a full volume has last removed segments that the local limits would have kept.
+    pub fn last_eviction(&self) -> Option<Timestamp> {
+        self.last_eviction
+    }
+
     /// Whether a rolled segment waits for a flush before it can be copied. After a crash no roll asks for that.
     pub(super) fn copy_waits_for_flush(&self) -> bool {
         self.config.tiering.copying().is_some() && self.recovery_point < self.active_segment_base_offset()
@@ -146,7 +151,10 @@ impl Log {
             return Ok(false);
         }
         let behind = self.uncopied_size() - u64::from(self.segments.as_slice()[index].size());
-        if tier.copy_lag_ms == Some(0) || tier.copy_lag_bytes.is_some_and(|lag| behind >= lag) {
+        if next <= self.urgent_copy_end
+            || tier.copy_lag_ms == Some(0)
+            || tier.copy_lag_bytes.is_some_and(|lag| behind >= lag)
+        {
             return Ok(true);
         }
         let Some(lag_ms) = tier.copy_lag_ms else { return Ok(false) };

@@ -24,9 +24,16 @@ pub fn flush_log(handle: &LogHandle, now: Timestamp) -> Result<(), StorageError>
 ///
 /// If the disk fails, which takes the log out of use.
 pub fn delete_old_segments(handle: &LogHandle, now: Timestamp) -> Result<usize, StorageError> {
+    delete_segments(handle, |log| log.rename_old_segments(now))
+}
+
+fn delete_segments(
+    handle: &LogHandle,
+    rename: impl FnOnce(&mut crate::log::Log) -> Result<usize, StorageError>,
+) -> Result<usize, StorageError> {
     let (deleted, sync) = {
         let mut log = lock(handle);
-        (log.rename_old_segments(now)?, log.directory_sync())
+        (rename(&mut log)?, log.directory_sync())
     };
     if deleted > 0 {
         let synced = sync();
@@ -36,14 +43,14 @@ pub fn delete_old_segments(handle: &LogHandle, now: Timestamp) -> Result<usize, 
 }
 
 /// Frees as much of a full volume as a log can: deletes what [`delete_old_segments`] does, and the active segment too
-/// if all its records are deleted.
+/// if all its records are deleted. A tiered log gives up all segments that are in the store.
 ///
 /// # Errors
 ///
 /// If the disk fails, which takes the log out of use.
 pub fn free_room(handle: &LogHandle, now: Timestamp) -> Result<usize, StorageError> {
     lock(handle).roll_if_all_deleted(now)?;
-    delete_old_segments(handle, now)
+    delete_segments(handle, |log| Ok(log.rename_old_segments(now)? + log.evict_copied(now)?))
 }
 
 impl LogManager {

@@ -45,7 +45,7 @@ pub enum Unavailable {
     Pending,
     /// The metadata have no finished copy for the offset.
     #[error(
-        "no remote segment has offset {0}; if that lasts, give up the records below the next segment with ottla delete-records"
+        "no remote segment has offset {0}; if that lasts, `ottla recover tiers --config FILE` lists the segments of the store again"
     )]
     NoSegment(ottla_record::Offset),
     /// The last download has failed, or an object is damaged.

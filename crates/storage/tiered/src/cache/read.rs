@@ -1,5 +1,6 @@
 //! Reads and searches of remote segments.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
@@ -203,6 +204,24 @@ impl Cache {
             offset = span.end;
         }
         Ok(None)
+    }
+
+    /// The first record with the largest timestamp, if that is below the local start. `local` is the largest timestamp on the disk.
+    pub fn offset_of_max_timestamp(
+        self: &Arc<Self>,
+        log: &LogView,
+        segments: &Segments,
+        local: Timestamp,
+        now: Timestamp,
+    ) -> Result<Option<TimestampAndOffset>, Unavailable> {
+        /// The newest record of a segment may be deleted or erased. Then so many segments are tried.
+        const ATTEMPTS_MAX: usize = 4;
+        let spans =
+            log.lineage(segments).spans(log.log_start).take_while(|span| span.start < log.local_start);
+        let times: BTreeSet<_> =
+            spans.map(|span| span.segment.max_timestamp).filter(|time| *time >= local).collect();
+        let mut searches = times.into_iter().rev().take(ATTEMPTS_MAX);
+        searches.find_map(|time| self.offset_for_timestamp(log, segments, time, now).transpose()).transpose()
     }
 
     /// The state of a log at the end of a segment, for a replica that starts there.

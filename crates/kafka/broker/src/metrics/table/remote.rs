@@ -68,7 +68,7 @@ family! { "Tiered storage":
     CACHE_MISSES = Metric::counter("ottla_remote_cache_misses", Unit::Number, "Reads of remote records that had to wait");
     CACHE_BYTES = Metric::gauge("ottla_remote_cache_bytes", Unit::Bytes, "Size of the cache of remote segments");
     REQUESTS = Metric::counter("ottla_remote_requests", Unit::Number, "Requests to the store").by(&["action", "result"]);
-    PROBLEMS = Metric::gauge("ottla_remote_problems", Unit::Number, "Partitions whose copy, read, delete, erase or metadata fails")
+    PROBLEMS = Metric::gauge("ottla_remote_problems", Unit::Number, "Partitions whose copy, read, delete, erase, metadata, list or resume fails")
         .by(&["action"])
         .alert(Alert {
             name: "OttlaRemoteStorageFails",

@@ -102,6 +102,8 @@ impl Log {
             log_start_offset,
             copied_end_offset: None,
             keeps_copied: false,
+            urgent_copy_end: Offset::NONE,
+            last_eviction: None,
             log_end_offset,
             high_watermark: LogOffsetMetadata::offset_only(local_start_offset),
             first_unstable_offset: None,
