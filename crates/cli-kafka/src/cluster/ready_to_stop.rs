@@ -88,7 +88,9 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
             writeln!(console.out(), "Node {node} is not ready to stop.")?;
             reasons.iter().try_for_each(|reason| writeln!(console.out(), "  {}", reason.text))?;
             let remedy = match is_lasting {
-                true => "Add replicas, or accept the outage with --ignore-too-few-replicas.",
+                true => {
+                    "Add replicas with `ottla balance --replication-factor 3`, or accept the outage with --ignore-too-few-replicas."
+                }
                 false => {
                     "`ottla top` names nodes that are down. --wait 10m waits for replicas that catch up."
                 }

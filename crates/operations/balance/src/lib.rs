@@ -17,4 +17,4 @@ pub use cluster::{Broker, BrokerState, Cluster, Disk, Partition, PartitionId, Tr
 pub use cost::Tolerance;
 pub use mover::{Mover, Progress};
 pub use plan::{BrokerLoad, Move, Obstacle, Plan};
-pub use planner::{balance, drain};
+pub use planner::{balance, balance_with_replicas, drain, replicate};

@@ -34,7 +34,7 @@ impl Move {
     }
 }
 
-/// Why a partition cannot leave a broker.
+/// Why a partition cannot leave a broker, or get more replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Obstacle {
     /// Each other broker that takes replicas has one already.
@@ -82,7 +82,7 @@ impl BrokerLoad {
 pub struct Plan {
     /// At most one for each partition.
     pub moves: Vec<Move>,
-    /// The partitions that should leave a broker, but cannot.
+    /// The partitions that should leave a broker or get more replicas, but cannot.
     pub obstacles: Vec<(PartitionId, Obstacle)>,
 }
 

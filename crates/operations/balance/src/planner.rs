@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::cluster::{BrokerState, Cluster, Disk, Partition, PartitionId};
+use crate::cluster::{BrokerState, Cluster, Disk, FILL_MAX, Partition, PartitionId};
 use crate::cost::{Cost, Load, Share, Tolerance, load_of};
 use crate::plan::{BrokerLoad, Move, Obstacle, Plan};
 
@@ -17,8 +17,17 @@ const GAIN_PER_COPY: f64 = 0.01;
 
 /// A plan after which brokers are within the tolerance, as far as single moves get them, and replicas are in as many racks as possible.
 ///
-/// First it moves the replicas that are outside their topic's region. Apart from that, it leaves partitions alone that have a replica on a broker that takes none, or whose move would add to a lack of in-sync replicas.
+/// First it moves the replicas that are outside their topic's region, and those that overfill a disk. Apart from that, it leaves partitions alone that have a replica on a broker that takes none, or whose move would add to a lack of in-sync replicas.
 pub fn balance(cluster: &Cluster, tolerance: Tolerance) -> Plan {
+    balance_with_replicas(cluster, tolerance, |_| 0)
+}
+
+/// As [`balance`], and topics with a lower replication factor than `factor` says get as many more replicas as there is room for.
+pub fn balance_with_replicas(
+    cluster: &Cluster,
+    tolerance: Tolerance,
+    factor: impl Fn(&str) -> usize,
+) -> Plan {
     let mut search = Search::new(cluster, &[], tolerance);
     let is_outside = |id: &PartitionId, broker: i32| !cluster.may_hold(broker, &id.topic);
     let obstacles = search.evacuate_all(&search.with_replica(is_outside), is_outside);
@@ -28,6 +37,15 @@ pub fn balance(cluster: &Cluster, tolerance: Tolerance) -> Plan {
     };
     let movable: Vec<usize> =
         (0..search.entries.len()).filter(|&at| is_movable(search.entries[at].partition)).collect();
+    search.relieve_full_disks(&movable);
+    for &at in &movable {
+        let Entry { id, replicas, .. } = &search.entries[at];
+        if !replicas.iter().any(|&broker| is_outside(id, broker)) {
+            // A small cluster keeps fewer replicas.
+            let _ = search.add_replicas(at, factor(&id.topic));
+        }
+    }
+    search.share_out(tolerance);
     for _ in 0..PASSES_MAX {
         // Leaders first, since they move without a copy.
         search.settle_leaders(&movable);
@@ -50,6 +68,24 @@ pub fn drain(cluster: &Cluster, brokers: &[i32]) -> Plan {
     search.into_plan(obstacles)
 }
 
+/// A plan after which each topic has at least the replication factor that `factor` says. It changes only partitions that have less.
+pub fn replicate(cluster: &Cluster, factor: impl Fn(&str) -> usize) -> Plan {
+    let mut search = Search::new(cluster, &[], Tolerance::Narrow);
+    let short = search.with_replica(|id, _| cluster.partitions[id].replicas.len() < factor(&id.topic));
+    let mut obstacles: BTreeMap<_, _> =
+        search.evacuate_all(&short, |id, broker| !cluster.may_hold(broker, &id.topic)).into_iter().collect();
+    for at in short {
+        let Entry { id, partition, .. } = search.entries[at];
+        if !obstacles.contains_key(id)
+            && let Err(obstacle) = search.add_replicas(at, factor(&id.topic))
+        {
+            search.change(at, partition.replicas.clone());
+            obstacles.insert(id.clone(), obstacle);
+        }
+    }
+    search.into_plan(obstacles.into_iter().collect())
+}
+
 struct Entry<'a> {
     id: &'a PartitionId,
     partition: &'a Partition,
@@ -64,6 +100,8 @@ struct Target {
     disk: Option<Disk>,
     /// Bytes that it copies. What leaves it does not count, since that may leave later.
     arriving: u64,
+    /// With a load of more bytes, its disks are overfilled.
+    bytes_max: f64,
 }
 
 struct Search<'a> {
@@ -87,7 +125,10 @@ impl<'a> Search<'a> {
             serving.clone().map(|(_, broker)| broker.disk.map_or(f64::INFINITY, Disk::capacity)).collect();
         let targets =
             serving.zip(Share::of_all(total, &capacities, tolerance)).map(|((&id, broker), share)| {
-                (id, Target { load: load_of(loads[&id]), share, disk: broker.disk, arriving: 0 })
+                let load = load_of(loads[&id]);
+                let room =
+                    broker.disk.map_or(f64::INFINITY, |disk| disk.capacity() * FILL_MAX - disk.used as f64);
+                (id, Target { load, share, disk: broker.disk, arriving: 0, bytes_max: load[0] + room })
             });
         let entry = |(id, partition): (_, &'a Partition)| Entry {
             id,
@@ -98,6 +139,16 @@ impl<'a> Search<'a> {
         entries.sort_by_cached_key(|entry| spread_order(entry.id));
         let bytes_mean = (total[0] / capacities.len().max(1) as f64).max(f64::from(16 << 20));
         Self { cluster, entries, targets: targets.collect(), bytes_mean }
+    }
+
+    /// Computes the shares anew, since added replicas are more load.
+    fn share_out(&mut self, tolerance: Tolerance) {
+        let total = std::array::from_fn(|kind| self.targets.values().map(|target| target.load[kind]).sum());
+        let capacities: Vec<f64> =
+            self.targets.values().map(|target| target.disk.map_or(f64::INFINITY, Disk::capacity)).collect();
+        for (target, share) in self.targets.values_mut().zip(Share::of_all(total, &capacities, tolerance)) {
+            target.share = share;
+        }
     }
 
     /// What it costs to give a partition these replicas.
@@ -124,15 +175,20 @@ impl<'a> Search<'a> {
         entry.replicas = replicas;
     }
 
-    /// The replicas with another broker at one place, for each broker that may take the partition.
+    /// The replicas with another broker at one place or behind the last, for each broker that may take the partition.
     fn replacements(&self, at: usize, place: usize) -> impl Iterator<Item = (Vec<i32>, bool)> {
         let Entry { id, partition, replicas } = &self.entries[at];
         let may_take = |broker: i32| !replicas.contains(&broker) && self.cluster.may_hold(broker, &id.topic);
         self.targets.iter().filter(move |(broker, _)| may_take(**broker)).map(move |(&broker, target)| {
             let fits = |disk: Disk| disk.has_room_for(target.arriving.saturating_add(partition.bytes));
             let mut replicas = replicas.clone();
-            replicas[place] = broker;
-            (replicas, partition.replicas.contains(&broker) || target.disk.is_none_or(fits))
+            match replicas.get_mut(place) {
+                Some(replica) => *replica = broker,
+                None => replicas.push(broker),
+            }
+            let may_stay = partition.replicas.contains(&broker)
+                && target.load[0] + partition.bytes as f64 <= target.bytes_max;
+            (replicas, may_stay || target.disk.is_none_or(fits))
         })
     }
 
@@ -183,16 +239,45 @@ impl<'a> Search<'a> {
             return Err(Obstacle::Reassigning);
         }
         partition.leader.ok_or(Obstacle::NoLeader)?;
+        let mut places = (0..partition.replicas.len()).filter(|&place| must_leave(partition.replicas[place]));
+        places.try_for_each(|place| self.best_at(at, place).map(|best| self.change(at, best)))
+    }
+
+    fn add_replicas(&mut self, at: usize, factor: usize) -> Result<(), Obstacle> {
+        (self.entries[at].replicas.len()..factor)
+            .try_for_each(|place| self.best_at(at, place).map(|best| self.change(at, best)))
+    }
+
+    /// The best replicas with another broker at one place.
+    fn best_at(&self, at: usize, place: usize) -> Result<Vec<i32>, Obstacle> {
         let has_region = self.cluster.regions.contains_key(&self.entries[at].id.topic);
         let too_few = if has_region { Obstacle::RegionTooSmall } else { Obstacle::TooFewBrokers };
-        for place in (0..partition.replicas.len()).filter(|&place| must_leave(partition.replicas[place])) {
-            self.replacements(at, place).next().ok_or(too_few)?;
-            let fitting =
-                self.replacements(at, place).filter_map(|(replicas, fits)| fits.then_some(replicas));
-            let best = self.best(at, fitting).ok_or(Obstacle::NoRoom)?;
-            self.change(at, best);
+        self.replacements(at, place).next().ok_or(too_few)?;
+        let fitting = self.replacements(at, place).filter_map(|(replicas, fits)| fits.then_some(replicas));
+        self.best(at, fitting).ok_or(Obstacle::NoRoom)
+    }
+
+    /// Moves replicas off overfilled disks, the largest first. A new broker can take only one replica of a partition, so the
+    /// fullest broker gives it, and one that has room again leaves the other partitions to the rest.
+    fn relieve_full_disks(&mut self, partitions: &[usize]) {
+        let mut largest_first = partitions.to_vec();
+        largest_first.retain(|&at| self.entries[at].partition.bytes > 0);
+        largest_first.sort_by_key(|&at| Reverse(self.entries[at].partition.bytes));
+        for at in largest_first {
+            let replicas = self.entries[at].replicas.clone();
+            let excess = |place: usize| {
+                self.targets.get(&replicas[place]).map_or(0.0, |target| target.load[0] - target.bytes_max)
+            };
+            let mut places: Vec<usize> = (0..replicas.len()).filter(|&place| excess(place) > 0.0).collect();
+            places.sort_by(|&one, &other| excess(other).total_cmp(&excess(one)));
+            for place in places {
+                if let Ok(best) = self.best_at(at, place)
+                    && self.cluster.pairs_in_one_rack(&best) <= self.cluster.pairs_in_one_rack(&replicas)
+                {
+                    self.change(at, best);
+                }
+            }
         }
-        Ok(())
     }
 
     /// Moves one replica of a partition, if that is worth it.

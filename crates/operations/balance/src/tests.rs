@@ -222,3 +222,41 @@ fn throttle_leaves_room_beside_producers() {
         .for_each(|partition| partition.traffic = Some(Traffic { bytes_in: 100, bytes_out: 0 }));
     assert_eq!(drain(&cluster, &[1]).throttle_min(&cluster), 600);
 }
+
+#[test]
+fn each_full_disk_gives_a_partition_to_the_new_broker() {
+    for in_sync in 1..=3 {
+        let mut cluster = cluster(4, 3, 3, 3);
+        for (partition, size) in cluster.partitions.values_mut().zip([18, 7, 5]) {
+            partition.bytes = size * GIB;
+            partition.in_sync.truncate(in_sync);
+        }
+        (1..=3).for_each(|id| broker(&mut cluster, id).disk = Some(Disk { used: 30 * GIB, free: GIB }));
+        let bytes = after(&balance(&cluster, Tolerance::Narrow), &cluster, |load| load.bytes / GIB);
+        assert!(bytes[..3].iter().all(|bytes| *bytes <= 25), "{bytes:?}");
+    }
+}
+
+#[test]
+fn added_replicas_are_spread_and_the_old_ones_stay() {
+    let cluster = cluster(5, 5, 100, 1);
+    let plan = replicate(&cluster, |_| 3);
+    assert_eq!(plan.moves.iter().filter(|one| one.to.len() == 3 && one.to[0] == one.from[0]).count(), 100);
+    assert_even(&after(&plan, &cluster, |load| load.bytes));
+    assert_eq!(replicate(&cluster, |_| 1), Plan::default());
+    let plan = replicate(&cluster, |_| 6);
+    assert_eq!((plan.moves.len(), plan.obstacles[99].1), (0, Obstacle::TooFewBrokers));
+}
+
+#[test]
+fn grown_cluster_gets_as_many_replicas_as_it_has_brokers_for() {
+    for (brokers, replicas) in [(2, 60), (3, 60), (4, 45)] {
+        let cluster = cluster(brokers, 1, 60, 1);
+        let plan = balance_with_replicas(&cluster, Tolerance::Narrow, |_| 3);
+        let counts = after(&plan, &cluster, |load| load.replicas);
+        assert!(
+            plan.obstacles.is_empty() && counts.iter().all(|count| count.abs_diff(replicas) <= 2),
+            "{counts:?}"
+        );
+    }
+}

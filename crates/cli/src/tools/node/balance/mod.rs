@@ -6,11 +6,14 @@
 mod auto;
 mod command;
 mod drain;
+mod replicate;
 mod report;
 mod residency;
 mod run;
 mod survey;
 mod throttle;
+
+use std::time::Duration;
 
 use ottla_balance::{Plan, Tolerance};
 
@@ -38,17 +41,34 @@ const CANCEL: OptionSpec = OptionSpec::flag(
     "Clean up after a run that was killed: cancel its moves, and remove its throttle.",
 );
 
+/// Internal topics that were created in a smaller cluster get this many replicas.
+const INTERNAL_FACTOR: usize = 3;
+/// For so many seconds a full broker may take to remove the replicas that have left it.
+const REMOVAL_SECONDS: usize = 10;
+
 pub(crate) const BALANCE: Tool = Tool {
     name: "balance",
     script: None,
     summary: "Even out disks, traffic and leaders among the brokers.",
-    description: "Moves replicas and leaders until the brokers differ little in disk space, traffic and leaders, and puts the replicas of a partition into different racks. Replicas outside the region of their topic (ottla.placement) move into it; the exit status is 1 if some cannot. It shows its plan and asks, and then moves a few partitions at a time, under a throttle that it removes in the end. Ctrl-C stops it, and the same command continues.",
+    description: "Moves replicas and leaders until the brokers differ little in disk space, traffic and leaders, and puts the replicas of a partition into different racks. Replicas outside the region of their topic (ottla.placement) move into it; the exit status is 1 if some cannot, or if a disk stays full. Internal topics get up to three replicas, and --replication-factor raises that of others. It shows its plan and asks, and then moves a few partitions at a time, under a throttle that it removes in the end. Ctrl-C stops it, and the same command continues.",
     syntax: Syntax::Operands {
         operands: &[],
-        options: &[THROTTLE, DRY_RUN, LIST, YES, CANCEL, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        options: &[
+            replicate::FACTOR,
+            replicate::TOPIC,
+            THROTTLE,
+            DRY_RUN,
+            LIST,
+            YES,
+            CANCEL,
+            BOOTSTRAP_SERVER,
+            TIMEOUT,
+            COMMAND_CONFIG,
+        ],
         examples: &[
             ("ottla balance --dry-run", "What would move, and how long it would take."),
             ("ottla balance --throttle 200MiB --yes", "Faster, and without a question."),
+            ("ottla balance --replication-factor 3", "Give all topics at least three replicas."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -81,15 +101,21 @@ pub(crate) const DRAIN: Tool = Tool {
 };
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let factor = replicate::factor(arguments)?;
     let mut command = Command::connect(arguments).await?;
     if arguments.has(&CANCEL) {
         return command.cancel(console).await;
+    }
+    if let Some(factor) = factor {
+        return Box::pin(replicate::run(command, factor, &arguments.values(&replicate::TOPIC), console))
+            .await;
     }
     let plan = plan(&command.survey);
     report::write_notes(console.out(), &command.survey)?;
     if plan.moves.is_empty() && !command.has_leftovers() {
         report::write_loads(console.out(), &command.survey.cluster, None)?;
         check_regions(&plan)?;
+        check_disks(&command.survey)?;
         return Ok(writeln!(console.out(), "\nNothing to move: no move would make the brokers more even.")?);
     }
     if !plan.obstacles.is_empty() {
@@ -110,11 +136,34 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             |survey, dropped| if dropped > 0 { self::plan(survey) } else { Plan::default() },
         )
         .await?;
+    for _ in 0..REMOVAL_SECONDS {
+        if command.survey.full.is_empty() {
+            break;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        command.survey = Box::pin(Survey::take(&command.admin)).await?;
+    }
     report::write_loads(console.out(), &command.survey.cluster, None)?;
     if !command.survey.cluster.regions.is_empty() {
         check_regions(&self::plan(&command.survey))?;
     }
+    check_disks(&command.survey)?;
     Ok(writeln!(console.out(), "\nDone.")?)
+}
+
+/// Fails if a broker refuses producers for lack of space.
+fn check_disks(survey: &Survey) -> anyhow::Result<()> {
+    if survey.full.is_empty() {
+        return Ok(());
+    }
+    let remedy = match plan(survey).moves.iter().any(|one| one.copied_bytes() > 0) {
+        true => "More replicas can move now: run this again",
+        false => {
+            "No move between brokers helps. Enlarge the volume, or add a broker in its rack with `ottla join` and run this again; \
+                  `ottla disk` shows what takes the space"
+        }
+    };
+    anyhow::bail!("a disk is still full on {}. {remedy}", report::brokers(&survey.full))
 }
 
 /// Fails if a plan of `balance` leaves replicas outside their region.
@@ -128,7 +177,8 @@ fn check_regions(plan: &Plan) -> anyhow::Result<()> {
 }
 
 fn plan(survey: &Survey) -> Plan {
-    let mut plan = ottla_balance::balance(&survey.cluster, Tolerance::Narrow);
+    let factor = |topic: &str| if ottla_forget::is_internal(topic) { INTERNAL_FACTOR } else { 0 };
+    let mut plan = ottla_balance::balance_with_replicas(&survey.cluster, Tolerance::Narrow, factor);
     plan.elect_preferred_leaders(&survey.cluster);
     plan
 }

@@ -149,7 +149,15 @@ pub(super) fn write_summary(
         )?,
         None => writeln!(out, ", without a throttle.")?,
     }
-    let is_worse = |one: &&Move| cluster.pairs_in_one_rack(&one.to) > cluster.pairs_in_one_rack(&one.from);
+    let grows = |one: &&Move| one.to.len() > one.from.len();
+    let grown: BTreeMap<_, _> =
+        plan.moves.iter().filter(grows).map(|one| (&one.partition.topic, one.to.len())).collect();
+    for (topic, factor) in grown {
+        writeln!(out, "The replication factor of {topic} rises to {factor}.")?;
+    }
+    let is_worse = |one: &&Move| {
+        !grows(one) && cluster.pairs_in_one_rack(&one.to) > cluster.pairs_in_one_rack(&one.from)
+    };
     match plan.moves.iter().filter(is_worse).count() {
         0 => Ok(()),
         worse => writeln!(

@@ -157,11 +157,18 @@ impl<'a> Run<'a> {
 
     async fn send(&mut self) -> anyhow::Result<()> {
         self.throttle.list(&self.unsent, AlterOperation::Append).await?;
-        let changed = self.unsent.iter().filter(|one| one.from != one.to);
-        let targets = changed.map(|one| (one.partition.clone(), Some(one.to.clone()))).collect();
-        for (partition, error) in reassign(self.admin, targets).await? {
-            self.refusal = Some(format!("{partition}: {error}"));
-            self.ended.extend(self.mover.handle_dropped(&partition));
+        // A plan that is out of date must not undo a change of the replication factor, so only moves that add replicas may change it.
+        for grows in [false, true] {
+            let options = AlterReassignmentsOptions { allow_replication_factor_change: grows };
+            let changed = self
+                .unsent
+                .iter()
+                .filter(|one| one.from != one.to && grows == (one.to.len() > one.from.len()));
+            let targets = changed.map(|one| (one.partition.clone(), Some(one.to.clone()))).collect();
+            for (partition, error) in reassign(self.admin, targets, options).await? {
+                self.refusal = Some(format!("{partition}: {error}"));
+                self.ended.extend(self.mover.handle_dropped(&partition));
+            }
         }
         self.unsent.clear();
         Ok(())
@@ -180,7 +187,8 @@ impl<'a> Run<'a> {
             self.mover.running().filter(|one| partitions.contains(&one.partition)).filter(can_go_back);
         let cancelled: BTreeMap<_, _> = cancelled.map(|one| (one.partition.clone(), None)).collect();
         let count = cancelled.len();
-        let refused = reassign(self.admin, cancelled).await?;
+        let options = AlterReassignmentsOptions { allow_replication_factor_change: true };
+        let refused = reassign(self.admin, cancelled, options).await?;
         self.unsent.retain(|one| !partitions.contains(&one.partition));
         // Their replicas stay listed until the throttle is removed.
         partitions.iter().for_each(|partition| drop(self.mover.handle_dropped(partition)));
@@ -213,13 +221,12 @@ impl<'a> Run<'a> {
 async fn reassign(
     admin: &Admin,
     targets: BTreeMap<PartitionId, Option<Vec<i32>>>,
+    options: AlterReassignmentsOptions,
 ) -> anyhow::Result<BTreeMap<PartitionId, ClientError>> {
     if targets.is_empty() {
         return Ok(BTreeMap::new());
     }
     let targets = targets.into_iter().map(|(id, replicas)| (name_of(&id), replicas)).collect();
-    // A plan that is out of date must not undo a change of the replication factor.
-    let options = AlterReassignmentsOptions { allow_replication_factor_change: false };
     let results =
         admin.alter_partition_reassignments(&targets, options).await.context("cannot reassign partitions")?;
     Ok(results.into_iter().filter_map(|(name, result)| Some((id_of(name), result.err()?))).collect())

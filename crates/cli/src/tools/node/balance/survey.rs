@@ -40,6 +40,8 @@ pub(super) struct Survey {
     pub(super) store_rack: Option<String>,
     /// The topics with segments in that store.
     pub(super) tiered: BTreeSet<KafkaString>,
+    /// The brokers with a log directory that has no room for producers.
+    pub(super) full: Vec<i32>,
     /// The size of each replica that a broker has described.
     sizes: BTreeMap<PartitionId, BTreeMap<i32, u64>>,
 }
@@ -149,6 +151,7 @@ impl Survey {
             return;
         };
         let online: Vec<_> = log_dirs.results.iter().filter(|directory| directory.error_code == 0).collect();
+        self.full.extend(online.iter().copied().any(is_full).then_some(broker));
         let mut used = 0;
         for topic in online.iter().flat_map(|directory| &directory.topics) {
             for replica in &topic.partitions {
@@ -242,6 +245,13 @@ impl Survey {
             .filter(|partition| partition.leader.is_some() && partition.traffic.is_none())
             .count()
     }
+}
+
+fn is_full(directory: &DescribeLogDirsResult) -> bool {
+    let space = u64::try_from(directory.total_bytes).ok().zip(u64::try_from(directory.usable_bytes).ok());
+    space.is_some_and(|(total, usable)| {
+        ottla_broker::partitions::may_refuse_clients(ottla_io::DiskSpace { total, usable })
+    })
 }
 
 /// The free space of log directories. Those with the same size and about the same free space count once: they may share a volume.
