@@ -29,8 +29,14 @@ pub(super) fn write(package: &Path, architecture: Architecture, release: &Path) 
         copy(&page.path(), &folder.join("man/man1").join(page.file_name()))?;
     }
 
+    // Older releases of xz cannot unpack what its filter for arm64 has packed.
+    let xz = if architecture == Architecture::Aarch64 {
+        "xz -9 --threads=1"
+    } else {
+        "xz --x86 --lzma2=preset=9 --threads=1"
+    };
     // The second is smaller by a third, and the first needs no xz.
-    for (ending, program) in [("gz", "gzip -9"), ("xz", "xz -9 --threads=1")] {
+    for (ending, program) in [("gz", "gzip -9"), ("xz", xz)] {
         let mut tar = Command::new("tar");
         tar.current_dir(release).args(["--create", "--file", &format!("{name}.tar.{ending}")]);
         tar.args([

@@ -37,7 +37,17 @@ pub(super) fn build(architecture: Architecture) -> anyhow::Result<PathBuf> {
     let path = env::join_paths([programs].into_iter().chain(env::split_paths(&path)))
         .context("the path of the target directory has a colon")?;
     shell::run(build.env("PATH", path))?;
-    Ok(shell::target_dir().join(target).join(PROFILE_OF_RELEASES).join("ottla"))
+    without_debug_information(&shell::target_dir().join(target).join(PROFILE_OF_RELEASES))
+}
+
+/// Libraries in C bring 15 MB of it. The program that comes with rustc reads both architectures.
+fn without_debug_information(folder: &Path) -> anyhow::Result<PathBuf> {
+    let libraries = shell::output(Command::new("rustc").args(["--print", "target-libdir"]))?;
+    let stripped = folder.join("stripped/ottla");
+    std::fs::create_dir_all(folder.join("stripped"))?;
+    let mut objcopy = Command::new(Path::new(libraries.trim()).with_file_name("bin").join("rust-objcopy"));
+    shell::run(objcopy.arg("--strip-debug").arg(folder.join("ottla")).arg(&stripped))?;
+    Ok(stripped)
 }
 
 /// Returns the folder with cargo-zigbuild and the Python that has Zig.

@@ -241,7 +241,9 @@ impl Staging<'_> {
         // Independent of the user's umask.
         shell::run(Command::new("chmod").args(["--recursive", "u=rwX,go=rX"]).arg(&root))?;
         let mut pack = Command::new("dpkg-deb");
-        pack.args(["--root-owner-group", &format!("-Z{compression}"), "--build"]).arg(root).arg(&self.work);
+        pack.args(["--root-owner-group", &format!("-Z{compression}"), "-z9", "--build"])
+            .arg(root)
+            .arg(&self.work);
         // Files get the commit's time, so that the same commit gives the same package.
         shell::output(pack.env("SOURCE_DATE_EPOCH", commit("%ct")?))?;
         let packages = fs::read_dir(&self.work)?.filter_map(|entry| Some(entry.ok()?.path()));
