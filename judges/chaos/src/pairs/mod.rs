@@ -39,8 +39,13 @@ use crate::sandbox;
 /// A pair mostly waits.
 const JOBS_PER_CORE: usize = 6;
 
-/// Between the starts of two jobs, since a cluster needs most CPU when it starts.
-const STAGGER: Duration = Duration::from_secs(1);
+/// With more threads than these at work or waiting for each core, no further pair starts. Starved nodes miss their heartbeats,
+/// and the elections that follow need still more CPU.
+const RUNNABLE_PER_CORE_MAX: usize = 4;
+
+/// The runnable threads are counted so often, with this pause.
+const SAMPLES: usize = 10;
+const SAMPLE_PAUSE: Duration = Duration::from_millis(150);
 
 const FINDINGS: &str = "findings.txt";
 
@@ -53,7 +58,7 @@ pub(crate) struct Options {
     /// Play this pair, such as lost,wipe: once, or with as many seeds as --pairs says
     #[arg(long, value_name = "FIRST,SECOND")]
     pair: Option<Pair>,
-    /// How many pairs are played at once; by default six for each core
+    /// The most pairs at once; by default six for each core. A busy machine plays fewer
     #[arg(long, value_name = "COUNT", requires = "pairs")]
     jobs: Option<NonZeroUsize>,
 }
@@ -71,19 +76,19 @@ pub(crate) fn play_all(options: &crate::Options) -> anyhow::Result<bool> {
     let count = options.pairs.pairs.map_or(1, NonZeroUsize::get);
     let cores = thread::available_parallelism()?.get();
     let jobs = options.pairs.jobs.map_or(cores * JOBS_PER_CORE, NonZeroUsize::get);
-    let seeds = Mutex::new((options.seed..=u64::MAX).take(count));
-    let next_plan = || seeds.lock().next().map(|seed| Plan::new(seed, options.pairs.pair));
     let (failed, begin) = (Mutex::new(Vec::new()), Instant::now());
     thread::scope(|scope| {
-        for _ in 0..jobs.min(count) {
-            scope.spawn(|| {
-                while let Some(plan) = next_plan() {
-                    if let Some(findings) = play_in_sandbox(&plan, &options.ottla, &dir) {
-                        failed.lock().push((plan, findings));
-                    }
+        let mut playing: Vec<thread::ScopedJoinHandle<'_, ()>> = Vec::new();
+        for seed in (options.seed..=u64::MAX).take(count) {
+            while !playing.is_empty() && (is_busy(cores) || playing.len() >= jobs) {
+                playing.retain(|pair| !pair.is_finished());
+            }
+            let (plan, dir, failed) = (Plan::new(seed, options.pairs.pair), &dir, &failed);
+            playing.push(scope.spawn(move || {
+                if let Some(findings) = play_in_sandbox(&plan, &options.ottla, dir) {
+                    failed.lock().push((plan, findings));
                 }
-            });
-            thread::sleep(STAGGER);
+            }));
         }
     });
     let mut failed = failed.into_inner();
@@ -94,6 +99,16 @@ pub(crate) fn play_all(options: &crate::Options) -> anyhow::Result<bool> {
     let (seconds, dir) = (begin.elapsed().as_secs(), dir.display());
     println!("\n{count} pairs in {seconds} s, {} failed; transcripts and logs are in {dir}", failed.len());
     Ok(failed.is_empty())
+}
+
+/// Watches the machine for a moment, in which the last pair gets over its start.
+fn is_busy(cores: usize) -> bool {
+    let runnable = |_| {
+        thread::sleep(SAMPLE_PAUSE);
+        let load = fs::read_to_string("/proc/loadavg").ok()?;
+        load.split([' ', '/']).nth(3)?.parse::<usize>().ok()
+    };
+    (0..SAMPLES).filter_map(runnable).sum::<usize>() > SAMPLES * cores * RUNNABLE_PER_CORE_MAX
 }
 
 /// Returns the findings of a pair that has failed.

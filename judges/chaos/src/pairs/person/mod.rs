@@ -139,12 +139,20 @@ impl Person {
             return Ok(false);
         }
         for (problem, _) in self.problems.clone().iter().filter(|(_, wait)| wait.is_over(STAYS_SECONDS)) {
+            // A restore needs room.
+            if problem.says(&["restor"]) && self.sees(&["full"]) {
+                continue;
+            }
             let node = problem.node().filter(|node| NODES.contains(node)).unwrap_or(NODES[0]);
             let spelled = advice::commands(&problem.remedy);
             let mut commands: Vec<_> = spelled.iter().map(|command| filled_in(site, command, node)).collect();
             // Each machine returns or is replaced, so no broker is to be removed.
             commands
                 .retain(|command| !advice::has_placeholder(command) && !command.starts_with("ottla drain"));
+            // A restore is given up only when nothing else has helped.
+            if !self.idle.is_over(3 * STAYS_SECONDS) {
+                commands.retain(|command| !command.starts_with("ottla mirror promote"));
+            }
             // A command that would run a stopped node is for the visit to its machine.
             if !site.machine(node).runs() {
                 commands.retain(|command| {

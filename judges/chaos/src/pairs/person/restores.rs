@@ -103,9 +103,10 @@ impl Person {
         }
     }
 
-    /// Works on the first task, once the nodes are as well as they get.
+    /// Works on the first task, once the nodes and their disks are as well as they get.
     pub(super) fn restore(&mut self, site: &mut Site) -> anyhow::Result<bool> {
-        if self.lacks_quorum() || (self.sees(NODE_PROBLEMS) && !self.idle.is_over(2 * STAYS_SECONDS)) {
+        let is_unwell = self.sees(NODE_PROBLEMS) || self.sees(&["full"]);
+        if self.lacks_quorum() || (is_unwell && !self.idle.is_over(2 * STAYS_SECONDS)) {
             return Ok(false);
         }
         while let Some(task) = self.restores.tasks.front().cloned() {
