@@ -152,7 +152,10 @@ impl RemoteTier {
             |space| {
                 let room =
                     used.saturating_add(space.usable).saturating_sub((space.total / 8).min(FREE_BYTES_MAX));
-                let least = CACHE_BYTES_MIN.min(used.saturating_add_signed(room_for_cache(space)));
+                // On a tiny volume the cache alone could keep producers out.
+                let least = (space.total / 3)
+                    .min(CACHE_BYTES_MIN)
+                    .min(used.saturating_add_signed(room_for_cache(space)));
                 configured.unwrap_or(space.total / 10).min(room).max(least)
             },
         );
