@@ -9,6 +9,8 @@ pub enum StateTopic {
     Compacted,
     /// All of them.
     Whole,
+    /// All but those that its coordinator deletes.
+    Pruned,
 }
 
 impl StateTopic {
@@ -16,6 +18,7 @@ impl StateTopic {
     pub fn of(name: &str) -> Option<Self> {
         match name {
             "_ottla_console_changes" | "_ottla_mcp_calls" | "_ottla_model_calls" => None,
+            "__share_group_state" => Some(Self::Pruned),
             _ if !ottla_forget::is_internal(name) => None,
             _ if name == "__remote_log_metadata" || name.ends_with("_command_topic") => Some(Self::Whole),
             _ => Some(Self::Compacted),
@@ -26,7 +29,9 @@ impl StateTopic {
     pub const fn safe_configs(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::Compacted => &[("cleanup.policy", "compact")],
-            Self::Whole => &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")],
+            Self::Whole | Self::Pruned => {
+                &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")]
+            }
         }
     }
 

@@ -9,10 +9,10 @@ use ottla_broker::quotas::Quotas;
 use ottla_broker::security::{AccessControl, Certificates, ListenerSecurity, NodeLogins};
 use ottla_config::ServerConfig;
 use ottla_controller::image::{MetadataDelta, MetadataImage};
-use ottla_controller::log_ends::{LogEnd, LogEndReport, ReplicaLogEnd};
+use ottla_controller::log_ends::{LogEnd, ReplicaLogEnd};
 use ottla_quorum::metadata::config::DynamicConfig;
 use ottla_quorum::metadata::follower::MetadataPublisher;
-use ottla_quorum::registration::MisplacedReplica;
+use ottla_quorum::registration::{LogEndChange, MisplacedReplica};
 use ottla_security::AccessRules;
 use ottla_wire::Uuid;
 
@@ -26,7 +26,7 @@ pub(super) struct PartitionsPublisher {
     misplaced: Vec<MisplacedReplica>,
     /// The replicas without a leader.
     log_ends: BTreeMap<(Uuid, i32), ReplicaLogEnd>,
-    has_new_log_ends: bool,
+    log_end_changes: Vec<LogEndChange>,
 }
 
 impl PartitionsPublisher {
@@ -37,14 +37,15 @@ impl PartitionsPublisher {
             applied: None,
             misplaced: Vec::new(),
             log_ends: BTreeMap::new(),
-            has_new_log_ends: false,
+            log_end_changes: Vec::new(),
         }
     }
 
     fn collect_log_ends(&mut self, delta: &MetadataDelta) {
         for topic in delta.deleted_topics() {
             for partition in topic.partitions.keys() {
-                self.has_new_log_ends |= self.log_ends.remove(&(topic.id, *partition)).is_some();
+                let removed = self.log_ends.remove_entry(&(topic.id, *partition));
+                self.log_end_changes.extend(removed.map(|(key, _)| (key, None)));
             }
         }
         for change in delta.changed_partitions() {
@@ -62,7 +63,10 @@ impl PartitionsPublisher {
                     );
                 }
             }
-            self.has_new_log_ends |= before.as_ref() != self.log_ends.get(&(topic_id, partition));
+            let after = self.log_ends.get(&(topic_id, partition)).copied();
+            if after != before {
+                self.log_end_changes.push(((topic_id, partition), after));
+            }
         }
     }
 
@@ -219,9 +223,8 @@ impl MetadataPublisher for PartitionsPublisher {
         self.collect_log_ends(delta);
     }
 
-    fn take_log_ends(&mut self) -> Option<LogEndReport> {
-        std::mem::take(&mut self.has_new_log_ends)
-            .then(|| LogEndReport { replicas: self.log_ends.values().copied().collect() })
+    fn take_log_ends(&mut self) -> Vec<LogEndChange> {
+        std::mem::take(&mut self.log_end_changes)
     }
 
     fn cordoned_directories(&self) -> Option<Vec<Uuid>> {

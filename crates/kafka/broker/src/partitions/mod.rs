@@ -61,7 +61,6 @@ use ottla_wire::Uuid;
 use parking_lot::Mutex;
 
 pub use apply::log_configs;
-#[cfg(any(test, feature = "testing"))]
 pub use assignment::Assignment;
 use background::Background;
 pub use background::DirectoryLosses;

@@ -68,7 +68,7 @@ impl TopicSettings {
     /// is not now must not disable the others: without its `cleanup.policy`, retention would delete a compacted topic.
     fn with_overrides(image: &MetadataImage, topic: &KafkaString, node: &ServerConfig) -> Self {
         let mut overrides = image.configs().texts(&ConfigResource::topic(topic.clone()));
-        if let Some(whole @ StateTopic::Whole) = StateTopic::of(topic) {
+        if let Some(whole @ (StateTopic::Whole | StateTopic::Pruned)) = StateTopic::of(topic) {
             // The defaults of the cluster must not remove its records.
             for &(key, safe) in whole.safe_configs() {
                 overrides.entry(key.to_owned()).or_insert_with(|| safe.to_owned());

@@ -168,15 +168,15 @@ impl Controller {
         );
     }
 
-    /// Holds the elections that have waited for the report of an active broker, or for the end of that wait.
+    /// Holds the elections that have waited for a report, or for the end of that wait. `broker` is any active one.
     pub(super) fn elect_by_report(
-        &self,
+        &mut self,
         version: MetadataVersion,
         broker: i32,
         records: &mut Vec<VersionedRecord>,
     ) {
-        let reported = self.active.iter().flat_map(|active| active.survivors.reported_by(broker));
-        let waiting = reported.filter(|id| self.is_leaderless(*id));
+        let due = self.active.as_mut().map(|active| active.survivors.take_due());
+        let waiting = due.into_iter().flatten().filter(|id| self.is_leaderless(*id));
         self.follow_transition(version, BrokerTransition::Comes(broker), waiting, records);
     }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_record::Timestamp;
 
 use super::index::{PartitionIndex, TopicIdPartition};
-use crate::image::{ClusterImage, PartitionRegistration};
+use crate::image::{ClusterImage, NO_LEADER, PartitionRegistration};
 use crate::log_ends::{LogEnd, LogEndReport, ReplicaLogEnd};
 
 /// How long an election waits for the report of a broker that runs or starts.
@@ -21,11 +21,13 @@ pub(crate) struct Survivors {
     /// Replicas that have left ISR and ELR while no broker could acknowledge records without them. After a power failure, the
     /// controller removes them one by one, and hands the partition to brokers that are dead, too.
     complete: BTreeMap<TopicIdPartition, BTreeSet<i32>>,
-    /// Brokers that have sent no heartbeat to this controller.
+    /// Brokers that have sent no request to this controller.
     unheard: BTreeSet<i32>,
     /// Brokers that have registered during the wait.
     starting: BTreeSet<i32>,
     wait: Wait,
+    /// Partitions whose election is worth another try.
+    due: BTreeSet<TopicIdPartition>,
 }
 
 /// The wait for reports. It begins anew when a broker registers or a partition loses its leader.
@@ -45,13 +47,24 @@ impl Survivors {
 
     pub(super) fn registered(&mut self, broker: i32) {
         self.reports.remove(&broker);
-        self.starting.insert(broker);
-        self.wait = Wait::Beginning;
+        // A broker that fails at each start must not prolong the wait.
+        if self.starting.insert(broker) {
+            self.wait = Wait::Beginning;
+        }
     }
 
     /// The broker can lead, and counts as running until it is fenced.
     pub(super) fn unfenced(&mut self, broker: i32) {
         self.starting.remove(&broker);
+    }
+
+    /// The broker has sent a request, so it may acknowledge records.
+    pub(super) fn runs(&mut self, broker: i32, index: &PartitionIndex) {
+        if self.unheard.remove(&broker) {
+            for id in index.led_by(broker) {
+                self.complete.remove(&id);
+            }
+        }
     }
 
     /// Takes the report of a heartbeat.
@@ -62,24 +75,24 @@ impl Survivors {
         report: &LogEndReport,
         index: &PartitionIndex,
     ) {
-        if self.unheard.remove(&broker) {
-            for id in index.led_by(broker) {
-                self.complete.remove(&id);
-            }
-        }
+        self.runs(broker, index);
         match self.wait {
             Wait::Beginning => self.wait = Wait::Until(Timestamp(now.0.saturating_add(REPORT_WAIT_MS))),
             Wait::Until(end) if end <= now => {
                 self.wait = Wait::Over;
                 self.starting.clear();
+                self.due.extend(index.led_by(NO_LEADER));
             }
             Wait::Until(_) | Wait::Over => {}
         }
         let reports = self.reports.entry(broker).or_default();
-        reports.clear();
+        let earlier = std::mem::take(reports);
         for replica in &report.replicas {
             let id = TopicIdPartition { topic: replica.topic_id, partition: replica.partition };
             reports.insert(id, *replica);
+            if earlier.get(&id) != Some(replica) {
+                self.due.insert(id);
+            }
             if let Some(complete) = self.complete.get_mut(&id).filter(|_| replica.end.is_lost) {
                 complete.remove(&broker);
             }
@@ -110,9 +123,8 @@ impl Survivors {
         self.complete.remove(&id);
     }
 
-    /// The partitions in a broker's last report.
-    pub(super) fn reported_by(&self, broker: i32) -> impl Iterator<Item = TopicIdPartition> {
-        self.reports.get(&broker).into_iter().flat_map(BTreeMap::keys).copied()
+    pub(super) fn take_due(&mut self) -> BTreeSet<TopicIdPartition> {
+        std::mem::take(&mut self.due)
     }
 
     /// The end of a replica's log, if it was reported since the partition has lost its leader.

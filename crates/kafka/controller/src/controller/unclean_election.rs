@@ -23,7 +23,9 @@ impl PartitionChange<'_> {
         let waits = self.may_wait
             && self.target_replicas.len() > 1
             && self.target_replicas.iter().any(|&replica| may_be_better(replica) && self.is_awaited(replica));
-        (!waits).then_some(Elected { leader, unclean: true, may_lack_records: trusted.is_none() })
+        let had_more = |&replica: &i32| self.was_complete(replica) && self.is_ahead(replica, leader);
+        let may_lack_records = trusted.is_none() || self.target_replicas.iter().any(had_more);
+        (!waits).then_some(Elected { leader, unclean: true, may_lack_records })
     }
 
     /// A replica that can lead and has received all acknowledged records, if no better one can return. It may have crashed since.
@@ -34,16 +36,14 @@ impl PartitionChange<'_> {
         if let (true, &[last_leader]) = (self.elr_enabled, self.partition.last_known_elr.as_slice())
             && !self.would_erase_others(last_leader)
         {
-            return Some(last_leader).filter(|&leader| (self.is_acceptable_leader)(leader));
+            return Some(last_leader).filter(|&leader| self.is_candidate(leader));
         }
         // A broker that has restarted twice no longer knows that its empty log is a new one.
         let have_all_reported = self.target_replicas.iter().all(|&replica| self.log_end(replica).is_some());
         let is_credible =
             |end: LogEnd| !end.is_lost && (end.offset > 0 || end.offset == 0 && have_all_reported);
-        let survivors = self.survivors?;
-        self.candidates().find(|&replica| {
-            survivors.was_complete(self.id, replica) && self.log_end(replica).is_some_and(is_credible)
-        })
+        self.candidates()
+            .find(|&replica| self.was_complete(replica) && self.log_end(replica).is_some_and(is_credible))
     }
 
     /// What the operator must learn about an election.
@@ -71,7 +71,15 @@ impl PartitionChange<'_> {
     }
 
     fn candidates(&self) -> impl Iterator<Item = i32> {
-        self.target_replicas.iter().copied().filter(|&replica| (self.is_acceptable_leader)(replica))
+        self.target_replicas.iter().copied().filter(|&replica| self.is_candidate(replica))
+    }
+
+    fn is_candidate(&self, replica: i32) -> bool {
+        (self.is_acceptable_leader)(replica) && self.log_end(replica) != Some(LogEnd::OFFLINE)
+    }
+
+    fn was_complete(&self, replica: i32) -> bool {
+        self.survivors.is_some_and(|survivors| survivors.was_complete(self.id, replica))
     }
 
     fn is_ahead(&self, one: i32, other: i32) -> bool {

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_controller::image::{ClusterImage, MetadataDelta, MetadataImage, MetadataLoader, ReplayError};
-use ottla_controller::log_ends::LogEndReport;
 use ottla_io::{Clock, Disk};
 use ottla_record::{Offset, Timestamp};
 use ottla_wire::Uuid;
@@ -20,7 +19,7 @@ use super::cache::{MetadataCache, QuorumStatus};
 use super::config::DynamicConfig;
 use super::snapshots::Snapshots;
 use crate::log::{LoadedBatch, LoadedSnapshot};
-use crate::registration::{self, MisplacedReplica};
+use crate::registration::{self, LogEndChange, MisplacedReplica};
 use crate::{PendingResponse, WeakInbox};
 
 /// Maximum size of the committed records in the queue. The quorum's thread reads the rest from the log later.
@@ -46,9 +45,9 @@ pub trait MetadataPublisher: Send {
         Vec::new()
     }
 
-    /// The ends of this broker's logs of partitions without a leader, if `apply` has changed them.
-    fn take_log_ends(&mut self) -> Option<LogEndReport> {
-        None
+    /// Takes the replicas of this broker that have lost their leader in `apply`, or got one.
+    fn take_log_ends(&mut self) -> Vec<LogEndChange> {
+        Vec::new()
     }
 }
 
@@ -340,19 +339,19 @@ impl Follower {
 
     fn apply(&mut self, delta: &MetadataDelta) {
         let mut misplaced = Vec::new();
-        let (mut cordoned, mut log_ends) = (None, None);
+        let (mut cordoned, mut log_ends) = (None, Vec::new());
         for publisher in &mut self.publishers {
             publisher.apply(delta);
             misplaced.append(&mut publisher.take_misplaced());
             cordoned = cordoned.or_else(|| publisher.cordoned_directories());
-            log_ends = log_ends.or_else(|| publisher.take_log_ends());
+            log_ends.append(&mut publisher.take_log_ends());
         }
         if !misplaced.is_empty() {
             let (done, _) = oneshot::channel();
             let _ = self.registration.send(registration::Command::AssignDirectories(misplaced, done));
         }
-        if let Some(report) = log_ends {
-            let _ = self.registration.send(registration::Command::ReportLogEnds(report));
+        if !log_ends.is_empty() {
+            let _ = self.registration.send(registration::Command::ReportLogEnds(log_ends));
         }
         // After those commands: a heartbeat with this offset unfences the broker, which must not lead with a lost log.
         self.cache.set_applied(delta.image.provenance.offset);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_config::Endpoint;
 use ottla_controller::features::{MetadataVersion, VersionRange};
-use ottla_controller::log_ends;
+use ottla_controller::log_ends::{self, LogEndReport, ReplicaLogEnd};
 use ottla_record::Offset;
 use ottla_wire::api::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, RequestDirectoryData, RequestPartitionData, RequestTopicData,
@@ -13,10 +13,9 @@ use ottla_wire::api::assign_replicas_to_dirs::{
 use ottla_wire::api::broker_heartbeat::BrokerHeartbeatRequest;
 use ottla_wire::api::broker_registration::{self, BrokerRegistrationRequest};
 use ottla_wire::api::controller_registration::{self, ControllerRegistrationRequest};
-use ottla_wire::codec::UnknownTaggedFields;
 use ottla_wire::{KafkaString, Uuid};
 
-use super::MisplacedReplica;
+use super::{LogEndChange, MisplacedReplica};
 
 /// The data of a node that its registration reports.
 #[derive(Debug, Clone)]
@@ -53,7 +52,7 @@ pub(super) struct Lifecycle {
     pub(super) registered_at: Option<MetadataVersion>,
     offline_directories: Vec<Uuid>,
     /// The report that each heartbeat carries.
-    pub(super) log_ends: UnknownTaggedFields,
+    log_ends: BTreeMap<(Uuid, i32), ReplicaLogEnd>,
     stage: Stage,
 }
 
@@ -74,7 +73,7 @@ impl Lifecycle {
             broker_epoch: -1,
             registered_at: None,
             offline_directories: Vec::new(),
-            log_ends: UnknownTaggedFields::default(),
+            log_ends: BTreeMap::new(),
             stage: Stage::Running,
         }
     }
@@ -108,6 +107,13 @@ impl Lifecycle {
             if !self.offline_directories.contains(&directory) {
                 self.offline_directories.push(directory);
             }
+        }
+    }
+
+    pub(super) fn change_log_ends(&mut self, changes: &[LogEndChange]) {
+        for (partition, end) in changes {
+            self.log_ends.remove(partition);
+            self.log_ends.extend(end.map(|end| (*partition, end)));
         }
     }
 
@@ -218,7 +224,8 @@ impl Lifecycle {
             want_shut_down: self.stage == Stage::ShuttingDown,
             offline_log_dirs: if has_directories { self.offline_directories.clone() } else { Vec::new() },
             cordoned_log_dirs: has_cordoned_directories.then(|| self.identity.cordoned_directories.clone()),
-            unknown_tagged_fields: self.log_ends.clone(),
+            unknown_tagged_fields: LogEndReport { replicas: self.log_ends.values().copied().collect() }
+                .to_fields(),
         }
     }
 }

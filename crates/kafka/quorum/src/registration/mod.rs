@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use ottla_controller::features::MetadataVersion;
-use ottla_controller::log_ends::LogEndReport;
+use ottla_controller::log_ends::ReplicaLogEnd;
 use ottla_record::Offset;
 use ottla_wire::api::broker_heartbeat::BrokerHeartbeatResponse;
 use ottla_wire::api::controller_registration::ControllerRegistrationRequest;
@@ -55,6 +55,9 @@ pub struct MisplacedReplica {
     pub partition: i32,
 }
 
+/// A topic and partition, with the end of its log while it has no leader.
+pub type LogEndChange = ((Uuid, i32), Option<ReplicaLogEnd>);
+
 /// Something to report to the controller. The sender, if any, is notified afterwards.
 pub(crate) enum Command {
     /// Log directories have failed.
@@ -63,8 +66,8 @@ pub(crate) enum Command {
     AssignDirectories(Vec<MisplacedReplica>, oneshot::Sender<()>),
     /// These log directories get no new replicas.
     CordonDirectories(Vec<Uuid>, oneshot::Sender<()>),
-    /// These replicas have no leader, and all others have one.
-    ReportLogEnds(LogEndReport),
+    /// Replicas have lost their leader, or got one.
+    ReportLogEnds(Vec<LogEndChange>),
     /// The broker is stopping, and needs new leaders for its partitions.
     ControlledShutdown(oneshot::Sender<()>),
     /// The metadata have changed. A new `metadata.version` may require another registration.
@@ -172,9 +175,9 @@ impl Registration {
                 }
                 let _ = done.send(());
             }
-            Command::ReportLogEnds(report) => {
-                self.lifecycle.log_ends = report.to_fields();
-                if !report.replicas.is_empty() {
+            Command::ReportLogEnds(changes) => {
+                self.lifecycle.change_log_ends(&changes);
+                if changes.iter().any(|(_, end)| end.is_some()) {
                     self.heartbeat().await;
                 }
             }
@@ -311,7 +314,7 @@ impl Registration {
     async fn handle_while_fenced(&mut self, command: Command) {
         match command {
             Command::ImagePublished => {}
-            Command::ReportLogEnds(report) => self.lifecycle.log_ends = report.to_fields(),
+            Command::ReportLogEnds(changes) => self.lifecycle.change_log_ends(&changes),
             command => self.handle(command).await,
         }
     }

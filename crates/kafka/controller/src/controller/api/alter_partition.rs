@@ -34,6 +34,9 @@ impl Controller {
         version: i16,
     ) -> Outcome<AlterPartitionResponse> {
         self.expire_slow_brokers(now);
+        if let Some(active) = &mut self.active {
+            active.survivors.runs(request.broker_id, &self.index);
+        }
         self.alter_partitions(now, request, version).unwrap_or_else(|error| {
             Outcome::unchanged(AlterPartitionResponse {
                 error_code: error.code.number(),

@@ -226,6 +226,8 @@ fn internal_topics_refuse_changes_that_destroy_them() {
         ("__remote_log_metadata", "cleanup.policy", "delete", "compact"),
         ("_confluent-ksql-default__command_topic", "retention.bytes", "-1", "1"),
         ("__consumer_offsets", "cleanup.policy", "compact", "compact,delete"),
+        ("__share_group_state", "retention.ms", "-1", "1000"),
+        ("__share_group_state", "cleanup.policy", "delete", "compact"),
         ("_schemas", "cleanup.policy", "compact", "delete"),
         ("_ottla_console_boards", "cleanup.policy", "compact", "delete"),
         ("_ottla_mcp_calls", "cleanup.policy", "compact", "delete"),

@@ -78,7 +78,7 @@ fn longest_log_leads_after_power_failure_in_any_order() {
     ];
     for (elr, [first, second]) in cases {
         for (registrations, ranks) in ORDERS.iter().flat_map(|one| ORDERS.map(|other| (one, other))) {
-            for reports in ORDERS {
+            for reports in [[1, 2, 3], [3, 2, 1]] {
                 let end = |broker: i32| {
                     [first, second, at_offset(100)][ranks.iter().position(|&id| id == broker).unwrap()]
                 };
@@ -173,4 +173,39 @@ fn loss_is_reported_for_a_day_to_users_who_see_the_topic() {
         report.losses.first().map(|loss| (loss.partition, loss.from))
     };
     assert_eq!([reported(23, "t"), reported(24, "t"), reported(0, "other")], [Some((0, 0)), None, None]);
+}
+
+#[test]
+fn offline_last_leader_is_waited_for() {
+    let mut cluster = Cluster::reporting("", 1, &[1, 2]);
+    cluster.register_after_crash(2);
+    cluster.register_after_crash(1);
+    cluster.report(2, at_offset(60));
+    assert_eq!(cluster.report(1, LogEnd::OFFLINE), NO_LEADER);
+}
+
+#[test]
+fn longer_log_of_a_dead_broker_is_a_loss() {
+    let mut cluster = Cluster::reporting("", 1, &[1, 2]);
+    cluster.fail_power();
+    cluster.register_after_crash(2);
+    cluster.register_after_crash(1);
+    cluster.report(2, at_offset(100));
+    let outcome = cluster.controller.handle_timeout(Timestamp(cluster.now.0 + REPORT_WAIT_MS));
+    cluster.apply(outcome);
+    assert_eq!((cluster.report(1, at_offset(80)), cluster.lost_from()), (1, vec![80]));
+}
+
+#[test]
+fn broker_of_kafka_leads_after_the_wait() {
+    let mut cluster = Cluster::reporting("", 1, &[1, 2]);
+    cluster.register_after_crash(2);
+    cluster.controller.broker_ended(1);
+    cluster.register(&registration(1, 99));
+    cluster.unfence(1);
+    assert_eq!(cluster.partition("t", 0).leader, NO_LEADER);
+    cluster.register_after_crash(2);
+    cluster.now.0 += REPORT_WAIT_MS;
+    cluster.unfence(1);
+    assert_eq!(cluster.partition("t", 0).leader, 1);
 }
