@@ -158,6 +158,7 @@ def static_voters(home):
     one.start(*KAFKA)
     start(two.format(), three.format()), in_sync()
     write("orders", range(100, 110)), must_read("orders", range(110))
+    until(lambda: tool("metadata-quorum", "describe", "--replication").count("Follower") == 2, "the votes of the empty nodes", 60)
     kill(one, two, three)
 
 

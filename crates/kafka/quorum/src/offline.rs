@@ -23,8 +23,7 @@ use crate::metadata::endpoints::completed;
 use crate::start::replay_all;
 use crate::{MetadataFailure, StartMetadataError, state_file, voters};
 
-/// A recovery raises the epochs of the quorum and of all partitions by at least this much, beyond those of any lost node.
-pub const EPOCH_LEAP: i32 = 200_000;
+pub use ottla_raft::EPOCH_LEAP;
 
 /// The most records in one batch.
 const BATCH_RECORDS_MAX: usize = 1000;

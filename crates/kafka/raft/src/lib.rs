@@ -46,3 +46,6 @@ pub use voters::{Endpoint, Endpoints, ReplicaKey, VoterNode, VoterSet};
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Highest `kraft.version` that this release runs.
 pub const KRAFT_VERSION_MAX: i16 = 1;
+
+/// A recovery raises the epochs of the quorum and of all partitions by at least this much, beyond those of any lost node.
+pub const EPOCH_LEAP: i32 = 200_000;

@@ -331,7 +331,7 @@ impl Raft {
         let request = if self.is_voter() {
             let has_news = if is_dynamic { known.is_some_and(|known| known != local) } else { !has_updated };
             has_news.then(|| self.update_voter_request(&local))
-        } else if is_dynamic && self.options.is_controller && self.options.auto_join {
+        } else if is_dynamic && self.options.is_controller && self.joins_by_itself() {
             Some(self.join_request(&local, known.as_ref()))
         } else {
             None
@@ -353,6 +353,13 @@ impl Raft {
         }
         self.wake_at(update_voter_at);
         is_sent
+    }
+
+    /// `ottla recover quorum` makes static voters dynamic, and leaps to a high epoch. Their files, which may be read-only, still say
+    /// which nodes should vote.
+    fn joins_by_itself(&self) -> bool {
+        let is_static_voter = self.quorum.static_voters().node(self.options.node_id).is_some();
+        self.options.auto_join || is_static_voter && self.epoch.0 >= crate::EPOCH_LEAP
     }
 
     /// Asks to become a voter. A voter with this node's id and another directory is this node before its disk was
