@@ -20,6 +20,7 @@ pub(super) const STEPS: &[Step] = &[
     downloading("differential", |options| judge(differential::compare, options, ALL)),
     downloading("differential-4.4", |options| judge(differential::compare, options, &["--kafka", "4.4.0"])),
     downloading("chaos", |options| judge(chaos::judge, options, ALL)),
+    downloading("pairs", |options| judge(chaos::judge, options, &["--pairs"])),
     downloading("conformance-quick", |options| judge(conformance::judge, options, &["--quick", JOBS])),
     downloading("conformance", |options| judge(conformance::judge, options, &["--jobs=2"])),
     downloading("conformance-4.4", |options| {
