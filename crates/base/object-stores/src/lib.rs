@@ -9,6 +9,7 @@ pub mod cloud;
 mod error;
 mod folder;
 mod key_file;
+mod mounts;
 mod patience;
 mod settings;
 mod store;
@@ -16,6 +17,7 @@ mod store;
 mod tests;
 
 pub use error::{StoreError, StoreErrorKind, element, shown};
+pub use mounts::missing_mount;
 pub use patience::Patience;
 pub use settings::StoreSettings;
 pub use store::{Store, Upload};

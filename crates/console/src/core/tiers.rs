@@ -207,7 +207,7 @@ impl StoreFailure {
             "metadata" => "Segments may not be copied, deleted or read from the store meanwhile. ",
             "resume" => {
                 "Clients wait, since new records would hide those in the store. To go on without them, set \
-                         remote.log.copy.disable=true for a moment. "
+                         remote.log.copy.disable=true,local.retention.ms=-2,local.retention.bytes=-2 for a moment. "
             }
             _ => "",
         };

@@ -25,7 +25,6 @@ mod erasures;
 mod error;
 pub mod manifest;
 mod marker;
-mod mounts;
 pub mod restore;
 mod run;
 #[cfg(test)]
@@ -35,7 +34,6 @@ mod verify;
 pub use backup::Backup;
 pub use error::BackupError;
 pub use manifest::Manifest;
-pub use mounts::missing_mount;
 pub use run::{FinishedRun, RunOptions, back_up};
 pub use verify::{Verified, verify};
 

@@ -242,6 +242,14 @@ impl Manifest {
         self.topics.iter().filter(|topic| topic.name != OFFSETS_TOPIC)
     }
 
+    /// Whether a cluster still has one of its topics, and so was not built anew. Tiered topics count only if the run has no others:
+    /// `ottla recover tiers` gives them their ids in a new cluster, too.
+    pub fn has_surviving_topic(&self, exists: impl Fn(&Topic) -> bool) -> bool {
+        let is_tiered = |topic: &Topic| topic.config(crate::restore::TIERING_KEY) == Some("true");
+        let are_all_tiered = self.topics.iter().all(is_tiered);
+        self.topics.iter().any(|topic| (are_all_tiered || !is_tiered(topic)) && exists(topic))
+    }
+
     pub(crate) fn topic(&self, name: &str) -> Option<&Topic> {
         let position = self.topics.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?;
         self.topics.get(position)

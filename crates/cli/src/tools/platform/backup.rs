@@ -10,7 +10,7 @@ use anyhow::{Context as _, anyhow};
 use futures_util::StreamExt as _;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
-use ottla_backup::{Backup, BackupError, FinishedRun, RunOptions, back_up, missing_mount, verify};
+use ottla_backup::{Backup, BackupError, FinishedRun, RunOptions, back_up, verify};
 use ottla_cli_frame::times::parse_age;
 use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
@@ -18,7 +18,7 @@ use ottla_cli_frame::{
 };
 use ottla_client::Admin;
 use ottla_mirror::{Filter, Settings, count};
-use ottla_object_stores::{Patience, StoreErrorKind, StoreSettings};
+use ottla_object_stores::{Patience, StoreErrorKind, StoreSettings, missing_mount};
 
 use crate::tools::node::disk::size;
 

@@ -108,9 +108,14 @@ impl Partition {
                     manager.truncate_before_checkpoint(LogKind::Current, name, target, now)
                 })
             }
-            Step::StartAt(start) => self.truncate(epoch, |name, manager| {
-                manager.truncate_fully_and_start_at(LogKind::Current, name, start, None, now)
-            }),
+            Step::StartAt(start) => {
+                // The leader can no longer tell where the histories part.
+                let first = self.with_log(|log| log.local_start_offset());
+                self.save_given_up(epoch, first).map_err(FollowError::Unsaved)?;
+                self.truncate(epoch, |name, manager| {
+                    manager.truncate_fully_and_start_at(LogKind::Current, name, start, None, now)
+                })
+            }
             Step::AskBounds | Step::Wait | Step::Ignore => Ok(()),
         }
     }

@@ -3,12 +3,12 @@
 use std::ops::Range;
 
 use ottla_log::leader_epoch::EpochEntry;
-use ottla_log::log::{Log, RemoteStart, StorageError};
+use ottla_log::log::{AppendError, Log, RemoteStart, StorageError};
 use ottla_quorum::offline::EPOCH_LEAP;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
-use ottla_tiered::RemoteSegment;
 
 use super::Partition;
+use super::tiered::skip_to;
 
 impl Partition {
     /// Saves what a follower is about to cut off, if a recovery of the quorum may have given it up: this may be the last copy.
@@ -32,30 +32,26 @@ impl Partition {
         })
     }
 
-    /// Whether this node leads with an empty log that ends before the segment does.
-    pub(crate) fn may_continue_behind(&self, segment: &RemoteSegment) -> bool {
-        self.with_log(|log| self.epoch_behind(log, segment).is_some())
-    }
-
-    fn epoch_behind(&self, log: &Log, segment: &RemoteSegment) -> Option<LeaderEpoch> {
-        let is_empty =
-            log.size() == 0 && !log.has_remote_part() && log.log_end_offset() <= segment.end_offset;
-        self.leader_epoch().filter(|epoch| is_empty && Some(*epoch) >= segment.last_epoch())
-    }
-
-    /// Continues such a log behind the segment, unless a producer has written meanwhile.
-    pub(crate) fn continue_behind(&self, segment: &RemoteSegment, start: &RemoteStart, now: Timestamp) {
+    /// Continues the log of the leader of this epoch behind recovered segments, unless a producer has written meanwhile.
+    pub(crate) fn continue_behind(&self, epoch: LeaderEpoch, start: &RemoteStart, now: Timestamp) {
         let continued = self.with_log(|log| {
-            let Some(epoch) = self.epoch_behind(log, segment) else { return Ok(()) };
-            log.start_behind_remote(start, now)?;
-            if !self.is_mirrored() {
-                log.assign_epoch_start_offset(EpochEntry { epoch, start_offset: start.next_offset });
+            if self.leader_epoch() != Some(epoch)
+                || log.size() > 0
+                || log.log_end_offset() >= start.next_offset
+            {
+                return Ok(());
+            }
+            match self.is_mirrored() {
+                // The mirror ends the transactions, and begins the epoch.
+                true => log.start_behind_remote(start, now)?,
+                false => skip_to(log, start, epoch, now)?,
             }
             self.note_append(log);
-            tracing::info!(partition = %log.partition(), offset = %start.next_offset, "continuing behind recovered segments");
             Ok(())
         });
-        continued.unwrap_or_else(|error| self.report_failure(&error));
+        if let Err(AppendError::Storage(error)) = &continued {
+            self.report_failure(error);
+        }
         self.waiters().wake_all();
     }
 

@@ -108,7 +108,9 @@ impl Partition {
             // After a restart within the same epoch the log already has an entry for it.
             log.assign_epoch_start_offset(EpochEntry { epoch, start_offset: log_end });
         }
-        if is_new_epoch && (assignment.is_recovering || log_end == Offset(0) && epoch.0 > 0) {
+        // An only replica is elected uncleanly after each crash, but the store has nothing that it had not flushed.
+        let may_trail_others = assignment.is_recovering && assignment.replicas.len() > 1;
+        if is_new_epoch && (may_trail_others || log_end == Offset(0) && epoch.0 > 0) {
             self.await_store();
         }
         self.leader_epoch.store(epoch.0, Ordering::Release);
@@ -132,7 +134,7 @@ impl Partition {
     }
 
     /// Applies the outcome of an event at the leader. The high watermark of the log rises to `max` at most.
-    fn apply_outcome(&self, leader: &Leader, outcome: Outcome, log: &mut Log, max: LogOffsetMetadata) {
+    fn apply_outcome(&self, leader: &mut Leader, outcome: Outcome, log: &mut Log, max: LogOffsetMetadata) {
         let replicated = leader.high_watermark();
         let visible = match replicated >= max.offset {
             true => max,
@@ -142,7 +144,7 @@ impl Partition {
             log.maybe_increment_high_watermark(visible);
         }
         self.high_watermark.store(log.high_watermark().0, Ordering::SeqCst);
-        if let Some(proposal) = outcome.proposal {
+        if let Some(proposal) = leader.proposal_to_send(outcome.proposal, || !self.awaits_store()) {
             self.replication.propose(self.id(), proposal);
         }
     }

@@ -86,11 +86,13 @@ impl Partition {
             if self.leader_epoch() != Some(epoch) || !self.awaits_store() {
                 return Ok(());
             }
-            if let Some(start) = start {
+            // A recovery of the tiers may have moved the log meanwhile.
+            if let Some(start) = start.filter(|start| start.next_offset > log.log_end_offset()) {
                 skip_to(log, start, epoch, now)?;
-                self.note_append(log);
             }
             self.may_trail_store.store(false, Ordering::Release);
+            // This also tells the controller that the leader has recovered.
+            self.note_append(log);
             Ok(())
         });
         if let Err(AppendError::Storage(error)) = &resumed {
@@ -123,7 +125,7 @@ impl Partition {
 }
 
 /// Continues a leader's log behind a remote segment.
-fn skip_to(
+pub(super) fn skip_to(
     log: &mut Log,
     start: &RemoteStart,
     leader_epoch: LeaderEpoch,

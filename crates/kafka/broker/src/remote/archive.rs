@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_tiered::{LogView, METADATA_TOPIC, Tier as _, TierError};
 
 use super::problems::Subject;
+use super::recovery::start_ahead;
 use super::store::{Requests, blocking};
 use super::tasks::Worker;
 use super::tier::PartitionTier;
@@ -40,10 +41,7 @@ async fn try_resume(worker: &Worker, partition: Arc<Partition>) -> Result<(), Ti
         let (remote, partition, segments) =
             (Arc::clone(&worker.remote), Arc::clone(&partition), Arc::clone(&segments));
         let attempt = blocking(move || {
-            let log = partition.with_log(|log| LogView::of(log));
-            let ahead = log.segment_ahead(&segments).filter(|segment| segment.last_epoch() <= Some(epoch));
-            let start =
-                ahead.map(|segment| remote.start_behind(&partition, segment, log.log_start)).transpose()?;
+            let start = start_ahead(&remote, &partition, &segments, epoch)?;
             partition
                 .resume(epoch, start.as_ref(), remote.now())
                 .map_err(|error| RemoteFailure::Failed(error.to_string()))

@@ -2,10 +2,11 @@
 //!
 //! The store has a marker. It is an empty directory, so that no listing takes it for an object, and it names no cluster.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use ottla_object_stores::StoreError;
+use ottla_object_stores::{StoreError, missing_mount};
 use ottla_record::Offset;
 use ottla_tiered::{METADATA_TOPIC, TierError};
 
@@ -27,20 +28,30 @@ pub(super) async fn mark_unused(worker: &Worker) {
         && worker.broker.metadata.peek().topics().topic_id(METADATA_TOPIC).is_none()
     {
         // The first copy reports a failure.
-        if blocking(move || mark(&root)).await.is_ok() {
-            worker.has_seen_marker.set(true);
+        if let Some(Ok(device)) = blocking(move || missing_mount(&root).is_none().then(|| mark(&root))).await
+        {
+            worker.marker_device.set(device);
         }
     }
 }
 
-fn mark(root: &Path) -> io::Result<()> {
+fn marker_device(root: &Path) -> io::Result<Option<u64>> {
+    match fs::metadata(root.join(MARKER)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        found => found.map(|marker| Some(marker.dev())),
+    }
+}
+
+/// Returns the device of the marker.
+fn mark(root: &Path) -> io::Result<Option<u64>> {
     fs::create_dir_all(root.join(MARKER))?;
     // Writers of objects sync only the directories that they find missing. Those further up may not be readable.
     let root = std::path::absolute(root)?;
     root.ancestors()
         .skip(1)
         .for_each(|parent| drop(fs::File::open(parent).and_then(|parent| parent.sync_all())));
-    fs::File::open(root)?.sync_all()
+    fs::File::open(&root)?.sync_all()?;
+    marker_device(&root)
 }
 
 impl Requests {
@@ -50,30 +61,48 @@ impl Requests {
         change: impl Future<Output = Result<T, TierError>>,
     ) -> Result<T, TierError> {
         let Some(root) = self.worker.remote.settings.store.folder_path() else { return change.await };
-        Box::pin(self.check_marker(root)).await?;
+        let device = Box::pin(self.check_marker(root)).await?;
         let changed = change.await?;
-        Box::pin(self.check_marker(root)).await.map(|()| changed)
+        match Box::pin(self.check_marker(root)).await? == device {
+            true => Ok(changed),
+            false => {
+                Err(TierError::failed("the store's file system was mounted or unmounted during the request"))
+            }
+        }
     }
 
-    async fn check_marker(&self, root: &Path) -> Result<(), TierError> {
-        let (worker, marker) = (&self.worker, root.join(MARKER));
-        if !self.in_folder(root, |root| root.join(MARKER).try_exists()).await? {
-            // Earlier releases and Apache Kafka write no marker. Their folder is known by its copies.
-            let (is_list_read, copies) = (worker.remote.metadata.is_ready(), self.some_copies(root));
-            let is_unused = is_list_read && copies.is_empty() && !worker.has_seen_marker.get();
-            if !is_unused
-                && !self.in_folder(root, move |_| Ok(copies.iter().any(|copy| copy.exists()))).await?
-            {
-                return Err(TierError::Failed(format!(
-                    "the store lacks its marker, so its file system is probably not mounted; mount it, or if this folder is the right \
-                     one, create the directory {}",
-                    marker.display()
-                )));
-            }
-            self.in_folder(root, mark).await?;
+    /// Returns the device of the marker.
+    async fn check_marker(&self, root: &Path) -> Result<Option<u64>, TierError> {
+        let worker = &self.worker;
+        let (known, found) = (worker.marker_device.get(), self.in_folder(root, marker_device).await?);
+        if found.is_some() && found == known {
+            return Ok(found);
         }
-        worker.has_seen_marker.set(true);
-        Ok(())
+        let copies = self.some_copies(root);
+        let is_unused = worker.remote.metadata.is_ready() && copies.is_empty();
+        let doubt = match (self.in_folder(root, |root| Ok(missing_mount(root))).await?, known, found) {
+            (Some(point), ..) => Some(format!("/etc/fstab names {}, which is not mounted; mount it", point.display())),
+            (None, None, Some(_)) => None,
+            (None, None, None) | (None, Some(_), Some(_)) if is_unused => None,
+            (None, Some(_), Some(_)) => Some(
+                "the store is on another device now and lacks its copies, so its file system is probably not mounted; mount it, or \
+                 if this folder is the right one, restart the broker".to_owned(),
+            ),
+            (None, _, None) => Some(format!(
+                "the store lacks its marker, so its file system is probably not mounted; mount it, or if this folder is the right \
+                 one, create the directory {}",
+                root.join(MARKER).display()
+            )),
+        };
+        // Earlier releases and Apache Kafka write no marker, and each mount may be another device. The copies prove such a folder.
+        if let Some(doubt) = doubt
+            && !self.in_folder(root, move |_| Ok(copies.iter().any(|copy| copy.exists()))).await?
+        {
+            return Err(TierError::Failed(doubt));
+        }
+        let device = if found.is_some() { found } else { self.in_folder(root, mark).await? };
+        worker.marker_device.set(device);
+        Ok(device)
     }
 
     fn some_copies(&self, root: &Path) -> Vec<PathBuf> {

@@ -1,25 +1,44 @@
 //! A broker's part in `ottla recover tiers`; `ottla_tiered::recovery` has the steps.
 
 use ottla_log::log::RemoteStart;
-use ottla_tiered::Segments;
+use ottla_record::LeaderEpoch;
 use ottla_tiered::recovery::{HeldReplica, HeldReport, epochs_down_to, held};
+use ottla_tiered::{LogView, Segments};
 
-use super::RemoteTier;
+use super::{RemoteFailure, RemoteTier};
 use crate::partitions::{Partition, Partitions};
 
 /// Lets a log reach its held segments. Waits for the disk, but not for the store: a later call goes on.
 pub(super) fn adopt_held(remote: &RemoteTier, partition: &Partition, segments: &Segments) {
-    let Some((target, newest)) = held(segments) else { return };
-    if partition.may_continue_behind(newest)
-        && let Ok(start) = remote.start_behind(partition, newest, target)
+    let Some((target, _)) = held(segments) else { return };
+    if let Some(epoch) = partition.leader_epoch()
+        && partition.with_log(|log| log.size() == 0)
+        && let Ok(Some(start)) = start_ahead(remote, partition, segments, epoch)
     {
-        partition.continue_behind(newest, &start, remote.now());
+        partition.continue_behind(epoch, &start, remote.now());
     }
     if target < partition.log_start_offset() {
         partition.lower_log_start(|log| {
             epochs_down_to(segments, log.leader_epochs().entries(), log.log_start_offset(), target)
         });
     }
+}
+
+/// Where the leader of this epoch goes on, if the segments reach further than its log.
+pub(super) fn start_ahead(
+    remote: &RemoteTier,
+    partition: &Partition,
+    segments: &Segments,
+    epoch: LeaderEpoch,
+) -> Result<Option<RemoteStart>, RemoteFailure> {
+    let log = partition.with_log(|log| LogView::of(log));
+    // Segments are held newest first, so their start may still fall, unless it lies within one. Until then it must hide no record.
+    let is_final = || segments.iter().any(|segment| segment.held_from() > Some(segment.start_offset));
+    let log_start = held(segments)
+        .filter(|_| log.log_start == log.log_end || is_final())
+        .map_or(log.log_start, |(target, _)| target);
+    let ahead = log.segment_ahead(segments).filter(|segment| segment.last_epoch() <= Some(epoch));
+    ahead.map(|segment| remote.start_behind(partition, segment, log_start)).transpose()
 }
 
 /// A segment that was copied while its log started too high lacks the older epochs. A replica that starts behind it would start too

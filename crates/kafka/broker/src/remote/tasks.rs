@@ -64,8 +64,8 @@ pub struct Worker {
     led: RefCell<BTreeSet<PartitionId>>,
     /// The brokers whose copies this one has found in its store since it started, its own included.
     seen: RefCell<BTreeSet<i32>>,
-    /// Whether a store in a folder has had its marker since the start.
-    pub(super) has_seen_marker: Cell<bool>,
+    /// The device on which a store in a folder has last had its marker.
+    pub(super) marker_device: Cell<Option<u64>>,
 }
 
 /// Limits how much work of one kind runs at once. The limit may change.
@@ -108,7 +108,7 @@ impl Worker {
     pub fn new(broker: Arc<Broker>, remote: Arc<RemoteTier>, peers: Arc<dyn Peers>) -> Rc<Self> {
         Rc::new(Self {
             seen: RefCell::default(),
-            has_seen_marker: Cell::new(false),
+            marker_device: Cell::new(None),
             broker,
             remote,
             peers,

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_config::ServerConfig;
 use ottla_controller::VersionedRecord;
 use ottla_controller::features::MetadataVersion;
-use ottla_controller::image::{ConfigResourceType, LeaderRecoveryState, NO_LEADER, PartitionRegistration};
+use ottla_controller::image::{
+    ConfigResourceType, LeaderRecoveryState, NO_LEADER, PartitionRegistration, RecordLoss,
+};
 use ottla_quorum::offline::EPOCH_LEAP;
 use ottla_raft::ReplicaKey;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
@@ -228,6 +230,17 @@ impl Planner<'_> {
         if let Some((verdict, reason)) = loss {
             let (partition, start) = (format!("{name}-{index}"), log.map_or(Offset(0), |log| log.end));
             self.plan.losses.push(Loss { verdict, partition, start, end: None, reason });
+            // A partition without a leader loses nothing until an election, which the controller records.
+            if verdict == Verdict::Lost && state.leader == own {
+                let loss = RecordLoss {
+                    topic_id: id,
+                    partition: index,
+                    from: Some(start),
+                    broker: own,
+                    time: self.now,
+                };
+                self.plan.records.push(loss.record());
+            }
         }
         if let Some(log) = log.filter(|_| !state.replicas.contains(&own)) {
             self.leave_out(log, "other nodes have its replicas");
@@ -274,6 +287,8 @@ impl Planner<'_> {
             state.directories[place] = log.directory;
             (state.leader, state.isr, state.elr, state.last_known_elr) =
                 (own, vec![own], Vec::new(), Vec::new());
+            // Even if it seems in sync, the lost nodes may have copied later records to the store. This makes it look there.
+            state.leader_recovery_state = LeaderRecoveryState::Recovering;
             match complete.is_empty() {
                 true => (Verdict::Lost, "this replica was out of sync".to_owned()),
                 false => (Verdict::MayBeLost, "in sync, as far as this node knows".to_owned()),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_config::ServerConfig;
 use ottla_controller::VersionedRecord;
+use ottla_controller::image::LeaderRecoveryState::{Recovered, Recovering};
 use ottla_io::sim::{SimClock, SimDisk};
 use ottla_io::{Clock, Disk};
 use ottla_log::partition_metadata::write_topic_id;
@@ -170,4 +171,16 @@ fn running_node_is_refused() {
     let sim = disk();
     let _running = sim.try_lock(Path::new("/data/.lock")).unwrap();
     assert!(recover(&sim, NOW).unwrap_err().to_string().starts_with("a node runs on /data"));
+}
+
+#[test]
+fn last_copies_lead_as_after_an_unclean_election() {
+    let sim = disk();
+    recover(&sim, NOW).unwrap();
+    let image = read(&sim).unwrap().metadata.image;
+    let states =
+        [0, 1, 2].map(|index| image.topics().partition(ORDERS, index).unwrap().leader_recovery_state);
+    assert_eq!(states, [Recovering, Recovering, Recovered]);
+    let losses: Vec<_> = image.losses().map(|loss| (loss.partition, loss.from.unwrap().0)).collect();
+    assert_eq!(losses, [(1, 3), (4, 3)]);
 }

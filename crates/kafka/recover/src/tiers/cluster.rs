@@ -115,10 +115,16 @@ async fn reports(admin: &Admin) -> Result<BTreeMap<i32, (TierReport, HeldReport)
 
 /// Lists the segments, and waits for all replicas. Returns why some partitions stay held, for another run.
 ///
+/// `list_partitions` is the number that the brokers are configured with. They do not read partitions that were added to the topic.
+///
 /// # Errors
 ///
 /// If a request fails. Another run goes on.
-pub async fn relist(admin: &Admin, relistings: &[Relisting]) -> Result<Vec<String>, RecoverError> {
+pub async fn relist(
+    admin: &Admin,
+    relistings: &[Relisting],
+    list_partitions: usize,
+) -> Result<Vec<String>, RecoverError> {
     let (all, now) = (relistings.iter().collect::<Vec<_>>(), Timestamp(ottla_io::now_ms()));
     let (mut deadline, mut before) = (Instant::now() + PATIENCE, BTreeSet::new());
     if all.is_empty() {
@@ -141,7 +147,10 @@ pub async fn relist(admin: &Admin, relistings: &[Relisting]) -> Result<Vec<Strin
     }
     // This fails if a topic is missing, whose listed segments the brokers would delete.
     progress(admin, relistings).await?;
-    write(admin, &all, |relisting, segment| segment.hold(relisting.offsets.start, now).into()).await?;
+    write(admin, &all, list_partitions, |relisting, segment| {
+        segment.hold(relisting.offsets.start, now).into()
+    })
+    .await?;
     deadline = Instant::now() + PATIENCE;
     loop {
         let Progress { ready, obstacles, may_advance } = progress(admin, relistings).await?;
@@ -151,7 +160,7 @@ pub async fn relist(admin: &Admin, relistings: &[Relisting]) -> Result<Vec<Strin
         if ready == before && (!may_advance || Instant::now() >= deadline) {
             let ready: Vec<_> = ready.into_iter().map(|index| &relistings[index]).collect();
             abort_transactions(admin, &ready).await?;
-            write(admin, &ready, |_, segment| vec![segment.release(now)]).await?;
+            write(admin, &ready, list_partitions, |_, segment| vec![segment.release(now)]).await?;
             return Ok(obstacles);
         }
         before = ready;
@@ -162,6 +171,7 @@ pub async fn relist(admin: &Admin, relistings: &[Relisting]) -> Result<Vec<Strin
 async fn write(
     admin: &Admin,
     relistings: &[&Relisting],
+    list_partitions: usize,
     records_of: impl Fn(&Relisting, &RemoteSegment) -> Vec<RemoteLogRecord>,
 ) -> Result<(), RecoverError> {
     let action = format!("write to {METADATA_TOPIC}");
@@ -169,9 +179,15 @@ async fn write(
         .map_err(failed(&action))?;
     let producer = Producer::new(ProducerConfig { client: admin.client().config().clone(), ..defaults });
     let count = producer.topic(METADATA_TOPIC).await.map_err(failed(&action))?.partitions.len();
+    if count < list_partitions {
+        return Err(RecoverError(format!(
+            "{METADATA_TOPIC} has {count} partitions, but rlmm.config.remote.log.metadata.topic.num.partitions is {list_partitions}; \
+             give the file of a broker"
+        )));
+    }
     let mut deliveries = Vec::new();
     for relisting in relistings {
-        let partition = Some(partition_of_key(&relisting.id.metadata_key(), count));
+        let partition = Some(partition_of_key(&relisting.id.metadata_key(), list_partitions));
         for record in relisting.segments.iter().flat_map(|segment| records_of(relisting, segment)) {
             let mut value = BytesMut::new();
             record.encode(0, &mut value).map_err(failed(&action))?;

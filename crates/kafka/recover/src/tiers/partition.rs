@@ -59,7 +59,7 @@ impl<'a> Partition<'a> {
             let partition = format!("{}-{}", newest.topic, newest.partition.index);
             losses.push(Loss { verdict, partition, start, end, reason: reason.to_owned() });
         };
-        let continues = self.log.local_bytes == 0 && start == end && end <= newest.end_offset;
+        let continues = self.log.local_bytes == 0 && end <= newest.end_offset;
         let top = if continues { newest.next_offset() } else { start };
         if continues {
             note(Verdict::MayBeLost, top, None, "the store ends here");
@@ -180,8 +180,11 @@ impl<'a> Partition<'a> {
         const DELETED: &str = "the log had given them up; if that was no deletion, add --all";
         let start = Offset(self.log.log_start);
         let listed = || self.listed.iter().filter(|segment| self.is_listed(segment));
-        // A lost list raises the start to the beginning of a segment, and never above a segment that it still has.
-        let is_deliberate = listed().any(|segment| segment.start_offset < start)
+        // After the loss of the list, earlier releases raised the start to the first segment that the list or the disk still had.
+        let is_in_gap = start.0 < self.log.local_start
+            && !self.listed.iter().any(|segment| segment.start_offset == start);
+        let is_deliberate = is_in_gap
+            || listed().any(|segment| segment.start_offset < start)
             || !self.unlisted.segments.iter().any(|segment| segment.end_offset < start);
         let recorded = self.unlisted.log_start.unwrap_or(Offset(0));
         if self.takes_all {

@@ -60,6 +60,12 @@ impl Case {
         self
     }
 
+    fn with_listed(mut self, start: i64) -> Self {
+        self.catalog.apply(&segment(start, 0).first_record());
+        self.catalog.apply(&segment(start, 0).update(SegmentState::CopyFinished, 1, NOW));
+        self
+    }
+
     fn plan(&self) -> Plan {
         let scope =
             Scope { selects: &|_| true, is_named: false, takes_all: self.takes_all, unfinished: [].into() };
@@ -137,4 +143,18 @@ fn interrupted_run_goes_on_wherever_the_log_has_come() {
         records.iter().flatten().take(count).for_each(|record| case.catalog.apply(record));
         case.check("3 from 3; left out 0 to 2");
     }
+}
+
+#[test]
+fn start_among_unlisted_segments_is_a_deletion() {
+    Case::new(&[0, 10, 20], 0).with_log(15, 30).check("2 from 15; left out 0 to 14");
+    Case::new(&[0, 10, 20], 0).with_log(20, 30).check("1 from 20; left out 0 to 19");
+    Case::new(&[0, 10], 0).with_listed(20).with_log(20, 30).check("2 from 0");
+}
+
+#[test]
+fn log_that_resumed_behind_a_short_list_continues_behind_the_store() {
+    let mut case = Case::new(&[10, 20], 0).with_listed(0).with_log(0, 10);
+    case.cluster.logs.values_mut().for_each(|log| (log.high_watermark, log.local_bytes) = (10, 0));
+    case.check("3 from 0; may be lost 30 and later");
 }

@@ -38,6 +38,8 @@ pub enum IsrChange {
 pub(super) struct Pending {
     pub(super) change: IsrChange,
     pub(super) proposal: Proposal,
+    /// Whether it is kept from the controller for now.
+    pub(super) is_held: bool,
 }
 
 /// The in-sync replicas.

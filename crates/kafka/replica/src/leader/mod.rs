@@ -298,6 +298,24 @@ impl Leader {
         }
     }
 
+    /// The proposal to send after an event whose outcome has `proposal`. The report of a recovery is held back until the broker
+    /// `is_ready`, so that the metadata remember the unclean election over a restart.
+    pub fn proposal_to_send(
+        &mut self,
+        proposal: Option<Proposal>,
+        is_ready: impl FnOnce() -> bool,
+    ) -> Option<Proposal> {
+        match &mut self.isr.pending {
+            Some(pending)
+                if pending.change == IsrChange::Recovered && (pending.is_held || proposal.is_some()) =>
+            {
+                pending.is_held = !is_ready();
+                (!pending.is_held).then(|| pending.proposal.clone())
+            }
+            _ => proposal,
+        }
+    }
+
     /// It is unknown whether the proposal was applied, so it stays pending until the next metadata.
     fn wait_for_metadata(&mut self, pending: Pending) -> (Outcome, Option<IsrChange>) {
         self.isr.pending = Some(pending);
@@ -318,7 +336,7 @@ impl Leader {
             partition_epoch: self.partition_epoch,
             isr: isr.into_iter().map(in_sync).collect(),
         };
-        self.isr.pending = Some(Pending { change, proposal: proposal.clone() });
+        self.isr.pending = Some(Pending { change, proposal: proposal.clone(), is_held: false });
         proposal
     }
 

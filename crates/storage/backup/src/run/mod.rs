@@ -333,7 +333,7 @@ impl Run<'_> {
         match &self.previous {
             Some(previous) if !self.options.is_full && has_lost_all_topics(previous, topics) => {
                 Err(BackupError::Refused(format!(
-                    "this cluster has none of the topics of run {} of {}, so it may be a new one with the old id; restore it first, or add --full once if it is as it should be",
+                    "this cluster has none of the topics of run {} of {}, or only tiered ones, so it may be a new one with the old id; restore it first, or add --full once if it is as it should be",
                     previous.run, self.backup
                 )))
             }
@@ -456,10 +456,9 @@ impl Run<'_> {
 }
 
 fn has_lost_all_topics(previous: &Manifest, topics: &[MetadataResponseTopic]) -> bool {
-    let is_known = |found: &MetadataResponseTopic| {
-        previous.topic(&name_of(found)).is_some_and(|topic| topic.id == found.topic_id)
-    };
-    !previous.topics.is_empty() && !topics.iter().any(is_known)
+    let found: BTreeSet<_> = topics.iter().map(|topic| (name_of(topic), topic.topic_id)).collect();
+    !previous.topics.is_empty()
+        && !previous.has_surviving_topic(|topic| found.contains(&(topic.name.clone(), topic.id)))
 }
 
 /// Says what the backup has missed since the run before, and which topics are gone.
@@ -542,6 +541,21 @@ mod tests {
         assert!(has_lost_all_topics(&previous, &found(id(2))) && has_lost_all_topics(&previous, &[]));
         assert!(!has_lost_all_topics(&previous, &found(id(1))));
         assert!(!has_lost_all_topics(&Manifest::default(), &found(id(1))));
+    }
+
+    #[test]
+    fn tiered_topic_proves_the_cluster_only_without_others() {
+        let tiering = crate::manifest::Config {
+            key: crate::restore::TIERING_KEY.into(),
+            value: "true".into(),
+            is_own: true,
+        };
+        let topics = vec![Topic { name: "a".into(), configs: vec![tiering], ..Topic::default() }];
+        let mut previous = Manifest { topics, ..Manifest::default() };
+        let found = [MetadataResponseTopic { name: Some("a".into()), ..Default::default() }];
+        assert!(!has_lost_all_topics(&previous, &found));
+        previous.topics.push(Topic { name: "b".into(), ..Topic::default() });
+        assert!(has_lost_all_topics(&previous, &found));
     }
 
     #[test]

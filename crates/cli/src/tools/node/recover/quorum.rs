@@ -122,6 +122,10 @@ impl Recovery<'_> {
         writeln!(out, "Start it, and then the other survivors:\n  ottla server {}", self.file)?;
         writeln!(
             out,
+            "Let no lost node return until the survivors lead their partitions: it could be elected, with the history that was given up."
+        )?;
+        writeln!(
+            out,
             "Replace each lost controller, on its new machine:\n  ottla join {address} --id ID --controller"
         )?;
         let configs = survivor.metadata.image.configs();

@@ -112,7 +112,8 @@ impl Recovery<'_> {
             let generation = Box::pin(create_topics(&mirror, &plan, settings.store.to_string())).await?;
             settled(&mirror, generation, console).await?;
         }
-        let obstacles = Box::pin(relist(&mirror.admin, &plan.relistings))
+        let list_partitions = settings.metadata.remote_log_metadata_topic_num_partitions as usize;
+        let obstacles = Box::pin(relist(&mirror.admin, &plan.relistings, list_partitions))
             .await
             .context("the recovery has not finished; run it again")?;
         if !obstacles.is_empty() {

@@ -100,11 +100,11 @@ impl<'a> Target<'a> {
             keeps_all_records: arguments.has(&NO_RETENTION),
             notes: Vec::new(),
         };
-        // A cluster that is built anew often gets the id of the lost one, but never those of its topics.
+        // A cluster that is built anew often gets the id of the lost one.
         let cluster = target.mirror.admin.describe_cluster(DescribeClusterOptions::default()).await;
         let cluster = cluster.context("nothing is restored: cannot describe the cluster")?;
         let has_topic = |id: Uuid| target.topics.iter().any(|topic| topic.id == id);
-        let has_common_topic = plan.base.topics.iter().any(|topic| has_topic(topic.id));
+        let has_common_topic = plan.base.has_surviving_topic(|topic| has_topic(topic.id));
         target.is_origin = has_common_topic && cluster.cluster_id.as_deref() == Some(&plan.base.cluster_id);
         let mut names: BTreeSet<KafkaString> =
             plan.topics.iter().map(|topic| topic.new_name.clone()).collect();

@@ -2,6 +2,7 @@
 
 mod eligibility;
 mod metadata;
+mod rescue;
 mod visibility;
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Notices a folder whose share is not mounted. A backup would go to the disk below it, and begin anew there.
+//! Notices a folder whose share is not mounted. Objects would go to the disk below it, and be hidden by the next mount.
 
 use std::fs;
 use std::path::{Path, PathBuf};
