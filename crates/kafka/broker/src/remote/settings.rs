@@ -244,7 +244,12 @@ mod tests {
         .unwrap();
         assert_eq!(
             settings.tier.layout,
-            Layout { chunk_bytes: 1024, compresses: true, ..Layout::plain("prod/".to_owned()) }
+            Layout {
+                chunk_bytes: 1024,
+                compresses: true,
+                directory_bytes_max: 255,
+                ..Layout::plain("prod/".to_owned())
+            }
         );
         assert_eq!(
             (settings.metadata.remote_log_metadata_topic_num_partitions, settings.cache_bytes),
