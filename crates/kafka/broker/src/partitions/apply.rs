@@ -251,11 +251,7 @@ impl Partitions {
                     let partition = self.new_partition(topic, index, log, directory);
                     self.resume_move(&partition);
                     partition.assign(&assignment.clone().without_placeholder());
-                    // An earlier process may have created the log, and died before it has told the controller.
-                    let is_gone = |id| {
-                        id != Uuid::MIGRATING_DIRECTORY && self.directories().iter().all(|own| own.id() != id)
-                    };
-                    if found.is_none() || assignment.directory.is_some_and(is_gone) {
+                    if found.is_none() || assignment.directory == Some(Uuid::LOST_DIRECTORY) {
                         partition.note_new_log(&assignment.candidates);
                     }
                     return Replica::Here(partition);

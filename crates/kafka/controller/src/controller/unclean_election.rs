@@ -33,6 +33,13 @@ impl PartitionChange<'_> {
         if !self.target_isr.iter().chain(elr).all(|&holder| self.has_lost_log(holder)) {
             return None;
         }
+        // A change of min.insync.replicas makes the metadata forget the last leader.
+        if let &[only] = self.partition.replicas.as_slice()
+            && self.sends_reports(only)
+            && self.is_candidate(only)
+        {
+            return Some(only);
+        }
         if let (true, &[last_leader]) = (self.elr_enabled, self.partition.last_known_elr.as_slice())
             && !self.would_erase_others(last_leader)
         {

@@ -1,4 +1,5 @@
 use ottla_wire::api::elect_leaders::ElectLeadersRequest;
+use ottla_wire::metadata::clear_elr::ClearElrRecord;
 
 use super::*;
 use crate::controller::survivors::REPORT_WAIT_MS;
@@ -208,4 +209,13 @@ fn broker_of_kafka_leads_after_the_wait() {
     cluster.now.0 += REPORT_WAIT_MS;
     cluster.unfence(1);
     assert_eq!(cluster.partition("t", 0).leader, 1);
+}
+
+#[test]
+fn only_replica_leads_after_its_elr_was_cleared() {
+    let mut cluster = Cluster::reporting("", 1, &[3]);
+    cluster.fence(3);
+    cluster.replay(&ClearElrRecord::default().into());
+    cluster.unfence(3);
+    assert_eq!(cluster.partition("t", 0).leader, 3);
 }
