@@ -129,8 +129,6 @@ def dynamic_voters(home):
     two.start().says("ottla recover rejoin")
     two.process.wait(60), two.recover("rejoin", "--yes")
     two.start(OTTLA, "join", "127.0.0.1:9092", "--config").says("Node 2 is a voter")
-    # The change of min.insync.replicas has made the controller forget which replicas were complete.
-    tool("leader-election", "--election-type", "unclean", "--all-topic-partitions")
     in_sync(), must_read("single", range(10))
     assert re.search(r"orders-0 +100 +150 .* set aside", two.recover())
     kill(one, two, three)
