@@ -42,7 +42,8 @@ fn remedy(source: &io::Error) -> &'static str {
             "; let the process open more files: LimitNOFILE in its systemd unit, or ulimit -n"
         }
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "; free space on this volume or move partitions to another log directory"
+            "; free space on this volume or move partitions to another log directory; to start, a node needs 1 MiB, and 16 KiB \
+             for each partition"
         }
         io::ErrorKind::ReadOnlyFilesystem => {
             "; the volume is mounted read-only, often after a hardware fault"
@@ -193,6 +194,13 @@ pub enum SnapshotError {
 /// Errors when a checkpoint or another text file of a log directory is read.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
+    /// The leader epochs of a tiered log are malformed, and its segments on the disk have only some of them.
+    #[error(
+        "{0}; the disk lacks the leader epochs of the records in tiered storage. If another replica is in sync, move this partition's \
+         directory out of the log directory. If not, keep a copy of the partition's objects in the store, delete this file, start the \
+         node, and run `ottla recover tiers`"
+    )]
+    TieredEpochs(MalformedLineError),
     /// The disk failed.
     #[error(transparent)]
     Disk(#[from] DiskError),

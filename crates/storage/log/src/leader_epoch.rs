@@ -66,6 +66,11 @@ impl LeaderEpochCache {
         Ok(cache)
     }
 
+    /// No epochs, in place of a damaged file, which the next flush replaces.
+    pub(crate) fn empty(disk: Arc<dyn Disk>, dir: Arc<Path>) -> Self {
+        Self { disk, dir, entries: Vec::new(), dirty: true, has_forgotten: false }
+    }
+
     /// Begins `entry.epoch` at `entry.start_offset` and drops entries that contradict it. Returns whether anything
     /// changed.
     ///

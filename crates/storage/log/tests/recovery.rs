@@ -496,3 +496,17 @@ fn append_rebuilds_index_beyond_its_log() {
         assert_eq!(rig.offsets_from(0).len(), 10, "{kind}");
     }
 }
+
+#[test]
+fn damaged_leader_epochs_are_rebuilt_from_the_log() {
+    for reopen in [Rig::reopen, Rig::crash_process] {
+        let mut rig = Rig::small_segments();
+        rig.append_many(12);
+        rig.epoch = LeaderEpoch(3);
+        rig.append_many(12);
+        rig.reopen();
+        rig.write("leader-epoch-checkpoint", &[0; 13]);
+        reopen(&mut rig);
+        assert_eq!(rig.bytes("leader-epoch-checkpoint"), b"0\n2\n0 0\n3 12\n");
+    }
+}

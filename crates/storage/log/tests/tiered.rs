@@ -312,3 +312,12 @@ fn saved_tail_has_the_batches_from_the_offset_on() {
     }
     assert_eq!(offsets, [13, 14, 15, 16, 17]);
 }
+
+#[test]
+fn damaged_epochs_of_remote_records_are_not_rebuilt() {
+    let mut rig = half_remote();
+    rig.reopen();
+    rig.write("leader-epoch-checkpoint", &[0; 13]);
+    let error = open(&rig.sim, &open_options(&rig.config)).expect_err("the start would rise").to_string();
+    assert!(error.contains("If another replica is in sync"), "{error}");
+}

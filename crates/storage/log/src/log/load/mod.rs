@@ -31,7 +31,7 @@ use super::flush::UnsyncedFiles;
 use super::open_segments::ReadSegments;
 use super::options::OpenOptions;
 use super::segments::Segments;
-use crate::error::{DiskError, SegmentError};
+use crate::error::{CheckpointError, DiskError, SegmentError};
 use crate::failed_sync;
 use crate::leader_epoch::LeaderEpochCache;
 use crate::offsets::LogOffsetMetadata;
@@ -208,6 +208,7 @@ struct Loader<'a> {
     /// That of the options, or the base offset of the checkpoint's segment if that is higher.
     recovery_point: Offset,
     leader_epochs: LeaderEpochCache,
+    has_damaged_epochs: bool,
     producers: ProducerStateManager,
     log_end_offset: Offset,
     deletions: Vec<FileName>,
@@ -246,7 +247,19 @@ impl<'a> Loader<'a> {
         let has_failed_sync = listing.iter().any(|entry| entry.name == FAILED_SYNC);
         listing.retain(|entry| FileName::parse(&entry.name).is_some_and(|name| remaining.contains(&name)));
 
-        let leader_epochs = LeaderEpochCache::open(Arc::clone(&disk), Arc::clone(&dir))?;
+        let (leader_epochs, has_damaged_epochs) =
+            match LeaderEpochCache::open(Arc::clone(&disk), Arc::clone(&dir)) {
+                Err(CheckpointError::Malformed(error)) => {
+                    let starts_earlier =
+                        segments.first().is_none_or(|first| options.log_start_offset < first.base_offset());
+                    if starts_earlier && options.config.tiering.may_be_remote() {
+                        return Err(CheckpointError::TieredEpochs(error).into());
+                    }
+                    tracing::warn!(%error, "rebuilding the leader epochs from the log");
+                    (LeaderEpochCache::empty(Arc::clone(&disk), Arc::clone(&dir)), true)
+                }
+                opened => (opened?, false),
+            };
         let producer_config = options.config.producer_state();
         let producers =
             ProducerStateManager::new(Arc::clone(&disk), Arc::clone(&dir), producer_config, &listing);
@@ -261,6 +274,7 @@ impl<'a> Loader<'a> {
             checkpoints: CheckpointFiles::default(),
             recovery_point: options.recovery_point,
             leader_epochs,
+            has_damaged_epochs,
             producers,
             log_end_offset: options.log_start_offset,
             deletions: Vec::new(),
@@ -285,12 +299,15 @@ impl<'a> Loader<'a> {
         self.report_lost_flushed();
         let log_start_offset = start_offset(self.options, &self.segments[0], &self.leader_epochs);
         self.leader_epochs.truncate_from_end(self.log_end_offset);
-        if self.options.config.tiering.may_be_remote()
+        if (self.has_damaged_epochs || self.options.config.tiering.may_be_remote())
             && let Err(error) = self.restore_epochs(log_start_offset)
         {
             tracing::warn!(dir = %self.dir.display(), %error, "cannot read the leader epochs of the oldest records");
         }
         self.leader_epochs.truncate_from_start(log_start_offset);
+        if self.has_damaged_epochs {
+            self.leader_epochs.flush()?;
+        }
         self.load_producers()
     }
 
