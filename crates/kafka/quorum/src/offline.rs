@@ -23,6 +23,7 @@ use crate::metadata::endpoints::completed;
 use crate::start::replay_all;
 use crate::{MetadataFailure, StartMetadataError, state_file, voters};
 
+pub use crate::log::Damage;
 pub use ottla_raft::EPOCH_LEAP;
 
 /// The most records in one batch.
@@ -43,6 +44,8 @@ pub struct StoredMetadata {
     pub end_offset: Offset,
     /// The offset of the newest change that the node knew to be committed.
     pub last_committed: Option<Offset>,
+    /// The damage at which the log ends early.
+    pub damage: Option<Damage>,
     /// The last election.
     pub election: Election,
     /// The voters.
@@ -52,14 +55,19 @@ pub struct StoredMetadata {
 }
 
 impl StoredMetadata {
-    /// Loads the log as a start does, which cuts off a torn end.
+    /// Loads a copy of the log, and cuts that at a torn end or at damage.
     pub fn load(
         disk: Arc<dyn Disk>,
         config: &ServerConfig,
         now: Timestamp,
     ) -> Result<Self, StartMetadataError> {
+        let options = MetadataLogOptions::of(config);
+        let damage = Damage::find(&*disk, &options.dir())?;
+        // Warnings about repairs of the copy would read as if the node's files had changed.
         let (mut log, state) =
-            MetadataLog::open(disk, MetadataLogOptions::of(config), voters::static_voters(config), now)?;
+            tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), || {
+                MetadataLog::open(disk, options, voters::static_voters(config), now)
+            })?;
         let mut deleted_topics = BTreeSet::new();
         let loader = replay_all(&mut log, |record| {
             if let MetadataRecord::RemoveTopic(removed) = record {
@@ -70,6 +78,7 @@ impl StoredMetadata {
             image: Arc::clone(loader.published()),
             has_open_transaction: loader.in_transaction(),
             deleted_topics,
+            damage,
             epoch: state.view.last_epoch(),
             end_offset: state.view.end_offset(),
             last_committed: state.last_committed.map(|batch| batch.base_offset),

@@ -49,7 +49,7 @@ impl QuorumThread {
                 self.reply(to, response, read)?;
             }
             Output::Committed(high_watermark) => {
-                self.log.set_high_watermark(high_watermark);
+                self.log.set_high_watermark(high_watermark)?;
                 // An only voter follows no other leader.
                 let is_alone = self.raft.is_leader() && self.raft.quorum().voters().len() == 1;
                 if !is_alone && let Some(batch) = self.raft.last_committed() {

@@ -24,7 +24,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::MetadataFailure;
 use super::handle::{Command, ControllerHandle, INBOX_MAX, WeakInbox};
-use super::log::{InitialState, MetadataLog, MetadataLogOptions, OpenMetadataLogError};
+use super::log::{Damage, InitialState, MetadataLog, MetadataLogOptions, OpenMetadataLogError};
 use super::network::Network;
 use super::thread::QuorumThread;
 use super::voters::{self, QuorumError};
@@ -80,6 +80,11 @@ pub struct LoadedDirectories {
 pub enum StartMetadataError {
     #[error("{} is locked: another process uses the directory", _0.display())]
     Locked(PathBuf),
+    #[error(
+        "{0}. The file is unchanged. If other voters have the metadata log, run `ottla recover rejoin --config FILE`. If this node is \
+         the only voter, run `ottla recover quorum --config FILE`: it keeps a copy, and takes later topics from the disks"
+    )]
+    Damaged(Damage),
     #[error(transparent)]
     Disk(#[from] DiskError),
     #[error(transparent)]
@@ -122,6 +127,9 @@ impl Metadata {
         let monotonic = i64::try_from(clock.monotonic().as_millis()).unwrap_or(i64::MAX);
         let lock = lock(&*disk, Path::new(&config.metadata_log_dir))?;
         let log_options = MetadataLogOptions::of(&config);
+        if let Some(damage) = Damage::find(&*disk, &log_options.dir())? {
+            return Err(StartMetadataError::Damaged(damage));
+        }
         let (log, opened) =
             MetadataLog::open(Arc::clone(&disk), log_options, voters::static_voters(&config), now)?;
         let InitialState { election, last_committed, view, quorum } = opened;

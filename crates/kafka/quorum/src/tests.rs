@@ -524,3 +524,33 @@ fn panic_of_a_thread_is_a_failure_of_the_node() {
     thread.join().unwrap();
     assert_eq!(failure.borrow().as_deref(), Some("the thread a-thread has panicked"));
 }
+
+#[test]
+fn damage_in_committed_records_stops_the_start_and_a_torn_end_does_not() {
+    for (name, is_clean) in [(b"bbbbb", true), (b"ccccc", false)] {
+        let rig = Rig::new("");
+        let running = rig.start().unwrap();
+        assert_eq!(["aaaaa", "bbbbb", "ccccc"].map(|name| running.create(name)), [Ok(0), Ok(0), Ok(0)]);
+        let rig = if is_clean {
+            running.stop();
+            rig
+        } else {
+            rig.disk.settle();
+            rig.disk.cut_power_after(0);
+            running.abandon();
+            rig.on(rig.disk.crash(0))
+        };
+        let path = rig.metadata_dir().join("00000000000000000000.log");
+        let sound = rig.disk.read(&path, u64::MAX).unwrap();
+        let mut damaged = sound.clone();
+        damaged[sound.windows(5).position(|bytes| bytes == name).unwrap()] = b'x';
+        rig.disk.replace(&path, &damaged).unwrap();
+        assert!(matches!(rig.open(), Err(StartMetadataError::Damaged(_))));
+        assert_eq!(rig.disk.read(&path, u64::MAX).unwrap(), damaged);
+
+        rig.disk.replace(&path, &[&sound[..], &sound[..40]].concat()).unwrap();
+        let running = rig.start().unwrap();
+        assert_eq!(running.topic_names().len(), 3);
+        running.stop();
+    }
+}

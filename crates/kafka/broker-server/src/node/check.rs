@@ -146,7 +146,8 @@ fn copy_of_metadata(
 fn copy_files(disk: &dyn Disk, dir: &Path, copy: &MemoryDisk) -> Result<(), DiskError> {
     let failed = |source| DiskError { action: "read", path: dir.to_owned(), source };
     copy.create_dir_all(dir).map_err(failed)?;
-    for entry in disk.list(dir).map_err(failed)? {
+    // Segments come last, so that those of a running node have all that its other files call synced.
+    for entry in disk.list(dir).map_err(failed)?.into_iter().rev() {
         let path = dir.join(&entry.name);
         let is_index = FileName::parse(&entry.name).is_some_and(|file| file.kind.is_index());
         match entry.kind {

@@ -4,14 +4,16 @@
 //! place and never syncs it, so that commits take no longer; a torn file counts as missing. Apache Kafka ignores it.
 
 use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use bytes::Buf;
-use ottla_io::OpenMode;
+use ottla_io::{Disk, DiskFile, OpenMode};
 use ottla_log::error::DiskError;
 use ottla_raft::BatchId;
 use ottla_record::{LeaderEpoch, Offset};
 
-use super::{MetadataLog, MetadataLogError};
+use super::MetadataLog;
 
 const FILE: &str = "last-committed";
 const FILE_LEN: usize = 32;
@@ -26,17 +28,23 @@ impl MetadataLog {
         }
     }
 
-    /// Overwrites the file. If the volume is full or the process is out of files, a later commit does.
-    pub(crate) fn write_last_committed(&mut self, batch: BatchId) -> Result<(), MetadataLogError> {
-        let path = self.dir.join(FILE);
-        let file = self.last_committed.take().map_or_else(|| self.disk.open(&path, OpenMode::Create), Ok);
-        match file.and_then(|file| self.last_committed.insert(file).write_all_at(&encode(batch), 0)) {
-            Err(source) if !ottla_io::is_out_of_files(&source) => {
-                let error = MetadataLogError::from(DiskError { action: "write", path, source });
-                if error.is_full() { Ok(()) } else { Err(error) }
-            }
-            _ => Ok(()),
-        }
+    pub(crate) fn write_last_committed(&mut self, batch: BatchId) -> Result<(), DiskError> {
+        overwrite(&*self.disk, self.dir.join(FILE), &mut self.last_committed, &encode(batch))
+    }
+}
+
+/// Overwrites a file, and keeps it open. If the volume is full or the process is out of files, a later commit does.
+pub(super) fn overwrite(
+    disk: &dyn Disk,
+    path: PathBuf,
+    open: &mut Option<Arc<dyn DiskFile>>,
+    bytes: &[u8],
+) -> Result<(), DiskError> {
+    let file = open.take().map_or_else(|| disk.open(&path, OpenMode::Create), Ok);
+    let written = file.and_then(|file| open.insert(file).write_all_at(bytes, 0));
+    match written.map_err(|source| DiskError { action: "write", path, source }) {
+        Err(error) if error.is_full() || error.is_out_of_files() => Ok(()),
+        written => written,
     }
 }
 

@@ -17,7 +17,6 @@ use super::error::OpenMetadataLogError;
 use super::retention::load_snapshots;
 use super::{MetadataLog, MetadataLogOptions};
 use crate::framing::{BatchRecords, FramingError};
-use crate::metadata::METADATA_LOG_DIR_NAME;
 use crate::snapshot::{SnapshotReader, remove_leftovers};
 use crate::state_file;
 
@@ -73,7 +72,7 @@ impl MetadataLog {
         static_voters: VoterSet,
         now: Timestamp,
     ) -> Result<(Self, InitialState), OpenMetadataLogError> {
-        let dir = options.metadata_log_dir.join(METADATA_LOG_DIR_NAME);
+        let dir = options.dir();
         let open_options = OpenOptions {
             config: Arc::clone(&options.log_config),
             // Always recover the whole log, as Kafka does. Snapshots keep it short.
@@ -100,9 +99,14 @@ impl MetadataLog {
             snapshots,
             incoming: None,
             last_committed: None,
+            flushed: Offset(0),
+            committed: Offset(0),
+            synced: Offset(0),
+            synced_file: None,
             has_unsynced_election: false,
         };
         log.reconcile(now)?;
+        log.limit_synced()?;
         let quorum = log.quorum_history(static_voters)?;
         let election = state_file::read(&*log.disk, &log.dir)?;
         let epochs = log.log.leader_epochs().entries().iter();

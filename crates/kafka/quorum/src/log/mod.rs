@@ -2,6 +2,7 @@
 //!
 //! It executes writes for the state machine of the quorum, which alone knows which records are committed.
 
+mod damage;
 mod error;
 mod last_committed;
 mod load;
@@ -21,6 +22,7 @@ use ottla_log::offsets::LogOffsetMetadata;
 use ottla_raft::{Election, SnapshotId};
 use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp};
 
+pub use damage::Damage;
 pub(crate) use error::{MetadataLogError, OpenMetadataLogError};
 pub(crate) use load::{InitialState, LoadedBatch, LoadedSnapshot};
 
@@ -45,6 +47,11 @@ pub(crate) struct MetadataLogOptions {
 }
 
 impl MetadataLogOptions {
+    /// The directory of the log.
+    pub(crate) fn dir(&self) -> PathBuf {
+        self.metadata_log_dir.join(crate::metadata::METADATA_LOG_DIR_NAME)
+    }
+
     /// The options in a node's configuration.
     pub(crate) fn of(config: &ServerConfig) -> Self {
         let keys = &config.keys.metadata_log;
@@ -81,6 +88,13 @@ pub(crate) struct MetadataLog {
     incoming: Option<IncomingSnapshot>,
     /// The file `last-committed`, once this process has written it.
     last_committed: Option<Arc<dyn DiskFile>>,
+    /// The end offset at the last flush of this process.
+    flushed: Offset,
+    /// The last high watermark of this process.
+    committed: Offset,
+    /// What this process last wrote to the file `synced-offset`.
+    synced: Offset,
+    synced_file: Option<Arc<dyn DiskFile>>,
     /// Whether a crash may still bring back the election before the last one.
     has_unsynced_election: bool,
 }
@@ -147,19 +161,22 @@ impl MetadataLog {
     pub(crate) fn flush(&mut self, now: Timestamp) -> Result<(), MetadataLogError> {
         self.log.flush(now)?;
         self.has_unsynced_election = false;
-        Ok(())
+        self.flushed = self.log.log_end_offset();
+        Ok(self.write_synced()?)
     }
 
     /// Truncates the log to `end_offset`.
     pub(crate) fn truncate(&mut self, end_offset: Offset, now: Timestamp) -> Result<(), MetadataLogError> {
         self.log.truncate_to(end_offset, now)?;
         assert_eq!(self.log.log_end_offset(), end_offset, "the metadata log was truncated within a batch");
-        Ok(())
+        Ok(self.limit_synced()?)
     }
 
     /// Updates the high watermark.
-    pub(crate) fn set_high_watermark(&mut self, high_watermark: Offset) {
+    pub(crate) fn set_high_watermark(&mut self, high_watermark: Offset) -> Result<(), DiskError> {
         self.log.update_high_watermark(LogOffsetMetadata::offset_only(high_watermark));
+        self.committed = high_watermark;
+        self.write_synced()
     }
 
     /// Reads whole batches for another replica.
@@ -262,6 +279,7 @@ impl MetadataLog {
     /// Deletes all records. The log starts, and ends, at the end offset of the snapshot.
     fn restart_at(&mut self, id: SnapshotId, now: Timestamp) -> Result<(), ottla_log::log::StorageError> {
         self.log.truncate_fully_and_start_at(id.end_offset, None, now)?;
+        self.limit_synced()?;
         if id.epoch.0 > 0 {
             let entry = EpochEntry { epoch: id.epoch, start_offset: id.end_offset };
             self.log.assign_epoch_start_offset(entry);

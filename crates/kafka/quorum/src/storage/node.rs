@@ -40,8 +40,7 @@ const NO_COPY_EXISTS: &str =
 pub enum OpenStorageError {
     /// No directory is formatted and readable.
     #[error(
-        "No readable meta.properties files found. None of the log directories ({}) is formatted: run \
-         `kafka-storage format` on them first", dirs.join(", ")
+        "No readable meta.properties files found. None of the log directories ({}) is formatted", dirs.join(", ")
     )]
     NoneFormatted {
         /// The directories.

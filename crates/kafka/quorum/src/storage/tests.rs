@@ -250,7 +250,7 @@ fn node_refuses_directories_of_others() {
     let config = rig.dynamic_quorum(&["a", "b"]);
     let error = rig.open(&config).unwrap_err().to_string();
     assert!(
-        error.contains("No readable meta.properties files found") && error.contains("kafka-storage format"),
+        error.contains("No readable meta.properties files found") && error.ends_with("is formatted"),
         "{error}"
     );
 

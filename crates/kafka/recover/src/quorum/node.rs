@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use ottla_config::ServerConfig;
 use ottla_io::{Clock, Disk, DiskLock, EntryKind, MemoryDisk};
-use ottla_log::paths::{FileName, LOCK, REJOINED};
+use ottla_log::checkpoint::OffsetCheckpoint;
+use ottla_log::paths::{FileName, LOCK, REJOINED, REPLICATION_CHECKPOINT};
 use ottla_quorum::metadata::METADATA_LOG_DIR_NAME;
 use ottla_quorum::offline::{StoredMetadata, append_epoch_as_only_voter};
 use ottla_quorum::storage::{ExpectedNode, LogDirectories};
@@ -126,7 +127,22 @@ impl<'a> StoppedNode<'a> {
         keep().map_err(failed("keep a copy of the metadata log in", &kept))?;
         append_epoch_as_only_voter(self.disk, self.config, plan.voter, plan.epoch, &plan.records, now)
             .map_err(RecoverError::of)?;
+        self.raise_high_watermarks(&plan.last_copies)?;
         Ok(kept)
+    }
+
+    /// Below `min.insync.replicas` a high watermark stands still, so a stale one would hide records until other replicas are back.
+    fn raise_high_watermarks(&self, logs: &[StoredLog]) -> Result<(), RecoverError> {
+        for dir in logs.iter().filter_map(|log| log.path.parent()).collect::<BTreeSet<_>>() {
+            let checkpoint = OffsetCheckpoint::new(Arc::clone(self.disk), dir, REPLICATION_CHECKPOINT);
+            let mut offsets = checkpoint.read().unwrap_or_default();
+            let own = logs.iter().filter(|log| log.path.parent() == Some(dir));
+            offsets.extend(own.map(|log| (log.partition.clone(), log.end)));
+            checkpoint
+                .write(offsets.iter().map(|(partition, offset)| (partition, *offset)))
+                .map_err(RecoverError::of)?;
+        }
+        Ok(())
     }
 
     /// Renames the metadata log, so that the node copies the quorum's. Returns where it is now; `None` if there was none.

@@ -39,6 +39,8 @@ pub struct Plan {
     pub(super) voter: ReplicaKey,
     pub(super) epoch: LeaderEpoch,
     pub(super) records: Vec<VersionedRecord>,
+    /// The logs that become the only complete copy of their partition.
+    pub(super) last_copies: Vec<StoredLog>,
     /// The topics that get partitions which only the disks know.
     pub adopted: BTreeSet<String>,
     /// What may be lost.
@@ -80,6 +82,7 @@ impl Plan {
             voter: survivor.key,
             epoch,
             records: Vec::new(),
+            last_copies: Vec::new(),
             adopted: BTreeSet::new(),
             losses: Vec::new(),
         };
@@ -228,6 +231,9 @@ impl Planner<'_> {
             }
         };
         if let Some((verdict, reason)) = loss {
+            if state.leader == own && state.isr == [own] && state.elr.is_empty() {
+                self.plan.last_copies.extend(log.cloned());
+            }
             let (partition, start) = (format!("{name}-{index}"), log.map_or(Offset(0), |log| log.end));
             self.plan.losses.push(Loss { verdict, partition, start, end: None, reason });
             // A partition without a leader loses nothing until an election, which the controller records.

@@ -184,3 +184,14 @@ fn last_copies_lead_as_after_an_unclean_election() {
     let losses: Vec<_> = image.losses().map(|loss| (loss.partition, loss.from.unwrap().0)).collect();
     assert_eq!(losses, [(1, 3), (4, 3)]);
 }
+
+#[test]
+fn high_watermarks_of_last_copies_rise_to_their_ends() {
+    let (sim, path) = (disk(), Path::new("/data/replication-offset-checkpoint"));
+    sim.replace(path, b"0\n2\norders 0 1\norders 2 1\n").unwrap();
+    recover(&sim, NOW).unwrap();
+    assert_eq!(
+        sim.read(path, 1000).unwrap(),
+        b"0\n5\norders 0 3\norders 1 3\norders 2 1\norders 4 3\nyoung 1 3\n"
+    );
+}

@@ -65,7 +65,7 @@ impl Recovery<'_> {
         let is_alone = metadata.voters.len() == 1
             && metadata.voters.is_voter(survivor.key)
             && !metadata.election.is_catching_up;
-        if is_alone && lost.is_empty() && plan.adopted.is_empty() {
+        if is_alone && lost.is_empty() && plan.adopted.is_empty() && metadata.damage.is_none() {
             writeln!(out, "Node {id} is the only voter already, so nothing has changed.")?;
             return Ok(self.write_next_steps(&survivor, out)?);
         }
@@ -149,7 +149,7 @@ impl Recovery<'_> {
         if !entities.is_empty() {
             writeln!(
                 out,
-                "Writes, groups and reads of the newest records wait for {MIN_ISR}. To go on with one copy until then:"
+                "Writes, groups and tiered topics wait for {MIN_ISR}. To go on with one copy until then:"
             )?;
         }
         entities.iter().try_for_each(|entity| {
@@ -226,6 +226,9 @@ fn write_summary(survivor: &Survivor, out: &mut dyn io::Write) -> io::Result<()>
         .filter(|time| time.as_second() > 0);
     let last = time.map_or_else(|| "no records".to_owned(), |time| format!("last record at {time:.0}"));
     writeln!(out, "Metadata log: epoch {}, end offset {}, {last}.", metadata.epoch, metadata.end_offset)?;
+    if let Some(damage) = &metadata.damage {
+        writeln!(out, "{damage}.")?;
+    }
     let kind = if metadata.has_static_voters { "static" } else { "dynamic" };
     writeln!(out, "Voters: {} ({kind}).", or_none(&metadata.voters.ids().collect()))?;
     if metadata.election.is_catching_up || metadata.last_committed >= Some(metadata.end_offset) {

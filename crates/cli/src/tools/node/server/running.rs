@@ -346,7 +346,7 @@ mod tests {
         assert!(said.contains(expected), "{said}");
         assert!(
             said.find("ottla join HOST:PORT --config FILE")
-                .is_some_and(|at| Some(at) < said.find("--cluster-id"))
+                .is_some_and(|at| Some(at) < said.find("storage format"))
         );
     }
 
