@@ -73,6 +73,11 @@ async fn start(
     demo: Option<Installation>,
     writer: &mut Option<JoinHandle<()>>,
 ) -> Result<(), ApiError> {
+    if context.access.ports.sql.is_none() {
+        return Err(ApiError::not_found(
+            "SQL is off on this node; the demo needs both ottla.sql.listener and ottla.query.listener",
+        ));
+    }
     let mut demo =
         demo.unwrap_or_else(|| Installation { owner: context.user.clone(), ..Installation::default() });
     let mut server = Server::of(context).await?;

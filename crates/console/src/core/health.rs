@@ -53,6 +53,8 @@ pub(crate) struct TopicSummary {
     pub(crate) under_replicated: Vec<DegradedPartition>,
     /// Its `min.insync.replicas`; 0 if that is unknown.
     pub(crate) min_in_sync: usize,
+    /// `local.retention.bytes` of a tiered topic that has this limit.
+    pub(crate) local_retention_bytes: Option<i64>,
     /// How many of its replicas each broker has.
     pub(crate) replicas_by_broker: BTreeMap<i32, usize>,
     /// Brokers with offline replicas.
@@ -114,11 +116,12 @@ impl ClusterView {
             Some(topic) if self.tiers.failures(Some(&topic.name)).next().is_some() => {
                 "First follow the warning about tiered storage: segments stay on the disk until they are copied, whatever local.retention.bytes says. ".to_owned()
             }
+            Some(topic) if topic.local_retention_bytes == Some(0) => String::new(),
             Some(topic) => format!(
                 "Keep less of a tiered topic on the disk; its records stay in the store: ottla configs --alter --topic {} --add-config \
                  local.retention.bytes={}. ",
                 topic.name,
-                topic.sizes.iter().max().map_or(0, |bytes| bytes / 2)
+                topic.sizes.iter().max().map_or(0, |bytes| topic.local_retention_bytes.unwrap_or(i64::MAX).min(*bytes) / 2)
             ),
         };
         format!(
@@ -389,6 +392,8 @@ mod tests {
         let steps =
             ["orders --add-config local.retention.bytes=400", "ottla balance", "loses", "retention.ms"];
         assert!(steps.map(|step| remedy.find(step).unwrap()).is_sorted(), "{remedy}");
+        view.topics[0].local_retention_bytes = Some(100);
+        assert!(view.space_remedy(1).contains("local.retention.bytes=50. "));
     }
 
     #[test]

@@ -206,8 +206,9 @@ impl StoreFailure {
             "erase" => "Records that ottla forget is to erase stay in the store. ",
             "metadata" => "Segments may not be copied, deleted or read from the store meanwhile. ",
             "resume" => {
-                "Clients wait, since new records would hide those in the store. To go on without them, set \
-                         remote.log.copy.disable=true,local.retention.ms=-2,local.retention.bytes=-2 for a moment. "
+                "Clients wait, since new records would hide those in the store. First bring back the store, and the replicas of \
+                 __remote_log_metadata, or lower that topic's min.insync.replicas: this loses nothing. The last resort can give up \
+                 records in the store: set remote.log.copy.disable=true,local.retention.ms=-2,local.retention.bytes=-2 for a moment. "
             }
             _ => "",
         };
@@ -359,5 +360,12 @@ mod tests {
             concerns[1].is_urgent
                 && concerns[1].remedy.contains("broker 1: ottla recover tiers --config FILE. ")
         );
+    }
+
+    #[test]
+    fn waiting_leader_gets_the_harmless_advice_first() {
+        let effect = reported(vec![vec![problem("resume", 0, 0, "no list")]]).failures[0].effect();
+        let steps = ["min.insync.replicas", "give up", "remote.log.copy.disable"];
+        assert!(steps.map(|step| effect.find(step).unwrap()).is_sorted(), "{effect}");
     }
 }

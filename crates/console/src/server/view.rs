@@ -61,9 +61,12 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
     let mut disks = Vec::new();
     let mut sizes: HashMap<KafkaString, TopicSizes> = HashMap::new();
     let mut incidents = Incidents::default();
+    let degraded = topics.iter_mut().filter(|topic| !topic.under_replicated.is_empty()).collect();
     let ((tiers, log_dirs), ()) = tokio::join!(
         Tiers::with_incidents(admin, &brokers, &mut incidents),
-        Box::pin(add_min_in_sync(admin, &mut topics))
+        Box::pin(
+            add_setting(admin, degraded, "min.insync.replicas", |topic, count| topic.min_in_sync = count)
+        )
     );
     for (node, directories) in log_dirs {
         let directories = match directories {
@@ -94,6 +97,11 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
             topic.sizes = known.largest;
         }
     }
+    let tiered = topics.iter_mut().filter(|topic| topic.remote_bytes.is_some()).collect();
+    Box::pin(add_setting(admin, tiered, "local.retention.bytes", |topic, bytes: i64| {
+        topic.local_retention_bytes = (bytes >= 0).then_some(bytes)
+    }))
+    .await;
     let quorum = match quorum {
         Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
             failures.push(format!("The metadata quorum cannot be described: {error}"));
@@ -104,10 +112,13 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
     Ok(ClusterView { cluster, silent, quorum, topics, disks, tiers, incidents, failures })
 }
 
-/// Asks only about under-replicated topics. Without the right to, they are still named as under-replicated.
-async fn add_min_in_sync(admin: &Admin, topics: &mut [TopicSummary]) {
-    const KEY: &str = "min.insync.replicas";
-    let topics: Vec<_> = topics.iter_mut().filter(|topic| !topic.under_replicated.is_empty()).collect();
+/// Reads a numeric setting of some topics. Without the right to, the advice does without it.
+async fn add_setting<T: std::str::FromStr>(
+    admin: &Admin,
+    topics: Vec<&mut TopicSummary>,
+    key: &'static str,
+    set: fn(&mut TopicSummary, T),
+) {
     if topics.is_empty() {
         return;
     }
@@ -116,12 +127,14 @@ async fn add_min_in_sync(admin: &Admin, topics: &mut [TopicSummary]) {
         .map(|topic| ConfigResource::new(ConfigResourceType::Topic, topic.name.as_str()))
         .collect();
     let options =
-        DescribeConfigsOptions { keys: Some(vec![KEY.into()]), ..DescribeConfigsOptions::default() };
+        DescribeConfigsOptions { keys: Some(vec![key.into()]), ..DescribeConfigsOptions::default() };
     let mut described = admin.describe_configs(&resources, &options).await;
     for (topic, resource) in topics.into_iter().zip(&resources) {
         let entries = described.remove(resource).and_then(Result::ok).unwrap_or_default();
-        let entry = entries.iter().find(|entry| entry.name.as_str() == KEY);
-        topic.min_in_sync = entry.and_then(|entry| entry.value.as_deref()?.parse().ok()).unwrap_or(0);
+        let entry = entries.iter().find(|entry| entry.name.as_str() == key);
+        if let Some(value) = entry.and_then(|entry| entry.value.as_deref()?.parse().ok()) {
+            set(topic, value);
+        }
     }
 }
 

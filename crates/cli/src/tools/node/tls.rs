@@ -83,6 +83,15 @@ fn authority(directory: &Path) -> anyhow::Result<(String, Issuer<'static, KeyPai
     let pair = KeyPair::from_pem(&read(&key)?).with_context(|| format!("{} is no key", key.display()))?;
     let issuer = Issuer::from_ca_cert_pem(&text, pair)
         .with_context(|| format!("{} is not a certificate of an authority", certificate.display()))?;
+    let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes())?;
+    let end = pem.parse_x509()?.validity().not_after;
+    anyhow::ensure!(
+        end.timestamp() * 1000 >= ottla_io::now_ms(),
+        "the authority {} expired on {}, so peers would refuse its certificates; name a new directory, and give its {AUTHORITY} to all \
+         nodes and clients",
+        certificate.display(),
+        end.to_datetime().date()
+    );
     Ok((text, issuer))
 }
 
@@ -145,5 +154,16 @@ mod tests {
         };
         settings.server(ClientAuth::Required).unwrap();
         settings.client().unwrap();
+    }
+
+    #[test]
+    fn expired_authority_is_refused() {
+        let (directory, pair) = (tempfile::tempdir().unwrap(), KeyPair::generate().unwrap());
+        let mut old = params("old", Vec::new()).unwrap();
+        (old.not_before, old.not_after) = (date_time_ymd(2019, 1, 1), date_time_ymd(2020, 1, 1));
+        fs::write(directory.path().join(AUTHORITY), old.self_signed(&pair).unwrap().pem()).unwrap();
+        fs::write(directory.path().join(AUTHORITY_KEY), pair.serialize_pem()).unwrap();
+        let error = authority(directory.path()).err().unwrap().to_string();
+        assert!(error.contains("expired on 2020-01-01"), "{error}");
     }
 }

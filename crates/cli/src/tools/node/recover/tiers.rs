@@ -1,6 +1,7 @@
 //! `recover tiers`. Missing topics are created as those of a restore are: read-only until they are whole, with leader epochs and
 //! producer ids beyond the old ones.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use ottla_broker::remote::RemoteSettings;
 use ottla_broker_server::{NodeOptions, StartCheck};
 use ottla_cli_frame::membership::describe_all_topics;
 use ottla_cli_frame::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Stop, admin_client, write_columns};
+use ottla_client::admin::TopicDescription;
 use ottla_client::{Admin, ClientConfig};
 use ottla_io::{RealDisk, SystemClock, now_ms};
 use ottla_mirror::messages::{Action, MirrorRequest, Pair, SourceTopic};
@@ -17,6 +19,7 @@ use ottla_object_stores::Store;
 use ottla_quorum::metadata::endpoints::completed;
 use ottla_record::Timestamp;
 use ottla_recover::tiers::{Archive, ClusterState, Plan, Relisting, Scope, relist};
+use ottla_tiered::METADATA_TOPIC;
 use tokio::time::Instant;
 
 use super::{ALL, Recovery, TOPICS};
@@ -140,6 +143,7 @@ async fn survey(
     settings: &RemoteSettings,
     scope: &Scope<'_>,
 ) -> anyhow::Result<(Archive, Plan)> {
+    check_list_leaders(&describe_all_topics(admin).await?)?;
     let (store, mut reader) = (Store::open(&settings.store)?, SegmentReader::default());
     let objects = Box::pin(store.list(&settings.store.prefix)).await?;
     reader.read_to_end(admin).await?;
@@ -150,6 +154,22 @@ async fn survey(
     reader.read_to_end(admin).await?;
     let plan = Plan::new(&archive, &reader.catalog, &cluster, scope, Timestamp(now_ms()));
     Ok((archive, plan))
+}
+
+/// A read of the list would wait for its leaders in silence.
+fn check_list_leaders(topics: &[TopicDescription]) -> anyhow::Result<()> {
+    let list = topics.iter().filter(|topic| topic.name == METADATA_TOPIC).flat_map(|topic| &topic.partitions);
+    let brokers: BTreeSet<_> = list
+        .filter(|partition| partition.leader.is_none())
+        .flat_map(|partition| &partition.replicas)
+        .collect();
+    anyhow::ensure!(
+        brokers.is_empty(),
+        "nothing has changed, since partitions of {METADATA_TOPIC} have no leader. Start their brokers ({}), or replace lost ones with \
+         `ottla join BROKER --id ID`. If `ottla top` then still shows no leader, follow its advice. Then run this again",
+        ottla_recover::id_list(brokers)
+    );
+    Ok(())
 }
 
 fn write_plan(plan: &Plan, console: &mut Console<'_>) -> std::io::Result<()> {
@@ -218,4 +238,36 @@ async fn settled(mirror: &Mirror<'_>, generation: i64, console: &mut Console<'_>
     Ok(Box::pin(waited)
         .await?
         .map_err(|obstacle| anyhow!("the recovery has not finished; run it again: {obstacle}"))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_client::admin::DescribedPartition;
+
+    use super::*;
+
+    #[test]
+    fn list_without_a_leader_is_named_with_its_brokers() {
+        let check = |name: &'static str, leader| {
+            let partition = DescribedPartition {
+                index: 0,
+                leader,
+                leader_epoch: ottla_record::LeaderEpoch(0),
+                replicas: vec![3, 2],
+                in_sync: vec![2],
+                offline: Vec::new(),
+                eligible_leaders: None,
+                last_known_eligible_leaders: None,
+            };
+            check_list_leaders(&[TopicDescription {
+                name: name.into(),
+                id: ottla_wire::Uuid::ZERO,
+                is_internal: false,
+                partitions: vec![partition],
+                authorized_operations: None,
+            }])
+        };
+        assert!(check(METADATA_TOPIC, Some(2)).is_ok() && check("orders", None).is_ok());
+        assert!(check(METADATA_TOPIC, None).unwrap_err().to_string().contains("brokers (2,3)"));
+    }
 }

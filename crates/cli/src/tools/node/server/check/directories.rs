@@ -18,6 +18,9 @@ use super::findings::Findings;
 use super::running::RunningNode;
 use super::user;
 
+/// With less, even a node without partitions may fail to write its election and its checkpoints.
+const START_BYTES_MIN: u64 = 64 << 10;
+
 /// Checks `log.dirs` and `metadata.log.dir`. Returns whether the metadata can be read from them.
 pub(super) fn check(config: &ServerConfig, running: Option<&RunningNode>, findings: &mut Findings) -> bool {
     let before = findings.stops().len();
@@ -74,7 +77,10 @@ fn check_node(config: &ServerConfig, dirs: &[&str], findings: &mut Findings) {
 }
 
 fn check_space(dir: &str, space: DiskSpace, findings: &mut Findings) {
-    if StartCheck::is_nearly_full(space) {
+    if space.usable < START_BYTES_MIN {
+        findings.stop(format!("{dir} has {} bytes of free space: a reliable start needs 1 MiB, and 16 KiB for each partition; enlarge the volume, \
+             or remove other files from it", space.usable));
+    } else if StartCheck::is_nearly_full(space) {
         findings.differ(format!(
             "{dir} has {} MiB of free space: the node keeps a reserve and soon refuses records; delete topics, or lower their \
              retention",
@@ -232,5 +238,12 @@ mod tests {
         };
         assert_eq!(differences(1 << 30), [""; 0]);
         assert!(differences(70 << 20)[0].starts_with("/data has 70 MiB of free space"));
+    }
+
+    #[test]
+    fn full_volume_stops_the_node() {
+        let mut findings = Findings::default();
+        check_space("/data", DiskSpace { total: 1 << 40, usable: 0 }, &mut findings);
+        assert!(findings.stops()[0].contains("needs 1 MiB"));
     }
 }
