@@ -434,8 +434,9 @@ def into_tiers(work):
     quick = ["log.retention.check.interval.ms=200", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=0"]
     quick.append(f"rsm.config.fetch.chunk.cache.path={work / 'cache'}")
     target = ottla(small, "tiered", "--remote", work / "new-tier", *(word for key in quick for word in ("--override", key))).connect()
-    assert "--local-bytes" in target.tool("restore", url, "--yes", status=1)
-    assert "into tiered storage: archive" in target.tool("restore", url, "--local-bytes", "1000000", "--yes")
+    assert "--local-bytes" in target.tool("restore", url, "--local-bytes", "1000000000", "--yes", status=1)
+    said = target.tool("restore", url, "--yes")
+    assert "into tiered storage: archive" in said and "local.retention.bytes=0: archive" in said, said
     assert target.values("archive") == values
     target.destroy()
     run("umount", "--lazy", small)

@@ -113,7 +113,7 @@ impl ClusterView {
             .filter(|topic| topic.remote_bytes.is_some() && topic.replicas_by_broker.contains_key(&node));
         let first = match tiered.max_by_key(|topic| topic.bytes) {
             None => String::new(),
-            Some(topic) if self.tiers.failures(Some(&topic.name)).next().is_some() => {
+            Some(topic) if self.tiers.failures(Some(&topic.name)).any(|failure| failure.holds_segments()) => {
                 "First follow the warning about tiered storage: segments stay on the disk until they are copied, whatever local.retention.bytes says. ".to_owned()
             }
             Some(topic) if topic.local_retention_bytes == Some(0) => String::new(),

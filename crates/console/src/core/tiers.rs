@@ -197,6 +197,11 @@ impl StoreFailure {
         format!("{what} has failed since {since}: {}", self.cause())
     }
 
+    /// Whether it keeps segments from leaving the disks.
+    pub(crate) fn holds_segments(&self) -> bool {
+        matches!(self.action.as_str(), "copy" | "metadata" | "resume")
+    }
+
     /// What follows from it, and for which partitions and brokers.
     pub fn effect(&self) -> String {
         let effect = match self.action.as_str() {
@@ -346,6 +351,16 @@ mod tests {
         assert_eq!(PartitionTiers::of_offsets(7..9, 7, -1).text(), "nothing remote · local from 7");
         assert_eq!(PartitionTiers::of_offsets(7..9, 0, 5).text(), "nothing remote · local from 7");
         assert_eq!(PartitionTiers::of_offsets(0..9, 5, -1).text(), "remote 0 to 4 · local from 5");
+    }
+
+    #[test]
+    fn early_removal_holds_no_segments() {
+        let holds = |action| {
+            reported(vec![vec![problem(action, 0, 0, "")]])
+                .failures(None)
+                .any(|failure| failure.holds_segments())
+        };
+        assert_eq!(["copy", "keep"].map(holds), [true, false]);
     }
 
     #[test]

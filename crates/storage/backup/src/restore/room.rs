@@ -34,7 +34,10 @@ pub struct Shortage {
 
 /// Leaves twice a broker's reserve, so that it still takes the records of producers, and its own about copied segments.
 fn room(directory: &LogDir) -> Option<i64> {
-    Some(directory.usable_bytes? - (directory.total_bytes? / 8).min(128 << 20))
+    let (usable, reserve) = (directory.usable_bytes?, (directory.total_bytes? / 16).min(64 << 20));
+    // A few records fit for as long as the broker takes any.
+    let least = ((usable - reserve) / 2).min(reserve / 8).min(256 << 10);
+    Some((usable - 2 * reserve).max(least))
 }
 
 impl Disks {
@@ -204,6 +207,12 @@ mod tests {
         assert_eq!(shortage(&[500, 40], 2, &[20, 25]), "broker 2: 45 > 40");
         assert_eq!(shortage(&[25, 30, 30], 2, &[20, 20, 20]), "the cluster: 120 > 90");
         assert_eq!(shortage(&[25, 30, 30], 1, &[40]), "the largest partition: 40 > 30");
+    }
+
+    #[test]
+    fn few_records_fit_a_nearly_full_disk() {
+        assert_eq!(shortage(&[500, -20], 2, &[4]), "");
+        assert_eq!(shortage(&[500, -50], 2, &[4]), "broker 2: 4 > 0");
     }
 
     #[test]

@@ -25,11 +25,16 @@ pub(super) async fn fit(
         return Err(Stop::Usage("--local-bytes must be at least 0.".to_owned()));
     }
     let tiered = listed(plan.topics.iter().filter(|topic| topic.was_tiered()).map(|topic| &topic.new_name));
+    let stays_tiered = !tiered.is_empty() && has_store(target).await?;
     let remedy = if tiered.is_empty() {
         ""
-    } else if has_store(target).await? {
+    } else if stays_tiered {
         plan.topics.iter_mut().for_each(|topic| topic.keep_tiering(&target.defaults, local_bytes));
-        "keep less of the tiered topics on the disks with --local-bytes, "
+        if local_bytes > Some(0) {
+            "keep less of the tiered topics on the disks with --local-bytes, "
+        } else {
+            ""
+        }
     } else {
         plan.warnings.push(format!("this cluster has no ottla.remote.storage, so all records of these tiered topics stay on the disks: {tiered}"));
         "give all nodes a store for the tiered topics with ottla.remote.storage, "
@@ -38,7 +43,13 @@ pub(super) async fn fit(
     if arguments.has(&IGNORE_SPACE) {
         return Ok(());
     }
-    match Disks::measure(&target.mirror.admin).await.shortage(&plan.topics) {
+    let disks = Disks::measure(&target.mirror.admin).await;
+    if stays_tiered && local_bytes.is_none() && disks.shortage(&plan.topics).is_some() {
+        plan.topics.iter_mut().for_each(|topic| topic.keep_tiering(&target.defaults, Some(0)));
+        plan.warnings.push(format!("the disks are too small for the local retention of these topics, so they get local.retention.bytes=0: {tiered}"));
+        plan.measure(backup, Timestamp::now().as_millisecond()).await.map_err(unreadable)?;
+    }
+    match disks.shortage(&plan.topics) {
         None => Ok(()),
         Some(Shortage { place, needed, free }) => Err(anyhow!(
             "nothing is restored, since the disks are too small: {place} needs at least {}, and has room for {}; {remedy}add space, or leave topics out with --exclude",

@@ -117,7 +117,7 @@ impl<'a> Target<'a> {
             names = plan.topics.iter().map(|topic| topic.new_name.clone()).collect();
         } else if !used.is_empty() {
             let remedy =
-                "delete them, restore them under other names with --rename, or leave them out with --missing";
+                "restore them under other names with --rename, leave them out with --missing, or delete them";
             return Err(anyhow!(
                 "nothing is restored, since these topics have records here: {}; {remedy}",
                 listed(used)
