@@ -25,7 +25,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} refuse producers with acks=all."
-          description: "Restart the nodes that have their other replicas."
+          description: "Start the brokers that ottla top names, or free their disks. Replicas on running brokers catch up by themselves."
       - alert: OttlaHangingTransaction
         expr: "kafka_server_replicamanager_partitionswithlatetransactionscount > 0"
         for: 5m
@@ -41,7 +41,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} refuses producers because {{ $labels.logDirectory }} is full."
-          description: "Free space: lower retention.ms or retention.bytes of large topics, delete topics, or enlarge the volume."
+          description: "For tiered topics, check the store and lower local.retention.bytes. Enlarge the volume, or add a broker and run ottla balance. Only then lower retention.ms: that deletes records, also in the store."
       - alert: OttlaDiskHasFailed
         expr: "kafka_log_logmanager_offlinelogdirectorycount > 0"
         for: 0m
@@ -57,7 +57,7 @@ groups:
           severity: critical
         annotations:
           summary: "The cluster {{ $labels.clusterId }} has no active controller: topics cannot change, and partitions get no new leaders."
-          description: "A majority of the controllers must run and reach each other; ottla metadata-quorum describe --status shows more."
+          description: "A majority of the controllers must run and reach each other; ottla metadata-quorum describe --status shows more. If most are gone for good, stop a survivor and run ottla recover --config FILE."
       - alert: OttlaOfflinePartitions
         expr: "max by (clusterId) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0"
         for: 1m
@@ -65,7 +65,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} partitions of the cluster {{ $labels.clusterId }} have no leader, and can be neither written nor read."
-          description: "Restart the nodes that have their replicas; ottla topics --describe --unavailable-partitions lists them."
+          description: "Start the brokers that ottla top names. If all run, ottla leader-election --election-type unclean --all-topic-partitions elects the longest logs, and loses the records that these lack."
       - alert: OttlaNodeIsDown
         expr: "(up{job=\"ottla\"} or up and on (job, instance) count_over_time(kafka_server_kafkaserver_brokerstate[7d])) < 1"
         for: 1m
@@ -82,6 +82,38 @@ groups:
         annotations:
           summary: "The threads of {{ $labels.instance }} that serve clients are hardly ever idle."
           description: "Move partitions to other nodes, or give this one more processors."
+      - alert: OttlaRecordsWereLost
+        expr: "max by (job) (ottla_recent_record_losses) > 0"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions have continued with a replica that may lack acknowledged records."
+          description: "ottla top names the partitions and offsets. Produce these records again, or restore them from a backup under another name."
+      - alert: OttlaCertificateHasExpired
+        expr: "ottla_certificate_remaining_seconds < 0"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A certificate of {{ $labels.listener }} on {{ $labels.instance }} has expired: new connections fail."
+          description: "Replace the file that the node's log names. The node reads it without a restart."
+      - alert: OttlaCertificateExpiresSoon
+        expr: "ottla_certificate_expiring_ports > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires soon."
+          description: "Replace the file that ottla top and the node's log name. The node reads it without a restart."
+      - alert: OttlaCertificateCannotBeRead
+        expr: "ottla_certificate_stale_ports > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its changed key store or trust store, and would not start with it."
+          description: "Correct the file; ottla top and the node's log name the cause."
       - alert: OttlaCleanerHasStopped
         expr: "kafka_log_logcleaner_deadthreadcount > 0"
         for: 5m
