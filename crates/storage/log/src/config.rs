@@ -63,6 +63,8 @@ pub struct LogConfig {
     pub transaction_max_timeout_ms: i64,
     /// Whether older segments lie in a remote store.
     pub tiering: Tiering,
+    /// Whether the node has a remote store, so that the topic can become a tiered one at any time.
+    pub has_remote_store: bool,
 }
 
 impl LogConfig {
@@ -125,6 +127,7 @@ impl Default for LogConfig {
             producer_id_expiration_ms: 24 * HOUR_MS,
             transaction_max_timeout_ms: HOUR_MS / 4,
             tiering: Tiering::Off { deletes_remote: false },
+            has_remote_store: false,
         }
     }
 }

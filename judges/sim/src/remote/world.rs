@@ -222,6 +222,7 @@ impl World {
         ]);
         let config = Arc::new(LogConfig {
             tiering,
+            has_remote_store: true,
             retention_ms,
             retention_bytes,
             ..LogConfig::clone(&self.newest().config)

@@ -128,6 +128,7 @@ pub(crate) fn log_config(topic: &TopicConfig, node: &ServerConfig) -> LogConfig 
         producer_id_expiration_ms: transaction.producer_id_expiration_ms.into(),
         transaction_max_timeout_ms: transaction.transaction_max_timeout_ms.into(),
         tiering: tiering(topic),
+        has_remote_store: node.keys.remote_log.remote_log_storage_system_enable,
     }
 }
 

@@ -177,7 +177,8 @@ impl Log {
         }
         let new_start = self.segments.as_slice()[count].base_offset();
         self.raise_log_start_offset(new_start);
-        if self.config.tiering.may_be_remote() && self.check_room_for_segment().is_ok() {
+        let may_be_tiered = self.config.has_remote_store || self.config.tiering.may_be_remote();
+        if may_be_tiered && self.check_room_for_segment().is_ok() {
             // With its former start, the log would look for these records in the store after a crash.
             self.leader_epochs.flush()?;
         }
