@@ -65,7 +65,6 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let records = bed.pick(4000, 400);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     create(&node.bootstrap(), TOPIC, PARTITIONS)?;
-    runtime.block_on(prepare(&node.bootstrap(), records))?;
     let deliveries_by_record = Deliveries::default();
     let start = |library: &str, command: fn(&TestBed) -> anyhow::Result<Command>, manner: &str| {
         let (name, mut command) = (format!("{library}-{manner}"), command(bed)?);
@@ -73,7 +72,9 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         deliveries_by_record.listen(&name, &command, &node.dir().join(format!("{name}.log")))
     };
     let mut members = Vec::new();
-    for (library, command) in LIBRARIES {
+    // A quick member could take all records before it is killed, so each finds new ones.
+    for ((library, command), count) in LIBRARIES.into_iter().zip([records / 4, records / 4, records / 2]) {
+        runtime.block_on(prepare(&node.bootstrap(), count))?;
         let mut killed = start(library, command, "killed")?;
         report.check(&format!("a member of {library} is killed while it works"), || {
             let name = format!("{library}-killed");
