@@ -13,7 +13,7 @@ const BOOTSTRAP_CONTROLLERS: &str = "bootstrap.controllers";
 const DEFAULT_SERVER: &str = "localhost:9092";
 
 /// Puts the servers into a client's settings: those of the command line, else those of the properties file, else
-/// [`DEFAULT_SERVER`].
+/// `DEFAULT_SERVER`.
 pub fn put_servers(properties: &mut ClientProperties, given: Option<&str>) {
     match given {
         Some(servers) => {

@@ -2,7 +2,7 @@
 //!
 //! Each evaluation of an expression adds its result to the bytes that its row holds, so no nesting or repetition gets past
 //! [`ROW_BYTES_MAX`]. That is enough for a function whose result is at most a few times its arguments. Any other one calls
-//! [`check_text`] or [`array_of`] before it allocates.
+//! `check_text` or `array_of` before it allocates.
 
 use crate::functions::Fault;
 use crate::types::{SqlType, Value};

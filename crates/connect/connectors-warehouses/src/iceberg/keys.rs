@@ -62,7 +62,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     MODE, TYPES, INTERVAL, EVOLVES, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
 ];
 
-/// The beginnings of the keys for Java's coordinator and its control topic. One that [`KEYS`] has is not meant.
+/// The beginnings of the keys for Java's coordinator and its control topic. One that `KEYS` has is not meant.
 pub const WITHOUT_EFFECT: &[&str] = &[
     "iceberg.connect.",
     "iceberg.control.",

@@ -1,8 +1,8 @@
 //! The coordinators of groups, transactions and share groups, which keep their state in internal topics.
 //!
-//! A [`Coordinators`] has the coordinators of one internal topic: one for each partition that this node leads. A
-//! coordinator is a task that owns an inbox and a [`Core`], the state machine. It [loads](loader) the partition and passes
-//! requests to the core one by one. It [appends](append) the records that the core returns, some of them [gathered](gather) into
+//! A `Coordinators` has the coordinators of one internal topic: one for each partition that this node leads. A
+//! coordinator is a task that owns an inbox and a `Core`, the state machine. It loads the partition and passes
+//! requests to the core one by one. It appends the records that the core returns, some of them gathered into
 //! one batch, and responds once they are replicated. The tasks have threads of their own, so that neither loading nor a slow disk
 //! delays a connection.
 

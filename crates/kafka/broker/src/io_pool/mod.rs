@@ -5,7 +5,7 @@
 //!
 //! - As few threads work as the load needs. Under a light load one thread does everything, so a request wakes no other thread.
 //! - A thread that is held up in a task is replaced, and the task stays with it until its turn ends. A task that knows of a wait
-//!   [announces](announce_wait) it. A spare thread notices all other long turns within some milliseconds.
+//!   announces it. A spare thread notices all other long turns within some milliseconds.
 //!
 //! Tokio provides sockets and timers. Its runtime only runs while a thread asks for events: a thread within it could not be replaced.
 

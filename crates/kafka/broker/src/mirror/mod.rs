@@ -1,7 +1,7 @@
 //! The IO of mirrors: this broker's part in following other clusters. `ottla_mirror` has the decisions.
 //!
 //! A thread starts with the first mirror. For each mirror it copies the [`records`] of the partitions that this broker leads, and the
-//! [`offsets`] of the groups that it coordinates. The live broker with the lowest id also copies [`topics`] and ACLs.
+//! `offsets` of the groups that it coordinates. The live broker with the lowest id also copies `topics` and ACLs.
 
 mod erasures;
 mod offsets;

@@ -73,7 +73,7 @@ impl SessionChanges {
         }
     }
 
-    /// Ready once there are this many new bytes since the last [`SessionChanges::take`], or a partition has moved.
+    /// Ready once there are this many new bytes since the last `SessionChanges::take`, or a partition has moved.
     pub fn poll_bytes(&self, context: &Context<'_>, missing: i64) -> Poll<()> {
         let mut state = self.state.lock();
         if state.has_moved || state.bytes >= missing {

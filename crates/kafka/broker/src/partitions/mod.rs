@@ -1,11 +1,11 @@
 //! The partitions of which this node has a replica: their logs, and the requests that wait for them.
 //!
-//! [`Partitions`] opens the log directories, finds a request's partitions in its [`TopicTable`], and follows the
+//! [`Partitions`] opens the log directories, finds a request's partitions in its `TopicTable`, and follows the
 //! metadata: it creates, configures, leads, follows and deletes replicas. A [`Partition`] appends and reads. One
 //! background thread runs periodic tasks: flushes, retention, checkpoints, removal of files. Other threads compact
 //! logs. None of this runs in an IO pool.
 //!
-//! Each partition's [`role`] holds the state of its replication. The [`fetchers`] copy partitions that other brokers
+//! Each partition's `role` holds the state of its replication. The [`fetchers`] copy partitions that other brokers
 //! lead.
 
 mod apply;

@@ -1,7 +1,7 @@
 //! The IO of tiered storage. `ottla_tiered` has its steps and decisions.
 //!
-//! One thread with an async runtime of its own talks to the [`store`], reads and writes the [`metadata`] topic, and runs the [`tasks`] of
-//! the partitions that this broker leads. It hands all work on the disk to other threads. Requests [`read`] from the cache in their
+//! One thread with an async runtime of its own talks to the `store`, reads and writes the `metadata` topic, and runs the [`tasks`] of
+//! the partitions that this broker leads. It hands all work on the disk to other threads. Requests `read` from the cache in their
 //! own turn, and never wait for the store there.
 
 pub mod archive;

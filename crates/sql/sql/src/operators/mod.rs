@@ -160,7 +160,7 @@ pub struct Context<'a> {
     pub stream_time: &'a mut i64,
     pub progress: Progress,
     pub out: &'a mut Vec<Row>,
-    /// The buffer of [`find`](Self::find).
+    /// The buffer of `find`.
     pub key: &'a mut Vec<u8>,
     pub problems: &'a mut Vec<Problem>,
 }

@@ -1,6 +1,6 @@
 //! Models in ONNX files, which `ML_PREDICT` runs for each row.
 //!
-//! `CREATE MODEL` reads the file, and stores its checksum and [`Signature`] with the statement. So every server plans queries alike, also
+//! `CREATE MODEL` reads the file, and stores its checksum and `Signature` with the statement. So every server plans queries alike, also
 //! one that lacks the file, and none predicts with another file.
 
 mod call;

@@ -1,7 +1,7 @@
 //! Copies the partitions that other brokers lead.
 //!
 //! For each source broker there are up to `num.replica.fetchers` [`Fetcher`]s, each a task of an IO pool with a
-//! connection of its own. One request fetches all partitions of a fetcher. [`Fetchers`] follows the
+//! connection of its own. One request fetches all partitions of a fetcher. `Fetchers` follows the
 //! metadata and assigns partitions to fetchers.
 
 pub mod fetcher;
