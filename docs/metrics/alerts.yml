@@ -130,6 +130,22 @@ groups:
         annotations:
           summary: "{{ $value }} logs in {{ $labels.logDirectory }} of {{ $labels.instance }} cannot be compacted, and grow."
           description: "The node's log names them. If other replicas are intact, replace this one with a new copy."
+      - alert: OttlaGroupLags
+        expr: "(ottla_group_lag_seconds{group!~\"console-consumer-.*\"} unless on (job, group) sum by (job, group) (ottla_group_lag_records) <= 3 * sum by (job, group) (ottla_connector_waiting_records)) > 300"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
+          description: "The group's page in the console names the cause. Delete a group that is no longer needed."
+      - alert: OttlaShareGroupRefusesRecords
+        expr: "((kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total unless kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total offset 15m) or increase(kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total[15m])) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The share group {{ $labels.group }} has new dead letters."
+          description: "The console shows them on the page of their topic."
       - alert: OttlaDeadLettersBlocked
         expr: "ottla_share_dead_letters_blocked > 0"
         for: 2m
@@ -146,6 +162,14 @@ groups:
         annotations:
           summary: "Task {{ $labels.task }} of the connector {{ $labels.connector }} on {{ $labels.instance }} has failed."
           description: "ottla connector status shows the cause. Then run ottla connector restart."
+      - alert: OttlaConnectorRefusesRecords
+        expr: "((kafka_connect_task_error_metrics_total_records_skipped unless kafka_connect_task_error_metrics_total_records_skipped offset 15m) or increase(kafka_connect_task_error_metrics_total_records_skipped[15m])) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The connector {{ $labels.connector }} has made dead letters of records, or left them out."
+          description: "ottla connector status shows the cause, and how to deliver the dead letters."
       - alert: OttlaConnectorHoldsLog
         expr: "ottla_connector_retained_log_bytes > 10000000000"
         for: 15m
@@ -162,6 +186,14 @@ groups:
         annotations:
           summary: "The query {{ $labels.query }} on {{ $labels.instance }} has failed."
           description: "EXPLAIN with the query's id shows the cause."
+      - alert: OttlaQuerySkipsRecords
+        expr: "((ottla_sql_query_skipped_records_total unless ottla_sql_query_skipped_records_total offset 15m) or increase(ottla_sql_query_skipped_records_total[15m])) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The query {{ $labels.query }} on {{ $labels.instance }} has skipped records."
+          description: "SHOW QUERIES has the last cause."
       - alert: OttlaMirrorLags
         expr: "ottla_mirror_lag_seconds > 60"
         for: 5m

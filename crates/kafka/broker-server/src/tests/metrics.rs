@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ottla_broker::metrics::metric::{Kind, Metric};
-use ottla_broker::metrics::table::{FAMILIES, connections, connectors, services};
+use ottla_broker::metrics::table::{FAMILIES, connections, connectors, groups, services};
 use ottla_broker::metrics::{Format, text};
 use ottla_broker::metrics::{HandledRequest, RequestTimes};
 use ottla_broker::testing::Rig;
@@ -33,7 +33,11 @@ fn exported_metrics_are_those_of_the_table() {
         (&*metric.exported().leak(), labels, 1.0)
     };
     let samples = move || {
-        connectors::FAMILY.metrics.iter().chain(services::FAMILY.metrics).map(of_connectors).collect()
+        [groups::FAMILY, connectors::FAMILY, services::FAMILY]
+            .iter()
+            .flat_map(|family| family.metrics)
+            .map(of_connectors)
+            .collect()
     };
     rig.broker.services.read_from(Box::new(samples));
     rig.broker.shares.dead_letters.count(&"g".into(), Some(1));

@@ -145,4 +145,11 @@ macro_rules! family {
     };
 }
 
-pub(super) use family;
+/// PromQL for a count that has grown in the last quarter of an hour. `increase` alone misses a job that fails before its first scrape.
+macro_rules! recent_growth {
+    ($name:literal) => {
+        concat!("((", $name, " unless ", $name, " offset 15m) or increase(", $name, "[15m]))")
+    };
+}
+
+pub(super) use {family, recent_growth};

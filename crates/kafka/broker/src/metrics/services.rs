@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use super::exposition::{Exposition, Labels};
 use super::metric::Kind;
-use super::table::{connectors, services};
+use super::table::{connectors, groups, services};
 
 /// A value of a metric: its name as Prometheus shows it, its labels, and the value.
 pub type Sample = (&'static str, Vec<(&'static str, String)>, f64);
@@ -32,7 +32,9 @@ impl ServiceMetrics {
 
     pub(super) fn encode(&self, out: &mut Exposition) {
         let samples: Vec<Sample> = self.0.lock().iter().flat_map(|read| read()).collect();
-        for metric in connectors::FAMILY.metrics.iter().chain(services::FAMILY.metrics) {
+        for metric in
+            [groups::FAMILY, connectors::FAMILY, services::FAMILY].iter().flat_map(|family| family.metrics)
+        {
             let name = metric.exported();
             let found = samples.iter().filter(|(found, ..)| *found == name);
             let values: Vec<(Labels, f64)> =

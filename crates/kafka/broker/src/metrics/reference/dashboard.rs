@@ -131,7 +131,7 @@ fn query(metric: &Metric, graph: Graph) -> (String, String) {
         Graph::Largest(label) => label,
         Graph::Errors => "error",
     };
-    let combined = if metric.kind == Kind::Summary { "max" } else { "sum" };
+    let combined = if metric.kind == Kind::Summary || metric.unit == Unit::Seconds { "max" } else { "sum" };
     (format!("topk(10, {combined} by ({label}) ({values}))"), format!("{{{{{label}}}}}"))
 }
 

@@ -1,6 +1,6 @@
 //! Connectors that run in the node: `kafka.connect` and `debezium`.
 
-use crate::metrics::metric::{Alert, Family, Graph, Limit, Metric, Severity, Unit, family};
+use crate::metrics::metric::{Alert, Family, Graph, Limit, Metric, Severity, Unit, family, recent_growth};
 
 const OF_TASK: &[&str] = &["connector", "task"];
 
@@ -155,7 +155,18 @@ family! { "Connectors":
         Unit::Number,
         "Records that were left out, as `errors.tolerance=all` allows",
     )
-    .by(OF_TASK);
+    .by(OF_TASK)
+    .advice("Dead letters count, too.")
+    .graph(Graph::Largest("connector"))
+    .alert(Alert {
+        name: "OttlaConnectorRefusesRecords",
+        expression: recent_growth!("kafka_connect_task_error_metrics_total_records_skipped"),
+        limit: Limit::Above(0.0),
+        minutes: 0,
+        severity: Severity::Warning,
+        summary: "The connector {{ $labels.connector }} has made dead letters of records, or left them out.",
+        remedy: "ottla connector status shows the cause, and how to deliver the dead letters.",
+    });
     RETRIES = Metric::gauge(
         "kafka_connect_task_error_metrics_total_retries",
         Unit::Number,

@@ -9,6 +9,7 @@ pub mod clients;
 pub mod cluster;
 pub mod connections;
 pub mod connectors;
+pub mod groups;
 pub mod logs;
 pub mod mirrors;
 pub mod node;
@@ -32,6 +33,7 @@ pub const FAMILIES: &[Family] = &[
     connections::FAMILY,
     clients::FAMILY,
     cleaner::FAMILY,
+    groups::FAMILY,
     shares::FAMILY,
     connectors::FAMILY,
     services::FAMILY,

@@ -1,6 +1,6 @@
 //! The services beside Kafka that run in the node, except for connectors.
 
-use crate::metrics::metric::{Alert, Family, Graph, Limit, Metric, Severity, Unit, family};
+use crate::metrics::metric::{Alert, Family, Graph, Limit, Metric, Severity, Unit, family, recent_growth};
 
 family! { "Services":
     REQUESTS = Metric::counter("ottla_service_requests", Unit::Number, "HTTP requests that a service has answered, by their status")
@@ -26,8 +26,18 @@ family! { "Services":
     QUERY_RECORDS = Metric::counter("ottla_sql_query_records", Unit::Number, "Records that a persistent query has read on this node")
     .by(&["query"])
     .graph(Graph::Largest("query"));
-    QUERY_SKIPPED = Metric::counter("ottla_sql_query_skipped_records", Unit::Number, "Records that it could not read or compute")
-    .by(&["query"]);
+    QUERY_SKIPPED = Metric::counter("ottla_sql_query_skipped_records", Unit::Number, "Records that a persistent query could not read or compute")
+    .by(&["query"])
+    .graph(Graph::Largest("query"))
+    .alert(Alert {
+        name: "OttlaQuerySkipsRecords",
+        expression: recent_growth!("ottla_sql_query_skipped_records_total"),
+        limit: Limit::Above(0.0),
+        minutes: 0,
+        severity: Severity::Warning,
+        summary: "The query {{ $labels.query }} on {{ $labels.instance }} has skipped records.",
+        remedy: "SHOW QUERIES has the last cause.",
+    });
     WEBHOOK_EVENTS = Metric::counter("ottla_webhook_events", Unit::Number, "Events that a webhook has stored, dropped as repeats, or refused")
     .by(&["webhook", "outcome"]);
     REST_CONSUMERS = Metric::gauge("ottla_rest_consumers", Unit::Number, "Consumers that the REST proxy keeps on this node");

@@ -1,6 +1,6 @@
 //! Dead letters of share groups, for the partitions that the node leads: `kafka.server:type=ShareGroupMetrics`.
 
-use crate::metrics::metric::{Alert, Family, Graph, Limit, Metric, Severity, Unit, family};
+use crate::metrics::metric::{Alert, Family, Graph, Limit, Metric, Severity, Unit, family, recent_growth};
 
 const BY_GROUP: &[&str] = &["group"];
 
@@ -9,7 +9,16 @@ family! { "Share groups":
         "kafka_server_sharegroupmetrics_deadletterqueuerecordcount", Unit::Number, "Dead letters written"
     )
     .by(BY_GROUP)
-    .graph(Graph::Largest("group"));
+    .graph(Graph::Largest("group"))
+    .alert(Alert {
+        name: "OttlaShareGroupRefusesRecords",
+        expression: recent_growth!("kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total"),
+        limit: Limit::Above(0.0),
+        minutes: 0,
+        severity: Severity::Warning,
+        summary: "The share group {{ $labels.group }} has new dead letters.",
+        remedy: "The console shows them on the page of their topic.",
+    });
     DEAD_LETTER_ATTEMPTS = Metric::counter(
         "kafka_server_sharegroupmetrics_deadletterqueuetotalproducerequests",
         Unit::Number,

@@ -6,6 +6,7 @@
 mod admission;
 mod connect;
 mod console;
+mod group_lag;
 mod host_node;
 mod mqtt;
 mod query;
@@ -271,12 +272,13 @@ impl Platform {
         self.0.iter().map(url).collect()
     }
 
-    /// Starts each service when it is needed, and balances the cluster if it asks for that.
+    /// Starts each service when it is needed, measures the lag of groups, and balances the cluster if it asks for that.
     pub(super) async fn serve(&mut self, node: &Node) -> Infallible {
         let services = join_all(self.0.iter_mut().map(|open| open.start_when_needed(node)));
         let admin =
             || host_node::cluster(node, &node.config())?.own().admin(&[]).map_err(|error| error.to_string());
-        tokio::join!(services, Box::pin(balance::keep_balanced(node, admin))).1
+        let lag = Box::pin(group_lag::keep_measuring(node, admin));
+        tokio::join!(services, lag, Box::pin(balance::keep_balanced(node, admin))).1
     }
 }
 
