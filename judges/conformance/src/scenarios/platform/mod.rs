@@ -12,6 +12,7 @@ mod fixture;
 mod governance;
 mod https;
 mod kafka;
+mod lag;
 mod logins;
 mod mqtt;
 mod own_topics;
@@ -64,6 +65,9 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     }
     if selects("acls") {
         random_sets(bed, report, &cluster, &fixture)?;
+    }
+    if selects("lag") {
+        report.check("one node has the lag of each group in its metrics", || lag::check(&cluster));
     }
     if selects("governance") {
         governance::check(report, &cluster)?;
