@@ -15,6 +15,7 @@ const PURE: &[&str] = &[
     "decimal",
     "json",
     "schema",
+    "columns",
     "contract",
     "config",
     "connect-core",
