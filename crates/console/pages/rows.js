@@ -6,7 +6,7 @@ import { time } from "./format.js";
 /** @typedef {"time" | "day" | "number" | "text"} Kind */
 
 /** The types of numbers in streaming SQL and in PostgreSQL. */
-const NUMBER = /^(INT|INTEGER|BIGINT|DOUBLE|DECIMAL\(.*|int[248]|float[48]|numeric.*)$/i;
+const NUMBER = /^(INT|INTEGER|BIGINT|DOUBLE|DECIMAL.*|int[248]|float[48]|numeric.*)$/i;
 
 /** Streaming SQL has these times as milliseconds since 1970. */
 const TIME_COLUMN = /^(\w+_)?(ROWTIME|WINDOWSTART|WINDOWEND)$/;

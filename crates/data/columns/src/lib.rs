@@ -9,4 +9,4 @@ mod time;
 
 pub use numbers::{NumberType, Numbers, OPEN_SCALE};
 pub use shape::{FIELDS_MAX, Shape};
-pub use time::IsoTime;
+pub use time::{IsoTime, time_of_day};

@@ -52,6 +52,12 @@ impl IsoTime {
     }
 }
 
+/// Microseconds since midnight of `10:05` or `10:05:30.123Z`, as it is written: a date and an offset do not count.
+pub fn time_of_day(text: &str) -> Option<i64> {
+    let time: Time = text.strip_suffix(['Z', 'z']).unwrap_or(text).parse().ok()?;
+    time.duration_since(Time::MIN).as_micros().try_into().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
-use jiff::civil::{DateTime, Time, date};
-use jiff::fmt::temporal::Pieces;
+use jiff::civil::{DateTime, date};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
+use ottla_columns::IsoTime;
 
 pub(crate) const SECOND: i64 = 1_000_000;
 pub(crate) const DAY: i64 = 86_400 * SECOND;
@@ -77,53 +77,27 @@ impl Zone {
         let instant = civil(local).and_then(|time| self.rules.to_ambiguous_timestamp(time).later().ok());
         instant.map_or(local, |instant| instant.as_microsecond())
     }
+
+    /// The instant of a time; in this zone, if its text names none.
+    pub(crate) fn instant_of(&self, time: IsoTime) -> i64 {
+        if time.offset.is_some() { time.micros() } else { self.instant(time.local) }
+    }
 }
 
-/// A date with a time of day, as it is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct WrittenTime {
-    pub(crate) local: i64,
-    pub(crate) has_time: bool,
-    /// Seconds east of UTC.
-    pub(crate) offset: Option<i32>,
-}
-
-impl WrittenTime {
-    /// Reads `2026-12-22`, `2026-12-22 10:00` or `2026-12-22T10:00:00.123+01:00`.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        let bytes = text.as_bytes();
-        if bytes.len() < 10 || bytes[4] != b'-' || bytes[7] != b'-' {
-            return None;
-        }
-        let pieces = Pieces::parse(text).ok()?;
-        let time = pieces.date().to_datetime(pieces.time().unwrap_or_else(Time::midnight));
-        Some(Self {
-            local: i64::try_from(time.duration_since(EPOCH).as_nanos().div_euclid(1000)).ok()?,
-            has_time: pieces.time().is_some(),
-            offset: pieces.to_numeric_offset().map(Offset::seconds),
-        })
-    }
-
-    /// Reads a literal of SQL, which may have a space before its zone. JDBC sends dates with an offset.
-    pub(crate) fn parse_literal(text: &str) -> Option<Self> {
-        let text = text.trim();
-        Self::parse(text).or_else(|| {
-            let (time, zone) = text.rsplit_once(' ')?;
-            let written = Self::parse(time)?;
-            let offset = if zone.starts_with(['+', '-']) {
-                Self::parse(&format!("1970-01-01T00:00{zone}"))?.offset?
-            } else {
-                let zone = Zone::named(zone)?;
-                zone.offset(zone.instant(written.local))
-            };
-            Some(Self { offset: Some(offset), ..written })
-        })
-    }
-
-    /// The instant; in `zone`, if the text names none.
-    pub(crate) fn instant(self, zone: &Zone) -> i64 {
-        self.offset.map_or_else(|| zone.instant(self.local), |offset| self.local - i64::from(offset) * SECOND)
-    }
+/// Reads a literal of SQL, which may have a space before its zone. JDBC sends dates with an offset.
+pub(crate) fn parse_literal(text: &str) -> Option<IsoTime> {
+    let text = text.trim();
+    IsoTime::parse(text).or_else(|| {
+        let (time, zone) = text.rsplit_once(' ')?;
+        let written = IsoTime::parse(time)?;
+        let offset = if zone.starts_with(['+', '-']) {
+            IsoTime::parse(&format!("1970-01-01T00:00{zone}"))?.offset?
+        } else {
+            let zone = Zone::named(zone)?;
+            zone.offset(zone.instant(written.local))
+        };
+        Some(IsoTime { offset: Some(offset), ..written })
+    })
 }
 
 /// `None` beyond the years -9999 to 9999.
@@ -219,14 +193,10 @@ mod tests {
             ("9999-12-31", "9999-12-31 00:00:00+00"),
         ] {
             let mut out = String::new();
-            write_timestamp(
-                &mut out,
-                WrittenTime::parse_literal(literal).unwrap().instant(&Zone::default()),
-                Some(0),
-            );
+            write_timestamp(&mut out, Zone::default().instant_of(parse_literal(literal).unwrap()), Some(0));
             assert_eq!(out, printed);
         }
-        assert_eq!(["20261222", "2026-13-01", "2026-12-22x"].map(WrittenTime::parse_literal), [None; 3]);
+        assert_eq!(["20261222", "2026-13-01", "2026-12-22x"].map(parse_literal), [None; 3]);
     }
 
     #[test]

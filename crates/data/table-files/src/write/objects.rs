@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
 
 use indexmap::IndexMap;
+use ottla_columns::{NumberType, Shape};
 use ottla_schema::{Comments, Json};
 
 use super::parquet::PRECISION_MAX;
@@ -16,26 +17,7 @@ use crate::{Cell, Column, ColumnType, Format};
 pub struct ObjectTable {
     format: Format,
     spool: BufWriter<File>,
-    fields: IndexMap<String, Seen>,
-}
-
-/// The values that a field has had.
-#[derive(Debug, Default)]
-struct Seen {
-    has_booleans: bool,
-    has_texts: bool,
-    has_nested: bool,
-    numbers: Option<Numbers>,
-}
-
-#[derive(Debug)]
-struct Numbers {
-    are_integers: bool,
-    are_doubles: bool,
-    has_exponents: bool,
-    whole_digits_max: usize,
-    scale_min: usize,
-    scale_max: usize,
+    fields: IndexMap<String, Shape>,
 }
 
 impl ObjectTable {
@@ -51,9 +33,17 @@ impl ObjectTable {
     /// The spool cannot be written.
     pub fn push(&mut self, object: &Json) -> io::Result<()> {
         for (name, value) in object.as_object().into_iter().flatten() {
+            // Only the content of numbers decides a type here, and arrays and objects share one.
+            let json = match value {
+                Json::Null => "null",
+                Json::Bool(_) => "true",
+                Json::Number(text) => text,
+                Json::String(_) => "\"\"",
+                Json::Array(_) | Json::Object(_) => "{}",
+            };
             match self.fields.get_mut(name) {
-                Some(seen) => seen.add(value),
-                None => self.fields.entry(name.clone()).or_default().add(value),
+                Some(seen) => seen.add_flat(json),
+                None => self.fields.entry(name.clone()).or_default().add_flat(json),
             }
         }
         writeln!(self.spool, "{object}")
@@ -61,9 +51,9 @@ impl ObjectTable {
 
     /// A column for each field, in the order in which they first came, with a type that holds all its values exactly.
     pub fn columns(&self) -> Vec<Column> {
-        let column = |(name, seen): (&String, &Seen)| Column {
+        let column = |(name, seen): (&String, &Shape)| Column {
             name: name.clone(),
-            column_type: if self.becomes_text(seen) { ColumnType::Text } else { seen.column_type() },
+            column_type: if self.becomes_text(seen) { ColumnType::Text } else { column_type(seen) },
         };
         self.fields.iter().map(column).collect()
     }
@@ -77,8 +67,8 @@ impl ObjectTable {
             .collect()
     }
 
-    fn becomes_text(&self, seen: &Seen) -> bool {
-        self.format == Format::Csv && seen.is_mixed()
+    fn becomes_text(&self, seen: &Shape) -> bool {
+        self.format == Format::Csv && *seen == Shape::Mixed
     }
 
     /// The rows, with a cell for each of the [columns](Self::columns). A missing field is null.
@@ -106,71 +96,17 @@ impl ObjectTable {
     }
 }
 
-impl Seen {
-    fn add(&mut self, value: &Json) {
-        match value {
-            Json::Null => {}
-            Json::Bool(_) => self.has_booleans = true,
-            Json::String(_) => self.has_texts = true,
-            Json::Array(_) | Json::Object(_) => self.has_nested = true,
-            Json::Number(text) => self.numbers.get_or_insert(Numbers::NONE).add(text),
-        }
+/// Times stay texts, so that they are read back with their offsets and digits.
+const fn column_type(shape: &Shape) -> ColumnType {
+    match shape {
+        Shape::Boolean => ColumnType::Boolean,
+        Shape::Number(numbers) => match numbers.exact() {
+            NumberType::Integer => ColumnType::Integer,
+            NumberType::Decimal { scale } => ColumnType::Decimal { precision: PRECISION_MAX, scale },
+            NumberType::Double => ColumnType::Double,
+            NumberType::Text => ColumnType::Json,
+        },
+        Shape::Unknown | Shape::Text | Shape::Date | Shape::DateTime | Shape::Instant => ColumnType::Text,
+        Shape::Array(_) | Shape::Object(_) | Shape::Mixed => ColumnType::Json,
     }
-
-    fn is_mixed(&self) -> bool {
-        let kinds = [self.has_booleans, self.has_texts, self.has_nested, self.numbers.is_some()];
-        kinds.into_iter().filter(|has| *has).count() > 1
-    }
-
-    fn column_type(&self) -> ColumnType {
-        match &self.numbers {
-            _ if self.has_nested || self.is_mixed() => ColumnType::Json,
-            Some(numbers) => numbers.column_type(),
-            None if self.has_booleans => ColumnType::Boolean,
-            None => ColumnType::Text,
-        }
-    }
-}
-
-impl Numbers {
-    const NONE: Self = Self {
-        are_integers: true,
-        are_doubles: true,
-        has_exponents: false,
-        whole_digits_max: 0,
-        scale_min: usize::MAX,
-        scale_max: 0,
-    };
-
-    fn add(&mut self, text: &str) {
-        let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-        self.are_integers &= text.parse::<i64>().is_ok();
-        self.are_doubles = self.are_doubles && is_double(text);
-        self.has_exponents |= text.contains(['e', 'E']);
-        self.whole_digits_max = self.whole_digits_max.max(whole.trim_start_matches('-').len());
-        self.scale_min = self.scale_min.min(fraction.len());
-        self.scale_max = self.scale_max.max(fraction.len());
-    }
-
-    fn column_type(&self) -> ColumnType {
-        let fits_decimal =
-            !self.has_exponents && self.whole_digits_max + self.scale_max <= usize::from(PRECISION_MAX);
-        // Numbers that all have the same places, such as prices, are meant to be exact.
-        let is_decimal = fits_decimal && (self.scale_min == self.scale_max || !self.are_doubles);
-        match u8::try_from(self.scale_max) {
-            _ if self.are_integers => ColumnType::Integer,
-            Ok(scale) if is_decimal => ColumnType::Decimal { precision: PRECISION_MAX, scale },
-            _ if self.are_doubles => ColumnType::Double,
-            _ => ColumnType::Json,
-        }
-    }
-}
-
-/// Whether the nearest double prints with the same digits.
-fn is_double(number: &str) -> bool {
-    let digits = |number: &str| {
-        let digits = number.split(['e', 'E']).next().unwrap_or_default().replace(['-', '.'], "");
-        digits.trim_matches('0').to_owned()
-    };
-    number.parse::<f64>().is_ok_and(|double| digits(&format!("{double:e}")) == digits(number))
 }

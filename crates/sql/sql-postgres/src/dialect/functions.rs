@@ -23,7 +23,7 @@ use datafusion::scalar::ScalarValue;
 use super::{calculations, format, json, series};
 use crate::cells::{Cell, Cells, convert};
 use crate::error::{QueryError, Result, code};
-use crate::times::{DAY, LOCAL, WrittenTime, Zone};
+use crate::times::{DAY, LOCAL, Zone, parse_literal};
 
 pub(super) const ADD: &str = "checked_add";
 pub(super) const SUBTRACT: &str = "checked_subtract";
@@ -377,8 +377,8 @@ pub(super) fn time_of(cell: &Cell<'_>, zone: &Zone) -> Result<Option<(i64, i64)>
         Cell::Instant(instant) => (zone.local(instant), instant),
         Cell::Timestamp(local) => of_local(local),
         Cell::Date(days) => of_local(i64::from(days).saturating_mul(DAY)),
-        Cell::Text(text) => WrittenTime::parse_literal(text)
-            .map(|time| (time.local, time.instant(zone)))
+        Cell::Text(text) => parse_literal(text)
+            .map(|time| (time.local, zone.instant_of(time)))
             .ok_or_else(|| wrong(cell, "timestamp"))?,
         _ => return Err(wrong(cell, "timestamp")),
     }))

@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use indexmap::IndexMap;
+use ottla_columns::Shape;
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
+use super::sample::Sample;
 use super::values::{Kind, MILLIS};
 use crate::error::{QueryError, Result, code};
 
@@ -28,6 +31,9 @@ pub(super) struct DeclaredColumns {
     pub(super) values: Vec<(String, Kind)>,
     pub(super) key_format: String,
     pub(super) value_format: String,
+    pub(super) is_guessed: bool,
+    /// Whether it is a guessed stream of JSON, whose keys are texts.
+    pub(super) is_plain_guess: bool,
     pub(super) window: Option<Window>,
 }
 
@@ -78,7 +84,7 @@ impl Declaration {
         self.name == name.to_lowercase()
     }
 
-    pub(super) async fn columns(&self, cluster: &Cluster) -> Result<DeclaredColumns> {
+    pub(super) async fn columns(&self, cluster: &Cluster, sample: &Sample) -> Result<DeclaredColumns> {
         let described = run(cluster, &format!("DESCRIBE `{}`;", self.own_name.replace('`', "``"))).await?;
         let description = &described[0]["sourceDescription"];
         let columns = |role: Option<&str>| {
@@ -88,24 +94,46 @@ impl Declaration {
                 .flatten()
                 .filter(|field| field["type"].as_str() == role);
             fields
-                .filter_map(|field| Some((field["name"].as_str()?.to_owned(), kind(&field["schema"]))))
+                .filter_map(|field| {
+                    let name = field["name"].as_str()?;
+                    let seen = match (role, &sample.key) {
+                        (None, _) => {
+                            of_any_case(&sample.changed_fields.as_ref().unwrap_or(&sample.fields).seen, name)
+                        }
+                        (Some(_), Shape::Object(members)) => of_any_case(members, name),
+                        (Some(_), key) => Some(key),
+                    };
+                    Some((name.to_owned(), kind(&field["schema"], seen)))
+                })
                 .collect()
         };
         let text = |name: &str| description[name].as_str().unwrap_or_default().to_owned();
         let window = description["windowType"]
             .as_str()
             .map(|name| if name == "SESSION" { Window::Session } else { Window::Time });
+        let keys: Vec<(String, Kind)> = columns(Some("KEY"));
+        let is_guessed = description["guessed"] == true;
+        let has_text_keys = text("keyFormat") == "KAFKA"
+            && window.is_none()
+            && keys.iter().all(|(_, kind)| *kind == Kind::Text);
+        let is_plain_guess = is_guessed && !self.is_table && text("valueFormat") == "JSON" && has_text_keys;
         Ok(DeclaredColumns {
-            keys: columns(Some("KEY")),
+            keys,
             values: columns(None),
             key_format: text("keyFormat"),
             value_format: text("valueFormat"),
+            is_guessed,
+            is_plain_guess,
             window,
         })
     }
 }
 
-fn kind(schema: &Value) -> Kind {
+fn of_any_case<'a>(fields: &'a IndexMap<String, Shape>, name: &str) -> Option<&'a Shape> {
+    fields.iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, shape)| shape)
+}
+
+fn kind(schema: &Value, seen: Option<&Shape>) -> Kind {
     let parameter =
         |name: &str| schema["parameters"][name].as_u64().and_then(|number| number.try_into().ok());
     match schema["type"].as_str().unwrap_or_default() {
@@ -113,13 +141,17 @@ fn kind(schema: &Value) -> Kind {
         "INTEGER" => Kind::Int,
         "BIGINT" => Kind::Long,
         "DOUBLE" => Kind::Double,
+        // Each value has its own places.
+        "DECIMAL" if parameter("scale").is_none() => {
+            seen.filter(|seen| matches!(seen, Shape::Number(_))).map_or(Kind::Double, Kind::from)
+        }
         "DECIMAL" => {
             Kind::decimal(parameter("precision").unwrap_or(38), parameter("scale").unwrap_or(0), false)
         }
         "BYTES" => Kind::Bytes,
         "DATE" => Kind::Date,
         "TIME" => Kind::Time { unit: MILLIS },
-        "TIMESTAMP" => Kind::Instant,
+        "TIMESTAMP" => Kind::UtcInstant,
         "ARRAY" | "MAP" | "STRUCT" => Kind::Json,
         _ => Kind::Text,
     }

@@ -1,7 +1,9 @@
 //! The columns of a topic, and where a record has their values.
 
+use ottla_columns::FIELDS_MAX;
+
 use super::declared::{DeclaredColumns, Window};
-use super::sample::{FIELDS_MAX, Sample};
+use super::sample::{Fields, Sample};
 use super::values::Kind;
 
 /// The columns that a table has only for questions that name them, so that `SELECT *` leaves them out.
@@ -88,6 +90,8 @@ impl Extras {
 impl Layout {
     /// `is_state` is for the last record of each key, rather than for all records.
     pub(super) fn new(sample: &Sample, declared: Option<&DeclaredColumns>, is_state: bool) -> Self {
+        // A guessed stream says nothing about plain JSON that the sample does not.
+        let declared = declared.filter(|declared| !declared.is_plain_guess || sample.fields.seen.is_empty());
         let is_of_changes = declared.is_some_and(|declared| declared.value_format == "DEBEZIUM");
         let changed = sample.changed_fields.as_ref().filter(|_| is_state || is_of_changes);
         let mut layout = Self {
@@ -109,6 +113,10 @@ impl Layout {
         for (name, kind) in &fields.stated {
             layout.add(name, *kind, Origin::Field(name.clone()));
         }
+        if declared.is_some_and(|declared| declared.is_guessed) {
+            // The sample is newer than the guess.
+            layout.add_seen(fields);
+        }
         match declared {
             // These describe other fields than those of the changed row.
             Some(_) if layout.unwraps_changes && !is_of_changes => {}
@@ -124,9 +132,7 @@ impl Layout {
                 .for_each(|(name, kind)| layout.add(name, *kind, Origin::Field(name.clone()))),
             None => {}
         }
-        for (name, kind) in &fields.seen {
-            layout.add(name, kind.unwrap_or(Kind::Text), Origin::Field(name.clone()));
-        }
+        layout.add_seen(fields);
         if layout.fields.len() > FIELDS_MAX {
             layout.fields.truncate(FIELDS_MAX);
             layout
@@ -151,6 +157,12 @@ impl Layout {
             .cloned()
             .chain(own.map(|(name, kind, origin)| Column { name: name.to_owned(), kind, origin }))
             .collect()
+    }
+
+    fn add_seen(&mut self, fields: &Fields) {
+        for (name, shape) in &fields.seen {
+            self.add(name, shape.into(), Origin::Field(name.clone()));
+        }
     }
 
     fn add_keys(&mut self, declared: &DeclaredColumns) {
@@ -202,6 +214,34 @@ impl Layout {
             .any(|column| column.name == name || self.ignores_case && column.name.eq_ignore_ascii_case(&name))
         {
             self.fields.push(Column { name, kind, origin });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_columns::Shape;
+
+    use super::*;
+
+    #[test]
+    fn guessed_columns_do_not_change_those_of_the_sample() {
+        let mut sample = Sample::default();
+        sample.fields.seen.insert("userId".to_owned(), Shape::of("1.5"));
+        for is_plain_guess in [false, true] {
+            let guessed = DeclaredColumns {
+                keys: Vec::new(),
+                values: vec![("USERID".to_owned(), Kind::Long)],
+                key_format: "KAFKA".to_owned(),
+                value_format: "JSON".to_owned(),
+                is_guessed: true,
+                is_plain_guess,
+                window: None,
+            };
+            assert_eq!(
+                Layout::new(&sample, Some(&guessed), false).fields,
+                Layout::new(&sample, None, false).fields
+            );
         }
     }
 }

@@ -133,7 +133,7 @@ impl Moment {
         };
         let sample = self.shared.samples.get(&self.cluster, &topic).await?;
         let columns = match declaration {
-            Some(declaration) => Some(declaration.columns(&self.cluster).await?),
+            Some(declaration) => Some(declaration.columns(&self.cluster, &sample).await?),
             None => None,
         };
         let [records, state] =

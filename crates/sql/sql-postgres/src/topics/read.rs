@@ -134,7 +134,7 @@ fn explained(topic: &Topic, error: ConsumerError) -> QueryError {
             QueryError::new(
                 code::REMOVED,
                 format!(
-                    "records of {partition} were removed before the question had read them; ask again, with a condition on _time"
+                    "records of {partition} were removed before the query had read them; ask again, with a condition on _time"
                 ),
             )
         }

@@ -7,7 +7,9 @@ use std::time::Duration;
 use indexmap::IndexMap;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::SchemaId;
+use ottla_columns::{FIELDS_MAX, Shape};
 use ottla_json::members::{self, member};
+use ottla_json::{Dialect, Tokenizer};
 use ottla_schema::DataType;
 use ottla_wire::Uuid;
 use parking_lot::Mutex;
@@ -26,8 +28,6 @@ const RECORDS_AT_END: i64 = 1000;
 /// A topic of up to this size is read whole.
 const WHOLE_MAX: i64 = 20_000;
 
-pub(super) const FIELDS_MAX: usize = 1000;
-
 /// How long the sample of a larger topic serves, although the topic has grown.
 const AGE_MAX: Duration = Duration::from_secs(10);
 
@@ -37,6 +37,8 @@ const CACHED_MAX: usize = 10_000;
 #[derive(Debug, Default)]
 pub(super) struct Sample {
     pub(super) fields: Fields,
+    /// The keys that are JSON, without their windows.
+    pub(super) key: Shape,
     /// The fields of the rows in Debezium's change events, if all values are such events.
     pub(super) changed_fields: Option<Fields>,
     /// Whether values are in Kafka Connect's envelope of `schema` and `payload`.
@@ -57,8 +59,8 @@ pub(super) struct Sample {
 pub(super) struct Fields {
     /// The types that schemas give. The newest schema counts.
     pub(super) stated: IndexMap<String, Kind>,
-    /// The types that the values have; `None` if all were null.
-    pub(super) seen: IndexMap<String, Option<Kind>>,
+    /// What the values have in common.
+    pub(super) seen: IndexMap<String, Shape>,
 }
 
 /// The samples of all users. Each has its own, since the names of fields are for those who may read.
@@ -163,6 +165,10 @@ impl Sampler {
         self.records += 1;
         self.keys += usize::from(record.key().is_some());
         self.keys_with_schema += usize::from(key_schemas.json(record, Part::Key).is_some());
+        let key = record.key().and_then(|key| key.utf8_chunks().next());
+        if let Some(Ok(json)) = key.map(|key| Tokenizer::new(key.valid(), Dialect::Strict).skip_value()) {
+            self.sample.key.add(json);
+        }
         let Some(bytes) = record.value() else { return };
         let decoded = schemas.json(record, Part::Value);
         self.sample.has_value_schemas |= decoded.is_some();
@@ -248,11 +254,10 @@ impl Fields {
             return;
         }
         for (name, value) in found {
-            let kind = (value != "null").then(|| Kind::of_json(value));
             if let Some(known) = self.seen.get_mut(&*name) {
-                *known = [*known, kind].into_iter().flatten().reduce(Kind::widened);
+                known.add_flat(value);
             } else if self.seen.len() <= FIELDS_MAX {
-                self.seen.insert(name.into_owned(), kind);
+                self.seen.entry(name.into_owned()).or_default().add_flat(value);
             }
         }
     }

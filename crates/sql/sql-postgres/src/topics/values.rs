@@ -12,11 +12,12 @@ use datafusion::arrow::array::{
 use datafusion::arrow::compute::kernels::cast_utils::parse_decimal;
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, TimeUnit};
 use datafusion::arrow::error::ArrowError;
+use ottla_columns::{IsoTime, NumberType, Shape, time_of_day};
 use ottla_decimal::twos_complement;
 use ottla_json::members::text_of;
 
 use crate::cells::{Cell, convert};
-use crate::times::{DAY, LOCAL, WrittenTime, Zone};
+use crate::times::{DAY, LOCAL, Zone};
 
 /// Nanoseconds in one step of a time that is written as a number.
 pub(super) const MILLIS: i64 = 1_000_000;
@@ -48,6 +49,8 @@ pub(super) enum Kind {
     },
     /// A timestamp with time zone.
     Instant,
+    /// A `TIMESTAMP` of streaming SQL: an instant, in UTC if its text has no offset.
+    UtcInstant,
 }
 
 /// Collects the values of one column.
@@ -79,36 +82,6 @@ impl Kind {
         }
     }
 
-    /// The kind of a JSON value that is not null.
-    pub(super) fn of_json(json: &str) -> Self {
-        match json.as_bytes().first() {
-            Some(b'{' | b'[') => Self::Json,
-            Some(b't' | b'f') => Self::Bool,
-            Some(b'"') => match text_of(json).and_then(|text| WrittenTime::parse(&text)) {
-                Some(WrittenTime { offset: Some(_), .. }) => Self::Instant,
-                Some(WrittenTime { has_time: true, .. }) => Self::Timestamp { unit: MILLIS },
-                Some(_) => Self::Date,
-                None => Self::Text,
-            },
-            _ if json.parse::<i64>().is_ok() => Self::Long,
-            _ if json.contains(['.', 'e', 'E']) => Self::Double,
-            _ if json.len() <= 38 => Self::decimal(38, 0, false),
-            _ => Self::Text,
-        }
-    }
-
-    /// The kind that holds the values of both.
-    pub(super) fn widened(self, other: Self) -> Self {
-        match (self, other) {
-            _ if self == other => self,
-            (Self::Long, wide @ (Self::Double | Self::Decimal { .. }))
-            | (wide @ (Self::Double | Self::Decimal { .. }), Self::Long) => wide,
-            (Self::Decimal { .. }, Self::Double) | (Self::Double, Self::Decimal { .. }) => Self::Double,
-            (Self::Date, wide @ Self::Timestamp { .. }) | (wide @ Self::Timestamp { .. }, Self::Date) => wide,
-            _ => Self::Text,
-        }
-    }
-
     pub(super) fn data_type(self, zone: &Zone) -> DataType {
         match self {
             Self::Bool => DataType::Boolean,
@@ -121,7 +94,28 @@ impl Kind {
             Self::Date => DataType::Date32,
             Self::Time { .. } => DataType::Time64(TimeUnit::Microsecond),
             Self::Timestamp { .. } => LOCAL,
-            Self::Instant => zone.data_type(),
+            Self::Instant | Self::UtcInstant => zone.data_type(),
+        }
+    }
+}
+
+impl From<&Shape> for Kind {
+    fn from(shape: &Shape) -> Self {
+        match shape {
+            Shape::Boolean => Self::Bool,
+            Shape::Number(numbers) => match numbers.exact() {
+                NumberType::Integer => Self::Long,
+                // Records outside the sample may have more places, and Arrow's decimals have one scale.
+                NumberType::Decimal { scale: 1.. } if numbers.are_doubles() => Self::Double,
+                NumberType::Decimal { scale } => Self::decimal(38, scale.into(), false),
+                NumberType::Double => Self::Double,
+                NumberType::Text => Self::Text,
+            },
+            Shape::Date => Self::Date,
+            Shape::DateTime => Self::Timestamp { unit: MILLIS },
+            Shape::Instant => Self::Instant,
+            Shape::Array(_) | Shape::Object(_) => Self::Json,
+            Shape::Unknown | Shape::Text | Shape::Mixed => Self::Text,
         }
     }
 }
@@ -150,7 +144,7 @@ impl ColumnBuilder {
         let values = match kind {
             Kind::Bool => Values::Bool(BooleanBuilder::new()),
             Kind::Int | Kind::Date => Values::Int(Int32Builder::new()),
-            Kind::Long | Kind::Time { .. } | Kind::Timestamp { .. } | Kind::Instant => {
+            Kind::Long | Kind::Time { .. } | Kind::Timestamp { .. } | Kind::Instant | Kind::UtcInstant => {
                 Values::Long(Int64Builder::new())
             }
             Kind::Double => Values::Double(Float64Builder::new()),
@@ -232,20 +226,21 @@ impl ColumnBuilder {
             (Values::Bytes(values), _) => values.append_value(BASE64_STANDARD.decode(text).ok()?),
             (Values::Int(values), Kind::Date) => {
                 let written =
-                    || WrittenTime::parse(text).filter(|date| !date.has_time).map(|date| date.local / DAY);
+                    || IsoTime::parse(text).filter(|date| !date.has_time).map(|date| date.local / DAY);
                 values.append_value(text.parse().ok().or_else(written)?.try_into().ok()?);
             }
             (Values::Int(values), _) => values.append_value(whole(text)?.try_into().ok()?),
-            (Values::Long(values), Kind::Time { unit }) => values.append_value(micros(text, unit)?),
+            (Values::Long(values), Kind::Time { unit }) => {
+                values.append_value(micros(text, unit).or_else(|| time_of_day(text))?)
+            }
             (Values::Long(values), Kind::Timestamp { unit }) => {
-                let written = WrittenTime::parse(text).filter(|time| time.offset.is_none());
+                let written = IsoTime::parse(text).filter(|time| time.offset.is_none());
                 values.append_value(written.map(|time| time.local).or_else(|| micros(text, unit))?);
             }
-            (Values::Long(values), Kind::Instant) => {
-                let written = WrittenTime::parse(text).filter(|time| time.offset.is_some());
-                values.append_value(
-                    written.map(|time| time.instant(&Zone::default())).or_else(|| micros(text, MILLIS))?,
-                );
+            (Values::Long(values), Kind::Instant | Kind::UtcInstant) => {
+                let written =
+                    IsoTime::parse(text).filter(|time| time.offset.is_some() || kind == Kind::UtcInstant);
+                values.append_value(written.map(IsoTime::micros).or_else(|| micros(text, MILLIS))?);
             }
             (Values::Long(values), _) => values.append_value(whole(text)?),
             (Values::Decimal(values), Kind::Decimal { precision, scale, .. }) => {
@@ -326,6 +321,8 @@ mod tests {
             (Kind::Instant, "\"2026-12-22T10:00:00Z\"", Some("2026-12-22 11:00:00+01")),
             (Kind::Instant, "1000", Some("1970-01-01 01:00:01+01")),
             (Kind::Instant, "\"2026-12-22T10:00:00\"", None),
+            (Kind::UtcInstant, "\"2026-12-22T10:00:00\"", Some("2026-12-22 11:00:00+01")),
+            (Kind::Time { unit: MILLIS }, "\"10:05\"", Some("10:05:00")),
             (Kind::Timestamp { unit: 1000 }, "1500000", Some("1970-01-01 00:00:01.5")),
             (Kind::Date, "\"2026-12-22T10:00:00\"", None),
             (Kind::Text, "{\"a\": 1}", Some("{\"a\": 1}")),
@@ -337,8 +334,12 @@ mod tests {
 
     #[test]
     fn mixed_values_widen_their_column() {
-        let kind =
-            |values: &[&str]| values.iter().map(|json| Kind::of_json(json)).reduce(Kind::widened).unwrap();
+        let kind = |values: &[&str]| {
+            let mut shape = Shape::Unknown;
+            values.iter().for_each(|json| shape.add(json));
+            Kind::from(&shape)
+        };
+        assert_eq!(kind(&["9007199254740993", "1.5"]), Kind::decimal(38, 1, false));
         assert_eq!(kind(&["1", "1.5"]), Kind::Double);
         assert_eq!(kind(&["1", "18446744073709551616"]), Kind::decimal(38, 0, false));
         assert_eq!(kind(&["1", "\"007\""]), Kind::Text);

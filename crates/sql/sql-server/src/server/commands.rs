@@ -7,8 +7,9 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::producer::Producer;
 use ottla_service::{Caller, FollowedTopic, FollowedTopicConfig, KafkaLogin, TopicEvent};
+use ottla_sql::formats::{Excess, Spelling};
 use ottla_sql::parser::StatementError;
-use ottla_sql::plan::{Rules, Settings};
+use ottla_sql::plan::{Rules, Settings, Source};
 use ottla_sql::topics::list_offsets_with;
 use serde_json::{Value, json};
 
@@ -34,6 +35,8 @@ pub(super) struct Command {
     /// The columns that the statement omits, as SQL. They come from the schema registry, or were guessed from records. For an
     /// ONNX model, what was read from its file.
     pub(super) columns: Option<String>,
+    /// How the topic writes the columns, if they were guessed.
+    pub(super) spelling: Option<Spelling>,
     /// The user who has sent it. Earlier releases store none, and ignore it.
     pub(super) caller: Option<Caller>,
     pub(super) rules: Rules,
@@ -49,10 +52,19 @@ impl Command {
         Settings::new(self.rules, &self.properties)
     }
 
+    /// The source that the statement declares, with the command's ways to read and write its topic.
+    pub(super) fn declared(&self, mut source: Source) -> Source {
+        let excess = if self.rules >= Rules::Third { Excess::Refused } else { Excess::Cut };
+        (source.key.excess, source.value.excess) = (excess, excess);
+        source.value.spelling = self.spelling.clone().map(Into::into);
+        source
+    }
+
     fn to_bytes(&self) -> Vec<u8> {
-        let Self { statement, properties, columns, caller, rules } = self;
+        let Self { statement, properties, columns, spelling, caller, rules } = self;
+        let spelling = spelling.as_ref().map(Spelling::to_json);
         let owner = caller.as_ref().map(Caller::to_string);
-        json!({ "version": VERSION, "statement": statement, "properties": properties, "columns": columns, "owner": owner, "rules": *rules as u8 })
+        json!({ "version": VERSION, "statement": statement, "properties": properties, "columns": columns, "spelling": spelling, "owner": owner, "rules": *rules as u8 })
             .to_string()
             .into()
     }
@@ -66,9 +78,17 @@ impl Command {
         let properties = value["properties"].as_object()?.iter().map(text).collect::<Option<_>>()?;
         let columns = value["columns"].as_str().map(str::to_owned);
         let caller = value["owner"].as_str().map(str::parse).transpose().ok()?;
-        let rules =
-            if value["rules"].as_u64() >= Some(Rules::Second as u64) { Rules::Second } else { Rules::First };
-        Some(Self { statement: value["statement"].as_str()?.to_owned(), properties, columns, caller, rules })
+        let is_reached = |rules: &Rules| value["rules"].as_u64() >= Some(*rules as u64);
+        let rules = [Rules::Third, Rules::Second].into_iter().find(is_reached).unwrap_or(Rules::First);
+        let spelling = Spelling::from_json(&value["spelling"]);
+        Some(Self {
+            statement: value["statement"].as_str()?.to_owned(),
+            properties,
+            columns,
+            spelling,
+            caller,
+            rules,
+        })
     }
 }
 
@@ -163,6 +183,7 @@ mod tests {
             statement: "DROP STREAM a;".to_owned(),
             properties,
             columns,
+            spelling: Some(Spelling::default()),
             caller,
             rules: Rules::LATEST,
         };

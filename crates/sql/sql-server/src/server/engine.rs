@@ -216,7 +216,7 @@ impl Engine {
             Statement::CreateSource(create) => {
                 let create = inference::complete(create, command).map_err(located)?;
                 let (source, _) = create_source(&self.catalogue.lock(), &create, text).map_err(located)?;
-                let source = Arc::new(source);
+                let source = Arc::new(command.declared(source));
                 let origin = Origin { owner: command.owner(), inputs: Vec::new() };
                 self.catalogue.lock().add_source(Arc::clone(&source), origin);
                 if source.is_source && source.kind == SourceKind::Table {

@@ -289,7 +289,7 @@ fn source_description(
         "queryOffsetSummaries": [], "sourceConstraints": dependents,
         "clusterStatistics": [], "clusterErrorStats": [],
         "owner": origin.map(|origin| origin.owner.principal.as_str()),
-        "historyMs": source.history, "vectors": vectors,
+        "historyMs": source.history, "vectors": vectors, "guessed": source.is_guessed(),
     })
 }
 

@@ -12,6 +12,7 @@ use ottla_sql::parser::StatementError;
 use ottla_sql::parser::ast::{ColumnRole, CreateSource, IfTaken, SourceKind};
 use ottla_sql::plan::With;
 use ottla_sql::topics::{list_offsets, partitions_of};
+use ottla_sql::types::SqlType;
 
 use super::commands::Command;
 use super::engine::Engine;
@@ -24,8 +25,6 @@ use crate::tasks::{RunError, Scan};
 /// How many offsets are read at each end of a partition: 1000, or fewer in a topic with many partitions.
 const OFFSETS_OF_PARTITION: std::ops::RangeInclusive<usize> = 50..=1000;
 const OFFSETS_OF_TOPIC: usize = 20_000;
-
-const FRACTIONS_NOTE: &str = "\nBIGINT cuts off fractions. If later records may have some, declare the columns, with DOUBLE or DECIMAL.";
 
 /// Adds guessed columns to the command, if its statement needs them. Since they are stored, all servers and restarts have the
 /// same. Returns them as a text for the user.
@@ -80,17 +79,22 @@ pub(super) async fn add_columns(
             "the records of {topic} have no keys, which a table needs but a stream does not"
         ));
     }
+    let replaced = engine.catalogue.lock().sources.get(&create.name.text).cloned();
+    for column in &mut value {
+        let mut known = replaced.iter().flat_map(|source| &source.value.columns);
+        // A replacement only adds columns.
+        if let Some(known) = known.find(|known| known.name == column.name) {
+            column.sql_type = known.sql_type.clone();
+        } else if with.has_time_pattern(&column.name) {
+            column.sql_type = SqlType::Varchar;
+        }
+    }
     let keys = key.iter().map(|column| column_text(&column.name, &column.sql_type, key_role(create.kind)));
     let columns: Vec<String> =
         keys.chain(value.iter().map(|column| column_text(&column.name, &column.sql_type, ""))).collect();
     command.columns = Some(columns.join(", ")).filter(|text| !text.is_empty());
-    let has_whole_numbers = value.iter().any(|column| column.sql_type.to_string().contains("BIGINT"));
-    let note = if has_whole_numbers { FRACTIONS_NOTE } else { "" };
-    Ok(Some(format!(
-        ", with columns guessed from {} records:\n  {}{note}",
-        guess.records,
-        columns.join(",\n  ")
-    )))
+    command.spelling = Some(guess.spelling());
+    Ok(Some(format!(", with columns guessed from {} records:\n  {}", guess.records, columns.join(",\n  "))))
 }
 
 async fn read_sample(

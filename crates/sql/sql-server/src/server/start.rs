@@ -483,7 +483,14 @@ mod tests {
         let text = "CREATE TABLE t AS SELECT n, COUNT(*) FROM orders GROUP BY n;";
         let statement = ottla_sql::parser::parse(text).unwrap().pop().unwrap();
         let (properties, rules) = (BTreeMap::new(), ottla_sql::plan::Rules::LATEST);
-        let command = Command { statement: text.to_owned(), properties, columns: None, caller: None, rules };
+        let command = Command {
+            statement: text.to_owned(),
+            properties,
+            columns: None,
+            spelling: None,
+            caller: None,
+            rules,
+        };
         let query = plan_query(&ServerConfig::new(""), &catalogue, 8, &statement, &command).unwrap();
         let grants = query.grants(&[query.names.transactional_id("host-8088", 0)], "log".to_owned());
         let prefix = "_confluent-ksql-default_query_CTAS_T_7";

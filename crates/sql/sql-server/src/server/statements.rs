@@ -124,8 +124,14 @@ async fn run_statement(
                 properties.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
             }
             let caller = Some(rights.caller().clone());
-            let command =
-                Command { statement: text, properties, columns: None, caller, rules: Rules::LATEST };
+            let command = Command {
+                statement: text,
+                properties,
+                columns: None,
+                spelling: None,
+                caller,
+                rules: Rules::LATEST,
+            };
             run_command(engine, rights, &statement, command).await?
         }
     }))

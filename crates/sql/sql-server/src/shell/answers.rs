@@ -171,7 +171,7 @@ fn schema(schema: &Value) -> String {
     match name.as_str() {
         "ARRAY" => format!("ARRAY<{}>", self::schema(&schema["memberSchema"])),
         "MAP" => format!("MAP<STRING, {}>", self::schema(&schema["memberSchema"])),
-        "DECIMAL" => {
+        "DECIMAL" if schema["parameters"].is_object() => {
             let parameters = &schema["parameters"];
             format!("DECIMAL({}, {})", parameters["precision"], parameters["scale"])
         }

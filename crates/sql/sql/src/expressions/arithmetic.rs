@@ -62,6 +62,9 @@ pub(super) fn arithmetic(operator: Operator, left: Compiled, right: Compiled) ->
     {
         return Ok(decimals(operator, left, left_size, right, right_size));
     }
+    // Most quotients have no exact decimal.
+    let common =
+        if common == SqlType::Numeric && operator == Operator::Divide { SqlType::Double } else { common };
     let (left, right) = (left.cast_to(&common), right.cast_to(&common));
     Ok(Compiled::new(common, move |cells| {
         let null = || Fault::new(format!("{} of null", operator.symbol()));
@@ -78,6 +81,10 @@ pub(super) fn arithmetic(operator: Operator, left: Compiled, right: Compiled) ->
                 Operator::Divide => left / right,
                 _ => left % right,
             })),
+            (Value::Decimal(left), Value::Decimal(right)) => {
+                let result = exact(operator, left, right, 0).filter(|result| result.scale <= PRECISION_MAX);
+                result.map(Value::Decimal).ok_or_else(|| inexact(operator, left, right))
+            }
             _ => Err(null()),
         }
     }))
@@ -116,17 +123,24 @@ fn decimals(
     };
     Compiled::new(SqlType::Decimal { precision, scale }, move |cells: &Cells<'_>| {
         let (left, right) = (number(&left.eval(cells)?)?, number(&right.eval(cells)?)?);
-        let result = match operator {
-            Operator::Add => left.checked_add(right),
-            Operator::Subtract => left.checked_sub(right),
-            Operator::Multiply => left.checked_mul(right),
-            Operator::Divide => left.divide(right, scale),
-            _ => left.checked_rem(right),
-        };
-        let result = result.and_then(|result| result.rescaled(precision.min(PRECISION_MAX), scale));
-        let error = || Fault::new(format!("{left} {} {right} has no exact value", operator.symbol()));
-        result.map(Value::Decimal).ok_or_else(error)
+        let result = exact(operator, left, right, scale)
+            .and_then(|result| result.rescaled(precision.min(PRECISION_MAX), scale));
+        result.map(Value::Decimal).ok_or_else(|| inexact(operator, left, right))
     })
+}
+
+fn exact(operator: Operator, left: Decimal, right: Decimal, quotient_scale: u32) -> Option<Decimal> {
+    match operator {
+        Operator::Add => left.checked_add(right),
+        Operator::Subtract => left.checked_sub(right),
+        Operator::Multiply => left.checked_mul(right),
+        Operator::Divide => left.divide(right, quotient_scale),
+        _ => left.checked_rem(right),
+    }
+}
+
+fn inexact(operator: Operator, left: Decimal, right: Decimal) -> Fault {
+    Fault::new(format!("{left} {} {right} has no exact value", operator.symbol()))
 }
 
 fn number(value: &Value) -> Result<Decimal, Fault> {

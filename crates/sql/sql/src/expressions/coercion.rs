@@ -5,7 +5,7 @@ use super::scope::{Cells, Scope};
 use crate::functions::common_type;
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
-use crate::types::{Decimal, SqlType, is_castable};
+use crate::types::{Decimal, SqlType, is_castable, parse_value};
 
 /// Compiles expressions and casts them to their common type.
 pub(super) fn same_type(items: &[Expr], scope: &Scope, at: usize) -> Result<Vec<Compiled>> {
@@ -45,12 +45,18 @@ pub(super) fn unified(items: &[Expr], scope: &Scope, at: usize) -> Result<Vec<Co
 }
 
 /// Casts literals in a value for a column to the column's type: nulls, which would count as text and cannot be cast to every type,
-/// and numbers that a `DECIMAL` column holds without rounding.
+/// times in ISO 8601, and numbers that a `DECIMAL` column holds without rounding.
 pub(crate) fn fitted(expression: &Expr, to: &SqlType) -> Expr {
     let all = |items: &[Expr], to: &SqlType| items.iter().map(|item| fitted(item, to)).collect();
     let kind = match (&expression.kind, to) {
-        (ExprKind::Null, _) => ExprKind::Cast(Box::new(expression.clone()), to.clone()),
+        (ExprKind::Null, _)
+        | (ExprKind::Integer(_) | ExprKind::Decimal(_) | ExprKind::Double(_), SqlType::Numeric) => {
+            ExprKind::Cast(Box::new(expression.clone()), to.clone())
+        }
         (kind, SqlType::Decimal { precision, scale }) if fits_decimal(kind, *precision, *scale) => {
+            ExprKind::Cast(Box::new(expression.clone()), to.clone())
+        }
+        (ExprKind::Text(text), _) if to.is_time() && parse_value(text, to).is_some() => {
             ExprKind::Cast(Box::new(expression.clone()), to.clone())
         }
         (ExprKind::Array(items), SqlType::Array(item)) => ExprKind::Array(all(items, item)),

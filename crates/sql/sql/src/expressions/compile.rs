@@ -15,7 +15,9 @@ use crate::parser::expression::{Expr, ExprKind, Operator};
 use crate::parser::{Result, StatementError};
 use crate::predictions;
 use crate::size::{bytes_inside, bytes_of, check_json, check_row, check_text, field_bytes};
-use crate::types::{Decimal, SqlType, Value, cast, is_castable, parse_date, parse_time, parse_timestamp};
+use crate::types::{
+    Decimal, SqlType, Value, cast, exact_whole, is_castable, parse_date, parse_time, parse_timestamp, trimmed,
+};
 
 /// Computes the value of an expression for a row.
 type Evaluate = dyn Fn(&Cells<'_>) -> std::result::Result<Value, Fault> + Send + Sync;
@@ -47,7 +49,11 @@ impl Compiled {
         sql_type: SqlType,
         work: impl Fn(&Cells<'_>) -> std::result::Result<Value, Fault> + Send + Sync + 'static,
     ) -> Self {
-        Self { sql_type: Some(sql_type), work: Work::Call(Arc::new(work)) }
+        let work: Arc<Evaluate> = match sql_type {
+            SqlType::Numeric => Arc::new(move |cells: &Cells<'_>| work(cells).map(trimmed)),
+            _ => Arc::new(work),
+        };
+        Self { sql_type: Some(sql_type), work: Work::Call(work) }
     }
 
     const fn constant(sql_type: Option<SqlType>, value: Value) -> Self {
@@ -134,6 +140,25 @@ impl Compiled {
     /// The type; `VARCHAR` for null.
     pub(crate) fn type_or_text(&self) -> SqlType {
         self.sql_type.clone().unwrap_or(SqlType::Varchar)
+    }
+
+    /// Like [`Self::cast_to`], where the statement has no `CAST`: a fraction is not cut off, but fails.
+    pub(crate) fn passed_as(self, to: &SqlType) -> Self {
+        if self.sql_type != Some(SqlType::Numeric) || !matches!(to, SqlType::Integer | SqlType::Bigint) {
+            return self.cast_to(to);
+        }
+        let to = to.clone();
+        Self::new(to.clone(), move |cells| match self.eval(cells)? {
+            Value::Decimal(number) => {
+                exact_whole(number, &to).ok_or_else(|| Fault::new(format!("{number} is not a valid {to}")))
+            }
+            other => Ok(other),
+        })
+    }
+
+    /// A `DECIMAL` without a precision as a `BIGINT`, where a whole number is wanted. Other types stay.
+    pub(crate) fn whole_if_numeric(self) -> Self {
+        if self.sql_type == Some(SqlType::Numeric) { self.passed_as(&SqlType::Bigint) } else { self }
     }
 
     /// Casts the values to another type. `CAST` must support it.
@@ -412,6 +437,7 @@ fn field(of: Compiled, name: &str, at: usize) -> Result<Compiled> {
 
 /// `array[1]`, counted from 1, or from the end if negative; `map['key']`.
 fn element(of: Compiled, index: Compiled, at: usize) -> Result<Compiled> {
+    let index = if matches!(of.sql_type, Some(SqlType::Array(_))) { index.whole_if_numeric() } else { index };
     let index_type = index.sql_type.clone();
     match (of.sql_type.clone(), &index_type) {
         (Some(SqlType::Array(item)), Some(SqlType::Integer | SqlType::Bigint)) => {
@@ -508,7 +534,7 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
         return Err(no_signature(name, function.signatures, &types, at));
     };
     compiled =
-        compiled.into_iter().zip(&found.parameters).map(|(argument, to)| argument.cast_to(to)).collect();
+        compiled.into_iter().zip(&found.parameters).map(|(argument, to)| argument.passed_as(to)).collect();
     let parameters = found.parameters;
     let parses_json = name.contains("JSON") && name != "TO_JSON_STRING";
     Ok(Compiled::new(found.result, move |cells| {

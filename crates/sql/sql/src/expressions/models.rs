@@ -128,6 +128,7 @@ fn unfit_type(sql_type: &SqlType) -> Option<&SqlType> {
         | SqlType::Bigint
         | SqlType::Double
         | SqlType::Decimal { .. }
+        | SqlType::Numeric
         | SqlType::Varchar => None,
         SqlType::Array(item) => unfit_type(item),
         SqlType::Struct(fields) if !fields.is_empty() => {

@@ -92,3 +92,19 @@ fn values_that_are_no_longer_in_use_do_not_count() {
         assert_eq!(outcome_with_text(expression), expected, "{expression}");
     }
 }
+
+#[test]
+fn decimal_without_precision_keeps_its_digits() {
+    for (text, expected) in [
+        ("20::DECIMAL + 5 + 19.99 + 0.99", "45.98"),
+        ("19.99::DECIMAL + 0.01", "20"),
+        ("9007199254740993::DECIMAL * 1.0", "9007199254740993"),
+        ("5::DECIMAL / 2", "2.5"),
+        ("ROUND(12.35::DECIMAL, 1)", "12.4"),
+        ("20::DECIMAL IN (5, 20.0)", "true"),
+        ("FROM_UNIXTIME(1.5::DECIMAL * 1000)", "1500"),
+        ("ARRAY[7][1.5::DECIMAL]", "1.5 is not a valid BIGINT"),
+    ] {
+        assert_eq!(outcome(text), expected, "{text}");
+    }
+}

@@ -6,16 +6,17 @@ use std::collections::BTreeMap;
 use ottla_schema::Data;
 
 use super::members::is_upper_case_of;
-use super::{Column, FormatError, json};
+use super::{Column, Excess, FormatError, json};
 use crate::types::{SqlType, Value};
 
 pub(super) fn columns_of(
     data: &Data<'_>,
     columns: &[Column],
     is_wrapped: bool,
+    excess: Excess,
 ) -> Result<Option<Vec<Value>>, FormatError> {
     let column_value = |data: &Data<'_>, column: &Column| {
-        value(data, &column.sql_type).ok_or_else(|| json::wrong_value(&data.to_string(), column))
+        value(data, &column.sql_type, excess).ok_or_else(|| json::wrong_value(&data.to_string(), column))
     };
     if !is_wrapped && let [column] = columns {
         return Ok(Some(vec![column_value(data, column)?]));
@@ -46,12 +47,14 @@ fn find<'d, 'a>(members: &'d [(Cow<'a, str>, Data<'a>)], name: &str) -> Option<&
 }
 
 /// Converts data to a value; `None` if it does not match the type.
-fn value(data: &Data<'_>, sql_type: &SqlType) -> Option<Value> {
+fn value(data: &Data<'_>, sql_type: &SqlType, excess: Excess) -> Option<Value> {
     Some(match (data, sql_type) {
         (Data::Null, _) => Value::Null,
         (Data::Bool(value), SqlType::Boolean) => Value::Boolean(*value),
         (Data::Integer(number) | Data::Long(number), SqlType::Bigint) => Value::Bigint(*number),
-        (Data::Integer(number), SqlType::Integer) => Value::Integer(*number as i32),
+        (Data::Integer(number), SqlType::Integer) if i32::try_from(*number).is_ok() => {
+            Value::Integer(*number as i32)
+        }
         (Data::Integer(number), SqlType::Timestamp) => Value::Timestamp(*number),
         (Data::Integer(number), SqlType::Time) => Value::Time(*number as i32),
         (Data::Integer(number), SqlType::Date) => Value::Date(*number as i32),
@@ -59,22 +62,23 @@ fn value(data: &Data<'_>, sql_type: &SqlType) -> Option<Value> {
         (Data::Text(text), SqlType::Varchar) => Value::text(text),
         (Data::Bytes(bytes), SqlType::Bytes) => Value::Bytes((*bytes).into()),
         (Data::List(items), SqlType::Array(item_type)) => {
-            Value::Array(items.iter().map(|item| value(item, item_type)).collect::<Option<_>>()?)
+            Value::Array(items.iter().map(|item| value(item, item_type, excess)).collect::<Option<_>>()?)
         }
         (Data::Object(members), SqlType::Struct(fields)) => {
             let field = |(name, field): &(String, SqlType)| {
-                find(members, name).map_or(Some(Value::Null), |data| value(data, field))
+                find(members, name).map_or(Some(Value::Null), |data| value(data, field, excess))
             };
             Value::Struct(fields.iter().map(field).collect::<Option<_>>()?)
         }
         (Data::Object(members), SqlType::Map(key_type, value_type)) if **key_type == SqlType::Varchar => {
             let sorted: BTreeMap<&str, &Data<'_>> =
                 members.iter().map(|(name, value)| (name.as_ref(), value)).collect();
-            let entry = |(name, data): (&str, &Data<'_>)| Some((Value::text(name), value(data, value_type)?));
+            let entry =
+                |(name, data): (&str, &Data<'_>)| Some((Value::text(name), value(data, value_type, excess)?));
             Value::Map(sorted.into_iter().map(entry).collect::<Option<_>>()?)
         }
         // Other types are converted by the rules of JSON.
-        _ => return json::value(&data.to_string(), sql_type),
+        _ => return json::value(&data.to_string(), sql_type, excess),
     })
 }
 
@@ -137,8 +141,13 @@ mod tests {
                 let column = [Column::new("AB", sql_type.clone())];
                 let wrapped = Data::Object(vec![("ab".into(), data.clone())]);
                 for (data, is_wrapped) in [(data, false), (data, true), (&wrapped, true)] {
-                    let expected = json::decode(data.to_string().as_bytes(), &column, is_wrapped, &[]);
-                    assert_eq!(columns_of(data, &column, is_wrapped), expected, "{data} as {sql_type}");
+                    let expected =
+                        json::decode(data.to_string().as_bytes(), &column, is_wrapped, &[], Excess::Cut);
+                    assert_eq!(
+                        columns_of(data, &column, is_wrapped, Excess::Cut),
+                        expected,
+                        "{data} as {sql_type}"
+                    );
                 }
             }
         }

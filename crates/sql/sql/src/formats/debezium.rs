@@ -6,7 +6,7 @@ use ottla_decimal::twos_complement;
 use serde_json::Value as Json;
 
 use super::members::{self, is_upper_case_of, text_of};
-use super::{Column, FormatError, json};
+use super::{Column, Excess, FormatError, json};
 use crate::types::{Decimal, SqlType, Value, from_base64, parse_value};
 
 pub(crate) const IS_READ_ONLY: &str =
@@ -26,15 +26,23 @@ const PLACEHOLDERS: [&str; 4] = [
 ];
 
 /// The columns of the row after a change; `None` if it was deleted.
-pub(super) fn decode(bytes: &[u8], columns: &[Column]) -> Result<Option<Vec<Value>>, FormatError> {
+pub(super) fn decode(
+    bytes: &[u8],
+    columns: &[Column],
+    excess: Excess,
+) -> Result<Option<Vec<Value>>, FormatError> {
     let (schema, event) = split(bytes)?;
     let row_schema = || Some(field(&serde_json::from_str::<Json>(schema?).ok()?, "after")?.clone());
-    after(event)?.map(|row| values(row, columns, row_schema)).transpose()
+    after(event)?.map(|row| values(row, columns, row_schema, excess)).transpose()
 }
 
-pub(super) fn decode_key(bytes: &[u8], columns: &[Column]) -> Result<Vec<Value>, FormatError> {
+pub(super) fn decode_key(
+    bytes: &[u8],
+    columns: &[Column],
+    excess: Excess,
+) -> Result<Vec<Value>, FormatError> {
     let (schema, key) = split(bytes)?;
-    values(key, columns, || serde_json::from_str(schema?).ok())
+    values(key, columns, || serde_json::from_str(schema?).ok(), excess)
 }
 
 /// The JSON of the row after a change; `None` if it was deleted.
@@ -88,6 +96,7 @@ fn values(
     row: &str,
     columns: &[Column],
     schema: impl FnOnce() -> Option<Json>,
+    excess: Excess,
 ) -> Result<Vec<Value>, FormatError> {
     // A schema is much longer than its row, and few columns need it.
     let schema = LazyCell::new(schema);
@@ -109,14 +118,14 @@ fn values(
             && raw.starts_with(['"', '{'])
             && let Some(decimal) = own_schema().filter(|own| kind(own).ends_with("Decimal"))
         {
-            decimal_of(raw, decimal).and_then(|number| json::value(&number.to_string(), sql_type))
+            decimal_of(raw, decimal).and_then(|number| json::value(&number.to_string(), sql_type, excess))
         } else if is_time
             && let Ok(number) = raw.parse::<i64>()
             && let Some(unit) = own_schema().and_then(units_per_millisecond)
         {
             time_of(number.div_euclid(unit), sql_type)
         } else {
-            value(raw, sql_type)
+            value(raw, sql_type, excess)
         };
         read.ok_or_else(|| json::wrong_value(raw, column))
     };
@@ -173,7 +182,7 @@ fn decimal_of(raw: &str, schema: &Json) -> Option<Decimal> {
     Decimal::new(twos_complement::decode(&from_base64(&text_of(digits)?)?)?, scale.parse().ok()?)
 }
 
-fn value(raw: &str, sql_type: &SqlType) -> Option<Value> {
+fn value(raw: &str, sql_type: &SqlType, excess: Excess) -> Option<Value> {
     let milliseconds = |limit: i64| {
         let number: i64 = raw.parse().ok()?;
         [1, 1000, 1_000_000]
@@ -184,13 +193,10 @@ fn value(raw: &str, sql_type: &SqlType) -> Option<Value> {
     match sql_type {
         _ if raw == "null" => Some(Value::Null),
         // Times with a time zone are texts in UTC.
-        SqlType::Timestamp if raw.starts_with('"') => parse_value(&text_of(raw)?, sql_type),
-        SqlType::Time | SqlType::Date if raw.starts_with('"') => {
-            parse_value(text_of(raw)?.trim_end_matches('Z'), sql_type)
-        }
+        _ if sql_type.is_time() && raw.starts_with('"') => parse_value(&text_of(raw)?, sql_type),
         SqlType::Timestamp => milliseconds(TIMESTAMP_MAX).map(Value::Timestamp),
         SqlType::Time => milliseconds(TIME_MAX).map(|time| Value::Time(time as i32)),
-        _ => json::value(raw, sql_type),
+        _ => json::value(raw, sql_type, excess),
     }
 }
 
@@ -201,7 +207,8 @@ mod tests {
     #[test]
     fn event_is_the_row_after_the_change() {
         let columns = [Column::new("N", SqlType::Integer)];
-        let read = |text: &str| decode(text.as_bytes(), &columns).map_err(|error| error.to_string());
+        let read =
+            |text: &str| decode(text.as_bytes(), &columns, Excess::Cut).map_err(|error| error.to_string());
         let row = Ok(Some(vec![Value::Integer(2)]));
         assert_eq!(read(r#"{"before":{"n":1},"after":{"n":2},"op":"u"}"#), row);
         assert_eq!(read(r#"{"schema":{},"payload":{"before":null,"after":{"n":2},"op":"r"}}"#), row);
@@ -209,7 +216,10 @@ mod tests {
         assert_eq!(read(r#"{"schema":null,"payload":null}"#), Ok(None));
         assert!(read(r#"{"op":"t"}"#).unwrap_err().contains("truncated"));
         assert!(read(r#"{"n":2}"#).unwrap_err().contains("not a change event"));
-        assert_eq!(decode_key(br#"{"schema":{},"payload":{"n":2}}"#, &columns), Ok(vec![Value::Integer(2)]));
+        assert_eq!(
+            decode_key(br#"{"schema":{},"payload":{"n":2}}"#, &columns, Excess::Cut),
+            Ok(vec![Value::Integer(2)])
+        );
     }
 
     #[test]
@@ -217,10 +227,14 @@ mod tests {
         for raw in
             ["1797933600123", "1797933600123456", "1797933600123456789", r#""2026-12-22T10:00:00.123456Z""#]
         {
-            assert_eq!(value(raw, &SqlType::Timestamp), Some(Value::Timestamp(1_797_933_600_123)), "{raw}");
+            assert_eq!(
+                value(raw, &SqlType::Timestamp, Excess::Cut),
+                Some(Value::Timestamp(1_797_933_600_123)),
+                "{raw}"
+            );
         }
         for raw in ["36000000", "36000000000", r#""10:00:00Z""#] {
-            assert_eq!(value(raw, &SqlType::Time), Some(Value::Time(36_000_000)), "{raw}");
+            assert_eq!(value(raw, &SqlType::Time, Excess::Cut), Some(Value::Time(36_000_000)), "{raw}");
         }
     }
 
@@ -228,7 +242,7 @@ mod tests {
     fn placeholder_is_no_value() {
         let read = |raw: &str| {
             let event = format!(r#"{{"op":"u","after":{{"n":{raw}}}}}"#);
-            decode(event.as_bytes(), &[Column::new("N", SqlType::Varchar)])
+            decode(event.as_bytes(), &[Column::new("N", SqlType::Varchar)], Excess::Cut)
         };
         for raw in [r#""__debezium_unavailable_value""#, r#"["__debezium_unavailable_value"]"#] {
             assert!(read(raw).unwrap_err().to_string().contains("REPLICA IDENTITY FULL"), "{raw}");
@@ -242,7 +256,7 @@ mod tests {
             let own = serde_json::json!({"field": "n", "name": name, "parameters": {"scale": "2"}});
             let schema = serde_json::json!({"fields": [{"field": "after", "fields": [own]}]});
             let event = format!(r#"{{"schema":{schema},"payload":{{"op":"c","after":{{"n":{raw}}}}}}}"#);
-            decode(event.as_bytes(), &[Column::new("N", sql_type)]).unwrap().unwrap().remove(0)
+            decode(event.as_bytes(), &[Column::new("N", sql_type)], Excess::Cut).unwrap().unwrap().remove(0)
         };
         assert_eq!(read("io.debezium.time.MicroTime", "5000000", SqlType::Time), Value::Time(5000));
         assert_eq!(

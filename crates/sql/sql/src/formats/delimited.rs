@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{Column, FormatError};
+use super::{Column, Excess, FormatError};
 use crate::types::{SqlType, Value, base64, double_text, from_base64, parse_value};
 
 const QUOTE: char = '"';
@@ -13,9 +13,10 @@ pub(super) fn decode(
     columns: &[Column],
     delimiter: char,
     unused: &[bool],
+    excess: Excess,
 ) -> Result<Vec<Value>, FormatError> {
     let text = std::str::from_utf8(bytes).map_err(|_| FormatError("the text is not UTF-8".to_owned()))?;
-    if let Some(values) = decode_plain(text, columns, delimiter, unused) {
+    if let Some(values) = decode_plain(text, columns, delimiter, unused, excess) {
         return Ok(values);
     }
     let fields = split(text, delimiter)?;
@@ -23,11 +24,17 @@ pub(super) fn decode(
         let message = format!("the record has {} columns, {} were expected", fields.len(), columns.len());
         return Err(FormatError(message));
     }
-    fields.iter().zip(columns).map(|(field, column)| value(field, column)).collect()
+    fields.iter().zip(columns).map(|(field, column)| value(field, column, excess)).collect()
 }
 
 /// Decodes a valid line without quotes, field by field and without copies of them; `None` if it may be another one.
-fn decode_plain(text: &str, columns: &[Column], delimiter: char, unused: &[bool]) -> Option<Vec<Value>> {
+fn decode_plain(
+    text: &str,
+    columns: &[Column],
+    delimiter: char,
+    unused: &[bool],
+    excess: Excess,
+) -> Option<Vec<Value>> {
     let delimiter = u8::try_from(delimiter).ok().filter(u8::is_ascii)?;
     if memchr::memchr(QUOTE as u8, text.as_bytes()).is_some() {
         return None;
@@ -50,12 +57,12 @@ fn decode_plain(text: &str, columns: &[Column], delimiter: char, unused: &[bool]
         };
         // All texts are valid.
         let is_skipped = column.sql_type == SqlType::Varchar && unused.get(index) == Some(&true);
-        values.push(if is_skipped { Value::Null } else { value(field, column).ok()? });
+        values.push(if is_skipped { Value::Null } else { value(field, column, excess).ok()? });
     }
     Some(values)
 }
 
-fn value(field: &str, column: &Column) -> Result<Value, FormatError> {
+fn value(field: &str, column: &Column, excess: Excess) -> Result<Value, FormatError> {
     let wrong =
         || FormatError(format!("column {}: '{field}' is not a valid {}", column.name, column.sql_type));
     if field.is_empty() {
@@ -65,6 +72,12 @@ fn value(field: &str, column: &Column) -> Result<Value, FormatError> {
     Ok(match column.sql_type {
         SqlType::Varchar => Value::text(field),
         SqlType::Bytes => Value::Bytes(from_base64(field).ok_or_else(wrong)?.into()),
+        SqlType::Time | SqlType::Date | SqlType::Timestamp if field.trim().parse::<i64>().is_err() => {
+            parse_value(field.trim(), &column.sql_type).ok_or_else(wrong)?
+        }
+        SqlType::Integer | SqlType::Bigint if excess == Excess::Refused => {
+            super::json::whole_number(field.trim(), &column.sql_type).ok_or_else(wrong)?
+        }
         SqlType::Time => Value::Time(i32::try_from(whole()?).map_err(|_| wrong())?),
         SqlType::Date => Value::Date(i32::try_from(whole()?).map_err(|_| wrong())?),
         SqlType::Timestamp => Value::Timestamp(whole()?),
@@ -160,9 +173,9 @@ mod tests {
             ([Value::text("a,b"), Value::text("say \"x\""), Value::Null], "\"a,b\",\"say \"\"x\"\"\","),
         ] {
             assert_eq!(encode(&values, &columns, ',').unwrap(), line.as_bytes());
-            assert_eq!(decode(line.as_bytes(), &columns, ',', &[]).unwrap(), values);
+            assert_eq!(decode(line.as_bytes(), &columns, ',', &[], Excess::Cut).unwrap(), values);
         }
-        let error = decode(b"a,b", &columns, ',', &[]).unwrap_err();
+        let error = decode(b"a,b", &columns, ',', &[], Excess::Cut).unwrap_err();
         assert_eq!(error.to_string(), "the record has 2 columns, 3 were expected");
     }
 
@@ -170,7 +183,7 @@ mod tests {
     fn line_without_quotes_has_same_values() {
         let columns =
             [SqlType::Varchar, SqlType::Bigint, SqlType::Boolean].map(|sql_type| Column::new("A", sql_type));
-        let read = |line: &str| decode(line.as_bytes(), &columns, ',', &[]);
+        let read = |line: &str| decode(line.as_bytes(), &columns, ',', &[], Excess::Cut);
         for fields in
             [["a", " 12 ", "TRUE"], ["", "", ""], ["é", "-1.9", "no"], ["a", "x", ""], ["a", "", "b,c"]]
         {
@@ -187,7 +200,7 @@ mod tests {
     #[test]
     fn unused_texts_are_null() {
         let columns = [SqlType::Varchar, SqlType::Bigint].map(|sql_type| Column::new("A", sql_type));
-        let read = |line: &str| decode(line.as_bytes(), &columns, ',', &[true, true]);
+        let read = |line: &str| decode(line.as_bytes(), &columns, ',', &[true, true], Excess::Cut);
         assert_eq!(read("a,1"), Ok(vec![Value::Null, Value::Bigint(1)]));
         assert!(read("a,x").is_err());
     }

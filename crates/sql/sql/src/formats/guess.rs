@@ -1,98 +1,91 @@
-//! Guesses the columns of a topic from some of its records.
+//! Turns the shapes of a topic's records into key and value columns of SQL.
 
-use indexmap::IndexMap;
-use ottla_schema::{Comments, Json};
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Column, Format, debezium};
+use ottla_columns::{NumberType, Shape};
+use ottla_json::members::{self, text_of};
+
+use super::{Column, Format, Spelling, debezium, json};
 use crate::types::SqlType;
 
 /// The name of a key that has none in the records.
 const KEY: &str = "ROWKEY";
 
-/// Objects with more names than this, or nested deeper, are read as JSON text. Their names are probably data.
-const FIELDS_MAX: usize = 1000;
-const DEPTH_MAX: usize = 16;
-
-/// The narrowest type of the values so far.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-enum Shape {
-    /// There were only nulls.
-    #[default]
-    Unknown,
-    Plain(SqlType),
-    Array(Box<Self>),
-    Object(IndexMap<String, Self>),
+/// Where a value is in its record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// Keys must be written again with the same bytes, so their times stay texts.
+    Key,
+    Value,
 }
 
-/// Text holds every value, also numbers with more digits than `BIGINT`.
-const TEXT: Shape = Shape::Plain(SqlType::Varchar);
-
-impl Shape {
-    fn add(&mut self, json: &Json, depth: usize) {
-        let own = match json {
-            Json::Null => return,
-            Json::Bool(_) => Self::Plain(SqlType::Boolean),
-            Json::Number(digits) if digits.parse::<i64>().is_ok() => Self::Plain(SqlType::Bigint),
-            Json::Number(digits) if digits.contains(['.', 'e', 'E']) => Self::Plain(SqlType::Double),
-            Json::Array(_) if depth < DEPTH_MAX => Self::Array(Box::default()),
-            Json::Object(_) if depth < DEPTH_MAX => Self::Object(IndexMap::new()),
-            _ => TEXT,
-        };
-        self.widen(own);
-        match (&mut *self, json) {
-            (Self::Array(item), Json::Array(items)) => {
-                items.iter().for_each(|json| item.add(json, depth + 1))
+/// The type for a member with this name. Text holds every value.
+fn sql_type(shape: &Shape, name: &str, place: Place) -> SqlType {
+    match shape {
+        Shape::Boolean => SqlType::Boolean,
+        Shape::Number(numbers) => {
+            match if place == Place::Key { numbers.exact() } else { numbers.open(name) } {
+                NumberType::Integer => SqlType::Bigint,
+                NumberType::Decimal { .. } => SqlType::Numeric,
+                NumberType::Double => SqlType::Double,
+                NumberType::Text => SqlType::Varchar,
             }
-            (Self::Object(fields), Json::Object(members)) => {
-                for (name, json) in members {
-                    fields.entry(name.clone()).or_default().add(json, depth + 1);
-                }
-                if fields.len() > FIELDS_MAX {
-                    *self = TEXT;
-                }
-            }
-            _ => {}
         }
-    }
-
-    fn widen(&mut self, other: Self) {
-        *self = match (std::mem::take(self), other) {
-            (Self::Unknown, other) => other,
-            (own @ Self::Array(_), Self::Array(_)) | (own @ Self::Object(_), Self::Object(_)) => own,
-            (own, other) if own == other => own,
-            (Self::Plain(own), Self::Plain(other)) if own.is_number() && other.is_number() => {
-                Self::Plain(SqlType::Double)
+        Shape::Date if place == Place::Value => SqlType::Date,
+        Shape::DateTime | Shape::Instant if place == Place::Value => SqlType::Timestamp,
+        Shape::Array(item) => SqlType::Array(Box::new(match &**item {
+            // Vectors and positions are arrays of doubles.
+            Shape::Number(numbers) if numbers.are_doubles() && numbers.exact() != NumberType::Integer => {
+                SqlType::Double
             }
-            _ => TEXT,
-        };
-    }
-
-    fn sql_type(&self) -> SqlType {
-        match self {
-            Self::Plain(sql_type) => sql_type.clone(),
-            Self::Array(item) => SqlType::Array(Box::new(item.sql_type())),
-            // The text of a type cannot have a backtick in the name of a field.
-            Self::Object(fields) if !fields.is_empty() && !fields.keys().any(|name| name.contains('`')) => {
-                SqlType::Struct(
-                    self.columns().into_iter().map(|column| (column.name, column.sql_type)).collect(),
-                )
-            }
-            Self::Object(_) | Self::Unknown => SqlType::Varchar,
+            item => sql_type(item, name, place),
+        })),
+        // The text of a type cannot have a backtick in the name of a field.
+        Shape::Object(fields) if !fields.is_empty() && !fields.keys().any(|name| name.contains('`')) => {
+            SqlType::Struct(
+                columns(shape, place).into_iter().map(|column| (column.name, column.sql_type)).collect(),
+            )
         }
+        _ => SqlType::Varchar,
     }
+}
 
-    /// The members of an object. Their names are upper case, like names without quotes, unless they would then be taken.
-    fn columns(&self) -> Vec<Column> {
-        let Self::Object(fields) = self else { return Vec::new() };
-        let upper: Vec<String> = fields.keys().map(|name| name.to_ascii_uppercase()).collect();
-        let column = |((name, shape), own): ((&String, &Self), &String)| {
-            let is_taken = upper.iter().filter(|other| *other == own).count() > 1
-                || crate::expressions::is_pseudo_column(own)
-                // Names are matched by their upper case in Unicode.
-                || name.to_uppercase() != *own;
-            Column::new(if is_taken { name } else { own }, shape.sql_type())
-        };
-        fields.iter().zip(&upper).map(column).collect()
+/// The members of an object, each after its name in SQL. That is upper case, like names without quotes, unless it would then be taken.
+fn named_members(shape: &Shape) -> Vec<(String, &str, &Shape)> {
+    let Shape::Object(fields) = shape else { return Vec::new() };
+    let mut named = Vec::new();
+    for (name, field) in fields {
+        let upper = name.to_ascii_uppercase();
+        let is_taken = fields.keys().any(|other| other != name && other.eq_ignore_ascii_case(name))
+            || crate::expressions::is_pseudo_column(&upper)
+            // Names are matched by their upper case in Unicode.
+            || name.to_uppercase() != upper;
+        named.push((if is_taken { name.clone() } else { upper }, name.as_str(), field));
+    }
+    named
+}
+
+fn columns(shape: &Shape, place: Place) -> Vec<Column> {
+    named_members(shape)
+        .into_iter()
+        .map(|(own, name, field)| Column::new(own, sql_type(field, name, place)))
+        .collect()
+}
+
+fn spelling(shape: &Shape, name: Option<&str>) -> Spelling {
+    if let Shape::Array(item) = shape {
+        return spelling(item, name);
+    }
+    let fields: BTreeMap<String, Spelling> = named_members(shape)
+        .into_iter()
+        .map(|(own, name, field)| (own, spelling(field, Some(name))))
+        .collect();
+    Spelling {
+        name: name.map(str::to_owned),
+        has_times: matches!(shape, Shape::Date | Shape::DateTime | Shape::Instant)
+            || fields.values().any(|field| field.has_times),
+        lacks_zone: *shape == Shape::DateTime,
+        fields,
     }
 }
 
@@ -102,9 +95,11 @@ pub struct Guess {
     key_format: Format,
     value_format: Format,
     key: Shape,
+    /// The type of keys in the format `KAFKA`, which have no shape.
+    kafka_key: Option<SqlType>,
     value: Shape,
     /// The members of the value whose text was the key in all records; `None` before the first record.
-    copies_of_key: Option<Vec<String>>,
+    copies_of_key: Option<BTreeSet<String>>,
     /// The number of records whose value is an object.
     pub records: usize,
 }
@@ -116,16 +111,13 @@ pub struct Guessed {
     pub value: Vec<Column>,
 }
 
-fn parse(text: &str) -> Option<Json> {
-    Json::parse(text, Comments::Refused).ok()
-}
-
 impl Guess {
     pub const fn new(key_format: Format, value_format: Format) -> Self {
         Self {
             key_format,
             value_format,
             key: Shape::Unknown,
+            kafka_key: None,
             value: Shape::Unknown,
             copies_of_key: None,
             records: 0,
@@ -138,47 +130,55 @@ impl Guess {
             Format::Debezium => debezium::row_of(value).ok().flatten(),
             _ => std::str::from_utf8(value).ok(),
         };
-        let Some(json) = text.and_then(parse) else { return };
-        let Some(members) = json.as_object() else { return };
-        self.records += 1;
-        self.value.add(&json, 0);
-        let Some(key) = key else { return };
-        let copies = self.copies_of_key.get_or_insert_with(|| members.keys().cloned().collect());
-        copies.retain(|name| match members.get(name) {
-            Some(Json::String(text) | Json::Number(text)) => text.as_bytes() == key,
-            _ => false,
+        let Some(text) = text else { return };
+        let mut copies = BTreeSet::new();
+        let object = members::each(text, |name, value| {
+            if key.is_some_and(|key| text_of(value).as_deref().unwrap_or(value).as_bytes() == key) {
+                copies.insert(name.into_owned());
+            }
         });
-        let text = std::str::from_utf8(key).ok();
-        let json = match self.key_format {
-            Format::Json => text.and_then(parse),
-            Format::Debezium => debezium::payload(key).ok().and_then(parse),
-            Format::Kafka => return self.key = kafka_key(&self.key, key),
-            _ => None,
-        };
-        self.key.add(&json.unwrap_or(Json::Null), 0);
+        if object.is_none() {
+            return;
+        }
+        self.records += 1;
+        self.value.add(text);
+        let Some(key) = key else { return };
+        self.copies_of_key.get_or_insert_with(|| copies.clone()).retain(|name| copies.contains(name));
+        match self.key_format {
+            Format::Json => self.key.add(json::valid(key).unwrap_or("null")),
+            Format::Debezium => self.key.add(debezium::payload(key).unwrap_or("null")),
+            Format::Kafka => self.kafka_key = Some(kafka_key(self.kafka_key.as_ref(), key)),
+            _ => {}
+        }
+    }
+
+    /// How the values write their names and times.
+    pub fn spelling(&self) -> Spelling {
+        spelling(&self.value, None)
     }
 
     /// The columns. Without `needs_key`, there is no key column for a key that the value has, too.
     pub fn columns(&self, needs_key: bool) -> Guessed {
-        let mut value = self.value.columns();
-        let is_copy = |column: &&Column| {
+        let mut value = columns(&self.value, Place::Value);
+        let is_copy = |column: &Column| {
             self.copies_of_key.iter().flatten().any(|name| name.eq_ignore_ascii_case(&column.name))
         };
-        let copy = value.iter().find(is_copy);
-        let fields = self.key.columns();
+        let copy = columns(&self.value, Place::Key).into_iter().find(is_copy);
+        let key_type = self.kafka_key.clone().unwrap_or_else(|| sql_type(&self.key, KEY, Place::Key));
+        let fields = columns(&self.key, Place::Key);
         let key = match copy {
-            _ if self.key == Shape::Unknown => Vec::new(),
+            _ if self.key == Shape::Unknown && self.kafka_key.is_none() => Vec::new(),
             Some(_) if !needs_key => Vec::new(),
-            Some(copy) if copy.sql_type == self.key.sql_type() => vec![copy.clone()],
+            Some(copy) if copy.sql_type == key_type => vec![copy],
             // A single key column in JSON is not a member of an object.
             _ if fields.len() > 1 || self.key_format == Format::Debezium => {
                 let is_in_value = |field: &Column| value.iter().any(|column| column.name == field.name);
                 if !needs_key && fields.iter().all(is_in_value) { Vec::new() } else { fields }
             }
             _ if value.iter().any(|column| column.name == KEY) => {
-                vec![Column::new(format!("{KEY}_1"), self.key.sql_type())]
+                vec![Column::new(format!("{KEY}_1"), key_type)]
             }
-            _ => vec![Column::new(KEY, self.key.sql_type())],
+            _ => vec![Column::new(KEY, key_type)],
         };
         let is_free = |name: &str| {
             !crate::expressions::is_pseudo_column(name) && key.iter().all(|key| key.name != name)
@@ -188,16 +188,16 @@ impl Guess {
     }
 }
 
-/// The shape of keys in the format `KAFKA` with one more: text, a number of 4 or 8 bytes, or else bytes.
-fn kafka_key(before: &Shape, key: &[u8]) -> Shape {
+/// The type of keys in the format `KAFKA` with one more: text, a number of 4 or 8 bytes, or else bytes.
+fn kafka_key(before: Option<&SqlType>, key: &[u8]) -> SqlType {
     let is_text = std::str::from_utf8(key).is_ok_and(|text| !text.contains(char::is_control));
-    let own = Shape::Plain(match key.len() {
+    let own = match key.len() {
         _ if is_text => SqlType::Varchar,
         4 => SqlType::Integer,
         8 => SqlType::Bigint,
         _ => SqlType::Bytes,
-    });
-    if *before == Shape::Unknown || *before == own { own } else { Shape::Plain(SqlType::Bytes) }
+    };
+    if before.is_none_or(|before| *before == own) { own } else { SqlType::Bytes }
 }
 
 #[cfg(test)]
@@ -232,8 +232,8 @@ mod tests {
         ];
         assert_eq!(
             guessed(JSON, false, &records),
-            "`N` BIGINT, `PRICE` DOUBLE, `MIXED` STRING, `NONE` STRING, `TAGS` ARRAY<BIGINT>, `IN` STRUCT<`A` BOOLEAN, `B` STRING>, \
-             `BIG` STRING, `LATE` BOOLEAN"
+            "`N` DECIMAL, `PRICE` DECIMAL, `MIXED` STRING, `NONE` STRING, `TAGS` ARRAY<DECIMAL>, `IN` STRUCT<`A` BOOLEAN, `B` STRING>, \
+             `BIG` DECIMAL, `LATE` BOOLEAN"
         );
     }
 
@@ -242,18 +242,38 @@ mod tests {
         let records = [("", r#"{"id":1,"Id":2,"rowtime":3,"ROWOFFSET":4,"größe":5}"#)];
         assert_eq!(
             guessed(JSON, false, &records),
-            "`id` BIGINT, `Id` BIGINT, `rowtime` BIGINT, `größe` BIGINT"
+            "`id` BIGINT, `Id` BIGINT, `rowtime` DECIMAL, `größe` DECIMAL"
         );
+    }
+
+    #[test]
+    fn rows_are_written_as_the_topic_has_them() {
+        let record = r#"{"userId":9007199254740993,"n":20,"at":"2026-03-02T05:30:00.000Z","in":[{"day":"2026-03-02","local":"2026-03-02T05:30:00.120"}]}"#;
+        let mut guess = Guess::new(Format::Kafka, Format::Json);
+        guess.add(None, record.as_bytes());
+        let written = |spelling: Option<Spelling>| {
+            let layout = Layout {
+                spelling: spelling.map(Into::into),
+                ..Layout::key(Format::Json, guess.columns(false).value)
+            };
+            let row = layout.decode(Some(record.as_bytes()), None).unwrap().unwrap();
+            String::from_utf8(layout.encode(&row).unwrap().unwrap()).unwrap()
+        };
+        assert_eq!(written(Spelling::from_json(&guess.spelling().to_json())), record);
+        assert_eq!(written(guess.spelling().of_result()), record.to_uppercase());
     }
 
     #[test]
     fn key_columns() {
         let copied = [("a", r#"{"sku":"a","n":1}"#), ("b", r#"{"sku":"b","n":1}"#)];
-        assert_eq!(guessed(JSON, false, &copied), "`SKU` STRING, `N` BIGINT");
-        assert_eq!(guessed(JSON, true, &copied), "`SKU` STRING KEY, `N` BIGINT");
-        assert_eq!(guessed(JSON, false, &[("a", r#"{"n":1}"#)]), "`ROWKEY` STRING KEY, `N` BIGINT");
-        assert_eq!(guessed(JSON, true, &[("\0\0\0\u{7}", r#"{"n":1}"#)]), "`ROWKEY` INTEGER KEY, `N` BIGINT");
+        assert_eq!(guessed(JSON, false, &copied), "`SKU` STRING, `N` DECIMAL");
+        assert_eq!(guessed(JSON, true, &copied), "`SKU` STRING KEY, `N` DECIMAL");
+        assert_eq!(guessed(JSON, false, &[("a", r#"{"n":1}"#)]), "`ROWKEY` STRING KEY, `N` DECIMAL");
+        assert_eq!(
+            guessed(JSON, true, &[("\0\0\0\u{7}", r#"{"n":1}"#)]),
+            "`ROWKEY` INTEGER KEY, `N` DECIMAL"
+        );
         let change = [(r#"{"id":1}"#, r#"{"op":"c","after":{"id":1,"n":2}}"#)];
-        assert_eq!(guessed([Format::Debezium; 2], true, &change), "`ID` BIGINT KEY, `N` BIGINT");
+        assert_eq!(guessed([Format::Debezium; 2], true, &change), "`ID` BIGINT KEY, `N` DECIMAL");
     }
 }

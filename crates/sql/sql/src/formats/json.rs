@@ -7,18 +7,22 @@ use ottla_json::compact;
 use serde_json::value::RawValue;
 
 use super::members::{self, is_plain, text_of};
-use super::{Column, FormatError};
-use crate::types::{Decimal, SqlType, Value, base64, double_text, from_base64};
+use super::{Column, Excess, FormatError, Spelling};
+use crate::types::{
+    Decimal, SqlType, Value, base64, date_text, double_text, exact_whole, from_base64, parse_value,
+    timestamp_text,
+};
 
 pub(super) fn decode(
     bytes: &[u8],
     columns: &[Column],
     is_wrapped: bool,
     unused: &[bool],
+    excess: Excess,
 ) -> Result<Option<Vec<Value>>, FormatError> {
     if !is_wrapped && let [column] = columns {
         let raw = valid(bytes)?;
-        return match value(raw, &column.sql_type) {
+        return match value(raw, &column.sql_type, excess) {
             Some(value) => Ok(Some(vec![value])),
             None => Err(wrong_value(raw, column)),
         };
@@ -34,7 +38,7 @@ pub(super) fn decode(
     for (index, (column, found)) in columns.iter().zip(found).enumerate() {
         let is_unused = unused.get(index) == Some(&true);
         let raw = found.value.filter(|raw| !(is_unused && is_valid_text(raw, column)));
-        let Some(value) = raw.map_or(Some(Value::Null), |raw| value(raw, &column.sql_type)) else {
+        let Some(value) = raw.map_or(Some(Value::Null), |raw| value(raw, &column.sql_type, excess)) else {
             return Err(wrong_value(raw.unwrap_or_default(), column));
         };
         values.push(value);
@@ -43,7 +47,7 @@ pub(super) fn decode(
 }
 
 /// The JSON text in these bytes, without white space around it.
-fn valid(bytes: &[u8]) -> Result<&str, FormatError> {
+pub(super) fn valid(bytes: &[u8]) -> Result<&str, FormatError> {
     let raw: &RawValue =
         serde_json::from_slice(bytes).map_err(|error| FormatError(format!("invalid JSON: {error}")))?;
     Ok(raw.get())
@@ -70,7 +74,7 @@ fn shortened(text: &str) -> String {
 }
 
 /// Converts a JSON text to a value; `None` if it does not match the type.
-pub(super) fn value(raw: &str, sql_type: &SqlType) -> Option<Value> {
+pub(super) fn value(raw: &str, sql_type: &SqlType, excess: Excess) -> Option<Value> {
     if raw == "null" {
         return Some(Value::Null);
     }
@@ -85,6 +89,13 @@ pub(super) fn value(raw: &str, sql_type: &SqlType) -> Option<Value> {
     };
     Some(match sql_type {
         SqlType::Boolean => Value::Boolean(raw.parse().ok()?),
+        SqlType::Integer | SqlType::Bigint if excess == Excess::Refused && !is_text => {
+            whole_number(raw, sql_type)?
+        }
+        SqlType::Numeric => parse_value(text()?.trim(), sql_type)?,
+        SqlType::Time | SqlType::Date | SqlType::Timestamp if is_text && whole().is_none() => {
+            parse_value(&text()?, sql_type)?
+        }
         SqlType::Integer if is_text => Value::Integer(text()?.trim().parse().ok()?),
         SqlType::Integer => Value::Integer(whole()? as i32),
         SqlType::Bigint => Value::Bigint(whole()?),
@@ -103,13 +114,13 @@ pub(super) fn value(raw: &str, sql_type: &SqlType) -> Option<Value> {
         SqlType::Timestamp => Value::Timestamp(whole()?),
         SqlType::Array(item) => {
             let items: Vec<&RawValue> = serde_json::from_str(raw).ok()?;
-            Value::Array(items.iter().map(|raw| value(raw.get(), item)).collect::<Option<_>>()?)
+            Value::Array(items.iter().map(|raw| value(raw.get(), item, excess)).collect::<Option<_>>()?)
         }
-        SqlType::Map(key_type, value_type) => map(raw, key_type, value_type)?,
+        SqlType::Map(key_type, value_type) => map(raw, key_type, value_type, excess)?,
         SqlType::Struct(fields) => {
             let found = members::find(raw, fields.iter().map(|(name, _)| name.as_str()))?;
             let field = |((_, field), found): (&(String, SqlType), members::Member<'_>)| {
-                found.value.map_or(Some(Value::Null), |raw| value(raw, field))
+                found.value.map_or(Some(Value::Null), |raw| value(raw, field, excess))
             };
             Value::Struct(fields.iter().zip(found).map(field).collect::<Option<_>>()?)
         }
@@ -117,14 +128,23 @@ pub(super) fn value(raw: &str, sql_type: &SqlType) -> Option<Value> {
     })
 }
 
-fn map(raw: &str, key_type: &SqlType, value_type: &SqlType) -> Option<Value> {
+/// Reads `12`, `12.0` or `1.2e1` as an `INTEGER` or `BIGINT`; `None` if that would change the number.
+pub(super) fn whole_number(text: &str, sql_type: &SqlType) -> Option<Value> {
+    match (text.parse::<i64>(), sql_type) {
+        (Ok(number), SqlType::Bigint) => Some(Value::Bigint(number)),
+        (Ok(number), _) => number.try_into().ok().map(Value::Integer),
+        (Err(_), _) => exact_whole(Decimal::parse(text)?, sql_type),
+    }
+}
+
+fn map(raw: &str, key_type: &SqlType, value_type: &SqlType, excess: Excess) -> Option<Value> {
     if raw.starts_with('[') {
         // The format of Kafka Connect for maps whose keys may be null.
         let entries: Vec<&RawValue> = serde_json::from_str(raw).ok()?;
         let entry = |raw: &&RawValue| {
             let found = members::find(raw.get(), ["key", "value"].into_iter())?;
             let side = |index: usize, sql_type: &SqlType| {
-                found[index].value.map_or(Some(Value::Null), |raw| value(raw, sql_type))
+                found[index].value.map_or(Some(Value::Null), |raw| value(raw, sql_type, excess))
             };
             Some((side(0, key_type)?, side(1, value_type)?))
         };
@@ -135,44 +155,54 @@ fn map(raw: &str, key_type: &SqlType, value_type: &SqlType) -> Option<Value> {
     let entry = |(name, raw): (&String, &&RawValue)| {
         let key = match key_type {
             SqlType::Varchar => Value::text(name),
-            _ => value(name, key_type)?,
+            _ => value(name, key_type, excess)?,
         };
-        Some((key, value(raw.get(), value_type)?))
+        Some((key, value(raw.get(), value_type, excess)?))
     };
     Some(Value::Map(members.iter().map(entry).collect::<Option<_>>()?))
 }
 
-pub(super) fn encode(values: &[Value], columns: &[Column], is_wrapped: bool) -> Option<Vec<u8>> {
+pub(super) fn encode(
+    values: &[Value],
+    columns: &[Column],
+    is_wrapped: bool,
+    spelling: Option<&Spelling>,
+) -> Option<Vec<u8>> {
     let mut text = String::with_capacity(128);
     if !is_wrapped && let ([column], [value]) = (columns, values) {
         if value.is_null() {
             return None;
         }
-        write(&mut text, value, &column.sql_type);
+        write(&mut text, value, &column.sql_type, spelling);
         return Some(text.into_bytes());
     }
     let members =
         columns.iter().zip(values).map(|(column, value)| (column.name.as_str(), value, &column.sql_type));
-    write_members(&mut text, members);
+    write_members(&mut text, members, spelling);
     Some(text.into_bytes())
 }
 
 /// Converts a value to JSON text.
 pub fn json_text(value: &Value, sql_type: &SqlType) -> String {
     let mut text = String::new();
-    write(&mut text, value, sql_type);
+    write(&mut text, value, sql_type, None);
     text
 }
 
-fn write_members<'a>(out: &mut String, members: impl Iterator<Item = (&'a str, &'a Value, &'a SqlType)>) {
+fn write_members<'a>(
+    out: &mut String,
+    members: impl Iterator<Item = (&'a str, &'a Value, &'a SqlType)>,
+    spelling: Option<&Spelling>,
+) {
     out.push('{');
     for (index, (name, value, sql_type)) in members.enumerate() {
         if index > 0 {
             out.push(',');
         }
-        write_text(out, name);
+        let field = spelling.map(|spelling| spelling.field(name));
+        write_text(out, field.and_then(|field| field.name.as_deref()).unwrap_or(name));
         out.push(':');
-        write(out, value, sql_type);
+        write(out, value, sql_type, field);
     }
     out.push('}');
 }
@@ -193,7 +223,15 @@ fn write_plain(out: &mut String, value: impl std::fmt::Display) {
     let _ = write!(out, "{value}");
 }
 
-fn write(out: &mut String, value: &Value, sql_type: &SqlType) {
+fn write(out: &mut String, value: &Value, sql_type: &SqlType, spelling: Option<&Spelling>) {
+    let time = spelling.and_then(|spelling| match value {
+        Value::Date(days) => date_text(*days),
+        Value::Timestamp(time) => Some(timestamp_text(*time)? + if spelling.lacks_zone { "" } else { "Z" }),
+        _ => None,
+    });
+    if let Some(time) = time {
+        return write_text(out, &time);
+    }
     match (value, sql_type) {
         (Value::Null, _) => out.push_str("null"),
         (Value::Boolean(value), _) => out.push_str(if *value { "true" } else { "false" }),
@@ -210,7 +248,7 @@ fn write(out: &mut String, value: &Value, sql_type: &SqlType) {
                 if index > 0 {
                     out.push(',');
                 }
-                write(out, item, item_type);
+                write(out, item, item_type, spelling);
             }
             out.push(']');
         }
@@ -223,12 +261,13 @@ fn write(out: &mut String, value: &Value, sql_type: &SqlType) {
             write_members(
                 out,
                 names.iter().zip(values).map(|(name, value)| (name.as_str(), value, &**value_type)),
+                spelling,
             );
         }
         (Value::Struct(values), SqlType::Struct(fields)) => {
             let members =
                 fields.iter().zip(values).map(|((name, field), value)| (name.as_str(), value, field));
-            write_members(out, members);
+            write_members(out, members, spelling);
         }
         (Value::Array(_) | Value::Map(_) | Value::Struct(_), _) => out.push_str("null"),
     }
@@ -240,7 +279,8 @@ mod tests {
 
     fn read(text: &str, sql_type: SqlType) -> Result<Value, String> {
         let column = [Column::new("A", sql_type)];
-        let values = decode(text.as_bytes(), &column, true, &[]).map_err(|error| error.to_string())?;
+        let values =
+            decode(text.as_bytes(), &column, true, &[], Excess::Cut).map_err(|error| error.to_string())?;
         Ok(values.and_then(|mut values| values.pop()).unwrap_or(Value::Null))
     }
 
@@ -250,7 +290,7 @@ mod tests {
         assert_eq!(read(r#"{"A": 1, "a": 2}"#, SqlType::Integer), Ok(Value::Integer(1)));
         assert_eq!(read(r#"{"b": [[[1]]]}"#, SqlType::Integer), Ok(Value::Null));
         let quoted = [Column::new("a", SqlType::Integer)];
-        assert_eq!(decode(br#"{"A": 1}"#, &quoted, true, &[]), Ok(Some(vec![Value::Null])));
+        assert_eq!(decode(br#"{"A": 1}"#, &quoted, true, &[], Excess::Cut), Ok(Some(vec![Value::Null])));
     }
 
     #[test]
@@ -319,16 +359,16 @@ mod tests {
         assert_eq!(read(r#"{"a": 1, "b": "\ud800"}"#, SqlType::Integer), Ok(Value::Integer(1)));
         assert!(read(r#"{"\ud800": 1}"#, SqlType::Integer).unwrap_err().ends_with(" is not a JSON object"));
         let column = [Column::new("A", SqlType::Varchar)];
-        let error = decode(b"{\"b\": \"\xff\"}", &column, true, &[]).unwrap_err().to_string();
+        let error = decode(b"{\"b\": \"\xff\"}", &column, true, &[], Excess::Cut).unwrap_err().to_string();
         assert!(error.starts_with("invalid JSON: "), "{error}");
-        let text = encode(&[Value::text("a\"\\\n\u{1}é\u{7f}")], &column, true).unwrap();
+        let text = encode(&[Value::text("a\"\\\n\u{1}é\u{7f}")], &column, true, None).unwrap();
         assert_eq!(String::from_utf8(text).unwrap(), "{\"A\":\"a\\\"\\\\\\n\\u0001é\u{7f}\"}");
     }
 
     #[test]
     fn null_members() {
         let columns = [Column::new("A", SqlType::Varchar), Column::new("B", SqlType::Double)];
-        let text = encode(&[Value::Null, Value::Double(1e10)], &columns, true).unwrap();
+        let text = encode(&[Value::Null, Value::Double(1e10)], &columns, true, None).unwrap();
         assert_eq!(String::from_utf8(text).unwrap(), r#"{"A":null,"B":1.0E10}"#);
     }
 }

@@ -9,6 +9,7 @@ mod kafka;
 mod members;
 mod registered;
 pub mod schema;
+mod spelling;
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ pub use self::guess::{Guess, Guessed};
 pub use self::json::json_text;
 pub use self::registered::{RecordSchema, WriterSchema};
 pub(crate) use self::schema::{Nulls, SchemaOptions};
+pub use self::spelling::Spelling;
 
 /// A column of a key or value.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,6 +116,15 @@ impl Format {
 #[error("{0}")]
 pub struct FormatError(pub String);
 
+/// What becomes of a number that has a fraction, or too many digits, for its `INTEGER` or `BIGINT` column.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Excess {
+    /// The number loses them, as in ksqlDB.
+    Cut,
+    /// The record is an error.
+    Refused,
+}
+
 /// The format and columns of a topic's keys or values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
@@ -126,6 +137,9 @@ pub struct Layout {
     pub writer: Option<Arc<RecordSchema>>,
     /// The columns that the reader does not need. In JSON and DELIMITED, their texts are checked but read as null.
     pub unused: Vec<bool>,
+    pub excess: Excess,
+    /// How `JSON` is written, if the columns or those of a query's source were guessed.
+    pub spelling: Option<Arc<Spelling>>,
 }
 
 impl Layout {
@@ -139,6 +153,8 @@ impl Layout {
             options: SchemaOptions::default(),
             writer: None,
             unused: Vec::new(),
+            excess: Excess::Cut,
+            spelling: None,
         }
     }
 
@@ -150,7 +166,9 @@ impl Layout {
     ) -> Result<Option<Vec<Value>>, FormatError> {
         match (self.format, bytes) {
             (Format::Debezium, Some(_)) if self.columns.is_empty() => Ok(Some(Vec::new())),
-            (Format::Debezium, Some(bytes)) => debezium::decode_key(bytes, &self.columns).map(Some),
+            (Format::Debezium, Some(bytes)) => {
+                debezium::decode_key(bytes, &self.columns, self.excess).map(Some)
+            }
             _ => self.decode(bytes, schema),
         }
     }
@@ -163,12 +181,12 @@ impl Layout {
     ) -> Result<Option<Vec<Value>>, FormatError> {
         let Some(bytes) = bytes else { return Ok(None) };
         match self.format {
-            Format::Debezium => debezium::decode(bytes, &self.columns),
+            Format::Debezium => debezium::decode(bytes, &self.columns, self.excess),
             _ if self.columns.is_empty() => Ok(Some(Vec::new())),
             Format::None => Ok(Some(Vec::new())),
-            Format::Json => json::decode(bytes, &self.columns, self.is_wrapped, &self.unused),
+            Format::Json => json::decode(bytes, &self.columns, self.is_wrapped, &self.unused, self.excess),
             Format::Delimited(delimiter) => {
-                delimited::decode(bytes, &self.columns, delimiter, &self.unused).map(Some)
+                delimited::decode(bytes, &self.columns, delimiter, &self.unused, self.excess).map(Some)
             }
             Format::Kafka => Ok(Some(vec![kafka::decode(bytes, &self.columns[0])?])),
             Format::Avro | Format::Protobuf | Format::JsonSr | Format::ProtobufNosr => {
@@ -183,7 +201,9 @@ impl Layout {
             Format::Debezium => Err(FormatError(DEBEZIUM_IS_READ_ONLY.to_owned())),
             _ if self.columns.is_empty() => Ok(None),
             Format::None => Ok(None),
-            Format::Json => Ok(json::encode(values, &self.columns, self.is_wrapped)),
+            Format::Json => {
+                Ok(json::encode(values, &self.columns, self.is_wrapped, self.spelling.as_deref()))
+            }
             Format::Delimited(delimiter) => delimited::encode(values, &self.columns, delimiter).map(Some),
             Format::Kafka => Ok(kafka::encode(&values[0])),
             Format::Avro | Format::Protobuf | Format::JsonSr | Format::ProtobufNosr => {
@@ -230,5 +250,39 @@ impl fmt::Display for Columns<'_> {
             write!(f, "{}`{name}` {sql_type}{role}", if index == 0 { "" } else { ", " })?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The value in JSON, and in DELIMITED, which must agree.
+    fn read(text: &str, sql_type: &SqlType, excess: Excess) -> Option<Value> {
+        let [json, delimited] = [Format::Json, Format::Delimited(',')].map(|format| {
+            let layout = Layout { excess, ..Layout::key(format, vec![Column::new("A", sql_type.clone())]) };
+            layout.decode(Some(text.as_bytes()), None).ok()??.pop()
+        });
+        assert_eq!(json, delimited, "{text}");
+        json
+    }
+
+    #[test]
+    fn times_are_numbers_or_iso_8601() {
+        let time = |text: &str, sql_type| read(&format!("\"{text}\""), &sql_type, Excess::Refused);
+        for text in ["86400000", "1970-01-02", "1970-01-02T00:00:00.0001Z", "1970-01-02 01:00+01:00"] {
+            assert_eq!(time(text, SqlType::Timestamp), Some(Value::Timestamp(86_400_000)), "{text}");
+        }
+        assert_eq!(time("1970-01-02T10:00:00Z", SqlType::Date), Some(Value::Date(1)));
+        assert_eq!(time("00:00:01.5Z", SqlType::Time), Some(Value::Time(1500)));
+        assert_eq!(time("soon", SqlType::Timestamp), None);
+    }
+
+    #[test]
+    fn whole_columns_refuse_what_they_would_cut() {
+        assert_eq!(read("19.99", &SqlType::Bigint, Excess::Cut), Some(Value::Bigint(19)));
+        assert_eq!(read("20.0", &SqlType::Bigint, Excess::Refused), Some(Value::Bigint(20)));
+        assert_eq!(read("19.99", &SqlType::Bigint, Excess::Refused), None);
+        assert_eq!(read("4294967297", &SqlType::Integer, Excess::Refused), None);
     }
 }

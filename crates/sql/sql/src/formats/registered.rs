@@ -62,6 +62,7 @@ fn is_written_as(column: &SqlType, field: &SqlType, format: Format) -> bool {
             };
             columns.len() == fields.len() && columns.iter().all(has_field)
         }
+        (SqlType::Numeric, SqlType::Decimal { .. }) => true,
         _ => column == field,
     }
 }
@@ -88,15 +89,15 @@ pub(super) fn decode(
         _ => unframe(bytes, None).map_err(|error| FormatError(error.to_string()))?.payload,
     };
     if layout.format == Format::JsonSr {
-        return json::decode(payload, &layout.columns, layout.is_wrapped, &layout.unused);
+        return json::decode(payload, &layout.columns, layout.is_wrapped, &layout.unused, layout.excess);
     }
     let schema = schema.ok_or_else(|| FormatError("the record has no schema".to_owned()))?.clone()?;
     let data = schema.read(payload).map_err(|error| FormatError(error.to_string()))?;
-    columns_of(&data, &layout.columns, layout.is_wrapped)
+    columns_of(&data, &layout.columns, layout.is_wrapped, layout.excess)
 }
 
 pub(super) fn encode(values: &[Value], layout: &Layout) -> Result<Option<Vec<u8>>, FormatError> {
-    let Some(text) = json::encode(values, &layout.columns, layout.is_wrapped) else { return Ok(None) };
+    let Some(text) = json::encode(values, &layout.columns, layout.is_wrapped, None) else { return Ok(None) };
     let missing = || FormatError(format!("there is no schema to write {} with", layout.format.name()));
     let RecordSchema { id, schema } = &**layout.writer.as_ref().ok_or_else(missing)?;
     let payload = match layout.format {

@@ -24,6 +24,7 @@ pub(crate) fn common_type(left: &SqlType, right: &SqlType) -> Option<SqlType> {
     match (left, right) {
         _ if left == right => Some(left.clone()),
         (SqlType::Double, other) | (other, SqlType::Double) if other.is_number() => Some(SqlType::Double),
+        (SqlType::Numeric, other) | (other, SqlType::Numeric) if other.is_number() => Some(SqlType::Numeric),
         (SqlType::Decimal { .. }, _) | (_, SqlType::Decimal { .. }) => {
             let ((p1, s1), (p2, s2)) = (left.as_decimal()?, right.as_decimal()?);
             let scale = s1.max(s2);
@@ -63,7 +64,7 @@ fn fit(signature: &Signature, arguments: &[Option<SqlType>]) -> Option<(u32, Mat
 fn bind(parameter: &SqlType, argument: &SqlType, bindings: &mut Bindings) -> Option<u32> {
     match (parameter, argument) {
         (SqlType::Named(name), _) => {
-            let is_decimal = matches!(argument, SqlType::Decimal { .. });
+            let is_decimal = matches!(argument, SqlType::Decimal { .. } | SqlType::Numeric);
             if name == "N" && !argument.is_number() || name == "D" && !is_decimal {
                 return None;
             }
@@ -85,6 +86,8 @@ fn bind(parameter: &SqlType, argument: &SqlType, bindings: &mut Bindings) -> Opt
         (SqlType::Double, _) if argument.is_number() => Some(3),
         (SqlType::Decimal { .. }, SqlType::Integer | SqlType::Bigint | SqlType::Decimal { .. }) => Some(2),
         (SqlType::Bigint, SqlType::Integer) => Some(1),
+        (SqlType::Bigint, SqlType::Numeric) => Some(4),
+        (SqlType::Integer, SqlType::Numeric) => Some(5),
         (time, SqlType::Varchar) if time.is_time() => Some(4),
         _ => None,
     }
@@ -96,6 +99,7 @@ fn resolve(declared: &SqlType, bindings: &Bindings) -> SqlType {
             Some(SqlType::Decimal { precision, scale }) => {
                 SqlType::Decimal { precision: (precision - scale).max(1), scale: 0 }
             }
+            Some(SqlType::Numeric) => SqlType::Numeric,
             _ => SqlType::Bigint,
         },
         SqlType::Named(name) => bindings.get(name).cloned().unwrap_or(SqlType::Varchar),

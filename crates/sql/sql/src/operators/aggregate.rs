@@ -5,7 +5,7 @@ use super::{Context, Failure, Key, Operator, Row, Windows};
 use crate::functions;
 use crate::size::{bytes_inside, bytes_of, check_row};
 use crate::state::{StoreId, Stored, key_behind};
-use crate::types::{SqlType, Value};
+use crate::types::{SqlType, Value, trimmed};
 
 /// How many closed sessions the search for open ones skips: an open session may have grown around them.
 const CLOSED_SESSIONS_PASSED: usize = 8;
@@ -31,7 +31,11 @@ impl Column {
     }
 
     pub fn finish(columns: &[Self], states: &[Value]) -> Vec<Value> {
-        columns.iter().zip(states).map(|(column, state)| (column.function.finish)(state)).collect()
+        let finish = |(column, state): (&Self, &Value)| {
+            let value = (column.function.finish)(state);
+            if matches!(column.result, SqlType::Numeric) { trimmed(value) } else { value }
+        };
+        columns.iter().zip(states).map(finish).collect()
     }
 
     /// Adds or removes the arguments of a row, by a step of the function.

@@ -61,13 +61,7 @@ impl Cursor<'_> {
             "INT8" => SqlType::Bigint,
             "FLOAT" | "FLOAT8" => SqlType::Double,
             "TIMESTAMPTZ" => SqlType::Timestamp,
-            "NUMERIC" if self.is_symbol("(") => self.decimal(at)?,
-            "NUMERIC" => {
-                return Err(StatementError::new(
-                    at,
-                    "NUMERIC needs a precision and a scale, as in NUMERIC(18, 2)",
-                ));
-            }
+            "NUMERIC" => self.decimal(at)?,
             _ => sql_type,
         })
     }
@@ -87,7 +81,9 @@ impl Cursor<'_> {
     }
 
     fn decimal(&mut self, at: usize) -> Result<SqlType> {
-        self.symbol("(")?;
+        if !self.takes_symbol("(") {
+            return Ok(SqlType::Numeric);
+        }
         let precision = self.whole_number("the number of digits")?;
         let scale =
             if self.takes_symbol(",") { self.whole_number("the number of decimal places")? } else { 0 };

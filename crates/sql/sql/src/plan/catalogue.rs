@@ -46,6 +46,11 @@ pub struct Source {
 }
 
 impl Source {
+    /// Whether its value columns were guessed. Statements of earlier releases do not say so.
+    pub const fn is_guessed(&self) -> bool {
+        !self.is_result && self.value.spelling.is_some()
+    }
+
     /// The value columns for queries, including headers.
     pub(crate) fn value_columns(&self) -> Vec<Column> {
         let headers = self.headers.iter().map(|(column, _)| column);

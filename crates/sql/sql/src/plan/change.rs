@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Catalogue, Plan, Source, Step};
-use crate::formats::Column;
+use crate::formats::{Column, Layout};
 use crate::parser::ast::{Alter, Name};
 use crate::parser::{Result, StatementError};
 
@@ -45,7 +45,9 @@ pub fn check_replacement(old: &Source, new: &Source, name: &Name) -> Result<()> 
         () if old.is_source || new.is_source => "a SOURCE cannot be replaced; DROP it first",
         () if old.kind != new.kind => "a STREAM cannot become a TABLE, or a TABLE a STREAM",
         () if old.topic != new.topic => "KAFKA_TOPIC must stay the same",
-        () if old.key != new.key => "the key columns and KEY_FORMAT must stay the same",
+        () if old.key != (Layout { excess: old.key.excess, ..new.key.clone() }) => {
+            "the key columns and KEY_FORMAT must stay the same"
+        }
         () if old.value.format != new.value.format => "VALUE_FORMAT must stay the same",
         () if old.window != new.window => "the windows must stay the same",
         () if !stays(&old.value.columns, &new.value.columns) => {

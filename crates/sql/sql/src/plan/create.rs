@@ -149,12 +149,16 @@ pub fn plan_create_as(
         inherit_message_name(&mut with.key_schema, planned.key.format, &planned.from.key);
         inherit_message_name(&mut with.value_schema, value_format, &planned.from.value);
     }
+    // Times that came as texts go on as texts.
+    let spelling =
+        planned.plan.inputs.iter().find_map(|input| input.source.value.spelling.as_ref()?.of_result());
+    let spelling = spelling.filter(|_| settings.rules >= Rules::Third).map(Arc::new);
     let source = Source {
         name: create.name.text.clone(),
         kind: planned.kind,
         topic,
         key: with.key_layout(planned.key.format, planned.key.columns.clone())?,
-        value: with.value_layout(value_format, planned.value.clone())?,
+        value: Layout { spelling, ..with.value_layout(value_format, planned.value.clone())? },
         headers: Vec::new(),
         window: planned.window,
         row_time: RowTime::new(&with, &planned.key.columns, &planned.value)?,

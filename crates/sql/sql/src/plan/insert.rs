@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 
 use super::{Catalogue, Source};
 use crate::expressions::{Cells, Scope, compile, fitted};
-use crate::formats::{Column, Format, Layout};
+use crate::formats::{Column, Excess, Format, Layout};
 use crate::operators::Key;
 use crate::parser::StatementError;
 use crate::parser::ast::{InsertValues, SourceKind};
@@ -81,7 +81,31 @@ fn value_for(name: &str, sql_type: &SqlType, expression: &Expr) -> Result<Value,
     {
         return Err(error(format!("the value is {from}, and must be {sql_type}")));
     }
-    cast(&value, &from, sql_type).map_err(|fault| error(fault.to_string()))
+    let stored = cast(&value, &from, sql_type).map_err(|fault| error(fault.to_string()))?;
+    if cast(&value, &from, &uncut(sql_type)).is_ok_and(|exact| is_cut(&stored, &exact)) {
+        return Err(error(format!(
+            "{sql_type} cannot hold {expression}: round it, or declare the column with DECIMAL"
+        )));
+    }
+    Ok(stored)
+}
+
+/// The type with decimals in place of whole numbers.
+fn uncut(sql_type: &SqlType) -> SqlType {
+    match sql_type {
+        SqlType::Integer | SqlType::Bigint => SqlType::Numeric,
+        SqlType::Array(item) => SqlType::Array(Box::new(uncut(item))),
+        SqlType::Map(key, value) => SqlType::Map(key.clone(), Box::new(uncut(value))),
+        SqlType::Struct(fields) => {
+            SqlType::Struct(fields.iter().map(|(name, field)| (name.clone(), uncut(field))).collect())
+        }
+        other => other.clone(),
+    }
+}
+
+fn is_cut(stored: &Value, exact: &Value) -> bool {
+    // A value with NaN does not equal itself.
+    !stored.equals(exact) && stored.equals(stored)
 }
 
 /// The row in a JSON object, whose members have the names of the columns.
@@ -97,7 +121,7 @@ pub fn insert_object(source: &Source, text: &str) -> Result<Inserted, String> {
     }
     let is_given = |column: &Column| members.keys().any(|name| is_member(column, name));
     let given: Vec<bool> = columns.iter().map(is_given).collect();
-    let layout = Layout { is_wrapped: true, ..Layout::key(Format::Json, columns) };
+    let layout = Layout { is_wrapped: true, excess: Excess::Refused, ..Layout::key(Format::Json, columns) };
     let values =
         layout.decode(Some(text.as_bytes()), None).map_err(|error| error.to_string())?.unwrap_or_default();
     let row = values.into_iter().zip(given).map(|(value, is_given)| is_given.then_some(value)).collect();

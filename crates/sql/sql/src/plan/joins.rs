@@ -8,6 +8,7 @@ use super::select::{Rows, source};
 use super::{Catalogue, Plan, Rules, Settings, Source};
 use crate::expressions::{Compiled, Scope, ScopeColumn, Slot, compile, condition};
 use crate::formats::{Column, Format, Layout};
+use crate::functions::common_type;
 use crate::operators::{
     Answers, AsOfJoin, JoinCondition, Rekey, StreamJoin, StreamTableJoin, Subscribe, Subscriptions,
     TableJoin, TableSource, Versions,
@@ -71,7 +72,7 @@ fn as_of(join: &Join, left: &Rows, table: &Source) -> Result<Option<AsOf>> {
         ));
     };
     let time = compile(written, &Scope { columns: side_by_side(left.scope.columns.clone(), Vec::new()) });
-    let time = time.map_err(|error| StatementError {
+    let time = time.map(Compiled::whole_if_numeric).map_err(|error| StatementError {
         message: format!("AS OF takes a time of the stream: {}", error.message),
         ..error
     })?;
@@ -104,35 +105,68 @@ pub(super) fn join(
     }
     let left_tail = left.plan.tail.take();
     let mut right = source(std::mem::take(&mut left.plan), &from, alias, false);
-    let pairs = key_pairs(&join.on, &left, &right)?;
+    let mut pairs = key_pairs(&join.on, &left, &right)?;
     let (left_on, right_on) = pairs[0].clone();
     let as_of = as_of(join, &left, &from)?;
     let is_foreign = check_keys(join, &left, &right, &pairs)?;
     check_windows(join, &left, &right, &left_on, &right_on)?;
     let mut key_type = SqlType::Varchar;
-    for (left_on, right_on) in &pairs {
+    let mut is_cast = false;
+    for (left_on, right_on) in &mut pairs {
         key_type = compile(left_on, &left.scope)?.type_or_text();
         let right_type = compile(right_on, &right.scope)?.type_or_text();
-        if key_type != right_type {
+        if key_type == right_type {
+            continue;
+        }
+        if common_type(&key_type, &right_type).is_none()
+            || ![&key_type, &right_type].contains(&&SqlType::Numeric)
+        {
             let message = format!(
                 "the join compares {left_on} with {right_on}: {left_on} is {key_type}, {right_on} is {right_type}"
             );
             return Err(StatementError::new(join.on.at(), message));
+        }
+        // Guessed numbers meet declared ones. The table of a foreign key is not repartitioned, so its type counts.
+        if is_foreign || right_type == SqlType::Numeric {
+            *left_on = equal_value(left_on, &right_type);
+            key_type = right_type;
+        } else {
+            *right_on = equal_value(right_on, &key_type);
+            is_cast = true;
         }
     }
     let condition = join_condition(join, &left, &right)?;
     let right_tail = right.plan.tail.take();
     let plan = std::mem::take(&mut right.plan);
     if is_foreign {
-        let sides =
-            ForeignKeyJoin { left, left_tail, foreign_key: left_on, right, right_tail, key_type, condition };
+        let sides = ForeignKeyJoin {
+            left,
+            left_tail,
+            foreign_key: pairs.swap_remove(0).0,
+            right,
+            right_tail,
+            key_type,
+            condition,
+        };
         return Ok((sides.plan(plan, join.kind == JoinKind::Left, keeps_old)?, from));
     }
     // Other producers may write the same key with other bytes.
     let is_written = catalogue.maker(&from.name).is_some() && from.key.format == from.key.format.internal();
-    let written = (pairs.len() > 1 && is_written && as_of.is_none()).then(|| from.key.clone());
+    let written = (pairs.len() > 1 && is_written && !is_cast && as_of.is_none()).then(|| from.key.clone());
     let key = JoinKey { sides: pairs.into_iter().unzip::<_, _, Vec<_>, Vec<_>>().into(), written, as_of };
     Ok((join_by_key(plan, join, (left, left_tail), (right, right_tail), &key, condition, settings)?, from))
+}
+
+/// The same number in another type, or null if that has none.
+fn equal_value(number: &Expr, to: &SqlType) -> Expr {
+    let expression = |kind| Expr::new(kind, number.at());
+    let cast = expression(ExprKind::Cast(Box::new(number.clone()), to.clone()));
+    if *to == SqlType::Numeric {
+        return cast;
+    }
+    let is_equal =
+        expression(ExprKind::Binary(Operator::Equal, Box::new(number.clone()), Box::new(cast.clone())));
+    expression(ExprKind::Case { when: vec![(is_equal, cast)], otherwise: None })
 }
 
 /// The expressions of the left and of the right side by which rows are joined. Of several conditions, these are the comparisons
@@ -202,6 +236,8 @@ fn join_by_key(
     let is_single = left_on.len() == 1;
     let format =
         if is_single { common_format(&left, &right, &left_on[0], &right_on[0]) } else { Format::Json };
+    let needs_json = compile(&left_on[0], &left.scope)?.type_or_text().needs_json_key();
+    let format = if format == Format::Kafka && needs_json { Format::Json } else { format };
     let kinds = (left.kind, right.kind);
     let number = left.inputs;
     let [left_topic, mut right_topic] = repartition_names(kinds, number);

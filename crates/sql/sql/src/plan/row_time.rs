@@ -16,6 +16,14 @@ pub struct RowTime {
     pattern: Option<Pattern>,
 }
 
+impl With {
+    /// Whether `TIMESTAMP_FORMAT` is for this column, which must be a text then.
+    pub fn has_time_pattern(&self, column: &str) -> bool {
+        let is_named = |name: &str| name.trim_matches('`').eq_ignore_ascii_case(column);
+        self.timestamp_format.is_some() && self.timestamp.as_deref().is_some_and(is_named)
+    }
+}
+
 impl RowTime {
     /// Reads the properties for a source with these columns.
     pub(crate) fn new(with: &With, key: &[Column], value: &[Column]) -> Result<Option<Self>> {
@@ -34,7 +42,10 @@ impl RowTime {
         };
         let column = key.iter().chain(value).nth(index).expect("the position is one of them");
         let pattern = match (&column.sql_type, &with.timestamp_format) {
-            (SqlType::Bigint | SqlType::Timestamp | SqlType::Varchar, None) => None,
+            (
+                SqlType::Bigint | SqlType::Numeric | SqlType::Date | SqlType::Timestamp | SqlType::Varchar,
+                None,
+            ) => None,
             (SqlType::Varchar, Some(text)) => {
                 let pattern = Pattern::parse(text);
                 Some(
@@ -58,6 +69,8 @@ impl RowTime {
     pub fn of(&self, key: &[Value], value: &[Value]) -> std::result::Result<i64, FormatError> {
         let time = match (Cells { key, value, ..Cells::EMPTY }).get(self.slot) {
             Value::Timestamp(time) | Value::Bigint(time) => Some(time),
+            Value::Date(days) => Some(i64::from(days) * 86_400_000),
+            Value::Decimal(time) => time.whole().try_into().ok(),
             Value::Text(text) => match &self.pattern {
                 Some(pattern) => pattern.read(&text, &system_zone()).ok(),
                 None => parse_timestamp(&text),

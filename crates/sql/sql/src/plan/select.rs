@@ -353,17 +353,12 @@ pub(super) fn refuse_without_group(query: &Query) -> Result<()> {
     Ok(())
 }
 
-/// The format of a new key: JSON if it has several columns, which KAFKA cannot hold.
-fn format_of_key(asked: Option<Format>, before: Format, columns: usize) -> Format {
+/// The format of a new key: JSON if it has several columns or a type of guessed columns, which KAFKA cannot hold.
+fn format_of_key(asked: Option<Format>, before: Format, columns: &[Column]) -> Format {
+    let needs_json = columns.len() > 1 || columns.iter().any(|column| column.sql_type.needs_json_key());
     match asked.unwrap_or(before) {
-        Format::Kafka if columns > 1 && asked.is_none() => Format::Json,
-        Format::None if columns > 0 && asked.is_none() => {
-            if columns > 1 {
-                Format::Json
-            } else {
-                Format::Kafka
-            }
-        }
+        Format::Kafka | Format::None if needs_json && asked.is_none() => Format::Json,
+        Format::None if !columns.is_empty() && asked.is_none() => Format::Kafka,
         other => other,
     }
 }
@@ -435,7 +430,7 @@ fn move_to_groups(
     let key = grouping.keys.iter().map(|key| compile(key, scope)).collect::<Result<Vec<_>>>()?;
     let named = |(index, key): (usize, &Compiled)| Column::new(format!("KEY_{index}"), key.type_or_text());
     let key_columns: Vec<Column> = key.iter().enumerate().map(named).collect();
-    let format = format_of_key(key_format, rows.topic_format, key_columns.len());
+    let format = format_of_key(key_format, rows.topic_format, &key_columns);
     let written = |(key, column): (&Expr, &Column)| Column::new(key.to_string(), column.sql_type.clone());
     let written: Vec<Column> = query.group_by.iter().zip(&key_columns).map(written).collect();
     super::with::check(format, &written, "key", query.group_by[0].at())?;
@@ -514,7 +509,7 @@ fn finish(
     let key_columns = key_columns(&rows, query, &key_names, purpose)?;
     let format = match purpose {
         Purpose::Client => Format::Json,
-        Purpose::Topic { .. } => format_of_key(key_format, rows.topic_format, key_columns.len()),
+        Purpose::Topic { .. } => format_of_key(key_format, rows.topic_format, &key_columns),
     };
     super::with::check(format, &key_columns, "key", query.at)?;
     let tombstone_keys = values.iter().map(|item| rows.key_index(&item.expression)).collect();

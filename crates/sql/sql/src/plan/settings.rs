@@ -14,11 +14,13 @@ pub enum Rules {
     /// Properties decide [`Settings`], several joins have at most one `ROWKEY` and use equal expressions to save repartitions, and a
     /// result has the name of its source's Protobuf message.
     Second = 2,
+    /// A declared `INTEGER` or `BIGINT` column refuses a number that it would have to cut.
+    Third = 3,
 }
 
 impl Rules {
     /// The rules for new statements.
-    pub const LATEST: Self = Self::Second;
+    pub const LATEST: Self = Self::Third;
 }
 
 const KEY_FORMAT: &str = "ksql.persistence.default.format.key";

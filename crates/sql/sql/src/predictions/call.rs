@@ -116,7 +116,9 @@ fn fitted(feature: Compiled, wanted: &SqlType) -> std::result::Result<Compiled, 
             });
             Ok(number.cast_to(wanted))
         }
-        (None, _) | (Some(SqlType::Integer), SqlType::Bigint) => Ok(feature.cast_to(wanted)),
+        (None, _) | (Some(SqlType::Integer | SqlType::Numeric), SqlType::Bigint) => {
+            Ok(feature.passed_as(wanted))
+        }
         (Some(given), _) if given == *wanted || given.is_number() && *wanted == SqlType::Double => {
             Ok(feature.cast_to(wanted))
         }

@@ -1,6 +1,6 @@
 //! `CAST`, by ksqlDB's rules.
 
-use super::{Decimal, SqlType, Value};
+use super::{Decimal, SqlType, Value, trimmed};
 use super::{
     base64, date_text, double_text, parse_date, parse_time, parse_timestamp, time_text, timestamp_text,
 };
@@ -16,12 +16,16 @@ pub(crate) struct CastError {
 /// Whether `CAST` supports these types.
 pub(crate) fn is_castable(from: &SqlType, to: &SqlType) -> bool {
     use SqlType::{
-        Array, Bigint, Boolean, Date, Decimal, Double, Integer, Map, Struct, Time, Timestamp, Varchar,
+        Array, Bigint, Boolean, Date, Decimal, Double, Integer, Map, Numeric, Struct, Time, Timestamp,
+        Varchar,
     };
     match (from, to) {
         _ if from == to => true,
         (_, Varchar) => true,
-        (Varchar, Boolean | Integer | Bigint | Double | Decimal { .. } | Time | Date | Timestamp) => true,
+        (
+            Varchar,
+            Boolean | Integer | Bigint | Double | Decimal { .. } | Numeric | Time | Date | Timestamp,
+        ) => true,
         (Timestamp, Time | Date) | (Date, Timestamp) => true,
         (Array(from), Array(to)) => is_castable(from, to),
         (Map(key, value), Map(to_key, to_value)) => is_castable(key, to_key) && is_castable(value, to_value),
@@ -84,15 +88,19 @@ fn number(value: &Value, to: &SqlType) -> Option<Value> {
         (SqlType::Integer, _) => Value::Integer(value.as_whole()? as i32),
         (SqlType::Bigint, _) => Value::Bigint(value.as_whole()?),
         (SqlType::Decimal { precision, scale }, _) => {
-            let number = match value {
-                Value::Double(number) => Decimal::parse(&format!("{number:?}"))?,
-                Value::Decimal(number) => *number,
-                _ => Decimal::from(value.as_whole()?),
-            };
-            Value::Decimal(number.rescaled(*precision, *scale)?)
+            Value::Decimal(decimal(value)?.rescaled(*precision, *scale)?)
         }
+        (SqlType::Numeric, _) => trimmed(Value::Decimal(decimal(value)?)),
         _ => return None,
     })
+}
+
+fn decimal(value: &Value) -> Option<Decimal> {
+    match value {
+        Value::Double(number) => Decimal::parse(&format!("{number:?}")),
+        Value::Decimal(number) => Some(*number),
+        _ => value.as_whole().map(Decimal::from),
+    }
 }
 
 /// Converts a text without white space around it, as `CAST` does.
@@ -114,6 +122,7 @@ pub(crate) fn parse_value(text: &str, to: &SqlType) -> Option<Value> {
         SqlType::Decimal { precision, scale } => {
             Value::Decimal(Decimal::parse(text)?.rescaled(*precision, *scale)?)
         }
+        SqlType::Numeric => trimmed(Value::Decimal(Decimal::parse(text)?)),
         SqlType::Time => Value::Time(parse_time(text)?),
         SqlType::Date => Value::Date(parse_date(text)?),
         SqlType::Timestamp => Value::Timestamp(parse_timestamp(text)?),

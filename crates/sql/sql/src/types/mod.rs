@@ -1,6 +1,7 @@
 //! SQL's types and values.
 
 mod cast;
+mod numeric;
 mod pattern;
 mod text;
 mod time;
@@ -11,6 +12,7 @@ use std::fmt;
 pub(crate) use ottla_decimal::{Decimal, PRECISION_MAX};
 
 pub(crate) use self::cast::{cast, is_castable, parse_value};
+pub(crate) use self::numeric::{exact_whole, trimmed};
 pub(crate) use self::pattern::{Pattern, time_zone};
 pub(crate) use self::text::double_text;
 pub use self::text::{base64, from_base64};
@@ -31,6 +33,8 @@ pub enum SqlType {
         precision: u32,
         scale: u32,
     },
+    /// `DECIMAL` without a precision: each value has its own decimal places, and no zeros at their end.
+    Numeric,
     Varchar,
     Bytes,
     /// Milliseconds since midnight.
@@ -47,9 +51,18 @@ pub enum SqlType {
 }
 
 impl SqlType {
+    /// What stands for [`Self::Numeric`] in schemas, which need a scale.
+    pub(crate) const NUMERIC_IN_SCHEMAS: Self =
+        Self::Decimal { precision: PRECISION_MAX, scale: ottla_columns::OPEN_SCALE as u32 };
+
+    /// Whether a key of this type is JSON where the default is `KAFKA`, which cannot hold it. Guessed columns have such types.
+    pub(crate) const fn needs_json_key(&self) -> bool {
+        matches!(self, Self::Numeric | Self::Date | Self::Timestamp)
+    }
+
     /// Whether values are numbers.
     pub(crate) const fn is_number(&self) -> bool {
-        matches!(self, Self::Integer | Self::Bigint | Self::Double | Self::Decimal { .. })
+        matches!(self, Self::Integer | Self::Bigint | Self::Double | Self::Decimal { .. } | Self::Numeric)
     }
 
     /// Whether values are dates, times of day or both.
@@ -74,7 +87,7 @@ impl SqlType {
             Self::Integer => "INTEGER",
             Self::Bigint => "BIGINT",
             Self::Double => "DOUBLE",
-            Self::Decimal { .. } => "DECIMAL",
+            Self::Decimal { .. } | Self::Numeric => "DECIMAL",
             Self::Varchar => "STRING",
             Self::Bytes => "BYTES",
             Self::Time => "TIME",

@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
-use jiff::civil::{Date, DateTime, Time};
+use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
+use ottla_columns::{IsoTime, time_of_day};
 
 const DAY_MS: i32 = 86_400_000;
 
@@ -52,25 +53,17 @@ fn with_day(text: &str) -> Cow<'_, str> {
 
 /// Days since 1970 of `2020-01-31`. Only the year is required.
 pub(crate) fn parse_date(text: &str) -> Option<i32> {
-    let date: Date = with_day(text.trim()).parse().ok()?;
-    Some(date.since(Date::constant(1970, 1, 1)).ok()?.get_days())
+    IsoTime::parse_any(&with_day(text.trim())).map(IsoTime::days)
 }
 
 /// Milliseconds of `10:05:30.123`.
 pub(crate) fn parse_time(text: &str) -> Option<i32> {
-    let time: Time = text.trim().parse().ok()?;
-    let seconds = (i32::from(time.hour()) * 60 + i32::from(time.minute())) * 60 + i32::from(time.second());
-    Some(seconds * 1000 + i32::from(time.millisecond()))
+    time_of_day(text.trim()).map(|micros| (micros / 1000) as i32)
 }
 
 /// Milliseconds since 1970 of `2020-01-31T10:05:30.123+02:00`. Only the year is required; the default time zone is UTC.
 pub(crate) fn parse_timestamp(text: &str) -> Option<i64> {
-    let text = text.trim();
-    if let Ok(time) = text.parse::<Timestamp>() {
-        return Some(time.as_millisecond());
-    }
-    let time = with_day(text).parse::<DateTime>().ok()?;
-    Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond())
+    IsoTime::parse_any(&with_day(text.trim())).map(IsoTime::millis)
 }
 
 #[cfg(test)]

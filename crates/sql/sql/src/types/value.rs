@@ -63,6 +63,10 @@ impl Value {
     pub fn as_double(&self) -> Option<f64> {
         match self {
             Self::Double(number) => Some(*number),
+            // Both operands are exact, so the quotient is the nearest double.
+            Self::Decimal(number) if number.digits.unsigned_abs() < 1 << 53 && number.scale <= 15 => {
+                Some(number.digits as f64 / 10_u64.pow(number.scale) as f64)
+            }
             Self::Decimal(number) => Some(number.to_f64()),
             _ => self.as_whole().map(|number| number as f64),
         }

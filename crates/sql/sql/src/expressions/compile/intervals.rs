@@ -25,7 +25,7 @@ pub(super) fn moved(
         }
         _ => return Ok(None),
     };
-    let compiled = compile(time, scope)?;
+    let compiled = compile(time, scope)?.whole_if_numeric();
     let sql_type = match compiled.type_or_text() {
         SqlType::Bigint => SqlType::Bigint,
         SqlType::Timestamp | SqlType::Date => SqlType::Timestamp,

@@ -44,6 +44,7 @@ fn value(sql_type: &SqlType, name: &str) -> Value {
         SqlType::Date => logical("int", "Date", "date"),
         SqlType::Time => logical("int", "Time", "time-millis"),
         SqlType::Timestamp => logical("long", "Timestamp", "timestamp-millis"),
+        SqlType::Numeric => value(&SqlType::NUMERIC_IN_SCHEMAS, name),
         SqlType::Decimal { precision, scale } => json!({
             "type": "bytes", "scale": scale, "precision": precision, "connect.version": 1,
             "connect.parameters": { "scale": scale.to_string(), "connect.decimal.precision": precision.to_string() },

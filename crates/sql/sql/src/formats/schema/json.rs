@@ -40,6 +40,7 @@ fn value(sql_type: &SqlType) -> Value {
         SqlType::Date => logical("integer", "Date", "int32"),
         SqlType::Time => logical("integer", "Time", "int32"),
         SqlType::Timestamp => logical("integer", "Timestamp", "int64"),
+        SqlType::Numeric => value(&SqlType::NUMERIC_IN_SCHEMAS),
         SqlType::Decimal { precision, scale } => {
             let mut schema = logical("number", "Decimal", "bytes");
             schema["connect.parameters"] =

@@ -46,6 +46,8 @@ impl Writer {
             let declared = self
                 .field(sql_type, depth, &mut inner)
                 .map_err(|error| FormatError(format!("column {field}: {error}")))?;
+            let sql_type =
+                if *sql_type == SqlType::Numeric { &SqlType::NUMERIC_IN_SCHEMAS } else { sql_type };
             let option = match sql_type {
                 SqlType::Decimal { precision, scale } => format!(
                     " [(confluent.field_meta) = {{ params: [{{ value: \"{precision}\", key: \"precision\" }}, {{ value: \"{scale}\", key: \"scale\" }}] }}]"
@@ -113,7 +115,7 @@ impl Writer {
             SqlType::Timestamp => {
                 known(self, &["google/protobuf/timestamp.proto"], "google.protobuf.Timestamp")
             }
-            SqlType::Decimal { .. } => {
+            SqlType::Decimal { .. } | SqlType::Numeric => {
                 let files = ["confluent/meta.proto", "confluent/type/decimal.proto"];
                 known(self, &files, "confluent.type.Decimal")
             }

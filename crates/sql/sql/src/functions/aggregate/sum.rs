@@ -32,6 +32,7 @@ fn zero(sql_type: &SqlType) -> Value {
         SqlType::Integer => Value::Integer(0),
         SqlType::Bigint => Value::Bigint(0),
         SqlType::Decimal { scale, .. } => Value::Decimal(Decimal { digits: 0, scale: *scale }),
+        SqlType::Numeric => Value::Decimal(0.into()),
         _ => Value::Double(0.0),
     }
 }

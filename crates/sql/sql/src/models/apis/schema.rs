@@ -9,7 +9,7 @@ pub(super) fn of(sql_type: &SqlType) -> Json {
     match sql_type {
         SqlType::Boolean => json!({ "type": "boolean" }),
         SqlType::Integer | SqlType::Bigint => json!({ "type": "integer" }),
-        SqlType::Double | SqlType::Decimal { .. } => json!({ "type": "number" }),
+        SqlType::Double | SqlType::Decimal { .. } | SqlType::Numeric => json!({ "type": "number" }),
         SqlType::Array(item) => json!({ "type": "array", "items": of(item) }),
         SqlType::Struct(fields) => {
             let names: Vec<&String> = fields.iter().map(|(name, _)| name).collect();
