@@ -13,6 +13,7 @@ use ottla_contract::BreachReport;
 use ottla_controller::incidents::IncidentReport;
 use ottla_record::Timestamp;
 use ottla_security::AclOperation;
+use ottla_telemetry::ProducerReport;
 use ottla_tiered::report::TierReport;
 use ottla_wire::api::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
@@ -41,6 +42,9 @@ pub(super) async fn handle(
     }
     if IncidentReport::within(&request.unknown_tagged_fields).is_some() {
         incidents(broker, context).await.add_to(&mut unknown_tagged_fields);
+    }
+    if ProducerReport::within(&request.unknown_tagged_fields).is_some() {
+        producers(broker, context).add_to(&mut unknown_tagged_fields);
     }
     let describe = move || {
         let wanted = request.topics.as_deref().map(wanted);
@@ -79,6 +83,22 @@ async fn incidents(broker: &Broker, context: &RequestContext) -> IncidentReport 
         certificates,
         ..IncidentReport::of(&broker.metadata.image(), Timestamp(now_ms), is_visible)
     }
+}
+
+/// The producers of the topics that the client may describe.
+fn producers(broker: &Broker, context: &RequestContext) -> ProducerReport {
+    let (access, now) = (context.access(broker), Timestamp(broker.clock.now_ms()));
+    let mut producers = Vec::new();
+    for topic in broker.partitions.topics().iter() {
+        let name = &topic.state.name;
+        let found = topic.state.producers.lock().report(name, now);
+        if !found.is_empty()
+            && access.as_ref().is_none_or(|access| access.topic(AclOperation::Describe, name))
+        {
+            producers.extend(found);
+        }
+    }
+    ProducerReport { producers }
 }
 
 fn wanted(topics: &[DescribableLogDirTopic]) -> HashSet<(&str, i32)> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use hashbrown::{DefaultHashBuilder, HashTable};
+use ottla_telemetry::RecentProducers;
 use ottla_wire::{KafkaString, Uuid};
 use parking_lot::Mutex;
 
@@ -26,12 +27,21 @@ pub struct TopicState {
     /// Its counters.
     pub metrics: TopicMetrics,
     pub breaches: Breaches,
+    /// The clients that write to it on this node.
+    pub producers: Mutex<RecentProducers>,
 }
 
 impl TopicState {
     pub(super) fn new(name: KafkaString, id: Uuid, settings: TopicSettings) -> Arc<Self> {
         let settings = ArcSwap::from_pointee(settings);
-        Arc::new(Self { name, id, settings, metrics: TopicMetrics::default(), breaches: Breaches::default() })
+        Arc::new(Self {
+            name,
+            id,
+            settings,
+            metrics: TopicMetrics::default(),
+            breaches: Breaches::default(),
+            producers: Mutex::default(),
+        })
     }
 
     /// The settings of its partitions.

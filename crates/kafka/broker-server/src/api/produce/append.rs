@@ -403,6 +403,8 @@ fn append_to(
         now: context.now,
     };
     let size = records.len();
+    let (producers, client_id) =
+        (&topic.state.producers, context.request.client_id.as_deref().unwrap_or_default());
     let contract = topic.state.settings().contract.clone();
     let numbered = contract.as_ref().and_then(|_| header(records)).filter(BatchHeader::has_producer_id);
     let is_new = |batch: &BatchHeader| !partition.with_log(|log| log.knows_producer(batch.producer_id));
@@ -444,6 +446,7 @@ fn append_to(
             ContractVerdict::Refuse => {
                 note_refusal();
                 count_breaches(context, topic, &inspection, true);
+                producers.lock().refuse(client_id, ErrorCode::InvalidRecord, context.now);
                 return Outcome::breaking(partition, &inspection);
             }
             ContractVerdict::Wait { may_refuse } => {
@@ -465,14 +468,28 @@ fn append_to(
     match result {
         Ok((info, progress)) => {
             counters.bytes_in.add(size as u64);
-            counters.messages_in.add((info.last_offset - info.first_offset + 1).unsigned_abs());
+            let count = info.last_offset - info.first_offset + 1;
+            counters.messages_in.add(count.unsigned_abs());
+            if !info.is_duplicate {
+                producers.lock().count(client_id, count, context.now);
+            }
             Outcome::appended(partition, &info, progress)
         }
         Err(failure) => {
             let failure = partition.explain_gap(failure);
             count_failure(topic, size, &failure);
             tracing::debug!(topic = %topic.state.name, partition = index, error = %failure, "append refused");
-            Outcome::failed(partition, &failure)
+            let outcome = Outcome::failed(partition, &failure);
+            if let AppendFailure::Log(
+                AppendError::TooLarge(_)
+                | AppendError::SegmentSize(_)
+                | AppendError::Invalid(_)
+                | AppendError::Rejected(_),
+            ) = failure
+            {
+                producers.lock().refuse(client_id, outcome.response.error_code.into(), context.now);
+            }
+            outcome
         }
     }
 }
