@@ -4,7 +4,8 @@ import { change, get, session } from "./api.js";
 import { ottla } from "./command.js";
 import { askForConnector } from "./connector-form.js";
 import { ask } from "./dialog.js";
-import { button, concern, fill, h, heading, Part, place, renew } from "./dom.js";
+import { button, concern, fill, h, heading, Part, place, refresh, renew } from "./dom.js";
+import { figuresOf, figuresText, flowPlace, graphOf } from "./flow-graph.js";
 import { plural } from "./format.js";
 
 /**
@@ -31,7 +32,19 @@ import { plural } from "./format.js";
  * @property {string} trace
  */
 
+/** How many topics a card names. */
+const TOPICS_MAX = 8;
+
 export class ConnectorsPage extends Part {
+  /** @type {import("./flow-graph.js").Graph} */
+  flow = new Map();
+
+  /** @param {string} [only] the name of the one connector to show */
+  constructor(only) {
+    super();
+    this.only = only;
+  }
+
   start() {
     const list = h("div");
     const create = async () => {
@@ -40,7 +53,7 @@ export class ConnectorsPage extends Part {
     const make = session.hasConnect
       ? button("Create a connector", () => this.attempt(create), { class: "primary" })
       : null;
-    fill(this, heading("Connectors", make), list);
+    fill(this, heading("Connectors", this.only ? h("a", { href: "#/connectors" }, "Show all") : make), list);
     if (!session.hasConnect) {
       fill(
         list,
@@ -56,15 +69,17 @@ export class ConnectorsPage extends Part {
     }
     /** @type {Map<string, HTMLElement>} */
     let cards = new Map();
-    /** The last response. If it has not changed, the list is not drawn again. */
-    let shown = "";
+    /** @type {any} the last response */
+    let answer = null;
     const load = async () => {
-      const answer = await get(["connectors"], {}, this.leaving.signal);
-      const text = JSON.stringify(answer);
-      if (text === shown) return;
-      shown = text;
+      answer = await get(["connectors"], {}, this.leaving.signal);
+      if (this.only) answer.connectors &&= answer.connectors.filter((/** @type {Connector} */ each) => each.name === this.only);
+      draw();
+      if (answer.connectors?.length && Date.now() >= flowDue) loadFlow();
+    };
+    const draw = () => {
       if (answer.missingWorker) {
-        fill(
+        refresh(
           list,
           h(
             "p",
@@ -75,9 +90,9 @@ export class ConnectorsPage extends Part {
           ),
         );
       } else if (answer.connectors.length === 0) {
-        fill(
+        refresh(
           list,
-          h("p", null, "There are no connectors yet."),
+          h("p", null, this.only ? `There is no connector ${this.only}.` : "There are no connectors yet."),
         );
       } else {
         const drawn = answer.connectors.map((/** @type {Connector} */ each) => {
@@ -92,7 +107,36 @@ export class ConnectorsPage extends Part {
         if (!isSame) fill(list, elements);
       }
     };
+    // The cards do not wait for the flow, which is slow in a large cluster, and do without it if it fails.
+    let flowDue = 0;
+    const loadFlow = async () => {
+      const begin = Date.now();
+      flowDue = Infinity;
+      this.flow = await get(["flow"], {}, this.leaving.signal).then(graphOf, () => new Map());
+      flowDue = begin + 10 * (Date.now() - begin);
+      draw();
+    };
     this.every(5000, load);
+  }
+
+  /**
+   * The topics of a connector, with its rate and lag.
+   * @param {string} name
+   */
+  traffic(name) {
+    const [box] = ["source", "sink", "webhook-out"].flatMap((kind) => this.flow.get(`${kind}:${name}`) ?? []);
+    if (!box) return [];
+    const isSource = box.kind === "source";
+    const ids = isSource ? box.outputs.map((link) => link.to) : box.inputs.map((link) => link.from);
+    const topics = ids.slice(0, TOPICS_MAX).flatMap((id) => this.flow.get(id)?.name ?? []);
+    const figures = figuresText(figuresOf(box));
+    return [
+      ids.length === 0 ? "No topics yet" : isSource ? "Writes to " : "Reads ",
+      ...topics.flatMap((topic, at) => [at > 0 && ", ", h("a", { href: place(["topics", topic]) }, topic)]),
+      ids.length > TOPICS_MAX && ` and ${ids.length - TOPICS_MAX} more`,
+      figures ? ` · ${figures} · ` : " · ",
+      h("a", { href: flowPlace(box.id) }, "Show its flow"),
+    ];
   }
 
   /**
@@ -158,6 +202,7 @@ export class ConnectorsPage extends Part {
           ? [" in Java, because of ", h("code", null, connector.runtimeReason)]
           : null,
       ),
+      h("p", null, this.traffic(name)),
       failures.map(({ task, isRetrying, cause, remedy, trace }) =>
         concern(
           {

@@ -5,6 +5,7 @@ import { button, fill, h } from "./dom.js";
 /** The pages that a letter behind `g` opens. */
 const PAGES = /** @type {[string, string, string][]} */ ([
   ["o", "", "Overview"],
+  ["f", "flow", "Flow"],
   ["t", "topics", "Topics"],
   ["g", "groups", "Groups"],
   ["s", "schemas", "Schemas"],

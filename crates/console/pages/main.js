@@ -6,6 +6,7 @@ import { BoardPage } from "./board.js";
 import { BoardsPage } from "./boards.js";
 import { ConnectorsPage } from "./connectors.js";
 import { button, failure, fill, h, select } from "./dom.js";
+import { FlowPage } from "./flow.js";
 import { GroupPage } from "./group.js";
 import { GroupsPage } from "./groups.js";
 import { useKeys } from "./keys.js";
@@ -51,6 +52,8 @@ function page() {
   switch (first) {
     case "":
       return new OverviewPage();
+    case "flow":
+      return new FlowPage(parameters);
     case "topics":
       return second ? new TopicPage(second, third, parameters) : new TopicsPage();
     case "groups":
@@ -58,7 +61,7 @@ function page() {
     case "schemas":
       return second ? new SchemaPage(second) : new SchemasPage();
     case "connectors":
-      return new ConnectorsPage();
+      return new ConnectorsPage(second);
     case "webhooks":
       return second ? new WebhookPage(second) : new WebhooksPage();
     case "nodes":

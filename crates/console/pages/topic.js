@@ -5,6 +5,7 @@ import { ottla, request } from "./command.js";
 import { askToCopy } from "./copies.js";
 import { ask } from "./dialog.js";
 import { button, failure, field, fill, h, heading, Part, place } from "./dom.js";
+import { flowPlace } from "./flow-graph.js";
 import { bytes, duration, number } from "./format.js";
 import { MessageList, messagePlace } from "./messages.js";
 import { askToMove } from "./moves.js";
@@ -78,7 +79,8 @@ export class TopicPage extends Part {
       if (outcome) fill(produced, h("p", { class: "well", role: "status" }, outcome));
     };
     const actions = [
-      button("Ask a question", () => void (location.hash = place(["sql", "question"], { topic: name }))),
+      button("Show its flow", () => void (location.hash = flowPlace(`topic:${name}`))),
+      button("Query", () => void (location.hash = place(["sql", "query"], { topic: name }))),
       button("Produce a message", produce),
       button("Copy to another topic", copy),
       button("Empty", () => this.empty(), { class: "danger" }),

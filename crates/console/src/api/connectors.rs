@@ -22,7 +22,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// All connectors with configuration and status.
-const LIST: &str = "/connectors?expand=info&expand=status";
+pub(super) const LIST: &str = "/connectors?expand=info&expand=status";
 
 /// The Connect worker.
 pub(super) fn worker(context: &Context) -> Result<Rest, ApiError> {

@@ -14,6 +14,7 @@ mod copies;
 mod dead_letters;
 mod decoder;
 mod demo;
+mod flow;
 mod group_offsets;
 mod groups;
 mod history;
@@ -154,6 +155,7 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
     // Boxed, since otherwise every request would need the memory of the largest future.
     let answered: BoxFuture<'_, Answer> = match (request.method, &path[..]) {
         (Get, ["overview"]) => Box::pin(overview::show(context)),
+        (Get, ["flow"]) => Box::pin(flow::show(context)),
         (Get, ["history"]) => Box::pin(history::of_node(context, request)),
         (Get, ["traffic"]) => return history::of_traffic(context, None, request),
         (Get, ["topics"]) => Box::pin(topics::list(context)),

@@ -14,14 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The layout of keys, if the topic belongs to a stream or table with windows or binary numbers in its keys.
 pub(super) async fn layout(context: &Context, topic: &str) -> Option<KeyLayout> {
-    let port = context.access.ports.sql.as_ref()?;
-    let server = &port.client;
     let asked = async {
-        // A server that was never used would start, and create its topic.
-        // The user may have no right to see that topic.
-        let node = context.services.node_access.as_ref().filter(|_| port.checks_rights);
-        let topics = node.unwrap_or(&context.access).admin.list_topics().await.ok()?;
-        topics.iter().find(|topic| is_command_topic(&topic.name))?;
+        let server = used_server(context).await?;
         let lists = run(server, "SHOW TABLES; SHOW STREAMS;").await?;
         let lists = [&lists[0]["tables"], &lists[1]["streams"]];
         let mut sources = lists.into_iter().filter_map(Value::as_array).flatten();
@@ -30,6 +24,15 @@ pub(super) async fn layout(context: &Context, topic: &str) -> Option<KeyLayout> 
         KeyLayout::of(&described[0]["sourceDescription"])
     };
     tokio::time::timeout(TIMEOUT, Box::pin(asked)).await.ok()?
+}
+
+/// The SQL server, unless it was never used: a request would start it, and create its topic.
+pub(super) async fn used_server(context: &Context) -> Option<&ServiceClient> {
+    let port = context.access.ports.sql.as_ref()?;
+    // The user may have no right to see that topic.
+    let node = context.services.node_access.as_ref().filter(|_| port.checks_rights);
+    let topics = node.unwrap_or(&context.access).admin.list_topics().await.ok()?;
+    topics.iter().any(|topic| is_command_topic(&topic.name)).then_some(&port.client)
 }
 
 async fn run(server: &ServiceClient, statements: &str) -> Option<Value> {

@@ -11,9 +11,13 @@ use super::{Answer, Context, reply};
 use crate::server::access::{ClusterAccess, READ};
 use crate::server::error::ApiError;
 
+pub(super) async fn list(context: &Context) -> Answer {
+    Ok(reply(&json!({"webhooks": all(context).await?})))
+}
+
 /// All webhooks. The topic with their settings has their secrets, so a user need not have the right to read it: the node reads it for
 /// users who may describe the cluster.
-pub(super) async fn list(context: &Context) -> Answer {
+pub(super) async fn all(context: &Context) -> Result<Vec<Value>, ApiError> {
     let user = &context.access;
     let may_read = |operations: &BTreeMap<String, i32>, topic: &str| {
         operations.get(topic).is_some_and(|bits| bits & READ != 0)
@@ -30,7 +34,7 @@ pub(super) async fn list(context: &Context) -> Answer {
     let operations = user.topic_operations(&topics.filter(|_| !reads_settings).collect()).await?;
     let is_masked =
         |topic: &str| !context.mask(topic).is_empty() || !(reads_settings || may_read(&operations, topic));
-    Ok(reply(&json!({"webhooks": to_json(&state, is_masked)})))
+    Ok(to_json(&state, is_masked))
 }
 
 /// What the topic says; nothing if no webhook was ever created.

@@ -9,6 +9,7 @@ pub(crate) mod dead_letter;
 pub(crate) mod demo;
 pub(crate) mod explanation;
 pub(crate) mod filter;
+pub(crate) mod flow;
 pub(crate) mod group_health;
 pub(crate) mod health;
 pub(crate) mod history;

@@ -19,6 +19,7 @@ use super::error::ApiError;
 use super::group_view::{self, GroupView};
 use super::ports::{Identity, UserPorts};
 use super::view;
+use crate::core::flow::RateMeter;
 use crate::core::health::ClusterView;
 use crate::core::history::History;
 
@@ -65,6 +66,8 @@ pub(crate) struct ClusterAccess {
     described: Mutex<Option<Instant>>,
     /// The causes of dead letters that were read, by partition and offset.
     pub(crate) causes: Mutex<BTreeMap<(TopicPartition, i64), Option<String>>>,
+    /// The recent offsets of the groups in this user's flow.
+    pub(crate) flow_rates: Mutex<RateMeter>,
     /// When traffic may be measured again.
     pub(super) traffic_due: Mutex<Option<Instant>>,
 }
@@ -133,6 +136,7 @@ impl ClusterAccess {
             groups: tokio::sync::Mutex::default(),
             described: Mutex::default(),
             causes: Mutex::default(),
+            flow_rates: Mutex::default(),
             traffic_due: Mutex::default(),
         })
     }

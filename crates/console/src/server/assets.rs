@@ -33,6 +33,7 @@ macro_rules! files {
 const FILES: &[File] = files! {
     "/" HTML "index.html",
     "/console.css" CSS "console.css",
+    "/flow.css" CSS "flow.css",
     "/icon.svg" SVG "icon.svg",
     "/access.js" SCRIPT "access.js",
     "/api.js" SCRIPT "api.js",
@@ -48,6 +49,10 @@ const FILES: &[File] = files! {
     "/difference.js" SCRIPT "difference.js",
     "/dom.js" SCRIPT "dom.js",
     "/download.js" SCRIPT "download.js",
+    "/flow-canvas.js" SCRIPT "flow-canvas.js",
+    "/flow-graph.js" SCRIPT "flow-graph.js",
+    "/flow-layout.js" SCRIPT "flow-layout.js",
+    "/flow.js" SCRIPT "flow.js",
     "/format.js" SCRIPT "format.js",
     "/group.js" SCRIPT "group.js",
     "/groups.js" SCRIPT "groups.js",
@@ -111,7 +116,7 @@ mod tests {
     use super::*;
 
     /// The limit for all files together.
-    const BYTES_MAX: usize = 300_000;
+    const BYTES_MAX: usize = 350_000;
 
     #[test]
     fn all_files_are_small() {

@@ -2,6 +2,7 @@
 //! a dead letter, and creates a connector. Then it goes from `ottla demo` to a live board.
 
 mod demo;
+mod flow;
 mod large;
 mod messages;
 mod rights;
@@ -95,6 +96,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         browser.click("Overview")?;
         browser.see(&format!("Group billing has no members; its lag is {}.", grouped(count)))
     });
+    flow::check(bed, report, &setup, &browser, count);
     report.check("a group's lag has a cause", || {
         browser.click("Groups")?;
         browser.see("billing")?;
@@ -355,6 +357,7 @@ fn connectors<'a>(
         browser.write("tasks.max", "1")?;
         browser.click("Create")?;
         browser.see("1 of 1 tasks running")?;
+        browser.see("Reads orders-dlq")?;
         until(|| Ok(std::fs::read_to_string(&file).is_ok_and(|text| text.contains("4711"))))
     });
     report.check("a connector that fails says why, and is restarted", || {

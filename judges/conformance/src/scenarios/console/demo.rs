@@ -46,6 +46,9 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, browser: &Browser) -> an
         report.check("the board has its screenshots", || take_screenshots(bed, browser));
     }
     report.check("a query is pinned, and its tile is moved and renamed", || pin(browser));
+    report.check("the flow leads through a query to its topic", || {
+        super::flow::find_query(browser, &site.page("flow"))
+    });
     report.check("pages of localhost read streams, and write nothing", || read_stream(&site, browser));
     node.stop()?;
     report.check("a viewer gets no hidden fields by a tile", || view_with_masks(&site, browser));

@@ -113,6 +113,8 @@ fn lists(trial: &Trial<'_>, visit: &mut Visit) -> anyhow::Result<()> {
         &Request::new("GET /api/connectors"),
         CONNECTOR,
     )?;
+    let boxes = TOPICS.map(|topic| (format!("\"topic:{}\"", topic.name), rights(topic).describe));
+    visit.list("flow", &Request::new("GET /api/flow"), &boxes)?;
     visit.look(&Request::new("GET /api/overview"))?;
     visit.look(&Request::new(format!("GET /api/groups/{}", trial.group))).map(drop)
 }
