@@ -51,14 +51,27 @@ export class FlowPage extends Part {
       h("p", { class: "hint" }, "Rates are messages per second. Arrow keys go from box to box, Space shows details, and Enter opens a page."),
     );
     this.onkeydown = ({ key }) => void (key === "Escape" && this.choose(""));
-    this.every(5000, async () => {
-      const answer = await get(["flow"], {}, this.leaving.signal);
-      const isFirst = canvas.drawn.size === 0;
-      this.graph = graphOf(answer);
-      this.notes = answer.notes;
-      this.draw();
-      if (isFirst) canvas.fit(READABLE);
-    });
+    this.poll();
+  }
+
+  /** Unlike `every`, it limits the pause: after one answer that a lost node has delayed, the flow would stand for minutes. */
+  async poll() {
+    const { signal } = this.leaving;
+    while (!signal.aborted) {
+      const begin = Date.now();
+      if (!document.hidden) await this.attempt(() => this.load());
+      const pause = document.hidden ? 500 : Math.min(Math.max(5000, 10 * (Date.now() - begin)), 20_000);
+      await new Promise((resolve) => setTimeout(resolve, pause));
+    }
+  }
+
+  async load() {
+    const answer = await get(["flow"], {}, this.leaving.signal);
+    const isFirst = this.canvas.drawn.size === 0;
+    this.graph = graphOf(answer);
+    this.notes = answer.notes;
+    this.draw();
+    if (isFirst) this.canvas.fit(READABLE);
   }
 
   filter() {
