@@ -3,6 +3,7 @@
 import { change, get, session } from "./api.js";
 import { ottla } from "./command.js";
 import { askForConnector } from "./connector-form.js";
+import { letterActions } from "./connector-letters.js";
 import { ask } from "./dialog.js";
 import { button, concern, fill, h, heading, Part, place, refresh, renew } from "./dom.js";
 import { figuresOf, figuresText, flowPlace, graphOf } from "./flow-graph.js";
@@ -19,6 +20,8 @@ import { plural } from "./format.js";
  * @property {Failure[]} failures
  * @property {string[]} warnings
  * @property {{topic: string, count: number, cause: string | null}} [deadLetters]
+ * @property {string | null} waiting
+ * @property {string | null} lastRetry
  * @property {Record<string, string>} settings
  * @property {"ottla" | "java" | null} runtime null if the worker does not tell it
  * @property {string | null} runtimeReason the setting that needs Java
@@ -217,6 +220,8 @@ export class ConnectorsPage extends Part {
       warnings.length
         ? h("p", { class: "hint" }, "Warnings about past events stay until ", h("code", null, ottla("connector", "clear-warnings", name)))
         : null,
+      connector.waiting ? h("p", { class: "hint" }, connector.waiting) : null,
+      connector.lastRetry ? h("p", { class: "hint" }, `Last retry of dead letters: ${connector.lastRetry}.`) : null,
       deadLetters &&
         concern(
           {
@@ -225,6 +230,7 @@ export class ConnectorsPage extends Part {
             remedy: deadLetters.cause ? `The last one: ${deadLetters.cause}` : "",
           },
           h("a", { href: place(["topics", deadLetters.topic]) }, `See them in ${deadLetters.topic}`),
+          connector.runtime ? letterActions(name, () => this.attempt(load)) : null,
         ),
       h(
         "details",

@@ -25,6 +25,9 @@ export async function askToCopy(topic, isForDeadLetters) {
         { class: "hint" },
         "Messages keep their keys, values and headers, but for those about a failure. They stay here, too. Messages of aborted transactions are left out. A second copy adds all messages again.",
       ),
+      isForDeadLetters
+        ? h("p", { class: "warn" }, "Every reader of that topic gets the copies. To give a sink its dead letters alone, choose Retry on the page Connectors.")
+        : null,
       progress,
     ],
     command: () => request(["topics", topic, "copies"], {}, { to: to.value }),

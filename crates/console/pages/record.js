@@ -209,7 +209,7 @@ function backToOrigin(topic, { partition, offset }, origin) {
         h(
           "p",
           { class: "hint" },
-          "The message is produced again, without the headers about the failure. The dead letter stays here until its retention ends.",
+          "The message is produced again, without the headers about the failure, and every reader of that topic gets it. The dead letter stays here until its retention ends.",
         ),
       ],
       command,

@@ -184,6 +184,15 @@ pub trait Sink: Send {
         let _ = partitions;
     }
 
+    /// For sinks that hold records beyond a flush on purpose: the end of the sentence "they wait until".
+    fn waits_until(&self) -> Option<String> {
+        None
+    }
+
+    /// This sink gets only the records of dead letters, whose neighbours are written already. It must replace none of those, and
+    /// hold nothing beyond a flush. Comes before the first record.
+    fn begin_retry(&mut self) {}
+
     /// For sinks whose records are still on their way when [`Sink::put`] returns.
     fn deliveries(&mut self) -> Option<&mut dyn Deliveries> {
         None

@@ -88,6 +88,7 @@ impl Teller<'_> {
             worker_id: self.worker_id.to_owned(),
             generation: self.generation,
             version: class.map(|class| class.version.to_owned()),
+            waiting: None,
             warnings: Vec::new(),
         }
     }

@@ -1,6 +1,7 @@
 //! Up to where a sink's offsets can be committed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use bytestring::ByteString;
 
@@ -28,7 +29,7 @@ pub enum SinkProgress {
     Idle,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 struct Position {
     /// After the last record, whether the connector got it or not.
     next: i64,
@@ -38,6 +39,8 @@ struct Position {
     done: Option<i64>,
     /// At or before the first record that is not finished; none if all are.
     oldest: Option<i64>,
+    /// The offsets of the records that the connector got and has not yet finished.
+    held: VecDeque<Range<i64>>,
 }
 
 impl SinkPositions {
@@ -45,6 +48,10 @@ impl SinkPositions {
     pub fn passed(&mut self, partition: &Partition, offset: i64) {
         let position = self.entry(partition);
         (position.next, position.pending) = (offset + 1, Some(offset + 1));
+        match position.held.back_mut() {
+            Some(run) if run.end == offset => run.end += 1,
+            _ => position.held.push_back(offset..offset + 1),
+        }
         position.oldest.get_or_insert(offset);
     }
 
@@ -73,6 +80,11 @@ impl SinkPositions {
         }
     }
 
+    /// How many records the connector has not finished.
+    pub fn held(&self) -> i64 {
+        self.partitions.values().flat_map(|position| &position.held).map(|run| run.end - run.start).sum()
+    }
+
     fn entry(&mut self, partition: &Partition) -> &mut Position {
         self.partitions.entry(partition.clone()).or_default()
     }
@@ -84,6 +96,10 @@ impl SinkPositions {
             position.next = position.next.max(offset);
             position.done = position.done.max(Some(offset));
             position.pending = position.pending.filter(|pending| *pending > offset);
+            position.held.retain_mut(|run| {
+                run.start = run.start.max(offset);
+                position.pending.is_some() && run.start < run.end
+            });
         }
         let mut offsets = Vec::new();
         self.has_moved = false;
@@ -112,6 +128,20 @@ mod tests {
 
     fn a() -> Partition {
         (ByteString::from_static("a"), 0)
+    }
+
+    #[test]
+    fn held_records_are_counted_without_markers_and_dead_letters() {
+        let mut positions = SinkPositions::default();
+        for offset in [0, 1, 2, 5, 6] {
+            positions.passed(&a(), offset);
+        }
+        positions.left_out(&a(), 7);
+        let held = [0, 2, 5, 7].map(|done| {
+            positions.flushed(vec![(a(), done)]);
+            positions.held()
+        });
+        assert_eq!(held, [5, 3, 2, 0]);
     }
 
     #[test]

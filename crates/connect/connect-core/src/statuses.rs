@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_connect_data::topics::{Incident, State, Status, StatusRecord};
+use ottla_connect_data::topics::{Incident, LetterState, State, Status, StatusRecord};
 
 use crate::TaskId;
 use crate::warnings::{MORE, SHOWN_MAX};
@@ -26,6 +26,8 @@ pub struct ConnectorStatuses {
     pub incidents: BTreeMap<String, Incident>,
     /// For sinks: the start offset that each partition had when the user last reset its offset. Records before it are no loss.
     pub reset_starts: BTreeMap<(String, i32), i64>,
+    /// For sinks: which dead letters are handled.
+    pub letters: Option<LetterState>,
 }
 
 impl Statuses {
@@ -58,6 +60,9 @@ impl Statuses {
                     Some(status) => topics.insert(topic, status.task),
                     None => topics.remove(&topic),
                 };
+            }
+            StatusRecord::Letters { connector, state } => {
+                self.connectors.entry(connector).or_default().letters = state;
             }
             StatusRecord::Reset { connector, partition, start } => {
                 let starts = &mut self.connectors.entry(connector).or_default().reset_starts;
@@ -163,6 +168,7 @@ mod tests {
                 worker_id: "w".to_owned(),
                 generation,
                 version: None,
+                waiting: None,
                 warnings: Vec::new(),
             };
             let connector =

@@ -19,6 +19,13 @@ const VALUE_DECIMALS: &str = "value.converter.decimal.format";
 /// Settings of Debezium 1 with their current names. A name that ends in a dot stands for all settings with this prefix.
 const RENAMED: &[(&str, &str)] = &[
     ("database.server.name", "topic.prefix"),
+    (
+        "database.history.store.only.monitored.tables.ddl",
+        "schema.history.internal.store.only.captured.tables.ddl",
+    ),
+    ("mongodb.name", "topic.prefix"),
+    ("collection.whitelist", "collection.include.list"),
+    ("collection.blacklist", "collection.exclude.list"),
     ("database.history.", "schema.history.internal."),
     ("database.whitelist", "database.include.list"),
     ("database.blacklist", "database.exclude.list"),
@@ -54,24 +61,9 @@ pub enum ConfigError {
     /// An argument after the name is no setting.
     #[error("{0:?} is no setting, KEY=VALUE would be right")]
     Setting(String),
-    /// A key is one that Debezium no longer reads.
-    #[error("{old} is Debezium's old name: set {new} in its place")]
-    Renamed {
-        /// As it was given.
-        old: String,
-        /// As it is called today.
-        new: String,
-    },
-    /// A value looks like a variable of the shell.
-    #[error(
-        "{key}: ${{{variable}}} is taken as it stands; ${{env:{variable}}} is the variable {variable} of the worker's environment"
-    )]
-    Variable {
-        /// The setting.
-        key: String,
-        /// The name in the value.
-        variable: String,
-    },
+    /// Values look like variables of the shell: a line for each.
+    #[error("{}", .0.join("\n"))]
+    Variables(Vec<String>),
     /// There is no name.
     #[error("the connector has no name; give it one before the file")]
     Nameless,
@@ -145,6 +137,7 @@ impl ConnectorConfig {
     /// Adds the defaults that suit the worker. `servers` are the nodes of the worker's cluster, for workers without the variable
     /// [`SERVERS`].
     pub fn complete(&mut self, known: KnownVariables, servers: &str) {
+        self.rename_old_keys();
         let mut defaults = std::mem::take(&mut self.defaults);
         if let Some(class) = tables::earlier_class(&self.settings).filter(|_| !defaults.is_empty()) {
             self.set(CLASS, class);
@@ -203,23 +196,47 @@ impl ConnectorConfig {
     ///
     /// # Errors
     ///
-    /// A setting is missing, or is one that this connector does not read.
+    /// A setting is missing, or looks like a variable of the shell.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.name.is_empty() {
             return Err(ConfigError::Nameless);
         }
-        let class = self.class().ok_or(ConfigError::Classless)?;
-        for (key, value) in &self.settings {
-            if let Some(variable) = value.as_str().and_then(shell_variable) {
-                return Err(ConfigError::Variable { key: key.clone(), variable: variable.to_owned() });
-            }
-        }
+        self.class().ok_or(ConfigError::Classless)?;
+        self.check_variables()
+    }
+
+    /// The part of [`check`](Self::check) that looks at values.
+    ///
+    /// # Errors
+    ///
+    /// Values look like variables of the shell.
+    pub fn check_variables(&self) -> Result<(), ConfigError> {
+        let problem = |(key, value): (&String, &Value)| {
+            let name = shell_variable(value.as_str()?)?;
+            Some(format!(
+                "{key}: ${{{name}}} is taken as it stands; add \"{key}=${name}\" to the command for the value in your shell, or write \
+                 ${{env:{name}}} for the one in the node's environment"
+            ))
+        };
+        let problems: Vec<String> = self.settings.iter().filter_map(problem).collect();
+        if problems.is_empty() { Ok(()) } else { Err(ConfigError::Variables(problems)) }
+    }
+
+    /// Gives the settings of Debezium 1 their current names, and returns a sentence for each. A current name wins over an old one.
+    pub fn rename_old_keys(&mut self) -> Vec<String> {
+        let class = self.class().unwrap_or_default();
         let is_debezium = class.starts_with("io.debezium")
             || catalog::by_class(class).is_some_and(|known| known.name.starts_with("debezium"));
-        match self.settings.keys().find_map(|key| renamed(key)).filter(|_| is_debezium) {
-            Some((old, new)) => Err(ConfigError::Renamed { old, new }),
-            None => Ok(()),
-        }
+        let keys: Vec<_> =
+            self.settings.keys().filter(|_| is_debezium).filter_map(|key| renamed(key)).collect();
+        let rename = |(old, new): (String, String)| {
+            let value = self.settings.shift_remove(&old).unwrap_or_default();
+            let fate = if self.settings.contains_key(&new) { "is left out for" } else { "is taken as" };
+            let note = format!("Debezium's old name {old} {fate} {new}");
+            self.settings.entry(new).or_insert(value);
+            note
+        };
+        keys.into_iter().map(rename).collect()
     }
 
     /// Its class.
@@ -389,8 +406,8 @@ mod tests {
         let said = check("connection.password=${DB_PASSWORD}").unwrap_err();
         assert_eq!(
             said,
-            "connection.password: ${DB_PASSWORD} is taken as it stands; ${env:DB_PASSWORD} is the variable DB_PASSWORD of the \
-             worker's environment"
+            "connection.password: ${DB_PASSWORD} is taken as it stands; add \"connection.password=$DB_PASSWORD\" to the command for \
+             the value in your shell, or write ${env:DB_PASSWORD} for the one in the node's environment"
         );
         for fine in
             ["collection.name.format=${topic}", "connection.password=${env:DB_PASSWORD}", "a=$X", "a=${}"]
@@ -400,16 +417,17 @@ mod tests {
     }
 
     #[test]
-    fn old_debezium_setting_is_refused_with_its_new_name() {
-        let check = |kind: &str, setting: &str| {
+    fn old_debezium_setting_gets_its_new_name() {
+        let settings = |kind: &str, words: &[&str]| {
             let mut config = ConnectorConfig::of_kind("shop", kind);
-            config.add(setting).unwrap();
-            config.check().map_err(|error| error.to_string())
+            words.iter().for_each(|word| config.add(word).unwrap());
+            config.complete(OURS, "");
+            config.settings
         };
-        let said = check("Postgres", "database.server.name=a").unwrap_err();
-        assert_eq!(said, "database.server.name is Debezium's old name: set topic.prefix in its place");
-        let said = check("debezium-mysql", "database.history.kafka.topic=a").unwrap_err();
-        assert!(said.contains("schema.history.internal.kafka.topic"), "{said}");
-        assert_eq!(check("io.example.Other", "table.whitelist=a"), Ok(()));
+        let old = settings("debezium-mysql", &["database.server.name=a", "database.history.kafka.topic=b"]);
+        assert_eq!([&old["topic.prefix"], &old["schema.history.internal.kafka.topic"]], ["a", "b"]);
+        let both = settings("Postgres", &["topic.prefix=b", "database.server.name=a"]);
+        assert_eq!((&both["topic.prefix"], both.get("database.server.name")), (&json!("b"), None));
+        assert_eq!(settings("io.example.Other", &["table.whitelist=a"])["table.whitelist"], "a");
     }
 }

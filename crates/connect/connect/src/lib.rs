@@ -9,6 +9,7 @@ pub mod cause;
 pub mod connector_config;
 mod file_converters;
 pub mod java;
+pub mod letters;
 pub mod replication_slot;
 pub mod rest;
 pub mod runtime;

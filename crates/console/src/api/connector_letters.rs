@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_connect::letters::{TOPIC, unhandled};
 use serde_json::Value;
 
 use super::Context;
@@ -14,11 +15,11 @@ use crate::core::dead_letter::origin;
 /// Causes that are remembered for a user.
 const CAUSES_MAX: usize = 1000;
 
-/// The dead letters by connector, for the worker's list with `expand=info`. Leaves out topics that are empty, or hidden from the user.
+/// The dead letters by connector, for the worker's list with `expand=info`. Leaves out those that are handled, or hidden from the user.
 pub(super) async fn count(context: &Context, connectors: &Value) -> BTreeMap<String, DeadLetters> {
     let mut topics = Vec::new();
     for (name, known) in connectors.as_object().into_iter().flatten() {
-        let topic = known["info"]["config"]["errors.deadletterqueue.topic.name"].as_str();
+        let topic = known["info"]["config"][TOPIC].as_str();
         topics.extend(topic.filter(|topic| !topic.is_empty()).map(|topic| (name, topic)));
     }
     let names: BTreeSet<&str> = topics.iter().map(|(_, topic)| *topic).collect();
@@ -26,8 +27,9 @@ pub(super) async fn count(context: &Context, connectors: &Value) -> BTreeMap<Str
         return BTreeMap::new();
     }
     let Ok(view) = context.access.view().await else { return BTreeMap::new() };
-    let mut partitions = Vec::new();
+    let (mut partitions, mut ids) = (Vec::new(), BTreeMap::new());
     for topic in view.topics.iter().filter(|topic| names.contains(topic.name.as_str())) {
+        ids.insert(topic.name.as_str(), topic.id.as_str());
         let led = topic.led_partitions();
         partitions.extend(led.map(|index| TopicPartition::new(topic.name.as_str(), index)));
     }
@@ -38,7 +40,19 @@ pub(super) async fn count(context: &Context, connectors: &Value) -> BTreeMap<Str
     );
     let letters = |(name, topic): (&String, &str)| {
         let ends = ends.iter().filter(|(partition, _)| partition.topic.as_str() == topic);
-        let sizes = ends.filter_map(|(partition, end)| Some((partition, end, end - starts.get(partition)?)));
+        let sizes = ends.filter_map(|(partition, end)| {
+            let offsets = *starts.get(partition)?..*end;
+            Some((
+                partition,
+                end,
+                unhandled(
+                    &connectors[name]["status"],
+                    ids.get(topic)?,
+                    partition.partition as usize,
+                    offsets,
+                ),
+            ))
+        });
         let (partition, end, _) = sizes.clone().find(|(.., size)| *size > 0)?;
         let count = sizes.map(|(.., size)| size).sum();
         Some((

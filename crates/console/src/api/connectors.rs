@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use ottla_connect::cause::{connector_remedy, root_cause};
+use ottla_connect::letters::retry_summary;
 use ottla_connect::rest::{Rest, RestError, escape};
 use ottla_registry::api::{Method, Request};
 use serde_json::{Value, json};
@@ -44,6 +45,9 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
         }
         (Method::Post, [name, "restart"]) => {
             ("POST", format!("/connectors/{}/restart?includeTasks=true&onlyFailed=true", escape(name)))
+        }
+        (Method::Post, [name, action @ ("retry" | "dismiss")]) => {
+            ("POST", format!("/connectors/{}/dead-letters/{action}", escape(name)))
         }
         (Method::Delete, [name]) => ("DELETE", format!("/connectors/{}", escape(name))),
         _ => {
@@ -104,8 +108,21 @@ pub(super) async fn add_concerns(context: &Context, of_groups: &[Concern]) -> Ve
     let all =
         all.flat_map(|(name, known)| connector_health::concerns(name, &known["status"], letters.get(name)));
     let mut found = connector_health::shortened(all.collect());
-    found.extend(of_groups.iter().map(|concern| connector_health::of_group(concern, &connectors)));
+    found.extend(
+        of_groups
+            .iter()
+            .filter(|concern| !connector_health::only_waits(concern, &connectors))
+            .map(|concern| connector_health::of_group(concern, &connectors)),
+    );
     found
+}
+
+/// The cause of a group's lag, if it is the group of a sink that waits to fill a file or batch.
+pub(super) async fn waiting_cause(context: &Context, group: &str) -> Option<Concern> {
+    let target = format!("/connectors/{}/status", escape(group.strip_prefix("connect-")?));
+    need_worker(context, Purpose::Look, "seeing connectors").await.ok()?;
+    let status = worker(context).ok()?.exchange("GET", &target, None, SHORT_TIMEOUT).await.ok()?;
+    connector_health::waiting(&status).map(|text| Concern::mild("The sink has caught up.", text))
 }
 
 fn connector(name: &str, known: &Value, settings: Value) -> Value {
@@ -122,6 +139,8 @@ fn connector(name: &str, known: &Value, settings: Value) -> Value {
         "tasks": tasks.map(|task| json!({"id": task["id"], "state": task["state"]})).collect::<Vec<_>>(),
         "failures": failures,
         "warnings": warnings(status),
+        "waiting": connector_health::waiting(status),
+        "lastRetry": retry_summary(status),
         "settings": settings,
         // Apache's own worker does not tell these.
         "runtime": status["runtime"],

@@ -113,6 +113,12 @@ pub(super) async fn show(context: &Context, group: &str) -> Answer {
     let (rows, lags) = known(&context.access.history.lock());
     let unknown: Vec<_> = partitions.iter().filter(|partition| !ends.contains_key(partition)).collect();
     let mut causes = causes(&description.state, description.members.len(), &lags);
+    if !causes.is_empty()
+        && !description.members.is_empty()
+        && let Some(cause) = Box::pin(super::connectors::waiting_cause(context, group)).await
+    {
+        causes = vec![cause];
+    }
     if !unknown.is_empty() {
         let text = format!("The lag is unknown, since no leader tells the end offset: {}", names(&unknown));
         causes.insert(0, Concern::urgent(text, "The overview names brokers that are down or do not answer."));

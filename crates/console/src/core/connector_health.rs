@@ -52,7 +52,7 @@ pub(crate) fn concerns(name: &str, status: &Value, letters: Option<&DeadLetters>
     }
     if let Some(DeadLetters { topic, count, .. }) = letters {
         let text = format!("Connector {name} has dead letters: {} in {topic}.", grouped(*count));
-        found.push(Concern::mild(text, "Their headers have the cause. Send them back, or empty that topic."));
+        found.push(Concern::mild(text, "Their headers have the cause. Mend it and retry them on the page Connectors, or dismiss them there."));
     }
     found.iter_mut().for_each(|concern| concern.connector = Some(name.to_owned()));
     found
@@ -67,6 +67,26 @@ pub(crate) fn shortened(mut concerns: Vec<Concern>) -> Vec<Concern> {
         concerns.push(Concern::mild(text, "The page Connectors shows all."));
     }
     concerns
+}
+
+/// How many messages a sink holds for files or batches, and until when; none if it holds none, or a task is in trouble.
+pub(crate) fn waiting(status: &Value) -> Option<String> {
+    let tasks = status["tasks"].as_array()?;
+    // A task whose target hangs stays RUNNING, with a warning.
+    let is_well = |task: &Value| {
+        task["state"] == "RUNNING" && (task["waiting"].is_object() || task["warnings"].is_null())
+    };
+    let until = tasks.iter().find_map(|task| task["waiting"]["until"].as_str())?;
+    let records: i64 = tasks.iter().filter_map(|task| task["waiting"]["records"].as_i64()).sum();
+    tasks.iter().all(is_well).then(|| format!("Messages that wait: {}, until {until}.", grouped(records)))
+}
+
+/// Whether a warning is only about the groups of sinks that wait to fill a file or batch.
+pub(crate) fn only_waits(concern: &Concern, connectors: &Value) -> bool {
+    let waits = |group: &String| {
+        group.strip_prefix("connect-").is_some_and(|name| waiting(&connectors[name]["status"]).is_some())
+    };
+    !concern.groups.is_empty() && concern.groups.iter().all(waits)
 }
 
 /// The warning about a group. A sink that a user has paused is not stuck.
@@ -132,6 +152,21 @@ mod tests {
         all.push(Concern::urgent("urgent", ""));
         let shown = shortened(all);
         assert_eq!((&*shown[0].text, &*shown[5].text), ("urgent", "Connectors have 3 more problems."));
+    }
+
+    #[test]
+    fn sink_that_fills_a_file_is_not_stuck_unless_a_task_is_in_trouble() {
+        let stuck = Concern { groups: vec!["connect-shop".to_owned()], ..Concern::urgent("stuck", "") };
+        let first = json!({"state": "RUNNING", "waiting": {"records": 2, "until": "noon"}});
+        let others = [
+            json!({"state": "RUNNING"}),
+            json!({"state": "FAILED"}),
+            json!({"state": "RUNNING", "warnings": ["hangs"]}),
+        ];
+        let waits =
+            others.map(|other| only_waits(&stuck, &json!({"shop": {"status": {"tasks": [first, other]}}})));
+        assert_eq!(waits, [true, false, false]);
+        assert!(!only_waits(&stuck, &Value::Null));
     }
 
     #[test]

@@ -42,6 +42,7 @@ pub(crate) struct ClusterView {
 /// A topic in a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct TopicSummary {
+    pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) is_internal: bool,
     pub(crate) partitions: usize,

@@ -43,6 +43,7 @@ const FILES: &[File] = files! {
     "/columns.js" SCRIPT "columns.js",
     "/command.js" SCRIPT "command.js",
     "/connector-form.js" SCRIPT "connector-form.js",
+    "/connector-letters.js" SCRIPT "connector-letters.js",
     "/connectors.js" SCRIPT "connectors.js",
     "/copies.js" SCRIPT "copies.js",
     "/dialog.js" SCRIPT "dialog.js",

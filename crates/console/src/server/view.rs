@@ -181,6 +181,7 @@ async fn topics(admin: &Admin) -> Result<Vec<TopicSummary>, ClientError> {
 fn summary(topic: &MetadataResponseTopic) -> Option<TopicSummary> {
     let name = topic.name.as_ref()?.as_str();
     let mut summary = TopicSummary {
+        id: topic.topic_id.to_string(),
         name: name.to_owned(),
         // Schema registries and other tools use this prefix for their own topics.
         is_internal: topic.is_internal || name.starts_with('_') || OF_SERVERS.contains(&name),

@@ -162,6 +162,16 @@ impl<'a> View<'a> {
             }
             None => {}
         }
+        if let Some(letters) = self.statuses.find(name).and_then(|known| known.letters.as_ref()) {
+            let counts = letters.counts;
+            let retry = json!({
+                "running": letters.is_running, "failure": letters.failure, "written": counts.written,
+                "superseded": counts.superseded, "uncommitted": counts.uncommitted, "failed": counts.failed,
+                "unknown": counts.unknown,
+            });
+            answer["dead_letters"] =
+                json!({"topic_id": letters.topic_id, "handled": letters.handled, "retry": retry});
+        }
         if let Some(owner) = self.connectors.owner(name) {
             // The address behind the user is where it created the connector.
             answer["owner"] = owner.rsplit_once('@').map_or(owner, |(user, _)| user).into();
@@ -187,6 +197,9 @@ impl<'a> View<'a> {
         let incidents = incidents.filter(|incident| place(incident.task) == task);
         let warnings: Vec<&String> =
             incidents.map(|incident| &incident.text).chain(&status.warnings).collect();
+        if let Some(waiting) = &status.waiting {
+            answer["waiting"] = json!({"records": waiting.records, "until": waiting.until});
+        }
         if !warnings.is_empty() {
             answer["warnings"] = json!(warnings);
         }

@@ -110,6 +110,10 @@ pub enum Outcome {
     },
     /// It deletes the incidents of a connector, and then answers.
     ClearWarnings(String, Answer),
+    /// It has a sink run the records of its dead letters again.
+    RetryLetters(String),
+    /// It notes that the dead letters of a sink need nothing more.
+    DismissLetters(String),
     /// It removes what this stopped connector has created in the other system.
     DropResources(ConnectorEntry),
 }
@@ -241,6 +245,8 @@ fn respond(route: Route, request: &Request<'_>, view: View<'_>) -> Result {
             view.existing(&name)?;
             Ok(Outcome::ClearWarnings(name, Answer::empty(204)))
         }
+        Route::RetryLetters(name) => Ok(Outcome::RetryLetters(name)),
+        Route::DismissLetters(name) => Ok(Outcome::DismissLetters(name)),
         Route::DropResources(name) => {
             view.stopped(&name)?;
             Ok(Outcome::DropResources(view.existing(&name)?.clone()))

@@ -29,6 +29,8 @@ pub(super) enum Route {
     Validate(String),
     RetainedLogs,
     ClearWarnings(String),
+    RetryLetters(String),
+    DismissLetters(String),
     DropResources(String),
 }
 
@@ -60,6 +62,8 @@ impl Route {
             | Self::AlterOffsets(name)
             | Self::ResetOffsets(name)
             | Self::ClearWarnings(name)
+            | Self::RetryLetters(name)
+            | Self::DismissLetters(name)
             | Self::DropResources(name) => Some(name),
         }
     }
@@ -107,6 +111,8 @@ pub(super) fn find(method: &str, path: &str) -> Option<Route> {
         ("DELETE", ["connectors", _, "offsets"]) => Route::ResetOffsets(name()),
         ("DELETE", ["connectors", _, "warnings"]) => Route::ClearWarnings(name()),
         ("DELETE", ["connectors", _, "resources"]) => Route::DropResources(name()),
+        ("POST", ["connectors", _, "dead-letters", "retry"]) => Route::RetryLetters(name()),
+        ("POST", ["connectors", _, "dead-letters", "dismiss"]) => Route::DismissLetters(name()),
         ("GET", ["ottla", "retained-logs"]) => Route::RetainedLogs,
         ("GET", ["connector-plugins"]) => Route::Plugins,
         ("GET", ["connector-plugins", _, "config"]) => Route::PluginKeys(name()),

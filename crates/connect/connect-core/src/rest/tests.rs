@@ -48,6 +48,7 @@ impl Worker {
             worker_id: "w:1".to_owned(),
             generation: 1,
             version: Some("4.3.1".to_owned()),
+            waiting: None,
             warnings: Vec::new(),
         };
         worker
@@ -176,7 +177,15 @@ fn states_and_tasks_of_java_connectors_are_those_of_apaches_worker() {
     created.into_iter().for_each(|record| drop(worker.connectors.replay(record)));
     let status = |state, worker_id: &str| {
         let worker_id = worker_id.to_owned();
-        Some(Status { state, trace: None, worker_id, generation: 1, version: None, warnings: Vec::new() })
+        Some(Status {
+            state,
+            trace: None,
+            worker_id,
+            generation: 1,
+            version: None,
+            waiting: None,
+            warnings: Vec::new(),
+        })
     };
     let connector = "a".to_owned();
     let own = StatusRecord::Connector { connector, status: status(State::Unassigned, "w:1") };

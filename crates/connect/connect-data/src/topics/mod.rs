@@ -5,6 +5,7 @@
 //! bytes of a key. They are read as leniently as there: unknown fields do no harm.
 
 mod configs;
+mod letters;
 mod offsets;
 mod statuses;
 
@@ -12,8 +13,9 @@ use bytes::Bytes;
 use indexmap::IndexMap;
 
 pub use self::configs::{ConfigRecord, TargetState};
+pub use self::letters::{LetterState, RetryCounts};
 pub use self::offsets::{OffsetKey, offset_value, read_offset_value};
-pub use self::statuses::{Incident, State, Status, StatusRecord, TopicStatus};
+pub use self::statuses::{Incident, State, Status, StatusRecord, TopicStatus, Waiting};
 use crate::json::{JsonConverter, JsonOptions, read_in_order};
 use crate::{DataError, Value};
 

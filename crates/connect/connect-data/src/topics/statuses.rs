@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 
-use super::{RecordError, json, member, number_member, object, read_in_order, task_id, text_member};
+use super::{
+    LetterState, RecordError, json, member, number_member, object, read_in_order, task_id, text_member,
+};
 use crate::Value;
 
 const CONNECTOR: &str = "status-connector-";
@@ -10,6 +12,7 @@ const TASK: &str = "status-task-";
 const TOPIC: &str = "status-topic-";
 const TOPIC_CONNECTOR: &str = ":connector-";
 const INCIDENT: &str = "ottla-incident-";
+const LETTERS: &str = "ottla-letters-";
 const RESET: &str = "ottla-reset-";
 
 /// A record of the topic. Without a status it deletes its key.
@@ -58,6 +61,22 @@ pub enum StatusRecord {
         /// The start offset of the partition at that time.
         start: Option<i64>,
     },
+    /// `ottla-letters-N`: which dead letters of a sink are handled. Apache's worker ignores the record.
+    Letters {
+        /// The connector.
+        connector: String,
+        /// What is known of its letters.
+        state: Option<LetterState>,
+    },
+}
+
+/// Records that a healthy sink has read, and holds until their file or batch ends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Waiting {
+    /// How many they are.
+    pub records: i64,
+    /// What they wait for, with the settings that decide it.
+    pub until: String,
 }
 
 /// Something that has left a topic or a target wrong.
@@ -84,6 +103,8 @@ pub struct Status {
     pub version: Option<String>,
     /// What the task cannot handle rightly at the moment. Apache's worker ignores the field.
     pub warnings: Vec<String>,
+    /// The records that a sink holds on purpose. Apache's worker ignores the field.
+    pub waiting: Option<Waiting>,
 }
 
 /// What a connector or a task does.
@@ -154,6 +175,14 @@ impl Status {
             let texts = self.warnings.iter().map(|text| text.as_str().into());
             members.push(("warnings".into(), Value::Array(texts.collect())));
         }
+        if let Value::Map(members) = &mut value
+            && let Some(Waiting { records, until }) = &self.waiting
+        {
+            members.push((
+                "waiting".into(),
+                object([("records", (*records).into()), ("until", until.as_str().into())]),
+            ));
+        }
         value
     }
 
@@ -166,6 +195,12 @@ impl Status {
             generation: number_member(value, "generation")?,
             version: text_member(value, "version"),
             warnings: member(value, "warnings").map(texts).unwrap_or_default(),
+            waiting: member(value, "waiting").and_then(|waiting| {
+                Some(Waiting {
+                    records: number_member(waiting, "records")?,
+                    until: text_member(waiting, "until")?,
+                })
+            }),
         })
     }
 }
@@ -185,6 +220,7 @@ impl StatusRecord {
             Self::Reset { connector, partition: (topic, index), .. } => {
                 format!("{RESET}{topic}{TOPIC_CONNECTOR}{connector}-{index}")
             }
+            Self::Letters { connector, .. } => format!("{LETTERS}{connector}"),
             // Both names may have any character.
             Self::Incident { connector, key, .. } => {
                 let names = Value::Array(vec![connector.as_str().into(), key.as_str().into()]);
@@ -207,6 +243,7 @@ impl StatusRecord {
                 ]);
                 object([("topic", fields)])
             }
+            Self::Letters { state, .. } => state.as_ref()?.value(),
             Self::Reset { start, .. } => object([("start", (*start)?.into())]),
             Self::Incident { incident, .. } => {
                 let Incident { task, text } = incident.as_ref()?;
@@ -244,6 +281,10 @@ impl StatusRecord {
                 value.as_ref().map(|value| read(value).ok_or_else(|| lacks("text"))).transpose()?;
             return Ok(Self::Incident { connector, key: name, incident });
         }
+        if let Some(connector) = key.strip_prefix(LETTERS) {
+            let state = value.as_ref().map(|value| LetterState::read(value).ok_or_else(|| lacks("handled")));
+            return Ok(Self::Letters { connector: connector.to_owned(), state: state.transpose()? });
+        }
         if let Some(names) = key.strip_prefix(RESET) {
             let (topic, rest) = names.split_once(TOPIC_CONNECTOR).ok_or_else(wrong_key)?;
             let (connector, index) = task_id(rest).ok_or_else(wrong_key)?;
@@ -273,8 +314,15 @@ mod tests {
     fn warnings_and_incidents_are_read_back() {
         let connector = || "a:\"b".to_owned();
         let (worker_id, warnings) = ("w".to_owned(), vec!["no key".to_owned()]);
-        let status =
-            Status { state: State::Running, trace: None, worker_id, generation: 1, version: None, warnings };
+        let status = Status {
+            state: State::Running,
+            trace: None,
+            worker_id,
+            generation: 1,
+            version: None,
+            waiting: None,
+            warnings,
+        };
         let incident =
             |incident| StatusRecord::Incident { connector: connector(), key: "t:é".to_owned(), incident };
         for record in [
@@ -295,6 +343,7 @@ mod tests {
             worker_id: "127.0.0.1:8083".to_owned(),
             generation: 3,
             version: None,
+            waiting: None,
             warnings: Vec::new(),
         };
         let running = Status {

@@ -16,8 +16,8 @@ use super::clients::{Clients, create_topic, is_denial, not_created};
 use super::pipeline::Failure;
 use super::task::Task;
 use super::worker::kafka_error;
+use crate::letters::TOPIC;
 
-const TOPIC: &str = "errors.deadletterqueue.topic.name";
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The topic for a sink's dead letters.
@@ -75,13 +75,24 @@ impl DeadLetters {
         record: &ConsumerRecord<'_>,
         failure: &Failure,
     ) -> Result<(), TaskError> {
+        self.send_as(task, record, (record.topic(), record.partition(), record.offset().0), failure).await
+    }
+
+    /// The same for a record that stands for the one at this topic, partition and offset.
+    pub(super) async fn send_as(
+        &mut self,
+        task: &Task,
+        record: &ConsumerRecord<'_>,
+        (topic, partition, offset): (&str, i32, i64),
+        failure: &Failure,
+    ) -> Result<(), TaskError> {
         self.regions.check_copy(&[record.topic()], &self.topic).await.map_err(refused)?;
         let context = DeadLetter {
             connector: &task.id.connector,
             task: task.id.task,
-            topic: record.topic(),
-            partition: record.partition(),
-            offset: record.offset().0,
+            topic,
+            partition,
+            offset,
             stage: failure.stage,
             class: failure.class,
             exception: failure.exception,
@@ -90,6 +101,10 @@ impl DeadLetters {
         let context = if self.has_context { context.headers().to_vec() } else { Vec::new() };
         let mut headers: Vec<Header<'_>> =
             record.headers().map(|(key, value)| Header { key, value }).collect();
+        if record.topic() != topic {
+            // The letter would grow with each retry.
+            headers.retain(|header| context.iter().all(|(key, _)| key.as_bytes() != header.key));
+        }
         let header = |(key, value)| Header { key: str::as_bytes(key), value: Some(String::as_bytes(value)) };
         headers.extend(context.iter().map(|(key, value)| header((*key, value))));
         let letter = ProducerRecord {

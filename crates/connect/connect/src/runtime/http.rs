@@ -19,6 +19,7 @@ use tokio::sync::{Mutex, OnceCell, mpsc, oneshot, watch};
 
 use super::connector_offsets::{ConnectorOffsets, remains};
 use super::java::Outage;
+use super::letter_retry::requests as letters;
 use super::membership::Assignment;
 use super::rights::{Owner, User};
 use super::state::{configs, statuses};
@@ -225,10 +226,21 @@ impl Api {
                 reset.map_err(|problem| Answer::error(400, &problem))?;
                 self.clear_incidents(&name).await.map(|()| answer)
             }
+            Outcome::RetryLetters(name) => Box::pin(letters::retry(worker, &name)).await,
+            Outcome::DismissLetters(name) => Box::pin(letters::dismiss(worker, &name)).await,
             Outcome::ClearWarnings(name, answer) => self.clear_incidents(&name).await.map(|()| answer),
             Outcome::Validate { class, settings } => {
                 let owner = Owner::read(user.as_owner().as_deref());
-                Ok(checks::validate(worker, &owner, class, &settings).await)
+                let mut answer = checks::validate(worker, &owner, class, &settings).await;
+                // No errors, since the worker that runs the task may have them.
+                let missing = settings
+                    .into_iter()
+                    .filter_map(|setting| worker.config.resolved(&[setting].into()).err());
+                let missing: Vec<String> = missing.collect();
+                if let Some(body) = answer.body.as_mut().filter(|_| !missing.is_empty()) {
+                    body["missing_variables"] = missing.into();
+                }
+                Ok(answer)
             }
             Outcome::DropResources(entry) => checks::drop_resources(worker, &entry.settings).await,
             Outcome::RestartTask(connector, task, answer) => {

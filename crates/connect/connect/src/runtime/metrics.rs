@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use ottla_connect_core::{ConnectorClass, TaskId, TaskMetrics};
+use ottla_connect_core::{ConnectorClass, ConnectorKind, TaskId, TaskMetrics};
 use ottla_connect_data::Value;
 use ottla_connect_data::topics::{Settings, State};
 use ottla_connect_data::{Record, SourceRecord};
@@ -12,6 +13,8 @@ use ottla_io::now_ms;
 use ottla_service::Sample;
 use parking_lot::Mutex;
 use tokio::time::Instant;
+
+use super::rights::group_of;
 
 /// The metrics of a worker. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -28,6 +31,8 @@ struct Known {
 pub(super) struct Meter {
     metrics: Arc<Mutex<TaskMetrics>>,
     start: Instant,
+    /// For a sink, the records that wait for the end of their file or batch.
+    waiting: Option<Arc<AtomicI64>>,
     /// For the connector of a database, Debezium's names of the database and of the connector.
     database: Option<[String; 2]>,
 }
@@ -36,7 +41,9 @@ impl ConnectMetrics {
     /// Begins to measure a task.
     pub(super) fn add(&self, id: &TaskId, class: &ConnectorClass, settings: &Settings) -> Meter {
         let metrics = Arc::new(Mutex::new(TaskMetrics::new(class.kind, Duration::ZERO)));
-        let meter = Meter { metrics, start: Instant::now(), database: database(class.class, settings) };
+        let waiting = (class.kind == ConnectorKind::Sink).then(Arc::default);
+        let meter =
+            Meter { metrics, waiting, start: Instant::now(), database: database(class.class, settings) };
         self.0.lock().tasks.insert(id.clone(), meter.clone());
         meter
     }
@@ -68,6 +75,12 @@ impl Meter {
         note(&mut self.metrics.lock(), self.start.elapsed());
     }
 
+    pub(super) fn set_waiting(&self, records: i64) {
+        if let Some(waiting) = &self.waiting {
+            waiting.store(records, Ordering::Relaxed);
+        }
+    }
+
     /// Notes how old the last change of a batch is.
     pub(super) fn note_delay(&self, batch: &[SourceRecord]) {
         if self.database.is_some()
@@ -85,6 +98,11 @@ impl Meter {
         let mut labels = of_task();
         labels.push(("status", state_name(metrics.state()).to_owned()));
         samples.push(("kafka_connect_connector_status", labels, 1.0));
+        if let Some(waiting) = &self.waiting {
+            let mut labels = of_task();
+            labels.push(("group", group_of(&id.connector)));
+            samples.push(("ottla_connector_waiting_records", labels, waiting.load(Ordering::Relaxed) as f64));
+        }
         if let Some([plugin, name]) = &self.database {
             let labels =
                 vec![("plugin", plugin.clone()), ("name", name.clone()), ("context", "streaming".to_owned())];
@@ -123,8 +141,6 @@ fn committed(record: &Record) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use ottla_connect_core::ConnectorKind;
-
     use super::*;
 
     const POSTGRES: ConnectorClass = ConnectorClass {

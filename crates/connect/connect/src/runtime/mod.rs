@@ -21,6 +21,7 @@ mod herder;
 mod http;
 mod java;
 mod leader;
+mod letter_retry;
 mod membership;
 mod memory;
 mod metrics;

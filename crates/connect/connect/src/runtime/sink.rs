@@ -12,7 +12,7 @@ use ottla_connect_core::{
     TaskContext, TaskError, Work,
 };
 use ottla_connect_data::ByteString;
-use ottla_connect_data::topics::Settings;
+use ottla_connect_data::topics::{Settings, Waiting};
 use ottla_record::Offset;
 use ottla_wire::KafkaString;
 use tokio::sync::Mutex;
@@ -29,7 +29,7 @@ use super::task::{Order, Task};
 use super::tolerance::Tolerance;
 use super::worker::kafka_error;
 
-type Start = fn(TaskContext) -> Work<'static, Box<dyn Sink>>;
+pub(super) type Start = fn(TaskContext) -> Work<'static, Box<dyn Sink>>;
 pub(super) type Partition = (ByteString, i32);
 
 /// The longest time between two looks at the orders.
@@ -168,6 +168,8 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
     }
     let mut next_flush = Instant::now() + interval;
     let mut last = Order::Run;
+    // A sink that never reaches the end of its topics is slow, whatever it holds.
+    let mut has_caught_up = false;
     loop {
         let order = *task.orders.borrow_and_update();
         if order != last {
@@ -225,12 +227,22 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
         let has_sealed = writing.sink.batches().is_some_and(|batches| batches.has_sealed());
         // After a crash, dead letters without committed offsets would come once more.
         let has_letters = writing.letters.as_ref().is_some_and(DeadLetters::has_open);
+        has_caught_up = has_caught_up
+            || consumer
+                .assignment()
+                .iter()
+                .all(|partition| consumer.current_lag(partition).is_some_and(|lag| lag <= 0));
         if is_full || has_sealed || has_letters || Instant::now() >= next_flush {
             let start = Instant::now();
             writing.pass_markers(consumer);
             let sealing = if is_full { Sealing::Full } else { Sealing::Tick };
             task.watched(writing.flush(Some(task), consumer, sealing)).await?;
             task.meter.note(|metrics, now| metrics.handle_commit(0, start.elapsed(), now));
+            let records = writing.positions.held();
+            let until = writing.sink.waits_until().filter(|_| has_caught_up && records > 0);
+            if task.set_waiting(until.map(|until| Waiting { records, until })) {
+                has_caught_up = false;
+            }
             // The records that the system has refused for a time come first, so an empty poll means that there are none.
             let is_at_end = polled.is_empty() && has_partitions;
             match writing.positions.progress() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_connect_core::{
     BuiltIn, Retries, StartTask, TaskContext, TaskError, TaskId, Variables, Warnings, settings_without_effect,
 };
-use ottla_connect_data::topics::{Settings, State, Status};
+use ottla_connect_data::topics::{Settings, State, Status, Waiting};
 use ottla_service::AclOperation;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -18,7 +18,7 @@ use super::null_check::NullCheck;
 use super::pipeline::{Failure, Pipeline};
 use super::rights::Owner;
 use super::worker::Worker;
-use super::{protected_files, sink, source};
+use super::{letter_retry, protected_files, sink, source};
 
 /// After so long the status says that a task waits for the other system.
 const STALL: Duration = Duration::from_secs(60);
@@ -28,6 +28,12 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How often a task checks the rights of its owner.
 const RIGHTS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The shortest time between two statuses that differ only in the records that wait.
+const WAITING_INTERVAL: Duration = Duration::from_secs(4);
+
+/// How the keys of the warnings about records that were left out begin.
+pub(super) const LEFT_OUT: &str = "left-out:";
 
 /// What a task is to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +67,8 @@ pub(super) struct Task {
     pub(super) variables: Variables,
     /// Why the task repeats what it has sent, although it goes on otherwise.
     problem: Option<String>,
+    waiting: Option<Waiting>,
+    waiting_due: Duration,
     /// How often it has started.
     starts: u32,
 }
@@ -94,6 +102,8 @@ impl Task {
             shown_revision: 0,
             variables: Variables::default(),
             problem: None,
+            waiting: None,
+            waiting_due: Duration::ZERO,
             starts: 0,
         }
     }
@@ -103,6 +113,7 @@ impl Task {
         loop {
             self.starts += 1;
             let ended = self.attempt().await;
+            self.waiting = None;
             self.store_incidents().await;
             let error = match ended {
                 // Errors of a task that ends anyway matter to none: its successor goes on at the stored offsets.
@@ -126,6 +137,13 @@ impl Task {
                         cause,
                         "the task has failed"
                     );
+                    if let Err(error) = Box::pin(letter_retry::break_off(&self, &cause)).await {
+                        tracing::warn!(
+                            ?error,
+                            connector = self.id.connector,
+                            "the end of a retry cannot be stored"
+                        );
+                    }
                     self.tell(State::Failed, Some(cause)).await;
                     return;
                 }
@@ -175,7 +193,13 @@ impl Task {
         };
         match self.built_in.start {
             StartTask::Source(start) => Box::pin(source::run(self, context, start)).await,
-            StartTask::Sink(start) => Box::pin(sink::run(self, context, start)).await,
+            StartTask::Sink(start) => {
+                Box::pin(letter_retry::attend(self, &context, start)).await?;
+                if self.is_stopped() {
+                    return Ok(());
+                }
+                Box::pin(sink::run(self, context, start)).await
+            }
         }
     }
 
@@ -276,9 +300,28 @@ impl Task {
         self.problem = problem.map(|problem| self.variables.hide(&problem));
     }
 
+    /// Notes the records that a sink holds on purpose. Returns false if it is too early for another status.
+    pub(super) fn set_waiting(&mut self, waiting: Option<Waiting>) -> bool {
+        let now = self.worker.now();
+        let is_due = now >= self.waiting_due;
+        if is_due {
+            (self.waiting, self.waiting_due) = (waiting, now + WAITING_INTERVAL);
+        }
+        is_due
+    }
+
+    fn waiting_in(&self, state: State) -> Option<&Waiting> {
+        self.waiting.as_ref().filter(|_| state == State::Running)
+    }
+
+    async fn report(&self, status: Status) {
+        self.meter.set_waiting(status.waiting.as_ref().map_or(0, |waiting| waiting.records));
+        self.worker.report_task(&self.id, status).await;
+    }
+
     /// Notes a record that `errors.tolerance=all` leaves out. One warning stands for all of a topic.
     pub(super) fn note_left_out(&self, topic: &str, failure: &Failure, dead_letters: Option<&str>) {
-        let key = format!("left-out:{topic}");
+        let key = format!("{LEFT_OUT}{topic}");
         let known = self.worker.state.read();
         if known.statuses.get(&self.id.connector).is_some_and(|known| known.incidents.contains_key(&key)) {
             return;
@@ -302,12 +345,12 @@ impl Task {
             format!("nothing is committed: the target has not taken records for over {} s", STALL.as_secs());
         self.warnings.condition(KEY, text);
         if let Some(told) = self.told.as_ref().filter(|_| !self.is_stopped()) {
-            self.worker.report_task(&self.id, self.status(told.state, told.trace.clone())).await;
+            self.report(Status { waiting: None, ..self.status(told.state, told.trace.clone()) }).await;
         }
         let done = work.await;
         self.warnings.end_condition(KEY);
         if let Some(told) = self.told.clone().filter(|_| !self.is_stopped()) {
-            self.worker.report_task(&self.id, told).await;
+            self.report(told).await;
         }
         done
     }
@@ -329,7 +372,9 @@ impl Task {
     /// Tells the state if it is new.
     async fn tell(&mut self, state: State, trace: Option<String>) {
         let revision = self.warnings.revision();
-        let is_same = |told: &Status| (told.state, &told.trace) == (state, &trace);
+        let is_same = |told: &Status| {
+            (told.state, &told.trace, told.waiting.as_ref()) == (state, &trace, self.waiting_in(state))
+        };
         if revision == self.shown_revision && self.told.as_ref().is_some_and(is_same) {
             return;
         }
@@ -344,7 +389,7 @@ impl Task {
             tracing::warn!(connector = self.id.connector, task = self.id.task, "{text}");
         }
         self.meter.note(|metrics, now| metrics.handle_state(state, now));
-        self.worker.report_task(&self.id, status).await;
+        self.report(status).await;
     }
 
     /// A state of this task, as the topic of states has it.
@@ -355,6 +400,7 @@ impl Task {
             worker_id: self.worker.config.worker_id().to_owned(),
             generation: self.generation,
             version: Some(self.built_in.class.version.to_owned()),
+            waiting: self.waiting_in(state).cloned(),
             warnings: self.warnings.conditions().iter().map(|text| self.variables.hide(text)).collect(),
         }
     }

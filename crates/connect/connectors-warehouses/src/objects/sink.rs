@@ -32,6 +32,8 @@ pub(super) struct ObjectSink {
     finished: Vec<Finished>,
     /// The first offset of each partition that is in no file of the store.
     done: BTreeMap<Partition, i64>,
+    /// Whether it writes the records of dead letters.
+    is_retry: bool,
 }
 
 /// The open files of a partition.
@@ -74,6 +76,7 @@ impl ObjectSink {
             open: BTreeMap::new(),
             finished: Vec::new(),
             done: BTreeMap::new(),
+            is_retry: false,
         }
     }
 
@@ -219,7 +222,7 @@ impl Sink for ObjectSink {
     fn flush(&mut self) -> Work<'_, SinkOffsets> {
         Box::pin(async move {
             let now = now_ms();
-            let due = self.open.iter().filter(|(_, open)| open.state.end_at(now));
+            let due = self.open.iter().filter(|(_, open)| self.is_retry || open.state.end_at(now));
             for partition in due.map(|(partition, _)| partition.clone()).collect::<Vec<_>>() {
                 if let Err(WriteError::Task(error)) = end(&mut self.open, &mut self.finished, &partition) {
                     return Err(error);
@@ -228,6 +231,21 @@ impl Sink for ObjectSink {
             self.upload().await?;
             Ok(self.done.iter().map(|(partition, next)| (partition.clone(), *next)).collect())
         })
+    }
+
+    fn waits_until(&self) -> Option<String> {
+        let rules = &self.settings.rules;
+        let time = match &rules.schedule {
+            Some(schedule) => format!(", or at most rotate.schedule.interval.ms={}", schedule.interval_ms),
+            None => "; rotate.schedule.interval.ms would end files by the clock".to_owned(),
+        };
+        Some(format!("their file has flush.size={} records{time}", rules.records_max))
+    }
+
+    fn begin_retry(&mut self) {
+        self.is_retry = true;
+        // A task that read the record again after a restart may have begun a file at the same offset.
+        self.settings.names.extension.insert_str(0, "-retry");
     }
 
     fn revoked(&mut self, partitions: &[Partition]) {

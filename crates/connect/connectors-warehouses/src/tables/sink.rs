@@ -172,6 +172,13 @@ impl Sink for TableSink {
         }
     }
 
+    fn waits_until(&self) -> Option<String> {
+        // A target that streams gets all rows at once: if they stay open, it is slow.
+        let interval = self.writer.settings.interval.as_millis();
+        (!self.abilities.streams)
+            .then(|| format!("the next batch, which comes every {interval} ms (ottla.table.interval.ms)"))
+    }
+
     fn batches(&mut self) -> Option<&mut dyn Batches> {
         Some(self)
     }

@@ -6,7 +6,7 @@ use anyhow::anyhow;
 use ottla_cli_frame::{Arguments, BOOTSTRAP_SERVER, Console, Stop};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_connect::cause::refusal;
-use ottla_connect::connector_config::ConnectorConfig;
+use ottla_connect::connector_config::{ConfigError, ConnectorConfig};
 use ottla_connect::rest::{RestError, escape};
 use ottla_connect::worker_variables::{KnownVariables, PROBE};
 use serde_json::{Value, json};
@@ -30,6 +30,9 @@ pub(super) async fn create(
     // If this request fails, the next one says why.
     let found = checked(worker, &config).await.unwrap_or_default();
     let name = &config.name;
+    if let Some(mistakes) = variable_mistakes(&config, &found) {
+        return Err(Stop::Message(format!("{name} was not created:\n{mistakes}")));
+    }
     if let Some(cause) = found["refusal"].as_str() {
         return Err(Stop::Message(format!("{name} was not created: {cause}")));
     }
@@ -72,6 +75,10 @@ pub(super) async fn validate(
 ) -> Result<(), Stop> {
     let config = complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?).await?;
     let found = checked(worker, &config).await.map_err(|error| with_similar_class(error, &config))?;
+    if let Some(mistakes) = variable_mistakes(&config, &found) {
+        writeln!(console.out(), "{mistakes}")?;
+        return Err(Stop::Status(1));
+    }
     let warnings = warn(&config, &found);
     let errors = found["refusal"].as_str().map_or_else(|| errors(&found), |cause| vec![cause.to_owned()]);
     if errors.is_empty() {
@@ -81,6 +88,22 @@ pub(super) async fn validate(
     }
     writeln!(console.out(), "{}", refusal(&errors.join("\n")))?;
     Err(Stop::Status(1))
+}
+
+/// If variables have no value: a line for each of them, and for each other error, so that the user mends all at once.
+fn variable_mistakes(config: &ConnectorConfig, found: &Value) -> Option<String> {
+    let mut lines: Vec<String> = config.check_variables().err().iter().map(ToString::to_string).collect();
+    let missing = found["missing_variables"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    lines.extend(missing.map(|cause| format!("{cause}. The node replaces variables, not your shell: start it with this one, or give the value itself")));
+    if lines.is_empty() {
+        return None;
+    }
+    // What the other system says to a login without its password would mislead.
+    let of_system = found["refusal"].as_str().map(str::trim);
+    lines.extend(
+        errors(found).into_iter().filter(|error| of_system.is_none_or(|cause| !error.ends_with(cause))),
+    );
+    Some(lines.join("\n"))
 }
 
 /// Prints and returns the warnings of a validation.
@@ -98,9 +121,13 @@ fn warn(config: &ConnectorConfig, found: &Value) -> Vec<String> {
 fn with_similar_class(error: Stop, config: &ConnectorConfig) -> Stop {
     let class = config.class().unwrap_or_default();
     match (error, similar_connector(class)) {
-        (Stop::Message(message), Some(similar)) if message.contains(class) => Stop::Message(format!(
-            "there is no connector {class}; did you mean {similar}?\nOtherwise: {message}"
-        )),
+        (Stop::Message(message), Some(similar))
+            if message.contains(class) && !message.starts_with("there is no connector") =>
+        {
+            Stop::Message(format!(
+                "there is no connector {class}; did you mean {similar}?\nOtherwise: {message}"
+            ))
+        }
         (error, _) => error,
     }
 }
@@ -217,8 +244,14 @@ fn configuration(words: &[&str], with_schemas: bool) -> anyhow::Result<Connector
     if with_schemas {
         config.add_schemas();
     }
-    config.check()?;
-    Ok(config)
+    for note in config.rename_old_keys() {
+        tracing::warn!("{}: {note}", config.name);
+    }
+    match config.check() {
+        // These are told together with the worker's errors.
+        Ok(()) | Err(ConfigError::Variables(_)) => Ok(config),
+        Err(error) => Err(error.into()),
+    }
 }
 
 #[cfg(test)]
@@ -240,6 +273,17 @@ mod tests {
         let chosen = of(&["a", "FileStreamSink", "topics=x", "errors.tolerance=none"]);
         assert_eq!(chosen, (Some("none".to_owned()), None));
         assert_eq!(of(&["a", "FileStreamSource", "topic=x"]), (None, None));
+    }
+
+    #[test]
+    fn variables_and_errors_are_told_at_once() {
+        let config =
+            configuration(&["a", "debezium-mysql", "database.user=${U}", "database.password=${P}"], false)
+                .unwrap();
+        let found = json!({"missing_variables": ["x: no X"], "configs": [{"value": {"name": "y", "errors": ["missing"]}}]});
+        let mistakes = variable_mistakes(&config, &found).unwrap();
+        let keys: Vec<_> = mistakes.lines().filter_map(|line| line.split(':').next()).collect();
+        assert_eq!(keys, ["database.user", "database.password", "x", "y"]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod advice;
 mod create;
 mod file;
+mod retry;
 mod show;
 mod snapshot;
 
@@ -27,7 +28,8 @@ pub(crate) const TOOL: Tool = Tool {
     script: None,
     summary: "Create and control connectors.",
     description: "USAGE: ottla connector create NAME CONNECTOR|CLASS|FILE [KEY=VALUE…] | validate (as create) | list | \
-                  status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings NAME | snapshot NAME TABLE…",
+                  status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings|dismiss NAME | \
+                  retry NAME [KEY=VALUE…] | snapshot NAME TABLE…",
     syntax: Syntax::Options(&[WORKER, WITH_SCHEMAS, BOOTSTRAP_SERVER, COMMAND_CONFIG, TRACE, DROP, TIMEOUT]),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
@@ -79,6 +81,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         ["snapshot", name, ref tables @ ..] if !tables.is_empty() => {
             snapshot::snapshot(&worker, arguments, console, name, tables).await
         }
+        ["retry", name, ref settings @ ..] => retry::retry(&worker, console, name, settings).await,
         ["offsets", name] => show::offsets(&worker, console, name).await,
         ["delete", name] if arguments.has(&DROP) => delete_and_drop(&worker, console, name).await,
         [verb, name] => {
@@ -146,6 +149,9 @@ fn request(verb: &str) -> Option<(&'static str, &'static str, &'static str)> {
         "delete" => ("DELETE", "", "deleted"),
         "reset-offsets" => ("DELETE", "/offsets", "begins anew when it is resumed"),
         "clear-warnings" => ("DELETE", "/warnings", "warnings of past events are cleared"),
+        "dismiss" => {
+            ("POST", "/dead-letters/dismiss", "its dead letters count as handled, and stay in their topic")
+        }
         _ => return None,
     })
 }

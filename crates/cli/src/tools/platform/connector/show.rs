@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ottla_cli_frame::{Arguments, Console, Stop, write_table};
-use ottla_client::TopicPartition;
-use ottla_client::admin::{DescribeClusterOptions, IsolationLevel, OffsetSpec};
+use ottla_client::admin::DescribeClusterOptions;
 use ottla_connect::cause::{connector_remedy, root_cause};
+use ottla_connect::letters::{TOPIC, TopicOffsets, retry_summary, unhandled};
 use ottla_connect::rest::{Rest, escape};
 use serde_json::Value;
 
@@ -48,6 +48,13 @@ pub(super) async fn status(
         let state = text(&found["state"]);
         let Some(trace) = found["trace"].as_str() else {
             writeln!(console.out(), "{part}: {state}")?;
+            if let Some(until) = found["waiting"]["until"].as_str() {
+                writeln!(
+                    console.out(),
+                    "  records that wait: {}, until {until}",
+                    found["waiting"]["records"]
+                )?;
+            }
             continue;
         };
         let cause = if arguments.has(&TRACE) { trace } else { root_cause(trace) };
@@ -66,37 +73,48 @@ pub(super) async fn status(
     if let Some((_, bytes)) = retained_logs(&worker.rest, Some(name)).await.pop() {
         writeln!(console.out(), "log that the database keeps for it: {}", size(bytes))?;
     }
+    if let Some(summary) = retry_summary(&status) {
+        writeln!(console.out(), "last retry of dead letters: {summary}")?;
+    }
     // Asking Kafka may take a while.
     console.flush()?;
-    if let Some((topic, count)) = dead_letters(worker, arguments, name).await.filter(|(_, count)| *count > 0)
+    if let Some((topic, count)) =
+        dead_letters(worker, arguments, name, &status).await.filter(|(_, count)| *count > 0)
     {
         writeln!(
             console.out(),
             "records that it could not write: {count}, in {topic}. The cause is in their headers: ottla consume {topic} --json"
         )?;
+        if runtime == "ottla" {
+            writeln!(
+                console.out(),
+                "  once it is mended: ottla connector retry {name} [KEY=VALUE…]; to do without them: ottla connector dismiss {name}"
+            )?;
+        }
     }
     Ok(())
 }
 
-/// The sink's topic for dead letters, and how many are in it. None if the sink has no such topic, or if the nodes on the
+/// The sink's topic for dead letters, and how many of them are not handled. None if the sink has no such topic, or if the nodes on the
 /// command line are not those of the worker.
-async fn dead_letters(worker: &Worker, arguments: &Arguments, name: &str) -> Option<(String, i64)> {
+async fn dead_letters(
+    worker: &Worker,
+    arguments: &Arguments,
+    name: &str,
+    status: &Value,
+) -> Option<(String, i64)> {
     let config = worker.ask("GET", &format!("/connectors/{}/config", escape(name)), None).await.ok()?;
-    let topic = config["errors.deadletterqueue.topic.name"].as_str()?.to_owned();
+    let topic = config[TOPIC].as_str()?.to_owned();
     let admin = arguments.admin().await.ok()?;
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await.ok()?.cluster_id?;
     if worker.ask("GET", "/", None).await.ok()?["kafka_cluster_id"] != *cluster {
         return None;
     }
-    // Workers create the topic with one partition.
-    let partition = TopicPartition::new(topic.as_str(), 0);
-    let mut offsets = Vec::new();
-    for spec in [OffsetSpec::Earliest, OffsetSpec::Latest] {
-        let asked = [(partition.clone(), spec)].into();
-        let found = admin.list_offsets(asked, IsolationLevel::ReadCommitted).await.remove(&partition)?;
-        offsets.push(found.ok()?.offset.0);
-    }
-    Some((topic, offsets[1] - offsets[0]))
+    let TopicOffsets { id, ranges } = TopicOffsets::read(&admin, &topic).await.ok()?;
+    Some((
+        topic,
+        ranges.into_iter().enumerate().map(|(index, range)| unhandled(status, &id, index, range)).sum(),
+    ))
 }
 
 /// The warnings of a connector and its tasks, each once.

@@ -9,8 +9,38 @@ use crate::java::catalog::{by_class, by_name};
 /// What installs a plugin that the catalogue does not have.
 const BY_COORDINATES: &str = "ottla connect install GROUP:ARTIFACT:VERSION";
 
+/// Parts of the names that users try for a system, with its built-in connectors.
+const SYSTEMS: &[(&[&str], &str)] = &[
+    (&["postg", "psql", "pgsql"], "debezium-postgres reads PostgreSQL, and jdbc writes to it"),
+    (&["mysq"], "debezium-mysql reads MySQL, and jdbc writes to it"),
+    (&["maria"], "debezium-mariadb reads MariaDB, and jdbc writes to it"),
+    (&["mongo"], "debezium-mongodb reads MongoDB, and mongodb writes to it"),
+    (&["s3", "minio"], "S3Sink writes files to S3"),
+    (&["gcs"], "GcsSink writes files to Google Cloud Storage"),
+    (&["azure"], "AzureBlobStorageSink writes files to Azure"),
+    (&["elastic", "search"], "ElasticsearchSink and OpensearchSink write to search indexes"),
+    (&["http", "webhook"], "HttpSink and WebhookSink send requests"),
+    (&["redis"], "RedisSink writes to Redis"),
+    (&["file"], "FileStreamSource reads a file, and FileStreamSink writes one"),
+];
+
+/// The refusal of a word that is more likely a system than a class of Java.
+fn unknown_name(class: &str) -> Option<String> {
+    let is_class =
+        class.contains('.') || ["Connector", "Source", "Sink"].iter().any(|end| class.ends_with(end));
+    if is_class || by_class(class).is_some() || by_name(class).is_some() || is_of_worker(class) {
+        return None;
+    }
+    let word = class.to_ascii_lowercase();
+    let (_, built_in) = SYSTEMS.iter().find(|(parts, _)| parts.iter().any(|part| word.contains(part)))?;
+    Some(format!("there is no connector {class}. Built in: {built_in}; ottla connect list shows all"))
+}
+
 /// Why a connector does not run without Java or its jars, and the command that helps. `reason` is the setting that needs Java.
 pub(super) fn refusal(reason: &str, class: &str) -> String {
+    if let Some(refusal) = unknown_name(class) {
+        return refusal;
+    }
     let connector = match by_class(class) {
         Some(connector) => format!("ottla connect install {}", connector.name),
         None if is_of_worker(class) => "ottla connect install worker".to_owned(),
@@ -30,7 +60,10 @@ pub(super) fn refusal(reason: &str, class: &str) -> String {
 }
 
 /// Why a connector does not run in Java beside a node with logins or TLS.
-pub(super) fn secured_refusal(reason: &str, _class: &str) -> String {
+pub(super) fn secured_refusal(reason: &str, class: &str) -> String {
+    if let Some(refusal) = unknown_name(class) {
+        return refusal;
+    }
     format!(
         "{reason} needs Java, and a node with TLS or logins does not start Apache's worker, since that would run without them: run it \
          with a login of its own, by ottla connect --distributed FILE"
@@ -82,6 +115,22 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn name_of_a_system_leads_to_its_built_in_connectors() {
+        for (word, name) in [
+            ("postgres", "debezium-postgres"),
+            ("PostgreSQL", "jdbc"),
+            ("mysql-cdc", "debezium-mysql"),
+            ("aws-s3", "S3Sink"),
+        ] {
+            let reason = format!("connector.class={word}");
+            for text in [refusal(&reason, word), secured_refusal(&reason, word)] {
+                assert!(text.contains(name) && !text.contains("Java"), "{text}");
+            }
+        }
+        assert_eq!(unknown_name("S3SourceConnector"), None);
+    }
 
     #[test]
     fn refusal_names_the_setting_and_the_remedy() {

@@ -193,6 +193,14 @@ family! { "Connectors":
     .by(&["plugin", "name", "context"])
     .advice("`name` is the connector's `topic.prefix`. -1 before the first change.")
     .graph(Graph::Largest("name"));
+    WAITING = Metric::gauge(
+        "ottla_connector_waiting_records",
+        Unit::Number,
+        "Records that wait for the end of their file or batch",
+    )
+    .by(&["connector", "task", "group"])
+    .advice("They count as lag of the sink's group, but are no trouble. 0 while the task fails, is paused or does not keep up.")
+    .graph(Graph::Largest("connector"));
     RETAINED_LOG = Metric::gauge(
         "ottla_connector_retained_log_bytes",
         Unit::Bytes,

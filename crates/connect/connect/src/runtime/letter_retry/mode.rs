@@ -1,0 +1,87 @@
+//! Whether a sink can take a record that is older than others which it has written.
+
+use ottla_connect_data::topics::Settings;
+
+use super::setting;
+use crate::letters::TOPIC;
+
+const HEADERS: &str = "errors.deadletterqueue.context.headers.enable";
+
+/// What a late record does in the target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// It is added, and replaces nothing.
+    Append,
+    /// The same, and each flush ends a file.
+    Files,
+    /// It replaces the whole row of its key.
+    ByKey,
+}
+
+/// The mode of a built-in sink, or why it cannot retry and what helps.
+pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode, String> {
+    let is =
+        |key, values: &[&str]| values.iter().any(|value| setting(settings, key).eq_ignore_ascii_case(value));
+    let letters = setting(settings, TOPIC);
+    let rewind = |reason: &str| {
+        format!(
+            "{reason}. Have the sink write all records of its topics again: ottla connector stop {name}, then reset-offsets, dismiss \
+             and resume"
+        )
+    };
+    let by_key = |is_whole_row_of_key: bool| match is_whole_row_of_key && !changes_keys(settings) {
+        true => Ok(Mode::ByKey),
+        false => Err(rewind(
+            "an old record could overwrite newer data, and with these settings its key does not tell whether it would",
+        )),
+    };
+    let mode = match class.rsplit('.').next().unwrap_or(class).trim_end_matches("SinkConnector") {
+        "FileStream" | "Http" | "Webhook" | "CloudPubSub" => Mode::Append,
+        "S3" | "Gcs" | "AzureBlobStorage" => Mode::Files,
+        "Jdbc" if is("insert.mode", &["", "insert"]) && !is("delete.enabled", &["true"]) => Mode::Append,
+        "Jdbc" => {
+            let is_whole_key = is("primary.key.fields", &[""]) && is("pk.fields", &[""])
+                || setting(settings, "key.converter").ends_with("StringConverter");
+            by_key(
+                is_whole_key && (is("primary.key.mode", &["record_key"]) || is("pk.mode", &["record_key"])),
+            )?
+        }
+        "Elasticsearch" | "Opensearch" | "OpenSearch" => {
+            let merges = is("write.method", &["upsert"]) || is("index.write.method", &["upsert"]);
+            match is("key.ignore", &["true"]) && !is("key.ignore.id.strategy", &["record.key"]) {
+                true => Mode::Append,
+                false => {
+                    by_key(!merges && is("topic.key.ignore", &[""]) && is("external.version.header", &[""]))?
+                }
+            }
+        }
+        "Redis" => {
+            let key = if is("redis.command", &[""]) { "redis.type" } else { "redis.command" };
+            match is(key, &["", "STREAM", "XADD", "LIST", "LPUSH", "RPUSH"]) {
+                true => Mode::Append,
+                false => by_key(is(key, &["STRING", "JSON", "JSONSET"]) || is("redis.command", &["SET"]))?,
+            }
+        }
+        // Values may name their documents and points.
+        "Mongo" | "Qdrant" => by_key(false)?,
+        _ => {
+            return Err(format!(
+                "this sink writes each offset once and in order, so it takes no older record. If its table only gets new rows, \
+                 create a second connector with topics={letters} for that table; else one with another name for a new table. Then: \
+                 ottla connector dismiss {name}"
+            ));
+        }
+    };
+    match is(HEADERS, &["true"]) {
+        true => Ok(mode),
+        false => Err(rewind(&format!("dead letters name their records only with {HEADERS}=true"))),
+    }
+}
+
+/// Whether a transform may send records of one key to several rows, or those of several keys to one.
+fn changes_keys(settings: &Settings) -> bool {
+    setting(settings, "transforms").split(',').any(|name| {
+        let class = setting(settings, &format!("transforms.{}.type", name.trim()));
+        class.ends_with("Key") || class.ends_with("Router") && !class.ends_with("RegexRouter")
+    })
+}
