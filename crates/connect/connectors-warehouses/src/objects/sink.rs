@@ -321,6 +321,18 @@ mod tests {
         files
     }
 
+    #[tokio::test]
+    async fn retry_ends_its_file_at_once_and_replaces_no_other() {
+        let (store, json) = (std::sync::Arc::new(InMemory::new()), [("format.class", "JsonFormat")]);
+        sink(&store, &json).put(records(10)).await.unwrap();
+        let mut retry = sink(&store, &json);
+        retry.begin_retry();
+        retry.put(records(1)).await.unwrap();
+        retry.flush().await.unwrap();
+        let names = ["-retry.json", ".json"].map(|end| format!("topics/t/partition=0/t+0+0000000000{end}"));
+        assert_eq!(files(&store).await.into_keys().collect::<Vec<_>>(), names);
+    }
+
     /// Writes records in batches of this size. After each so many batches the task dies, and the next one begins at the offset
     /// that was committed two batches before.
     async fn written(pairs: &[(&str, &str)], batch: usize, dies_after: usize) -> Files {

@@ -41,7 +41,8 @@ pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode,
         "Jdbc" if is("insert.mode", &["", "insert"]) && !is("delete.enabled", &["true"]) => Mode::Append,
         "Jdbc" => {
             let is_whole_key = is("primary.key.fields", &[""]) && is("pk.fields", &[""])
-                || setting(settings, "key.converter").ends_with("StringConverter");
+                || setting(settings, "key.converter").ends_with("StringConverter")
+                || is("key.converter.form", &["text"]);
             by_key(
                 is_whole_key && (is("primary.key.mode", &["record_key"]) || is("pk.mode", &["record_key"])),
             )?

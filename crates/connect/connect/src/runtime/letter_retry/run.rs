@@ -8,13 +8,14 @@ use std::time::Duration;
 use ottla_client::consumer::{ConsumerRecord, PartitionRecords};
 use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_connect_core::{Refused, Sink, Stage, TaskContext, TaskError};
+use ottla_connect_data::Value;
 use ottla_connect_data::topics::LetterState;
 use ottla_wire::{ErrorCode, KafkaString};
 use tokio::time::{Instant, sleep};
 
 use super::mode::{Mode, mode};
 use super::reader::{Letters, Reader, content};
-use super::{PAUSE, end_warnings, state_of, store};
+use super::{PAUSE, end_warnings, setting, state_of, store};
 use crate::letters::TopicOffsets;
 use crate::runtime::clients::Clients;
 use crate::runtime::dead_letters::DeadLetters;
@@ -23,7 +24,6 @@ use crate::runtime::pipeline::{Failure, Pipeline, Refusal};
 use crate::runtime::rights::group_of;
 use crate::runtime::sink::{CONNECT_EXCEPTION, Start};
 use crate::runtime::task::{Order, Task};
-use crate::runtime::truncates::truncated_table;
 use crate::runtime::worker::kafka_error;
 
 /// After a crash, so many records may be written once more.
@@ -35,8 +35,10 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a target may take none of the records that are on their way.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-const GONE: &str = "its topic no longer has this record; to send it, copy the letter to that topic, whose other readers get it too";
+const GONE: &str = "its topic no longer has this record; unless a newer one has replaced it, copy the letter to that topic, whose other readers get it too";
 const TRUNCATED: &str = "its table was emptied by TRUNCATE after this record";
+const UNREADABLE: &str =
+    "the sink has written a newer record of this key, which its present settings cannot read";
 
 struct Retry<'a> {
     task: &'a Task,
@@ -54,8 +56,8 @@ struct Written {
     /// The committed offset.
     end: i64,
     has_offset: bool,
-    /// The last offset for each key of a letter.
-    keys: HashMap<Vec<u8>, Option<i64>>,
+    /// For each key of a letter, the last offset with the key as the sink gets it, if that record can still be read.
+    keys: HashMap<Vec<u8>, Option<(i64, Option<Value>)>>,
     truncate: Option<i64>,
 }
 
@@ -160,6 +162,8 @@ impl Retry<'_> {
         let end = committed.unwrap_or(0);
         let mut written = Written { end, has_offset: committed.is_some(), ..Written::default() };
         let mut range = letters.keys().next().copied().unwrap_or(end)..end;
+        // Of all records without a key, a table with keys takes only the event of a truncate.
+        let truncates = setting(&self.task.settings, "truncate.enabled").eq_ignore_ascii_case("true");
         while self.mode == Mode::ByKey && !range.is_empty() {
             check_order(self.task)?;
             let records = self.reader.next(partition, &mut range, |_| true).await?;
@@ -170,16 +174,14 @@ impl Retry<'_> {
                     if let Some(key) = record.key() {
                         written.keys.entry(key.to_vec()).or_default();
                     }
-                } else if record.key().is_none_or(|key| written.keys.contains_key(key)) {
+                } else if record.key().map_or(truncates, |key| written.keys.contains_key(key)) {
                     match (self.pipeline.read(&record).await, record.key()) {
                         (Err(Refusal::Task(error)), _) => return Err(error),
-                        (Ok(Some(read)), None) if truncated_table(&read.record).is_some() => {
-                            written.truncate = Some(offset)
-                        }
-                        (Ok(None), _) | (_, None) => {}
-                        // A record that cannot be read now has passed with earlier settings.
-                        (_, Some(key)) => {
-                            written.keys.insert(key.to_vec(), Some(offset));
+                        (Ok(None), _) => {}
+                        (_, None) => written.truncate = Some(offset),
+                        (read, Some(key)) => {
+                            let read = read.ok().flatten().map(|read| read.record.key.value);
+                            written.keys.insert(key.to_vec(), Some((offset, read)));
                         }
                     }
                 }
@@ -258,16 +260,25 @@ impl Retry<'_> {
             let offset = raw.offset().0;
             if offset >= written.end && !has_notes {
                 self.state.counts.uncommitted += 1;
-            } else if raw.key().and_then(|key| *written.keys.get(key)?) > Some(offset) {
-                self.state.counts.superseded += 1;
             } else if written.truncate > Some(offset) {
                 self.fail(&raw, self.refusal(TRUNCATED)).await?;
             } else {
+                let newer = raw
+                    .key()
+                    .and_then(|key| written.keys.get(key)?.as_ref())
+                    .filter(|newer| newer.0 > offset);
                 match self.pipeline.read(&raw).await {
-                    Ok(Some(record)) => {
-                        read.push(record);
-                        open.insert(offset, raw);
-                    }
+                    Ok(Some(record)) => match newer {
+                        Some((_, None)) => self.fail(&raw, self.refusal(UNREADABLE)).await?,
+                        // A converter may give each record of a key an id of its own.
+                        Some((_, Some(key))) if !key.is_null() && *key == record.record.key.value => {
+                            self.state.counts.superseded += 1
+                        }
+                        _ => {
+                            read.push(record);
+                            open.insert(offset, raw);
+                        }
+                    },
                     Ok(None) => self.state.counts.written += 1,
                     Err(Refusal::Record(failure)) => self.fail(&raw, failure).await?,
                     Err(Refusal::Task(error)) => return Err(error),
