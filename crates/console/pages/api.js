@@ -24,6 +24,8 @@ export const session = {
   hasSql: false,
   hasConnect: false,
   hasQuestions: false,
+  /** @type {{url: string, attribution: string} | null} the background of maps */
+  mapTiles: null,
   /** @type {string | null} */
   role: null,
   /** @type {{name: string, host: string | null, port: number, isEncrypted: boolean}[]} the other ports of the node */

@@ -8,16 +8,13 @@ import { duration } from "./format.js";
 import { isLost } from "./live.js";
 import { Rows } from "./rows.js";
 import { askToChange, titleInput } from "./tile-form.js";
-import { blank, view } from "./views.js";
+import { blank, pauseOf, showView } from "./views.js";
 
 /** @typedef {import("./tile-form.js").Tile} Tile */
 /** @typedef {{title: string, mayChange: boolean, tiles: Tile[]}} Board */
 
-/** The rows that a tile keeps. The server sends no more for a query that ends. */
+/** The rows that a live tile keeps. The server limits those of a query that ends. */
 const ROWS_MAX = 1000;
-
-/** The pause between two drawings of a live tile. */
-const DRAW_MS = 200;
 
 /** The pause before the node is asked for rows again. */
 const RETRY_MS = 2000;
@@ -164,11 +161,11 @@ export class BoardPage extends Part {
 customElements.define("board-page", BoardPage);
 
 /**
- * What the server runs for a board. Titles, views and the order do not count.
+ * What the server runs for a board. Titles and the order do not count, and of the views only a map, which gets more rows.
  * @param {Board | null} board
  */
 function queries(board) {
-  return JSON.stringify(board?.tiles.map(({ id, language, sql, seconds }) => [id, language, sql, seconds]).sort());
+  return JSON.stringify(board?.tiles.map(({ id, language, sql, seconds, view }) => [id, language, sql, seconds, view === "map"]).sort());
 }
 
 /** A tile on the page. */
@@ -183,6 +180,7 @@ class TileBox {
     /** @type {string | null} */
     this.problem = null;
     this.isDrawn = true;
+    this.drawnAt = 0;
     this.name = h("h2");
     this.pace = button("", () => this.showQuery(), { class: "pace", title: "Show the query" });
     this.tools = h("div", { class: "actions" });
@@ -205,19 +203,20 @@ class TileBox {
 
   /** @param {any} line */
   take(line) {
-    if (line.columns) this.arriving = new Rows(line, ROWS_MAX);
+    if (line.columns) this.arriving = new Rows(line, line.isLive ? ROWS_MAX : Infinity);
     else if (line.cells) this.arriving?.add(line.cells);
     else if (line.end && this.arriving) Object.assign(this.arriving, line.end);
     if (!line.end && !this.arriving?.isLive) return;
     this.problem = line.end?.failure ?? null;
     this.rows = this.problem ? null : this.arriving;
     if (line.end) this.arriving = null;
-    if (this.isDrawn) setTimeout(() => this.draw(), this.arriving ? DRAW_MS : 0);
+    if (this.isDrawn) setTimeout(() => this.draw(), this.arriving ? this.drawnAt + pauseOf(this.tile.view) - performance.now() : 0);
     this.isDrawn = false;
   }
 
   draw() {
     this.isDrawn = true;
+    this.drawnAt = performance.now();
     const { rows, problem, tile } = this;
     const isLive = rows?.isLive && rows === this.arriving;
     const pace = rows?.isLive ? "ended" : duration(1000 * tile.seconds);
@@ -225,7 +224,8 @@ class TileBox {
     if (this.pace.textContent !== word) this.pace.textContent = word;
     this.pace.classList.toggle("live", Boolean(isLive));
     this.pace.classList.toggle("repeated", rows?.isLive === false);
-    refresh(this.body, problem ? failure(problem) : rows ? view(tile.view, rows) : blank("Running…"));
+    if (rows) showView(this.body, tile.view, rows);
+    else refresh(this.body, problem ? failure(problem) : blank("Running…"));
   }
 
   showQuery() {

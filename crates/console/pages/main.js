@@ -69,7 +69,7 @@ function page() {
     case "access":
       return new AccessPage();
     case "sql":
-      return new SqlPage(second === "question" ? "question" : "streaming", parameters.get("topic"));
+      return new SqlPage(["query", "question"].includes(second) ? "question" : "streaming", parameters);
     case "boards":
       return second ? new BoardPage(second) : new BoardsPage();
     case "start":

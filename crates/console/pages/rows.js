@@ -1,6 +1,7 @@
 // The rows of a query, and what its columns mean for a chart.
 
 import { time } from "./format.js";
+import { Positions } from "./positions.js";
 
 /** @typedef {(string | null)[]} Row the text of each value */
 /** @typedef {"time" | "day" | "number" | "text"} Kind */
@@ -51,6 +52,10 @@ export class Rows {
     this.latest = new Map();
     /** Whether `latest` has dropped rows. */
     this.hasDropped = false;
+    /** Stays at the first key of `latest`. A new iterator would have to pass all deleted keys again. */
+    this.oldest = /** @type {Iterator<string> | null} */ (null);
+    /** @type {Positions} */
+    this.positions = new Positions(this);
   }
 
   /** @param {...Kind} kinds */
@@ -61,14 +66,20 @@ export class Rows {
   /** @param {Row} row */
   add(row) {
     this.count += 1;
+    this.positions.add(row);
     this.kept.push(row);
     // Dropping the first row of an array each time would take longer.
     if (this.kept.length >= 2 * this.limit) this.kept = this.last();
     const key = this.isLive ? JSON.stringify(this.labels.map((index) => row[index])) : String(this.count);
     this.latest.delete(key);
     this.latest.set(key, row);
-    if (this.latest.size <= this.limit) return;
-    this.latest.delete(this.latest.keys().next().value ?? "");
+    if (this.latest.size <= this.limit) {
+      // An iterator that rests keeps the map's earlier storage alive.
+      this.oldest = null;
+      return;
+    }
+    this.oldest ??= this.latest.keys();
+    this.latest.delete(this.oldest.next().value);
     this.hasDropped = true;
   }
 

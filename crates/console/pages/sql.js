@@ -1,4 +1,4 @@
-// Runs questions and statements of streaming SQL, and shows the rows of queries as they arrive.
+// Runs queries over any topic and statements of streaming SQL, and shows the rows of queries as they arrive.
 
 import { address, change, lines, session } from "./api.js";
 import { commandLine, ottla, quote } from "./command.js";
@@ -7,13 +7,15 @@ import { downloadRows } from "./download.js";
 import { number, plural } from "./format.js";
 import { isLost } from "./live.js";
 import { isNumber, Rows } from "./rows.js";
+import { Catalog } from "./sql-catalog.js";
+import { Editor } from "./sql-editor.js";
 import { askToPin } from "./tile-form.js";
-import { view, VIEWS } from "./views.js";
+import { pauseOf, showView, VIEWS } from "./views.js";
 
 /** The maximum number of rows on the page. */
 const ROWS_MAX = 500;
 
-/** The rows that are kept for charts and files. A question has no more. */
+/** The rows that are kept for charts and files. A query over any topic has no more. */
 const KEPT_MAX = 10_000;
 
 /** @typedef {"streaming" | "question"} Language */
@@ -21,9 +23,9 @@ const KEPT_MAX = 10_000;
 /** For each language: its address, its name in the browser's storage, and what the page says. */
 const LANGUAGES = {
   question: {
-    href: "#/sql/question",
+    href: "#/sql/query",
     key: "question",
-    title: "Question",
+    title: "Query any topic",
     about: "PostgreSQL's SQL over any topic, as it is now. Each topic is a table.",
     example: "select table_name from information_schema.tables",
   },
@@ -50,26 +52,37 @@ function savedSession() {
 export class SqlPage extends Part {
   /**
    * @param {Language} language
-   * @param {string | null} topic the topic of a first question
+   * @param {URLSearchParams} parameters the `topic` of a first query, its `view`, and `from=beginning`
    */
-  constructor(language, topic) {
+  constructor(language, parameters) {
     super();
     this.language = language;
-    this.topic = language === "question" ? topic : null;
+    this.parameters = parameters;
+    this.topic = parameters.get("topic");
   }
 
   start() {
     const { key, about, example } = LANGUAGES[this.language];
     const isQuestion = this.language === "question";
     this.running = new AbortController();
-    const text = h("textarea", { rows: 6, spellcheck: "false", "aria-label": "Statement" });
-    text.value = this.topic ? `select * from "${this.topic.replaceAll('"', '""')}" limit 100` : (sessionStorage.getItem(key) ?? example);
+    /** @type {Catalog} */
+    const catalog = new Catalog(!isQuestion, (words) => editor.insert(words));
+    const editor = new Editor(catalog);
+    const { text } = editor;
+    text.value = this.topic ? "" : (sessionStorage.getItem(key) ?? example);
     this.settings = h("div");
     const result = h("div");
     const status = h("p", { class: "status", role: "status" });
     const stop = button("Stop", () => this.running?.abort(), { hidden: true });
     const queries = h("div");
-    const views = select(VIEWS, "table", { "aria-label": "Show as" });
+    const views = select(VIEWS, this.parameters.get("view") ?? "table", { "aria-label": "Show as" });
+    /** @type {number | undefined} */
+    let timer;
+    // The statements of a script share one update.
+    const update = () => {
+      clearTimeout(timer);
+      timer = setTimeout(() => catalog.load().then(() => this.attempt(() => showQueries(queries, catalog))), 200);
+    };
     const run = async () => {
       this.running?.abort();
       const running = new AbortController();
@@ -82,7 +95,7 @@ export class SqlPage extends Part {
       const output = new Output(result, status, views, (rows, query) => this.tools(rows, query ?? sql, views));
       const command = isQuestion ? `ottla query ${quote(sql)}` : asCommand(sql);
       try {
-        await this.run(sql, output, running.signal);
+        await this.run(sql, output, running.signal, update);
         output.end("Done.");
       } catch (error) {
         if (this.running !== running) return;
@@ -107,43 +120,28 @@ export class SqlPage extends Part {
       return;
     }
     if (!isQuestion && !session.hasSql) this.append(failure("SQL is off on this node. ottla.sql.listener=HOST:PORT turns it on."));
-    this.append(
-      text,
-      h(
-        "div",
-        { class: "buttons start" },
-        button("Run", run, { class: "primary" }),
-        stop,
-        h("span", { class: "hint" }, "or Ctrl-Enter"),
-      ),
-      this.settings,
-      status,
-      result,
-    );
-    if (this.topic) run();
-    if (isQuestion) return;
+    const hint = h("span", { class: "hint" }, "or Ctrl-Enter. Tab completes a word.");
+    const buttons = h("div", { class: "buttons start" }, button("Run", run, { class: "primary" }), stop, hint);
+    this.append(h("div", { class: "workbench" }, h("div", null, editor.element, buttons, this.settings, status, result), catalog));
+    const loaded = catalog.load();
+    if (isQuestion) {
+      if (!this.topic) return;
+      text.value = `select * from "${this.topic.replaceAll('"', '""')}" limit 100`;
+      run();
+      return;
+    }
     this.append(h("h2", null, "Running queries"), queries);
     this.showSettings();
-    if (session.hasSql) {
-      this.every(10000, async () => {
-        const { answers } = await change("POST", ["sql"], { sql: "SHOW QUERIES;" });
-        const list = answers[0]?.queries ?? [];
-        refresh(
-          queries,
-          list.length
-            ? table(
-                ["Query", "State", "Skipped messages", "Statement"],
-                list.map((/** @type {any} */ each) => [
-                  each.id,
-                  each.state,
-                  each.skippedRecords,
-                  each.queryString,
-                ]),
-              )
-            : h("p", { class: "hint" }, "None. CREATE STREAM … AS SELECT starts one."),
-        );
-      });
-    }
+    loaded.then(() => {
+      if (!session.hasSql || this.leaving.signal.aborted) return;
+      this.every(10000, () => showQueries(queries, catalog));
+      if (!this.topic) return;
+      const { sql, onlyReads } = catalog.follow(this.topic);
+      text.value = this.parameters.get("from") === "beginning" ? `SET 'auto.offset.reset' = 'earliest';\n${sql}` : sql;
+      // A link may come from anywhere, so it must not create anything.
+      if (onlyReads) run();
+      else fill(status, `The topic ${this.topic} has no stream yet. Run creates one, and shows its rows.`);
+    });
   }
 
   /**
@@ -167,8 +165,9 @@ export class SqlPage extends Part {
    * @param {string} sql
    * @param {Output} output
    * @param {AbortSignal} signal
+   * @param {() => void} changed is called after each statement that has created or changed something
    */
-  async run(sql, output, signal) {
+  async run(sql, output, signal, changed) {
     const options = {
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -176,6 +175,7 @@ export class SqlPage extends Part {
       signal,
     };
     for await (const line of lines(address([this.language === "question" ? "questions" : "sql"]), options)) {
+      if (line.answer?.commandStatus) changed();
       if (line.session) {
         sessionStorage.setItem("sql-session", JSON.stringify(line.session));
         this.showSettings();
@@ -211,10 +211,29 @@ export class SqlPage extends Part {
 }
 customElements.define("sql-page", SqlPage);
 
+/**
+ * Lists the persistent queries, with links to their topics.
+ * @param {HTMLElement} element
+ * @param {Catalog} catalog
+ */
+async function showQueries(element, catalog) {
+  const { answers } = await change("POST", ["sql"], { sql: "SHOW QUERIES;" });
+  /** @type {any[]} */
+  const queries = answers[0]?.queries ?? [];
+  const inputs = (/** @type {string} */ id) => catalog.sources.filter(({ readers }) => readers.includes(id)).map(({ topic }) => topic);
+  // Another user has started a query.
+  if (queries.some(({ id }) => inputs(id).length === 0)) await catalog.load();
+  const links = (/** @type {string[]} */ topics) =>
+    h("span", { class: "links" }, topics.map((topic) => h("a", { href: place(["topics", topic]) }, topic)));
+  const rows = queries.map((each) => [each.id, each.state, links(inputs(each.id)), links(each.sinkKafkaTopics), each.skippedRecords, each.queryString]);
+  const none = h("p", { class: "hint" }, "None. CREATE STREAM … AS SELECT starts one.");
+  refresh(element, rows.length ? table(["Query", "State", "Reads", "Writes", "Skipped messages", "Statement"], rows) : none);
+}
+
 function noEngine() {
   if (!session.hasNode) {
     const remedy = "For any other cluster, use the command ottla query.";
-    return concern({ isUrgent: false, text: "Only the console of a node answers questions.", remedy });
+    return concern({ isUrgent: false, text: "Only the console of a node runs queries over any topic.", remedy });
   }
   const remedy = "Set ottla.query.listener, such as to postgresql://localhost:5433, and restart the node.";
   return concern({ isUrgent: false, text: "This node answers no queries.", remedy });
@@ -263,6 +282,7 @@ class Output {
     this.problem = null;
     views.onchange = () => {
       this.drawChart();
+      this.draw();
       if (this.rows) this.say(this.ending);
     };
     this.place = place;
@@ -305,7 +325,11 @@ class Output {
     if (!this.rows || !this.table) return;
     this.chart.hidden = this.views.value === "table";
     this.table.hidden = !this.chart.hidden;
-    if (!this.chart.hidden) refresh(this.chart, view(this.views.value, this.rows));
+    if (this.chart.hidden) return;
+    const before = this.chart.firstChild;
+    showView(this.chart, this.views.value, this.rows);
+    // A new map is too high to fit below the editor.
+    if (this.views.value === "map" && this.chart.firstChild !== before) this.chart.scrollIntoView({ block: "nearest" });
   }
 
   /**
@@ -336,8 +360,7 @@ class Output {
     if (this.waiting.length > ROWS_MAX) this.waiting.shift();
     if (!this.isDrawn) return;
     this.isDrawn = false;
-    // Draws at most a few times per second.
-    setTimeout(() => this.draw(), 150);
+    setTimeout(() => this.draw(true), pauseOf(this.views.value));
   }
 
   /** Whether the table shows the last rows. Of a query that ends, the first ones count most. */
@@ -345,11 +368,13 @@ class Output {
     return this.box !== this.table || this.rows?.isLive === true;
   }
 
-  draw() {
+  draw(mayWait = false) {
     this.isDrawn = true;
     const { box, body, waiting } = this;
     if (!box || !body || waiting.length === 0) return;
     this.drawChart();
+    // Behind a live chart, the rows wait until the table is shown or ends.
+    if (box.hidden && mayWait) return this.say("");
     const isAtEnd = this.isFollowed() && box.scrollHeight - box.scrollTop - box.clientHeight < 40;
     const cell = (/** @type {string | null} */ text, /** @type {number} */ index) =>
       h("td", { class: this.areNumbers[index] ? "number" : null }, text ?? h("small", null, "null"));
@@ -383,8 +408,8 @@ class Output {
   say(text) {
     const rest = this.count > ROWS_MAX && this.chart.hidden ? `, the ${this.isFollowed() ? "last" : "first"} ${number(ROWS_MAX)} are shown` : "";
     const notes = [
-      this.rows?.hasMore && "The result has more rows: narrow the question, or save all with ottla query --output.",
-      this.count > KEPT_MAX && this.box === this.table && `Charts and CSV have the last ${number(KEPT_MAX)}.`,
+      this.rows?.hasMore && "The result has more rows: narrow the query, or save all with ottla query --output.",
+      this.count > KEPT_MAX && this.box === this.table && `${this.views.value === "map" ? "CSV has" : "Charts and CSV have"} the last ${number(KEPT_MAX)}.`,
       ...(this.chart.hidden ? (this.rows?.notices ?? []) : []),
     ];
     const rows = this.box ? `${plural(this.count, "row")}${rest}. ` : "";
@@ -398,7 +423,7 @@ class Output {
  * @param {unknown[][]} rows
  */
 function table(columns, rows) {
-  const text = (/** @type {unknown} */ value) => (typeof value === "string" ? value : JSON.stringify(value));
+  const text = (/** @type {unknown} */ value) => (typeof value === "string" || value instanceof Node ? value : JSON.stringify(value));
   const cell = (/** @type {unknown} */ value) =>
     h("td", { class: typeof value === "number" ? "number" : null }, text(value));
   const titles = columns.map((name) => h("th", { scope: "col" }, name));
@@ -416,7 +441,7 @@ function table(columns, rows) {
  */
 function answer(answer) {
   const status = answer.commandStatus?.message ?? answer.message;
-  if (status) return h("p", null, status);
+  if (status) return h("p", { class: "lines" }, status);
   const list = Object.values(answer).find((value) => Array.isArray(value) && typeof value[0] === "object");
   if (list) {
     const names = Object.keys(list[0]).filter((name) => !["@type", "warnings"].includes(name));

@@ -12,7 +12,7 @@ import { button, fill, h, heading, Part, place, refresh } from "./dom.js";
  * @type {[string, string, (port: Port) => string][]}
  */
 const SERVICES = [
-  ["query", "Questions, by PostgreSQL's protocol", ({ host, port }) => `psql -h ${host} -p ${port}${user("-U")}`],
+  ["query", "Queries, by PostgreSQL's protocol", ({ host, port }) => `psql -h ${host} -p ${port}${user("-U")}`],
   ["sql", "Streaming SQL", ({ url }) => `ottla sql --server ${quote(url)}${login()}`],
   ["rest", "REST proxy", ({ url, curl }) => `${curl} ${quote(`${url}/topics`)}`],
   ["registry", "Schema registry", ({ url, curl }) => `${curl} ${quote(`${url}/subjects`)}`],
@@ -64,13 +64,13 @@ export function firstSteps() {
       ),
       step(
         "Query them",
-        "Ask any topic a ",
-        link("#/sql/question", "question"),
+        "Run a ",
+        link("#/sql/query", "query over any topic"),
         ", or keep results up to date with ",
         link("#/sql", "streaming SQL"),
         ".",
       ),
-      step("See them live", "Pin a query to a ", link("#/boards", "board"), " as a table, a number, a line or bars, and share its address."),
+      step("See them live", "Pin a query to a ", link("#/boards", "board"), " as a table, a number, a line, bars or a map, and share its address."),
     ),
     h("h2", null, "What runs where"),
     ports(),

@@ -94,7 +94,7 @@ export function askToChange(board, tile) {
   const sql = h("textarea", { rows: 5, spellcheck: "false", required: true }, tile.sql);
   return ask({
     title: "Change the tile",
-    body: [...fields, field(tile.language === "question" ? "Question" : "Query", sql)],
+    body: [...fields, field("Query", sql)],
     action: "Save",
     run: () => change("POST", ["boards", board, "tiles", tile.id], { ...values(), sql: sql.value }),
   });

@@ -21,8 +21,12 @@ import { Table } from "./table.js";
  * @property {number | null} bytesPerSecond
  */
 
+/** @typedef {{atMost: number, isCompacted: boolean | null}} Count */
+
 export class TopicsPage extends Part {
   start() {
+    /** @type {Map<string, Count>} */
+    let counts = new Map();
     /** @type {Table<Topic>} */
     const table = new Table(
       [
@@ -55,6 +59,12 @@ export class TopicsPage extends Part {
           value: (topic) => topic.bytesPerSecond,
           isNumber: true,
         },
+        {
+          title: "Messages",
+          cell: (topic) => messages(counts.get(topic.name)),
+          value: (topic) => counts.get(topic.name)?.atMost,
+          isNumber: true,
+        },
         { title: "Size", cell: size, value: (topic) => topic.bytes, isNumber: true },
         { title: "State", cell: state, value: (topic) => -topic.leaderless * 1000 - topic.underReplicated },
       ],
@@ -80,11 +90,26 @@ export class TopicsPage extends Part {
       problems,
       table.element,
       h("label", { class: "check" }, internal, "Show internal topics"),
+      h(
+        "p",
+        { class: "hint" },
+        "Messages are counted by offsets, so markers of transactions and aborted messages count too. With ≤, compaction may have removed many.",
+      ),
     );
-    this.every(10000, load);
+    this.every(10000, async () => {
+      await load();
+      counts = new Map(Object.entries(await get(["message-counts"], {}, this.leaving.signal)));
+      show();
+    });
   }
 }
 customElements.define("topics-page", TopicsPage);
+
+/** @param {Count | undefined} count */
+function messages(count) {
+  if (!count) return "–";
+  return `${count.isCompacted === false || count.atMost === 0 ? "" : "≤ "}${number(count.atMost)}`;
+}
 
 /** @param {Topic} topic */
 function size({ name, bytes: local, remoteBytes }) {

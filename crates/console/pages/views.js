@@ -1,8 +1,9 @@
-// Shows the rows of a query as a table, a number, a line or bars.
+// Shows the rows of a query as a table, a number, a line, bars or a map.
 
 import { svg } from "./chart.js";
-import { h } from "./dom.js";
+import { fill, h, refresh } from "./dom.js";
 import { amount, number, time } from "./format.js";
+import { PositionMap } from "./map.js";
 import { plot } from "./plot.js";
 
 /** @typedef {import("./rows.js").Rows} Rows */
@@ -13,27 +14,49 @@ export const VIEWS = /** @type {[string, string][]} */ ([
   ["number", "Number"],
   ["line", "Line"],
   ["bars", "Bars"],
+  ["map", "Map"],
 ]);
 
 const TABLE_ROWS_MAX = 100;
 const BARS_MAX = 30;
 
 /**
+ * Draws rows into an element. A map that is there keeps its place and zoom.
+ * @param {HTMLElement} element
+ * @param {string} name one of `VIEWS`
+ * @param {Rows} rows
+ */
+export function showView(element, name, rows) {
+  if (name !== "map" || !rows.positions.read) refresh(element, view(name, rows));
+  else if (element.firstChild instanceof PositionMap) element.firstChild.show(rows);
+  else fill(element, new PositionMap(rows));
+}
+
+/**
+ * The milliseconds between two drawings of live rows. Marks should move smoothly, whereas text must stay long enough to be read.
+ * @param {string} name one of `VIEWS`
+ */
+export function pauseOf(name) {
+  return name === "map" ? 30 : 200;
+}
+
+/**
  * @param {string} name one of `VIEWS`
  * @param {Rows} rows
  * @returns {import("./dom.js").Child[]}
  */
-export function view(name, rows) {
+function view(name, rows) {
   const notes = rows.notices.map(note);
   if (rows.count === 0) return [blank(rows.isLive ? "Waiting for rows…" : "No rows."), ...notes];
   if (name === "table") return [...table(rows), ...notes];
+  if (name === "map") return [blank("A map needs columns such as lat and lon, or latitude and longitude. AS renames a column.")];
   const needsLabel = name === "line" && rows.labels.length === 0;
   if (rows.values.length === 0 || needsLabel) {
     return [blank(needsLabel ? "A line needs two columns, such as a time and a number." : "No column has numbers.")];
   }
   if (name === "number") return [...single(rows), ...notes];
   if (rows.hasMore || rows.hasDropped) {
-    notes.push(note(`Only the ${rows.hasMore ? "first" : "last"} ${number(rows.limit)} rows are drawn.`));
+    notes.push(note(`Only the ${rows.hasMore ? "first" : "last"} ${number(rows.latest.size)} rows are drawn.`));
   }
   return [...(name === "line" ? plot(rows) : bars(rows)), ...notes];
 }

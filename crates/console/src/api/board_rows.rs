@@ -22,6 +22,9 @@ use crate::server::lines::{Ended, Lines, respond};
 /// The rows of a query that ends.
 const ROWS_MAX: usize = 1000;
 
+/// The same for a map, which has a mark for each.
+const MARKS_MAX: usize = 50_000;
+
 /// Lines that wait for the browser. Then the queries wait.
 const WAITING_MAX: usize = 256;
 
@@ -47,7 +50,15 @@ pub(super) async fn follow(context: &Context, id: &str) -> Answer {
             let runs: Vec<_> = board
                 .tiles
                 .iter()
-                .map(|tile| Run { context: &context, tile, lines: &sender }.repeat())
+                .map(|tile| {
+                    Run {
+                        context: &context,
+                        tile,
+                        lines: &sender,
+                        ending: format!(",\"tile\":{}}}", json!(tile.id)),
+                    }
+                    .repeat()
+                })
                 .collect();
             let runs = async {
                 join_all(runs).await;
@@ -62,10 +73,10 @@ pub(super) async fn follow(context: &Context, id: &str) -> Answer {
     }))
 }
 
-async fn forward(mut receiver: mpsc::Receiver<Value>, lines: &mut Lines) -> Result<(), Ended> {
+async fn forward(mut receiver: mpsc::Receiver<String>, lines: &mut Lines) -> Result<(), Ended> {
     loop {
         let line = timeout(HEARTBEAT, receiver.recv()).await.ok().flatten();
-        lines.put(&line.unwrap_or_else(|| json!({}))).await?;
+        lines.put_text(line.as_deref().unwrap_or("{}")).await?;
         if receiver.is_empty() {
             lines.flush().await?;
         }
@@ -76,7 +87,9 @@ async fn forward(mut receiver: mpsc::Receiver<Value>, lines: &mut Lines) -> Resu
 struct Run<'a> {
     context: &'a Context,
     tile: &'a Tile,
-    lines: &'a mpsc::Sender<Value>,
+    lines: &'a mpsc::Sender<String>,
+    /// How each of its lines ends: with the field `tile`.
+    ending: String,
 }
 
 impl Run<'_> {
@@ -102,8 +115,9 @@ impl Run<'_> {
 
     async fn once(&self, query: &TileQuery) -> Result<(), ApiError> {
         check_hidden(self.context, self.tile.language, query, "this tile").await?;
+        let rows_max = if self.tile.view == "map" { MARKS_MAX } else { ROWS_MAX };
         if self.tile.language == Language::Question {
-            for line in questions::lines_of(questions::ask(self.context, &query.sql, ROWS_MAX)?.await?) {
+            for line in questions::lines_of(questions::ask(self.context, &query.sql, rows_max)?.await?) {
                 self.send(line).await;
             }
             return Ok(());
@@ -113,21 +127,26 @@ impl Run<'_> {
         let mut answer = server.ask(&query.sql).await?;
         let mut count = 0;
         while let Some(line) = next_line(&mut answer).await? {
-            let line: Value = serde_json::from_str(&row(&line, Some(&query.sql))?).unwrap_or_default();
-            if !query.is_live && line.get("cells").is_some() {
+            if !query.is_live && line.starts_with('[') {
                 count += 1;
             }
-            if count > ROWS_MAX {
+            if count > rows_max {
                 break;
             }
-            self.send(line).await;
+            self.send_text(row(&line, Some(&query.sql))?).await;
         }
-        self.send(json!({"end": {"hasMore": count > ROWS_MAX}})).await;
+        self.send(json!({"end": {"hasMore": count > rows_max}})).await;
         Ok(())
     }
 
-    async fn send(&self, mut line: Value) {
-        line["tile"] = self.tile.id.as_str().into();
+    async fn send(&self, line: Value) {
+        self.send_text(line.to_string()).await;
+    }
+
+    /// Takes a JSON object with at least one field. A live tile has too many rows to parse each again.
+    async fn send_text(&self, mut line: String) {
+        line.pop();
+        line.push_str(&self.ending);
         // The receiver ends together with this task.
         let _ = self.lines.send(line).await;
     }
@@ -151,7 +170,7 @@ pub(crate) async fn check_hidden(
     if language == Language::Question {
         // A question can compute the name of a topic.
         if !context.services.masks.is_empty() {
-            return refusal("a question could show hidden fields", "ottla.console.masks");
+            return refusal("a query over any topic could show hidden fields", "ottla.console.masks");
         }
         if query.has_escapes() {
             return refusal("a backslash or U& could spell a topic with passwords", "ottla.console.roles");

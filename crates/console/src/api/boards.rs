@@ -36,12 +36,11 @@ fn no_board(id: &str) -> ApiError {
     ApiError::not_found(format!("there is no board {id}"))
 }
 
-/// `{"title": "Sales"}`. The response has the `id`.
+/// `{"title": "Sales"}`, and optionally `tiles` with the fields of [`pin`]. The response has the `id`.
 pub(super) async fn create(context: &Context, request: &Request) -> Answer {
-    let title = board::title(&request.object()?).map_err(ApiError::bad_request)?;
+    let board = Board::new(&request.object()?, context.user.clone()).map_err(ApiError::bad_request)?;
     let _turn = context.services.board_changes.lock().await;
-    let id = board_topic::read(context).await?.new_id(&title).map_err(ApiError::bad_request)?;
-    let board = Board { title, owner: context.user.clone(), tiles: Vec::new() };
+    let id = board_topic::read(context).await?.new_id(&board.title).map_err(ApiError::bad_request)?;
     board_topic::write(context, &key_of(&id), Some(board.to_json())).await?;
     Ok(reply(&json!({"id": id})))
 }

@@ -18,6 +18,7 @@ mod flow;
 mod group_offsets;
 mod groups;
 mod history;
+mod message_counts;
 mod messages;
 mod moves;
 mod nodes;
@@ -158,6 +159,7 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
         (Get, ["flow"]) => Box::pin(flow::show(context)),
         (Get, ["history"]) => Box::pin(history::of_node(context, request)),
         (Get, ["traffic"]) => return history::of_traffic(context, None, request),
+        (Get, ["message-counts"]) => Box::pin(message_counts::list(context)),
         (Get, ["topics"]) => Box::pin(topics::list(context)),
         (Post, ["topics"]) => Box::pin(topics::create(context, request)),
         (Get, ["topics", topic]) => Box::pin(topics::show(context, topic)),

@@ -1,7 +1,9 @@
 //! Sends SQL statements to the node's SQL server, and returns the rows of queries as they arrive.
 
 use std::io;
+use std::pin::pin;
 
+use futures_util::FutureExt as _;
 use ottla_client::schema_registry::HttpStream;
 use ottla_registry::api::Request;
 use ottla_service::ServiceClient;
@@ -148,11 +150,18 @@ impl Server {
 
     /// Writes the rows of a query until it ends.
     async fn rows(&self, mut answer: HttpStream, sql: &str, lines: &mut Lines) -> Result<(), Ended> {
-        while let Some(line) = next_line(&mut answer).await? {
+        loop {
+            let mut next = pin!(next_line(&mut answer));
+            // Rows that have arrived together leave together.
+            let line = if let Some(line) = next.as_mut().now_or_never() {
+                line
+            } else {
+                lines.flush().await?;
+                next.await
+            };
+            let Some(line) = line? else { return Ok(()) };
             lines.put_text(&row(&line, self.has_session.then_some(sql))?).await?;
-            lines.flush().await?;
         }
-        Ok(())
     }
 }
 
@@ -173,12 +182,7 @@ pub(crate) fn row(line: &str, shown: Option<&str>) -> Result<String, ApiError> {
     if line.starts_with('[')
         && let Ok(values) = serde_json::from_str::<Vec<&RawValue>>(line)
     {
-        let cells: Vec<Value> = values.into_iter().map(cell).collect();
-        return Ok(if shown.is_some() {
-            json!({"cells": cells}).to_string()
-        } else {
-            format!("{{\"row\":{line}}}")
-        });
+        return Ok(if shown.is_some() { cells(&values) } else { format!("{{\"row\":{line}}}") });
     }
     let line = match serde_json::from_str::<Value>(line) {
         Ok(head) if head.get("columnNames").is_some() => {
@@ -201,13 +205,21 @@ pub(crate) fn row(line: &str, shown: Option<&str>) -> Result<String, ApiError> {
     Ok(line.to_string())
 }
 
-/// The text of a value, or null.
-fn cell(value: &RawValue) -> Value {
-    match value.get() {
-        "null" => Value::Null,
-        text if text.starts_with('"') => serde_json::from_str(text).unwrap_or_else(|_| json!(text)),
-        text => json!(text),
+/// The line with the text of each value, or null.
+fn cells(values: &[&RawValue]) -> String {
+    let mut line = String::with_capacity(128);
+    line.push_str("{\"cells\":[");
+    for (index, value) in values.iter().enumerate() {
+        if index > 0 {
+            line.push(',');
+        }
+        match value.get() {
+            text if text == "null" || text.starts_with('"') => line.push_str(text),
+            text if text.starts_with(['[', '{']) => line.push_str(&json!(text).to_string()),
+            text => line.extend(["\"", text, "\""]),
+        }
     }
+    line + "]}"
 }
 
 fn message(answer: &Value, text: &str) -> String {

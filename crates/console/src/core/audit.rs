@@ -62,6 +62,11 @@ fn kept(path: &str, body: Value) -> Value {
         ["sql" | "questions"] => {
             json!({"sql": body["sql"].as_str().map(|script| statements(script, HIDDEN))})
         }
+        ["boards"] if body.get("tiles").is_some() => {
+            let tiles = body["tiles"].as_array().into_iter().flatten();
+            let scripts = tiles.filter_map(|tile| Some(statements(tile["sql"].as_str()?, HIDDEN)));
+            json!({"title": body["title"], "sql": scripts.collect::<Value>()})
+        }
         ["boards", ..] if body["sql"].is_string() => {
             json!({"title": body["title"], "sql": body["sql"].as_str().map(|script| statements(script, HIDDEN))})
         }
@@ -111,6 +116,13 @@ mod tests {
 
     fn change(method: Method, path: &str, body: &str) -> Option<Value> {
         Some(Change::of(&Request::new(method, path, "", body.into()), None)?.to_json(7, Some("ann"), 200))
+    }
+
+    #[test]
+    fn strings_in_the_tiles_of_a_new_board_are_hidden() {
+        let body = json!({"title": "x", "tiles": [{"sql": "SELECT * FROM a WHERE b = 'ann';"}]});
+        let text = kept("boards", body).to_string();
+        assert!(text.contains("FROM a") && !text.contains("ann"), "{text}");
     }
 
     #[test]

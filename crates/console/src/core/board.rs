@@ -27,7 +27,7 @@ const SECONDS_DEFAULT: u64 = 10;
 const SECONDS_MAX: u64 = 86_400;
 
 /// The ways to show rows.
-const VIEWS: [&str; 4] = ["table", "number", "line", "bars"];
+const VIEWS: [&str; 5] = ["table", "number", "line", "bars", "map"];
 
 /// A page of tiles.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,6 +98,20 @@ impl StoredBoards {
 }
 
 impl Board {
+    /// A board with the `title` of a request, and its `tiles` if it has any.
+    pub(crate) fn new(fields: &Map<String, Value>, owner: Option<String>) -> Result<Self, String> {
+        const WRONG: &str = "'tiles' must be a list of objects";
+        let mut board = Self { title: title(fields)?, owner, tiles: Vec::new() };
+        let Some(tiles) = fields.get("tiles") else { return Ok(board) };
+        for (index, tile) in tiles.as_array().ok_or(WRONG)?.iter().enumerate() {
+            let id = (index + 1).to_string();
+            board
+                .pin(&id, tile.as_object().ok_or(WRONG)?)
+                .map_err(|problem| format!("tile {id}: {problem}"))?;
+        }
+        Ok(board)
+    }
+
     fn read(value: &Value) -> Result<Self, String> {
         let (Some(fields), Some(tiles)) = (value.as_object(), value["tiles"].as_array()) else {
             return Err("its record has no list of tiles".to_owned());
@@ -162,12 +176,12 @@ impl Tile {
         Ok(Self {
             id: id.to_owned(),
             title: title(fields)?,
-            language: language.ok_or("'language' must be streaming or question")?,
+            language: language.ok_or("'language' must be streaming or postgres")?,
             sql: sql.to_owned(),
             view: VIEWS
                 .into_iter()
                 .find(|known| *known == view)
-                .ok_or("'view' must be table, number, line or bars")?,
+                .ok_or("'view' must be table, number, line, bars or map")?,
             seconds: seconds
                 .ok_or_else(|| format!("'seconds' must be an integer from 1 to {SECONDS_MAX}"))?,
             is_wide: fields
@@ -258,6 +272,18 @@ mod tests {
     fn stored_tile_that_writes_is_shown_but_has_no_query() {
         let record = json!({"title": "x", "tiles": [{"id": "a", "title": "a", "sql": "DROP STREAM a;"}]});
         assert!(Board::read(&record).unwrap().tiles[0].query().unwrap_err().contains("only reads"));
+    }
+
+    #[test]
+    fn new_board_takes_all_its_tiles_or_none() {
+        let new = |tiles: Value| Board::new(fields(&json!({"title": "x", "tiles": tiles})), None);
+        let map = json!({"title": "a", "view": "map", "language": "postgres", "sql": "select 1"});
+        let board = new(json!([map, map])).unwrap();
+        assert_eq!(board.to_json()["tiles"][1]["language"], "question");
+        assert_eq!(Board::read(&board.to_json()), Ok(board));
+        let refusal = new(json!([map, {"title": "b", "sql": "DROP STREAM a;"}])).unwrap_err();
+        assert!(refusal.starts_with("tile 2: a tile only reads"), "{refusal}");
+        assert!(new(map).is_err());
     }
 
     #[test]

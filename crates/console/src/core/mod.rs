@@ -16,6 +16,7 @@ pub(crate) mod history;
 pub(crate) mod incidents;
 pub(crate) mod json_path;
 pub(crate) mod lag;
+pub(crate) mod map_tiles;
 pub(crate) mod masks;
 pub(crate) mod merge;
 pub(crate) mod needle;

@@ -34,7 +34,12 @@ pub(crate) struct TileQuery {
 
 impl Language {
     pub(crate) fn of(name: &str) -> Option<Self> {
-        [Self::Streaming, Self::Question].into_iter().find(|language| language.name() == name)
+        match name {
+            "streaming" => Some(Self::Streaming),
+            // Stored boards have the second name.
+            "postgres" | "question" => Some(Self::Question),
+            _ => None,
+        }
     }
 
     pub(crate) const fn name(self) -> &'static str {

@@ -7,11 +7,13 @@ use std::sync::LazyLock;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
+use crate::core::map_tiles::MapTiles;
+
 /// The content security policy: the page may only load its own files and send requests to its own server. With
-/// `require-trusted-types-for`, the browser refuses to turn text into HTML.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+/// `require-trusted-types-for`, the browser refuses to turn text into HTML. Images come last, so that a server of map tiles can follow.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
-                      require-trusted-types-for 'script'; trusted-types 'none'";
+                      require-trusted-types-for 'script'; trusted-types 'none'; img-src 'self'";
 
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
@@ -61,11 +63,13 @@ const FILES: &[File] = files! {
     "/keys.js" SCRIPT "keys.js",
     "/live.js" SCRIPT "live.js",
     "/main.js" SCRIPT "main.js",
+    "/map.js" SCRIPT "map.js",
     "/messages.js" SCRIPT "messages.js",
     "/moves.js" SCRIPT "moves.js",
     "/node.js" SCRIPT "node.js",
     "/overview.js" SCRIPT "overview.js",
     "/plot.js" SCRIPT "plot.js",
+    "/positions.js" SCRIPT "positions.js",
     "/produce.js" SCRIPT "produce.js",
     "/record.js" SCRIPT "record.js",
     "/reset.js" SCRIPT "reset.js",
@@ -73,6 +77,8 @@ const FILES: &[File] = files! {
     "/saved.js" SCRIPT "saved.js",
     "/schemas.js" SCRIPT "schemas.js",
     "/sign-in.js" SCRIPT "sign-in.js",
+    "/sql-catalog.js" SCRIPT "sql-catalog.js",
+    "/sql-editor.js" SCRIPT "sql-editor.js",
     "/sql.js" SCRIPT "sql.js",
     "/start.js" SCRIPT "start.js",
     "/storage.js" SCRIPT "storage.js",
@@ -93,17 +99,22 @@ static TAG: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// The file at a path.
-pub(super) fn serve(path: &str, headers: &HeaderMap) -> Response {
+pub(super) fn serve(path: &str, headers: &HeaderMap, tiles: Option<&MapTiles>) -> Response {
     let Some(file) = FILES.iter().find(|file| file.path == path) else {
         return (StatusCode::NOT_FOUND, "there is no such page; the console begins at /\n").into_response();
     };
-    let caching = [(header::ETAG, TAG.as_str()), (header::CACHE_CONTROL, "no-cache")];
+    let policy = tiles.map_or_else(|| POLICY.to_owned(), |tiles| format!("{POLICY} {}", tiles.origin));
+    // The policy can change while the files stay the same.
+    let caching = [
+        (header::CONTENT_SECURITY_POLICY, policy.as_str()),
+        (header::ETAG, TAG.as_str()),
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
     if headers.get(header::IF_NONE_MATCH).is_some_and(|tag| tag.as_bytes() == TAG.as_bytes()) {
         return (StatusCode::NOT_MODIFIED, caching).into_response();
     }
     let rules = [
         (header::CONTENT_TYPE, file.media_type),
-        (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::REFERRER_POLICY, "no-referrer"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
@@ -143,11 +154,22 @@ mod tests {
     }
 
     #[test]
+    fn cached_page_gets_the_policy_for_its_tile_server() {
+        let headers = HeaderMap::from_iter([(header::IF_NONE_MATCH, HeaderValue::from_str(&TAG).unwrap())]);
+        let tiles = MapTiles::new("https://a.example/{z}/{x}/{y}", None).unwrap();
+        for (tiles, end) in [(None, "; img-src 'self'"), (Some(&tiles), "; img-src 'self' https://a.example")]
+        {
+            let response = serve("/", &headers, tiles);
+            assert!(response.headers()[header::CONTENT_SECURITY_POLICY].to_str().unwrap().ends_with(end));
+        }
+    }
+
+    #[test]
     fn unchanged_files_are_not_sent_again() {
         let mut headers = HeaderMap::new();
-        assert_eq!(serve("/", &headers).status(), StatusCode::OK);
+        assert_eq!(serve("/", &headers, None).status(), StatusCode::OK);
         headers.insert(header::IF_NONE_MATCH, HeaderValue::from_str(&TAG).unwrap());
-        assert_eq!(serve("/", &headers).status(), StatusCode::NOT_MODIFIED);
-        assert_eq!(serve("/passwords", &headers).status(), StatusCode::NOT_FOUND);
+        assert_eq!(serve("/", &headers, None).status(), StatusCode::NOT_MODIFIED);
+        assert_eq!(serve("/passwords", &headers, None).status(), StatusCode::NOT_FOUND);
     }
 }

@@ -8,6 +8,7 @@ use ottla_service::{Peer, ServiceClient, ServiceContext};
 use tokio_rustls::rustls;
 
 use crate::Questions;
+use crate::core::map_tiles::MapTiles;
 use crate::core::masks::Masks;
 use crate::core::roles::Roles;
 
@@ -99,6 +100,8 @@ pub struct ServerConfig {
     pub roles: Roles,
     /// Fields of messages that only administrators see.
     pub masks: Masks,
+    /// The background of maps. Without it, the page asks no other server.
+    pub map_tiles: Option<MapTiles>,
     /// Whether the MCP server has the tools that change something.
     pub allows_mcp_changes: bool,
     /// The surrounding node, unless the console is standalone.
@@ -158,6 +161,7 @@ impl ServerConfig {
             tls: None,
             roles: Roles::default(),
             masks: Masks::default(),
+            map_tiles: None,
             allows_mcp_changes: false,
             node: None,
             context: None,

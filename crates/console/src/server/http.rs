@@ -26,6 +26,7 @@ use super::sessions::{IDLE_MAX, Sessions, Visitor};
 use super::{assets, guard, mcp, metrics, sampler};
 use crate::api::{self, Context, Services};
 use crate::core::audit::Change;
+use crate::core::map_tiles::MapTiles;
 use crate::core::roles::{Role, Roles};
 use crate::mcp::McpServer;
 
@@ -65,6 +66,7 @@ pub(super) struct Console {
     pub(super) audit: Arc<Audit>,
     pub(super) mcp: McpServer,
     turns: Semaphore,
+    map_tiles: Option<MapTiles>,
 }
 
 impl Console {
@@ -76,6 +78,7 @@ impl Console {
             tls,
             roles,
             masks,
+            map_tiles,
             allows_mcp_changes,
             node,
             context,
@@ -113,6 +116,7 @@ impl Console {
             audit,
             mcp: McpServer::new(allows_mcp_changes),
             turns: Semaphore::new(REQUESTS_MAX),
+            map_tiles,
         })
     }
 
@@ -197,7 +201,7 @@ async fn handle(console: &Console, path: &str, request: axum::extract::Request) 
         return metrics::serve(&console.sessions, console.services.node.as_ref(), &head, token).await;
     }
     if !path.starts_with("/api/") {
-        return assets::serve(path, &head.headers);
+        return assets::serve(path, &head.headers, console.map_tiles.as_ref());
     }
     // The semaphore is never closed.
     let _turn = console.turns.acquire().await;
@@ -283,6 +287,7 @@ async fn session(
             };
             let (services, ports, is_known) = (&console.services, sessions.ports(), visitor.is_some());
             let user = visitor.and_then(|visitor| visitor.user);
+            let tiles = console.map_tiles.as_ref().filter(|_| is_known);
             let state = json!({
                 "needsSignIn": !is_known,
                 "user": user,
@@ -295,6 +300,7 @@ async fn session(
                 "hasSchemas": ports.registry.is_some(),
                 "hasSql": ports.sql.is_some(),
                 "hasConnect": ports.connect.is_some(),
+                "mapTiles": tiles.map(|tiles| json!({"url": tiles.url, "attribution": tiles.attribution})),
                 "hasQuestions": services.questions.is_some(),
                 "services": console.node_services.iter().filter(|_| is_known).map(describe).collect::<Value>(),
             });

@@ -21,6 +21,7 @@ pub(crate) mod view;
 use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use tokio::sync::watch;
 
+pub use crate::core::map_tiles::MapTiles;
 pub use crate::core::masks::{InvalidMasks, Masks};
 pub use crate::core::roles::{InvalidRoles, Role, Roles};
 pub use config::{

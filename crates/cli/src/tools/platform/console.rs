@@ -96,6 +96,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         tls: None,
         roles: Roles::default(),
         masks: Masks::default(),
+        map_tiles: None,
         allows_mcp_changes: false,
         node: None,
         context: None,

@@ -45,6 +45,11 @@ section! {
         /// Further clusters that the console shows, each with a file of client properties, such as
         /// `west:/etc/ottla/west.properties;east:/etc/ottla/east.properties`. Not set: none.
         console_clusters: Option<String> = Key::optional(Type::String, "ottla.console.clusters").internal(),
+        /// Where browsers load the background of the console's maps, such as `https://tiles.example/{z}/{x}/{y}.png`. All users of
+        /// the console see this URL. Not set: maps have no background, and browsers ask no other server.
+        console_map_url: Option<String> = Key::optional(Type::String, "ottla.console.map.url").internal(),
+        /// The credit that maps show for the server of `ottla.console.map.url`. Not set: the name of its host.
+        console_map_attribution: Option<String> = Key::optional(Type::String, "ottla.console.map.attribution").internal(),
         /// Whether assistants may produce messages, reset groups and restart connectors at `/mcp` of the console, as far as
         /// their user may. Each change takes two calls.
         mcp_allow_changes: bool = Key::boolean("ottla.mcp.allow.changes", false).internal(),

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
-use futures_util::stream;
+use futures_util::{FutureExt as _, stream};
 use ottla_sql::formats::{Column, json_text};
 use ottla_sql::parser::ast::{Emit, Query, SourceKind, Statement};
 use ottla_sql::parser::parse_all;
@@ -25,6 +25,9 @@ use crate::tasks::{Push, PushRow};
 
 /// The maximum number of rows that wait to be sent. The query pauses when there are more.
 const ROWS_MAX: usize = 1000;
+
+/// Lines that are ready share a chunk of the response until it has this size.
+const CHUNK_BYTES: usize = 8 << 10;
 
 /// The format of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -188,7 +191,7 @@ fn respond(answer: Answer, format: ResponseFormat) -> Response {
     };
     let start = ResponseWriter { answer, format, head: Some(head), count: 0, is_done: false };
     let body = stream::unfold(start, |mut writer| async move {
-        let chunk = writer.next().await?;
+        let chunk = writer.next_chunk().await?;
         Some((Ok::<_, std::convert::Infallible>(Bytes::from(chunk)), writer))
     });
     let media_type = match format {
@@ -209,6 +212,17 @@ struct ResponseWriter {
 }
 
 impl ResponseWriter {
+    /// Never waits for a second row. The head and the parts of arrays stay alone, since a client may parse them chunk by chunk.
+    async fn next_chunk(&mut self) -> Option<String> {
+        let is_shared = self.format == ResponseFormat::Lines && self.head.is_none();
+        let mut chunk = self.next().await?;
+        while is_shared && chunk.len() < CHUNK_BYTES {
+            let Some(line) = self.next().now_or_never().flatten() else { break };
+            chunk.push_str(&line);
+        }
+        Some(chunk)
+    }
+
     async fn next(&mut self) -> Option<String> {
         if let Some(head) = self.head.take() {
             return Some(head);

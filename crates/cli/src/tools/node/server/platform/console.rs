@@ -7,7 +7,7 @@ use ottla_cli_frame::{ClientProperties, Service};
 use ottla_client::TopicPartition;
 use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
 use ottla_console::server::{
-    AclDefaults, ClusterConfig, HostNode, Listener, Masks, NodeService, OtherCluster, Roles,
+    AclDefaults, ClusterConfig, HostNode, Listener, MapTiles, Masks, NodeService, OtherCluster, Roles,
     ServerConfig as ConsoleConfig, ServicePort, ServicePorts, SignIn, Standby,
 };
 use ottla_record::Offset;
@@ -66,6 +66,9 @@ pub(super) fn open(
     let is_open = keys.console_allow_everyone || listener.address().ip().is_loopback();
     let (endpoint, sign_in) = admission(config, context.logins.rules(), is_open)?;
     let (roles, masks) = read_rules(keys.console_roles.as_deref(), keys.console_masks.as_deref())?;
+    let map_url = keys.console_map_url.as_deref().filter(|url| !url.is_empty());
+    let map_tiles = map_url.map(|url| MapTiles::new(url, keys.console_map_attribution.as_deref()));
+    let map_tiles = map_tiles.transpose().map_err(|error| format!("ottla.console.map.url: {error}"))?;
     let node = RunningNode {
         monitor: site.node.monitor(),
         logs: site.node.local_logs(),
@@ -84,6 +87,7 @@ pub(super) fn open(
         tls: context.tls.clone(),
         roles,
         masks,
+        map_tiles,
         allows_mcp_changes: keys.mcp_allow_changes,
         node: Some(Arc::new(node)),
         context: Some(context),
