@@ -11,6 +11,7 @@ use ottla_bench::connectors::{self, ConnectorsOptions};
 use ottla_bench::console::{self, ConsoleOptions};
 use ottla_bench::hostile::{self, HostileOptions};
 use ottla_bench::isolation::{self, IsolationOptions};
+use ottla_bench::live::{self, LiveOptions};
 use ottla_bench::members::{self, MembersOptions};
 use ottla_bench::mirror::{self, MirrorOptions};
 use ottla_bench::mqtt::{self, MqttOptions};
@@ -68,6 +69,8 @@ enum SideBySide {
     Hostile(HostileOptions),
     /// Searches of the console, and their effect on a producer
     Console(ConsoleOptions),
+    /// How long a position takes to a live board, and a payment to its fraud alert
+    Live(LiveOptions),
     /// Ten thousand MQTT clients on one node, and on mosquitto if --mosquitto names it
     Mqtt(MqttOptions),
     /// The schema registry, compared with another one if --beside names it
@@ -105,6 +108,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Transactions(options) => transactions::run(options),
             SideBySide::Hostile(options) => hostile::run(options),
             SideBySide::Console(options) => console::run(options),
+            SideBySide::Live(options) => live::run(options),
             SideBySide::Mqtt(options) => mqtt::run(options),
             SideBySide::Registry(options) => registry::run(options),
             SideBySide::Sql(options) => sql::run(options),
