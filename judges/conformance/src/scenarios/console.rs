@@ -7,6 +7,7 @@ mod large;
 mod messages;
 mod rights;
 mod screenshots;
+mod sql;
 mod storage;
 mod users;
 mod webhooks;

@@ -49,6 +49,7 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, browser: &Browser) -> an
     report.check("the flow leads through a query to its topic", || {
         super::flow::find_query(browser, &site.page("flow"))
     });
+    super::sql::check(report, browser, &site.page(""));
     report.check("pages of localhost read streams, and write nothing", || read_stream(&site, browser));
     node.stop()?;
     report.check("a viewer gets no hidden fields by a tile", || view_with_masks(&site, browser));
@@ -97,7 +98,7 @@ impl Site<'_> {
 }
 
 /// The text of each element.
-fn texts(browser: &Browser, selector: &str) -> anyhow::Result<Vec<String>> {
+pub(super) fn texts(browser: &Browser, selector: &str) -> anyhow::Result<Vec<String>> {
     let script =
         format!("return [...document.querySelectorAll({})].map(each => each.textContent)", json!(selector));
     Ok(serde_json::from_value(browser.run(&script)?)?)
@@ -210,6 +211,8 @@ fn remove(site: &Site<'_>, browser: &Browser) -> anyhow::Result<()> {
     let titles = texts(browser, ".tile h2")?;
     ensure!(titles == ["Orders by city"], "the tiles are {titles:?}");
 
+    // The overview has the first steps only without topics.
+    topics(&["--delete", "--topic", "ships-at-sea"])?;
     browser.click("Overview")?;
     browser.see(&format!("curl http://127.0.0.1:{}/topics", site.rest))?;
     browser.click("Start the demo")?;
