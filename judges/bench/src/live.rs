@@ -66,6 +66,12 @@ pub fn run(options: &LiveOptions) -> anyhow::Result<()> {
         let settings = [("ottla.console.listener", &*console), ("ottla.sql.listener", &*sql)];
         let mut node = Node::formatted_with(&pair, Product::Ottla, "bench-live", &settings)?;
         node.start()?;
+        // These ports open after Kafka's.
+        let deadline = Instant::now() + PATIENCE;
+        while let Err(error) = execute(&console, "SHOW STREAMS;") {
+            ensure!(Instant::now() < deadline, "SQL does not answer: {error:#}");
+            thread::sleep(Duration::from_millis(100));
+        }
         for (measure, [median, tail, cpu]) in [follow_board, raise_alerts].into_iter().zip(&mut figures) {
             let before = node.server()?.cpu_seconds()?;
             let mut delays = measure(options, &node.bootstrap(), &console)?;
