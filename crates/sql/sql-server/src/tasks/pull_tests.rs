@@ -241,7 +241,11 @@ fn rows_by_hour() {
 
 #[test]
 fn table_now_and_as_of_a_time() {
-    for (condition, before) in [("", i64::MAX), ("WHERE '1970-01-01 01:00' > ROWTIME", 60 * MINUTE)] {
+    for (condition, before) in [
+        ("", i64::MAX),
+        ("FOR SYSTEM_TIME AS OF NOW() - INTERVAL '1 hour'", NOW - 60 * MINUTE + 1),
+        ("WHERE '1970-01-01 01:00' > ROWTIME", 60 * MINUTE),
+    ] {
         check(&format!("SELECT shop, SUM(qty) FROM stock {condition} GROUP BY shop;"), |moves| {
             let row = |(shop, rows): (_, Vec<Option<i64>>)| json!([shop, rows.iter().flatten().sum::<i64>()]);
             by_shop(latest(moves, before)).into_iter().map(row).collect()
@@ -272,6 +276,28 @@ fn only_declared_tables_are_read_as_of_a_time() {
         plan_pull(&catalogue, &query).unwrap().as_of()
     };
     assert_eq!(["stock", "totals"].map(as_of), [Some(5), None]);
+}
+
+#[test]
+fn view_as_of_a_time_needs_a_history() {
+    let view = |head| format!("CREATE TABLE {head} AS SELECT sku, SUM(qty) AS qty FROM moves GROUP BY sku;");
+    let catalogue = catalogue(&[SOURCES[0], &view("totals"), &view("kept WITH (HISTORY='30 DAYS')")]);
+    let plan = |from: &str| {
+        let Some(Statement::Query(query)) = parse(&format!("SELECT * FROM {from};")).unwrap().pop() else {
+            panic!("{from}")
+        };
+        plan_pull(&catalogue, &query)
+    };
+    let kept = plan("kept FOR SYSTEM_TIME AS OF 9 WHERE ROWTIME <= 5").unwrap();
+    assert_eq!((kept.as_of(), kept.bound_warning()), (Some(9), None));
+    assert!(plan("totals WHERE ROWTIME <= 5").unwrap().bound_warning().unwrap().contains("HISTORY"));
+    for (from, remedy) in [
+        ("totals FOR SYSTEM_TIME AS OF 5", "HISTORY"),
+        ("moves FOR SYSTEM_TIME AS OF 5", "WHERE ROWTIME <="),
+        ("kept FOR SYSTEM_TIME AS OF qty", "one time for all rows"),
+    ] {
+        assert!(plan(from).unwrap_err().message.contains(remedy), "{from}");
+    }
 }
 
 #[test]

@@ -291,6 +291,8 @@ pub struct Query {
     pub(crate) is_distinct: bool,
     pub select: Vec<SelectItem>,
     pub from: Relation,
+    /// `FOR SYSTEM_TIME AS OF` after `from`.
+    pub(crate) as_of: Option<Box<Expr>>,
     pub joins: Vec<Join>,
     pub(crate) window: Option<Window>,
     pub(crate) filter: Option<Expr>,
@@ -319,6 +321,7 @@ impl Query {
             .chain(
                 self.joins.iter_mut().flat_map(|join| std::iter::once(&mut join.on).chain(&mut join.as_of)),
             )
+            .chain(self.as_of.as_deref_mut())
             .chain(&mut self.filter)
             .chain(&mut self.group_by)
             .chain(self.partition_by.iter_mut().flatten())

@@ -78,6 +78,14 @@ pub fn parse_columns(text: &str) -> Result<Vec<ColumnDefinition>> {
     if cursor.is_end() { Ok(columns) } else { cursor.expected("the end") }
 }
 
+/// Parses a type, as responses have it.
+pub fn parse_type(text: &str) -> Result<crate::types::SqlType> {
+    let tokens = lexer::tokens(text)?;
+    let mut cursor = Cursor::new(text, &tokens);
+    let sql_type = cursor.sql_type()?;
+    if cursor.is_end() { Ok(sql_type) } else { cursor.expected("the end") }
+}
+
 /// Parses a single expression.
 #[cfg(test)]
 pub(crate) fn parse_expression(text: &str) -> Result<Expr> {

@@ -17,10 +17,6 @@ impl Cursor<'_> {
         let select = self.list(Self::select_item)?;
         self.word("FROM")?;
         let (from, as_of) = self.relation()?;
-        if let Some(time) = as_of {
-            let message = "FOR SYSTEM_TIME AS OF is for the table of a JOIN; WHERE ROWTIME <= … reads a table as of a time";
-            return Err(StatementError::new(time.at(), message));
-        }
         let mut joins = Vec::new();
         while let Some(join) = self.join()? {
             joins.push(join);
@@ -32,6 +28,7 @@ impl Cursor<'_> {
             is_distinct,
             select,
             from,
+            as_of: as_of.map(Box::new),
             joins,
             window,
             filter,

@@ -8,6 +8,7 @@ use super::projection::{Item, Projection, item_at, qualified, with_resolved_grou
 use super::search::Search;
 use super::select::{refuse_without_group, skip_unused_columns, where_condition};
 use super::table_functions::has_table_function;
+use super::time_range::constant_time;
 use super::{Catalogue, Source, TimeRange};
 use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, slot_of};
 use crate::formats::Column;
@@ -22,6 +23,8 @@ use crate::types::{SqlType, Value};
 /// The aggregate functions whose result is the same for all orders of the rows.
 const UNORDERED: [&str; 7] = ["COUNT", "COUNT_DISTINCT", "SUM", "SUM_LIST", "AVG", "MIN", "MAX"];
 
+pub(super) const AS_OF_NEEDS_TABLE: &str = "FOR SYSTEM_TIME AS OF is for a table, in a SELECT without EMIT or after JOIN; WHERE ROWTIME <= … reads a stream up to a time";
+
 /// A pull query over the rows of a stream or table.
 #[derive(Debug)]
 pub struct Pull {
@@ -35,6 +38,8 @@ pub struct Pull {
     pub search: Option<Search>,
     pub predictors: Vec<Arc<Predictor>>,
     pub times: TimeRange,
+    /// The time of `FOR SYSTEM_TIME AS OF`.
+    system_time: Option<i64>,
     filter: Option<Compiled>,
     /// What is computed for each row: the keys and arguments of `groups`, or else the same as their [`columns`](Groups::columns).
     inputs: Vec<Compiled>,
@@ -90,12 +95,23 @@ impl Pull {
     }
 
     /// The time as of which a table is read, if not now. Its current rows would lack all that have changed since.
-    ///
-    /// The result of a query has such a time only with a `HISTORY`: a late record changes an aggregate without changing its `ROWTIME`.
     pub fn as_of(&self) -> Option<i64> {
-        let has_versions = self.source.kind == SourceKind::Table
-            && (!self.source.is_result || self.source.history.is_some());
-        self.times.last.filter(|_| has_versions && self.source.window.is_none())
+        self.system_time.or(self.times.last).filter(|_| has_versions(&self.source))
+    }
+
+    /// Says what an upper bound for `ROWTIME` has meant for a table, since it can mean two things.
+    pub fn bound_warning(&self) -> Option<String> {
+        self.times.last.filter(|_| self.source.kind == SourceKind::Table && self.system_time.is_none())?;
+        let table = &self.source.name;
+        Some(match has_versions(&self.source) {
+            true => {
+                format!("these are the rows of {table} as of the bound for ROWTIME, not its current rows")
+            }
+            false => format!(
+                "the bound for ROWTIME only filters the current rows, so all that have changed since are missing. {}",
+                without_versions(&self.source)
+            ),
+        })
     }
 
     /// Whether the result depends on the order of the rows.
@@ -173,6 +189,7 @@ pub fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
         search,
         predictors: predictors.clone(),
         times: TimeRange::of(query)?,
+        system_time: query.as_of.as_deref().map(|time| system_time(time, source)).transpose()?,
         steps: steps(query, groups.as_ref(), &header),
         inputs,
         groups,
@@ -182,6 +199,38 @@ pub fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
         header,
         limit: query.limit,
     })
+}
+
+/// Whether the topic tells which rows a table had at a time. That of a query's result does so only with a `HISTORY`: a late record changes
+/// an aggregate without changing its `ROWTIME`.
+fn has_versions(source: &Source) -> bool {
+    source.kind == SourceKind::Table
+        && source.window.is_none()
+        && (!source.is_result || source.history.is_some())
+}
+
+/// Why a source cannot be read as of a time, and what to do.
+fn without_versions(source: &Source) -> String {
+    let name = &source.name;
+    match source.kind {
+        SourceKind::Stream => AS_OF_NEEDS_TABLE.to_owned(),
+        SourceKind::Table if source.window.is_some() => {
+            format!(
+                "{name} keeps no earlier versions of its windows: WHERE WINDOWEND <= … selects the windows up to a time"
+            )
+        }
+        SourceKind::Table => format!(
+            "{name} keeps no earlier versions: create it WITH (HISTORY='30 DAYS'), or run its SELECT over its source with WHERE ROWTIME <= …"
+        ),
+    }
+}
+
+fn system_time(time: &Expr, source: &Source) -> Result<i64> {
+    if !has_versions(source) {
+        return Err(StatementError::new(time.at(), without_versions(source)));
+    }
+    let message = "AS OF needs one time for all rows, such as '2026-12-22' or NOW() - INTERVAL '7 days'";
+    constant_time(time)?.ok_or_else(|| StatementError::new(time.at(), message))
 }
 
 fn check_clauses(query: &Query, source: &Source) -> Result<()> {

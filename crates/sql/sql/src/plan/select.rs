@@ -186,6 +186,9 @@ pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -
 /// Refuses clauses that a query cannot have if it goes on, or not together.
 fn check_clauses(query: &Query) -> Result<()> {
     let error = |at, message: &str| Err(StatementError::new(at, message));
+    if let Some(time) = &query.as_of {
+        return Err(StatementError::new(time.at(), super::pull::AS_OF_NEEDS_TABLE));
+    }
     if let Some(key) = query.order_by.first() {
         let message = "ORDER BY needs a query that ends: a SELECT without EMIT, which may also read the result of this one";
         return error(key.expression.at(), message);

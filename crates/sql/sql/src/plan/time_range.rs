@@ -97,7 +97,7 @@ fn is_row_time(expression: &Expr) -> bool {
 }
 
 /// The time of an expression that is the same for all rows. A text that is no time would make the result empty, so it is refused.
-fn constant_time(expression: &Expr) -> Result<Option<i64>> {
+pub(super) fn constant_time(expression: &Expr) -> Result<Option<i64>> {
     let compiled =
         compile(expression, &Scope::default()).ok().filter(|_| !expression.calls(|name| name == "RANDOM"));
     let Some(compiled) = compiled else { return Ok(None) };
