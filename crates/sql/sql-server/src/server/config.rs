@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use ottla_sql::models::{Audit, ModelConfig};
 
+use crate::properties::is_statement_property;
+
 /// The configuration of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerConfig {
@@ -49,27 +51,6 @@ impl ServerConfigError {
         Self(format!("{what}: {error}"))
     }
 }
-
-/// The properties that a statement may have, without the prefix `ksql.streams.`.
-pub(super) const STATEMENT_PROPERTIES: &[&str] = &[
-    "auto.offset.reset",
-    "commit.interval.ms",
-    "cache.max.bytes.buffering",
-    "ksql.persistence.default.format.key",
-    "ksql.persistence.default.format.value",
-    "ksql.persistence.wrap.single.values",
-    "ksql.output.topic.name.prefix",
-    "ksql.functions.collect_list.limit",
-    "ksql.functions.collect_set.limit",
-];
-
-/// Whether a property affects statements.
-pub(super) fn is_statement_property(name: &str) -> bool {
-    STATEMENT_PROPERTIES.contains(&name.strip_prefix("ksql.streams.").unwrap_or(name))
-}
-
-/// The default of `commit.interval.ms`.
-const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The valid timeouts for models, in milliseconds.
 const MODEL_TIMEOUTS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
@@ -142,7 +123,7 @@ impl ServerConfig {
                 self.memory = memory.ok_or("use a number of bytes, at least 16777216")?;
             }
             "ksql.queries.file" => self.queries_file = Some(value.into()),
-            name if STATEMENT_PROPERTIES.contains(&name) => {
+            name if is_statement_property(name) => {
                 self.properties.insert(name.to_owned(), value.to_owned());
             }
             _ => warn_ignored(key),
@@ -175,7 +156,7 @@ impl ServerConfig {
             from_latest: !find("auto.offset.reset")
                 .is_some_and(|reset| reset.eq_ignore_ascii_case("earliest")),
             has_offset_reset: find("auto.offset.reset").is_some(),
-            commit_interval: interval.unwrap_or(COMMIT_INTERVAL),
+            commit_interval: interval,
         }
     }
 }
@@ -226,7 +207,7 @@ pub(super) struct Properties {
     pub(super) from_latest: bool,
     /// Whether the statement or the server has set `auto.offset.reset`.
     pub(super) has_offset_reset: bool,
-    pub(super) commit_interval: Duration,
+    pub(super) commit_interval: Option<Duration>,
 }
 
 #[cfg(test)]
@@ -245,8 +226,8 @@ mod tests {
 
     #[test]
     fn properties_of_statements_never_reach_clients() {
-        let connects = |name: &&str| ottla_service::KafkaLogin::is_connection_key(name);
-        assert!(!STATEMENT_PROPERTIES.iter().any(connects));
+        let connects = |name: &str| ottla_service::KafkaLogin::is_connection_key(name);
+        assert!(!crate::properties::names().any(connects));
         assert!(!is_statement_property("ksql.streams.bootstrap.servers"));
     }
 }

@@ -7,8 +7,8 @@ use ottla_service::Principal;
 use ottla_sql::formats::Column;
 use ottla_sql::functions;
 use ottla_sql::models::Definition;
+use ottla_sql::parser::StatementError;
 use ottla_sql::parser::ast::{Emit, Explained, Listing, Name, SourceKind, Statement};
-use ottla_sql::parser::{StatementError, Variables};
 use ottla_sql::plan::{
     Catalogue, KeyWindow, PersistentQuery, Pull, Settings, Source, is_summary, plan_create_as, plan_insert,
     plan_pull, plan_transient,
@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::engine::{Engine, Outcome, Running, shown_address};
 use super::error::ApiError;
+use super::statements::Request;
 use crate::rights::Rights;
 use crate::tasks::Health;
 
@@ -52,7 +53,7 @@ pub(super) async fn listing(
     engine: &Engine,
     rights: &Rights,
     listing: Listing,
-    variables: &Variables,
+    Request { variables, properties: own, .. }: &Request,
     text: &str,
 ) -> Result<Value, ApiError> {
     let entity = |kind: &str, field: &str, items: Value| json!({ "@type": kind, "statementText": text, field: items, "warnings": [] });
@@ -83,7 +84,12 @@ pub(super) async fn listing(
                 .map(|function| json!({ "name": function.name, "type": "TABLE" }));
             entity("function_names", "functions", scalar.chain(aggregate).chain(table).collect())
         }
-        Listing::Properties => properties(&engine.config().properties, text),
+        Listing::Properties => {
+            let config = engine.config();
+            let prefix = "ksql.output.topic.name.prefix".to_owned();
+            let settings = config.properties.iter().chain([(&prefix, &config.topic_prefix)]).chain(own);
+            properties(&crate::properties::effective(settings), text)
+        }
         Listing::Variables => {
             let variable = |(name, value)| json!({ "name": name, "value": value });
             entity("variables", "variables", variables.iter().map(variable).collect())
@@ -121,7 +127,7 @@ fn sources(engine: &Engine, rights: &Rights, kind: SourceKind) -> Value {
     sources.map(item).collect()
 }
 
-/// The result of `SHOW PROPERTIES`: the properties in the configuration of the server.
+/// The result of `SHOW PROPERTIES`.
 fn properties(properties: &BTreeMap<String, String>, text: &str) -> Value {
     let item = |(name, value): (&String, &String)| json!({ "name": name, "scope": "KSQL", "value": value, "editable": true, "level": "QUERY" });
     json!({

@@ -70,6 +70,7 @@ pub(super) async fn run(
         for predictors in table.iter().map(|table| &table.plan.predictors).chain([&planned.predictors]) {
             load_all(predictors).await.map_err(|why| ApiError::new(40001, why).about(&request.text))?;
         }
+        let warnings = [planned.bound_warning(), skipped_warning(engine, rights, &planned)];
         let answer = match table {
             Some(table) if is_forwarded => answer_other_server(engine, planned, table).await,
             None if is_forwarded => Err(PullError::NotMaterialized.into()),
@@ -86,11 +87,36 @@ pub(super) async fn run(
         };
         let is_moving = answer.as_ref().is_err_and(|error| error.code == forward::MISDIRECTED);
         if !is_moving || is_forwarded || Instant::now() >= deadline {
-            return answer.map_err(|error| error.about(&request.text));
+            let mut answer = answer.map_err(|error| error.about(&request.text))?;
+            for warning in warnings.into_iter().flatten() {
+                // Other servers may have said the same.
+                if !answer.warnings.contains(&warning) {
+                    answer.warnings.push(warning);
+                }
+            }
+            return Ok(answer);
         }
         drop(answer);
         tokio::time::sleep(PARTITION_RETRY).await;
     }
+}
+
+/// A warning if the query that fills the source has had errors in rows. Its grace period leaves out late rows on purpose.
+fn skipped_warning(engine: &Engine, rights: &Rights, query: &Pull) -> Option<String> {
+    let running = engine.running.lock();
+    let (id, _) = running.iter().filter(|(_, running)| running.sink.name == query.source.name).find(
+        |(_, running)| {
+            let health = running.status.health();
+            health.problems > health.late
+        },
+    )?;
+    let is_seen = engine.catalogue.lock().queries.get(id).is_some_and(|maker| rights.sees_query(maker));
+    is_seen.then(|| {
+        format!(
+            "{id}, which fills {}, has skipped records or values; SHOW QUERIES has the cause",
+            query.source.name
+        )
+    })
 }
 
 /// The stores that have the rows of the query, if there are any. They have only current rows.
@@ -164,11 +190,6 @@ async fn read_topic(engine: &Engine, rights: &Rights, query: Arc<Pull>) -> Resul
         budget: Arc::clone(&engine.budget),
     };
     let (summary, mut warnings) = Box::pin(pull.run()).await?;
-    if query.as_of().is_some() {
-        let table = &query.source.name;
-        warnings
-            .push(format!("these are the rows of {table} as of the bound for ROWTIME, not its current rows"));
-    }
     let (rows, header) = (in_background(move || summary.finish()).await?, query.header.clone());
     let mut rows = rows.peekable();
     warnings.extend(query.search.as_ref().and_then(Search::warning));

@@ -20,8 +20,9 @@ use super::engine::Engine;
 use super::error::ApiError;
 use super::statements::Request;
 use super::{forward, pulls};
+use crate::properties::INLINE_WARNINGS;
 use crate::rights::{Needs, Rights};
-use crate::tasks::{Push, PushRow};
+use crate::tasks::{Push, PushItem};
 
 /// The maximum number of rows that wait to be sent. The query pauses when there are more.
 const ROWS_MAX: usize = 1000;
@@ -57,7 +58,7 @@ pub(super) struct Answer {
 pub(super) enum Rows {
     /// Each row is the text of a JSON array.
     Pulled(Box<dyn Iterator<Item = String> + Send>),
-    Pushed(mpsc::Receiver<Result<PushRow, String>>),
+    Pushed(mpsc::Receiver<PushItem>),
 }
 
 /// Runs a `SELECT` or `PRINT`.
@@ -89,6 +90,7 @@ pub(super) async fn run(
         )
         .about(&parsed.text));
     };
+    Box::pin(require_sources(engine, rights, query, request)).await?;
     let reads_stream = {
         let catalogue = engine.catalogue.lock();
         catalogue.sources.get(&query.from.name.text).is_some_and(|source| source.kind == SourceKind::Stream)
@@ -107,7 +109,35 @@ pub(super) async fn run(
             answer.warnings.extend(Box::pin(super::history::check_versions(engine.admin(), &table)).await);
         }
     }
-    Ok(respond(answer, format))
+    Ok(respond(answer, format, request))
+}
+
+/// Fails if a source does not exist. If the caller sees a topic of that name, the error says how to read it.
+async fn require_sources(
+    engine: &Engine,
+    rights: &Rights,
+    query: &Query,
+    request: &Request,
+) -> Result<(), ApiError> {
+    for name in query.sources() {
+        let Some(error) = engine.catalogue.lock().source(name).err() else { continue };
+        let mut error = ApiError::statement(&error, &request.text);
+        let (admin, lower) = (engine.clients.admin(rights.caller())?, name.text.to_lowercase());
+        for topic in
+            BTreeSet::from([lower.replace('_', "-"), lower.replace('_', "."), lower, name.text.clone()])
+        {
+            if super::start::has_topic(&admin, &topic).await == Ok(true) {
+                let stream = topic.replace(['-', '.'], "_");
+                error.message += &format!(
+                    "\nThe topic {topic} needs a stream first: CREATE STREAM {stream} WITH (KAFKA_TOPIC='{topic}');\n\
+                     Or read it as it is: ottla query 'select * from \"{topic}\"'"
+                );
+                break;
+            }
+        }
+        return Err(error);
+    }
+    Ok(())
 }
 
 fn start_push_query(
@@ -158,7 +188,7 @@ pub(super) fn row_text(values: &[Value], columns: &[(Column, bool)]) -> String {
     format!("[{}]", cells.collect::<Vec<_>>().join(","))
 }
 
-fn respond(answer: Answer, format: ResponseFormat) -> Response {
+fn respond(answer: Answer, format: ResponseFormat, request: &Request) -> Response {
     let with_warnings = |mut head: serde_json::Value| {
         if !answer.warnings.is_empty() {
             head["warnings"] = answer.warnings.iter().map(|message| json!({ "message": message })).collect();
@@ -189,7 +219,10 @@ fn respond(answer: Answer, format: ResponseFormat) -> Response {
             if format == ResponseFormat::List { format!("[{head}") } else { format!("{head}\n") }
         }
     };
-    let start = ResponseWriter { answer, format, head: Some(head), count: 0, is_done: false };
+    let has_inline_warnings = format == ResponseFormat::Lines
+        && request.properties.get(INLINE_WARNINGS).is_some_and(|value| value == "true");
+    let start =
+        ResponseWriter { answer, format, has_inline_warnings, head: Some(head), count: 0, is_done: false };
     let body = stream::unfold(start, |mut writer| async move {
         let chunk = writer.next_chunk().await?;
         Some((Ok::<_, std::convert::Infallible>(Bytes::from(chunk)), writer))
@@ -206,6 +239,7 @@ fn respond(answer: Answer, format: ResponseFormat) -> Response {
 struct ResponseWriter {
     answer: Answer,
     format: ResponseFormat,
+    has_inline_warnings: bool,
     head: Option<String>,
     count: u64,
     is_done: bool,
@@ -235,10 +269,14 @@ impl ResponseWriter {
         }
         let row = match &mut self.answer.rows {
             Rows::Pulled(rows) => rows.next().map(|columns| Ok((columns, false))),
-            Rows::Pushed(rows) => {
-                let row = rows.recv().await;
-                row.map(|row| row.map(|row| (row_text(&row.values, &self.answer.columns), row.is_tombstone)))
-            }
+            Rows::Pushed(rows) => match rows.recv().await {
+                Some(PushItem::Row(row)) => {
+                    Some(Ok((row_text(&row.values, &self.answer.columns), row.is_tombstone)))
+                }
+                Some(PushItem::Warning(message)) => return Some(self.warning(&message)),
+                Some(PushItem::Failure(message)) => Some(Err(message)),
+                None => None,
+            },
         };
         match row {
             Some(Ok((columns, is_tombstone))) => {
@@ -262,6 +300,13 @@ impl ResponseWriter {
                 format!(",\n{{\"row\":{{\"columns\":{columns},\"tombstone\":true}}}}")
             }
             ResponseFormat::Array => format!(",\n{{\"row\":{{\"columns\":{columns}}}}}"),
+        }
+    }
+
+    fn warning(&self, message: &str) -> String {
+        match self.has_inline_warnings {
+            true => format!("{}\n", json!({ "warnings": [{ "message": message }] })),
+            false => String::new(),
         }
     }
 

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use ottla_client::admin::DescribeClusterOptions;
 use serde_json::{Map, Value, json};
 
-use super::config::{STATEMENT_PROPERTIES, is_statement_property};
 use super::engine::{Engine, shown_address};
 use super::error::ApiError;
 use super::statements::{self, Request};
+use crate::properties::{self, is_statement_property};
 use crate::rights::Rights;
 use crate::tasks::process_of;
 
@@ -76,7 +76,7 @@ pub(super) fn is_valid_property(name: &str) -> Result<Value, ApiError> {
     if is_statement_property(name) {
         return Ok(true.into());
     }
-    let known = STATEMENT_PROPERTIES.join(", ");
+    let known = properties::names().collect::<Vec<_>>().join(", ");
     Err(ApiError::bad_request(format!("{name} has no effect on statements; use one of {known}")))
 }
 

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::asserts;
 use super::commands::{Command, Writer};
-use super::config::{ServerConfig, is_statement_property};
+use super::config::ServerConfig;
 use super::engine::Engine;
 use super::entities;
 use super::error::{ApiError, RequestError};
@@ -21,6 +21,7 @@ use super::inserts::write_row;
 use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
 use super::{connectors, history, inference, predictors, residency, sample};
+use crate::properties::{self, is_statement_property};
 use crate::rights::Rights;
 
 /// How long a request waits until its command has run.
@@ -85,6 +86,7 @@ async fn run_statement(
             return Err(ApiError::new(40002, message).into());
         }
         Statement::Set { name, value } => {
+            properties::check(&name, &value).map_err(|why| ApiError::new(40001, why))?;
             request.properties.insert(name, value);
             return Ok(None);
         }
@@ -100,9 +102,7 @@ async fn run_statement(
             request.variables.remove(&name);
             return Ok(None);
         }
-        Statement::Show(listing) => {
-            entities::listing(engine, rights, listing, &request.variables, &text).await?
-        }
+        Statement::Show(listing) => entities::listing(engine, rights, listing, request, &text).await?,
         Statement::Connector(statement) => connectors::run(engine, rights.caller(), statement, &text).await?,
         Statement::Assert(assert) => asserts::assert(engine, rights, &assert, &text).await?,
         Statement::Describe { name } => entities::source(engine, rights, &name, &text).await?,

@@ -1,9 +1,11 @@
 //! Formats responses of the server as text.
 
 use ottla_schema::Json;
+use ottla_sql::types::SqlType;
 use serde_json::Value;
 
 use super::table::{fit, line, table};
+use super::times::{show_times, shown_type};
 
 /// The width of a column in the result of a query, whose rows are not known yet. Longer values are not cut.
 const COLUMN_WIDTH: usize = 24;
@@ -206,11 +208,12 @@ pub(super) struct Rows {
     /// The width of the terminal.
     window: usize,
     widths: Vec<usize>,
+    types: Vec<SqlType>,
 }
 
 impl Rows {
     pub(super) const fn new(window: usize) -> Self {
-        Self { window, widths: Vec::new() }
+        Self { window, widths: Vec::new(), types: Vec::new() }
     }
 
     /// Formats a line of the response. Large numbers keep all digits, and line ends in texts become `\n` and `\r`.
@@ -222,14 +225,29 @@ impl Rows {
             self.widths = names.iter().map(|name| name.chars().count().max(COLUMN_WIDTH)).collect();
             fit(&mut self.widths, self.window);
             let rule: Vec<String> = self.widths.iter().map(|width| "-".repeat(*width)).collect();
-            let warnings = value.get("warnings").and_then(Json::as_array).unwrap_or_default().iter();
-            let warnings = warnings.filter_map(|warning| warning.get("message")?.as_str());
-            let warnings: String = warnings.map(|message| format!("Warning: {message}\n")).collect();
-            return format!("{warnings}{}{}", line(&names, &self.widths), line(&rule, &self.widths));
+            let types = value.get("columnTypes").and_then(Json::as_array).unwrap_or_default();
+            self.types = names.iter().zip(types).map(|(name, text)| shown_type(name, &cell(text))).collect();
+            return format!(
+                "{}{}{}",
+                query_warnings(value),
+                line(&names, &self.widths),
+                line(&rule, &self.widths)
+            );
         }
-        let cells: Vec<String> = value.as_array().unwrap_or_default().iter().map(cell).collect();
-        if cells.is_empty() { String::new() } else { line(&cells, &self.widths) }
+        let mut values = value.as_array().unwrap_or_default().to_vec();
+        for (value, sql_type) in values.iter_mut().zip(&self.types) {
+            show_times(value, sql_type);
+        }
+        let cells: Vec<String> = values.iter().map(cell).collect();
+        if cells.is_empty() { query_warnings(value) } else { line(&cells, &self.widths) }
     }
+}
+
+/// The warnings in a line of a query's response, each on a line.
+pub(super) fn query_warnings(value: &Json) -> String {
+    let warnings = value.get("warnings").and_then(Json::as_array).unwrap_or_default().iter();
+    let warnings = warnings.filter_map(|warning| warning.get("message")?.as_str());
+    warnings.map(|message| format!("Warning: {message}\n")).collect()
 }
 
 #[cfg(test)]
@@ -245,6 +263,35 @@ mod tests {
         text(r#"{"columnNames":["URL","TEXT"]}"#);
         let row = text(r#"["https://shop.example/products/1234","a\nb"]"#);
         assert_eq!(row, "https://shop.example/products/1234  a\\nb\n");
+    }
+
+    #[test]
+    fn times_are_shown_as_times() {
+        for (name, sql_type, value, expected) in [
+            ("A", "TIMESTAMP", "1580465130120", "2020-01-31T10:05:30.120"),
+            ("A", "DATE", "-1", "1969-12-31"),
+            ("A", "TIME", "36330123", "10:05:30.123"),
+            ("WINDOWSTART", "BIGINT", "0", "1970-01-01T00:00:00.000"),
+            ("A", "BIGINT", "0", "0"),
+            ("A", "DATE", "9223372036854775807", "9223372036854775807"),
+            (
+                "A",
+                "STRUCT<`n` DECIMAL, `d` MAP<STRING, ARRAY<DATE>>>",
+                r#"{"n":1,"d":{"k":[1,null]}}"#,
+                r#"{"n":1,"d":{"k":["1970-01-02",null]}}"#,
+            ),
+        ] {
+            let mut rows = Rows::new(80);
+            let mut text = |line: &str| rows.text(&Json::parse(line, Comments::Refused).unwrap());
+            text(&format!(r#"{{"columnNames":["{name}"],"columnTypes":["{sql_type}"]}}"#));
+            assert_eq!(text(&format!("[{value}]")).trim_end(), expected);
+        }
+    }
+
+    #[test]
+    fn warning_between_rows() {
+        let line = Json::parse(r#"{"warnings":[{"message":"skipped"}]}"#, Comments::Refused).unwrap();
+        assert_eq!(Rows::new(80).text(&line), "Warning: skipped\n");
     }
 
     #[test]

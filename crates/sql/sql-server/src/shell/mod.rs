@@ -4,6 +4,7 @@ mod answers;
 mod completion;
 mod query_table;
 mod table;
+mod times;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -16,6 +17,7 @@ use serde_json::{Value, json};
 
 pub use self::completion::completions;
 pub use self::query_table::QueryTable;
+use crate::properties::{self, INLINE_WARNINGS, is_statement_property};
 use ottla_sql::parser::ast::Statement;
 use ottla_sql::parser::{Parsed, StatementError, Variables, expand, parse_all};
 
@@ -99,7 +101,14 @@ impl Session {
         for Parsed { statement, text, .. } in statements {
             match statement {
                 Statement::Set { name, value } => {
+                    properties::check(&name, &value).map_err(ShellError::Refused)?;
                     writeln!(out, "{name} is {value}")?;
+                    if !is_statement_property(&name) {
+                        writeln!(
+                            out,
+                            "Warning: it has no effect; SHOW PROPERTIES lists those that have one"
+                        )?;
+                    }
                     self.properties.insert(name, value);
                 }
                 Statement::Unset(name) => {
@@ -158,7 +167,9 @@ impl Session {
     }
 
     async fn post_query(&self, text: &str) -> Result<HttpStream, ShellError> {
-        let body = json!({ "sql": text, "properties": self.properties }).to_string();
+        let mut body = json!({ "sql": text, "properties": self.properties });
+        body["properties"][INLINE_WARNINGS] = "true".into();
+        let body = body.to_string();
         let posted = self.server.post("/query-stream", &body).await;
         let mut answer = posted.map_err(|error| self.unreachable(error))?;
         if answer.status != 200 {

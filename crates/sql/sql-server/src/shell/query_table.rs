@@ -6,6 +6,7 @@ use ottla_http::HttpStream;
 use ottla_schema::{Comments, Json};
 use ottla_sql::parser::ast::{Emit, Statement};
 
+use super::answers::query_warnings;
 use super::{Session, ShellError, refused};
 
 /// A query that runs.
@@ -14,6 +15,8 @@ pub struct QueryTable {
     pub columns: Vec<(String, String)>,
     /// Whether it waits for new rows.
     pub is_push: bool,
+    /// The lines with warnings that the caller has not taken yet.
+    pub warnings: String,
     url: String,
     answer: HttpStream,
 }
@@ -42,8 +45,13 @@ impl Session {
         };
         self.run_statements(statements, out).await?;
         let answer = self.post_query(query).await?;
-        let mut table =
-            QueryTable { columns: Vec::new(), is_push, url: self.server.url().to_owned(), answer };
+        let mut table = QueryTable {
+            columns: Vec::new(),
+            is_push,
+            warnings: String::new(),
+            url: self.server.url().to_owned(),
+            answer,
+        };
         let head = table.next_line().await?.unwrap_or(Json::Null);
         let texts = |field: &str| {
             let texts = head.get(field).and_then(Json::as_array).into_iter().flatten();
@@ -85,6 +93,7 @@ impl QueryTable {
             if value.get("error_code").is_some() {
                 return Err(refused(self.answer.status, &line));
             }
+            self.warnings += &query_warnings(&value);
             return Ok(Some(value));
         }
     }

@@ -2,6 +2,7 @@
 //! [`Runners`] are the threads that read, write and commit for the tasks that the consumer group assigns to them.
 
 mod budget;
+mod commit_timer;
 mod pace;
 mod partitions;
 mod pull;
@@ -9,6 +10,7 @@ mod pull;
 mod pull_tests;
 mod purge;
 mod push;
+mod push_problems;
 mod quiet;
 #[cfg(test)]
 mod replay_tests;
@@ -41,7 +43,7 @@ pub(crate) use self::budget::Budget;
 pub(crate) use self::pace::Pace;
 pub(crate) use self::partitions::repartition_sizes;
 pub(crate) use self::pull::{PullError, Pulled, pull};
-pub(crate) use self::push::{Push, PushRow};
+pub(crate) use self::push::{Push, PushItem};
 pub(crate) use self::runner::{Job, RunError, Runners, address_of, member_name, process_of};
 pub(crate) use self::scan::Scan;
 pub(crate) use self::schemas::{SchemaError, SchemaStore, is_denial};

@@ -23,6 +23,7 @@ use tokio::sync::mpsc;
 
 use super::pace::{Pace, schedule};
 use super::partitions::repartition_sizes;
+use super::push_problems::PushProblems;
 use super::quiet::{QUIET_AFTER, Times, waiting_stages};
 use super::runner::RunError;
 use super::schemas::SchemaStore;
@@ -38,6 +39,15 @@ pub(crate) struct PushRow {
     pub(crate) values: Vec<Value>,
     /// The row was deleted from the table. Only its key columns have values.
     pub(crate) is_tombstone: bool,
+}
+
+/// What a push query sends to its client.
+#[derive(Debug)]
+pub(crate) enum PushItem {
+    Row(PushRow),
+    Warning(String),
+    /// The query has ended with this error.
+    Failure(String),
 }
 
 /// A push query.
@@ -66,13 +76,13 @@ pub(crate) struct Push {
 
 impl Push {
     /// Sends rows until the receiver is closed. The last item may be an error.
-    pub(crate) async fn run(self, rows: mpsc::Sender<Result<PushRow, String>>) {
+    pub(crate) async fn run(self, rows: mpsc::Sender<PushItem>) {
         if let Err(error) = self.send_rows(&rows).await {
-            let _ = rows.send(Err(error.to_string())).await;
+            let _ = rows.send(PushItem::Failure(error.to_string())).await;
         }
     }
 
-    async fn send_rows(self, rows: &mpsc::Sender<Result<PushRow, String>>) -> Result<(), RunError> {
+    async fn send_rows(self, rows: &mpsc::Sender<PushItem>) -> Result<(), RunError> {
         let plan = Arc::new(self.planned.plan);
         let mut consumer = self.login.consumer(&[
             ("client.id", "ottla-sql-push"),
@@ -111,6 +121,7 @@ impl Push {
             repartitions,
             bytes_max: self.bytes_max as usize / sizes.into_iter().max().unwrap_or(1).max(1) as usize,
             results: VecDeque::new(),
+            problems: PushProblems::default(),
         };
         let topic = Some(self.planned.from.topic.clone()).filter(|_| inputs == 1);
         let asker = Arc::new(Asker { service: self.service, query: self.id, topic, partition: 0 });
@@ -128,12 +139,16 @@ impl Push {
             tasks.update_has_more(&consumer);
             tasks.run()?;
             tasks.check_quiet_partitions(Instant::now())?;
+            // This comes before the rows, since a LIMIT may end the query among them.
+            if let Some(warning) = tasks.problems.poll_warning(Instant::now()) {
+                let _ = rows.send(PushItem::Warning(warning)).await;
+            }
             while !tasks.results.is_empty() && !rows.is_closed() {
                 for row in tasks.next_results(&self.models, &asker).await? {
                     let Some(row) = push_row(row, self.planned.kind, &self.planned.key_columns) else {
                         continue;
                     };
-                    if rows.send(Ok(row)).await.is_err() {
+                    if rows.send(PushItem::Row(row)).await.is_err() {
                         break;
                     }
                 }
@@ -143,6 +158,9 @@ impl Push {
                     ends.remove(&partition);
                 }
             }
+        }
+        if let Some(warning) = tasks.problems.take_warning() {
+            let _ = rows.send(PushItem::Warning(warning)).await;
         }
         consumer.close(POLL).await?;
         Ok(())
@@ -212,6 +230,7 @@ struct Tasks {
     bytes_max: usize,
     /// The rows of the result that have not been sent yet.
     results: VecDeque<Row>,
+    problems: PushProblems,
 }
 
 impl Tasks {
@@ -284,7 +303,7 @@ impl Tasks {
             let mut moved = Vec::new();
             let mut has_run = false;
             for (number, until) in schedule(times.collect(), lead, i64::MAX) {
-                let task = self.task(number);
+                let Some(task) = self.tasks.get_mut(&number) else { continue };
                 let (mut rows, mut has_stepped) = (Vec::new(), false);
                 while task.step(until).map_err(|failure| RunError::Query(failure.to_string()))?.is_some() {
                     bytes += std::mem::take(&mut task.output_bytes);
@@ -294,11 +313,12 @@ impl Tasks {
                             RESULT_BYTES_MAX >> 20
                         )));
                     }
-                    // A push query has no log in which its client would see why a value is null.
-                    if let Some(problem) =
-                        task.problems.drain(..).find(|problem| problem.message.ends_with(TOO_LARGE))
-                    {
-                        return Err(RunError::Query(problem.message));
+                    for problem in task.problems.drain(..) {
+                        // Not all clients get warnings.
+                        if problem.message.ends_with(TOO_LARGE) {
+                            return Err(RunError::Query(problem.message));
+                        }
+                        self.problems.add(problem.message);
                     }
                     rows.append(&mut task.rows);
                     moved.append(&mut task.outputs);

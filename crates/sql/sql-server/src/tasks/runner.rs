@@ -23,6 +23,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
 use super::budget::{Budget, Share};
+use super::commit_timer::CommitTimer;
 use super::pace::Pace;
 use super::partitions::CopartitionAssignor;
 use super::runner_tasks::RunnerTasks;
@@ -42,15 +43,12 @@ const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 /// How long a poll waits for records.
 const POLL: Duration = Duration::from_millis(50);
 
-/// A runner that has read everything polls again after this time at the earliest, so that one fetch brings the records of
-/// several batches. This hardly delays results: they are visible only after the next commit.
-const GATHER: Duration = Duration::from_millis(10);
-
-/// How many times a runner polls between two commits at least.
-const POLLS_PER_COMMIT: u32 = 8;
-
 /// How long the producer waits for more records, unless the runner commits.
 const LINGER: Duration = Duration::from_millis(25);
+
+/// The coordinator refuses a transaction until it has written the markers of the last one. The producer's usual 100 ms until its next attempt
+/// would then delay a result.
+const RETRY_BACKOFF: Duration = Duration::from_millis(4);
 
 /// The maximum time between two polls, without the time for answers of models.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(300);
@@ -95,7 +93,8 @@ pub(crate) struct Job {
     pub(crate) dead_letters: String,
     /// Whether streams are read from their latest offset, according to `auto.offset.reset`.
     pub(crate) from_latest: bool,
-    pub(crate) commit_interval: Duration,
+    /// `commit.interval.ms`, if it is set.
+    pub(crate) commit_interval: Option<Duration>,
     pub(crate) status: Status,
     pub(crate) stores: Stores,
     /// The state of queries on disk.
@@ -348,6 +347,7 @@ fn new_producer(job: &Job, number: usize, transaction_timeout: Duration) -> Resu
         ("transactional.id", &job.transactional_ids[number]),
         ("transaction.timeout.ms", &transaction_timeout.as_millis().to_string()),
         ("linger.ms", &LINGER.as_millis().to_string()),
+        ("retry.backoff.ms", &RETRY_BACKOFF.as_millis().to_string()),
         ("batch.size", "32768"),
         ("buffer.memory", "8388608"),
     ])
@@ -384,8 +384,7 @@ async fn process_until_stopped(
     tasks: &Mutex<RunnerTasks>,
     mut orders: watch::Receiver<Order>,
 ) -> Result<(), RunError> {
-    let mut next_commit = Instant::now() + job.commit_interval;
-    let gather = GATHER.min(job.commit_interval / POLLS_PER_COMMIT);
+    let mut timer = CommitTimer::new(job.commit_interval, Instant::now());
     let mut next_poll = Instant::now();
     let mut other_times = job.pace.changes();
     loop {
@@ -394,13 +393,19 @@ async fn process_until_stopped(
             return tasks.lock().await.commit(consumer.group_metadata()?).await;
         }
         tasks.lock().await.pause_partitions(consumer, order == Order::Pause)?;
+        let has_output = tasks.lock().await.uncommitted_outputs > 0;
+        let next_commit = timer.due(has_output);
+        let start = next_poll.min(next_commit);
         let mut wait = POLL;
+        if has_output {
+            wait = wait.min(next_commit.saturating_duration_since(start.max(Instant::now())));
+        }
         if tasks.lock().await.is_waiting {
-            let _ = tokio::time::timeout(POLL, other_times.changed()).await;
+            let _ = tokio::time::timeout(wait, other_times.changed()).await;
             wait = Duration::ZERO;
         }
         let polled = tokio::select! {
-            polled = poll_from(next_poll.min(next_commit), consumer, wait) => polled,
+            polled = poll_from(start, consumer, wait) => polled,
             // Records that are written after a pause must not be processed before it.
             _ = orders.changed() => continue,
         };
@@ -413,14 +418,15 @@ async fn process_until_stopped(
         job.check_rights()?;
         job.load_predictors().await?;
         tasks.process(consumer, &polled).await?;
-        if !polled.is_empty() && !tasks.is_waiting && tasks.has_read_all(consumer) {
-            next_poll += gather;
+        if !polled.is_empty() {
+            next_poll += timer.handle_poll(polled.count(), !tasks.is_waiting && tasks.has_read_all(consumer));
         }
-        if Instant::now() >= next_commit || tasks.is_commit_due(std::time::Instant::now()) {
+        let (now, outputs) = (Instant::now(), tasks.uncommitted_outputs);
+        if now >= timer.due(outputs > 0) || tasks.is_commit_due(std::time::Instant::now()) {
             tasks.skip_markers(consumer).await?;
             tasks.commit(consumer.group_metadata()?).await?;
             tasks.purge(std::time::Instant::now());
-            next_commit = Instant::now() + job.commit_interval;
+            timer.handle_commit(now, Instant::now(), outputs);
         }
         // With several servers, the group may have no partition for this runner.
         if tasks.has_partitions() || consumer.group_metadata()?.generation_id >= 0 {

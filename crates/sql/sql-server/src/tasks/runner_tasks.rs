@@ -89,6 +89,8 @@ pub(super) struct RunnerTasks {
     transaction_timeout: Duration,
     /// The start of the open transaction.
     transaction: Option<Instant>,
+    /// The number of rows that the open transaction has sent.
+    pub(super) uncommitted_outputs: usize,
     /// Increases whenever a task processes records.
     steps: u64,
     /// All rows before this time have arrived in their topics.
@@ -125,6 +127,7 @@ impl RunnerTasks {
             has_changes: false,
             transaction_timeout,
             transaction: None,
+            uncommitted_outputs: 0,
             steps: 0,
             arrived: i64::MIN,
             purge: Purge::new(Instant::now()),
@@ -516,6 +519,7 @@ impl RunnerTasks {
 
     async fn send(&mut self, output: &OutputRecord) -> Result<(), RunError> {
         self.begin()?;
+        self.uncommitted_outputs += 1;
         let topic = match output.to {
             Destination::Sink => self.job.sink.topic.as_str(),
             Destination::DeadLetters => self.job.dead_letters.as_str(),
@@ -660,6 +664,7 @@ impl RunnerTasks {
         let late = |_| RunError::Query("the commit has timed out".to_owned());
         tokio::time::timeout(COMMIT_TIMEOUT, all).await.map_err(late)??;
         self.transaction = None;
+        self.uncommitted_outputs = 0;
         Ok(())
     }
 

@@ -45,7 +45,11 @@ pub(super) async fn run(
             if is_push {
                 console.flush()?;
             }
-            let Some(row) = table.row().await.map_err(|error| failed(session.server(), error))? else {
+            let row = table.row().await.map_err(|error| failed(session.server(), error))?;
+            if !table.warnings.is_empty() {
+                write!(console.err()?, "{}", std::mem::take(&mut table.warnings))?;
+            }
+            let Some(row) = row else {
                 return Ok(());
             };
             let cells = row.iter().zip(&columns).map(|(value, column)| {

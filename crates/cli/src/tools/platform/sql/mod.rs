@@ -7,7 +7,7 @@ mod script;
 
 use anyhow::Context;
 use ottla_cli_frame::{
-    Arguments, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool, read_text,
+    Arguments, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Service, Stop, Syntax, Tool, read_text,
 };
 use ottla_service::ServiceClient;
 use ottla_sql_server::server::SqlServer;
@@ -23,14 +23,14 @@ pub(crate) const SHELL: Tool = Tool {
     name: "sql",
     script: None,
     summary: "Query and transform streams with SQL.",
-    description: "Runs ksqlDB statements. Without -e and -f they come from standard input; each ends with a semicolon.",
+    description: "Runs ksqlDB statements. Without STATEMENTS, -e and -f they come from standard input. Semicolons separate them.",
     syntax: Syntax::Operands {
-        operands: &[],
+        operands: &[Operand::optional("STATEMENTS")],
         options: &[EXECUTE, FILE, OUTPUT, FORMAT, SERVER, COMMAND_CONFIG],
         examples: &[
             ("ottla sql", "A shell."),
-            ("ottla sql -e 'SHOW TOPICS;'", "The topics of the cluster."),
-            ("ottla sql -e 'SELECT * FROM orders;' -o orders.parquet", "The result of a query as a file."),
+            ("ottla sql 'SHOW TOPICS'", "The topics of the cluster."),
+            ("ottla sql 'SELECT * FROM orders' -o orders.parquet", "The result of a query as a file."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -63,7 +63,14 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let width = console.variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(default);
     let mut session = Session::new(arguments.service(Service::SQL, &SERVER).await?, width);
     let output = TableOutput::of(arguments, console)?;
-    let text = match (arguments.value(&EXECUTE)?, arguments.value(&FILE)?) {
+    let (operand, executed, file) =
+        (arguments.words().first(), arguments.value(&EXECUTE)?, arguments.value(&FILE)?);
+    if operand.is_some() && executed.or(file).is_some() {
+        return Err(Stop::Usage(
+            "give the statements once: in one pair of quotes, or with -e or -f".to_owned(),
+        ));
+    }
+    let text = match (operand.map(String::as_str).or(executed), file) {
         (Some(_), Some(_)) => return Err(Stop::Usage("-e and -f exclude each other".to_owned())),
         (Some(text), None) => text.to_owned(),
         (None, Some(file)) => read_text(file).map_err(anyhow::Error::msg)?,
