@@ -136,9 +136,7 @@ impl<T> Work<T> {
     /// Waits for the result.
     pub(crate) async fn finish(&mut self) -> Result<T> {
         let ended = wait(&self.runtime, self.deadline, &mut self.task).await?;
-        ended.map_err(|error| {
-            QueryError::new(code::INTERNAL, format!("the question has met a bug: {error}"))
-        })?
+        ended.map_err(|error| QueryError::new(code::INTERNAL, format!("the query has met a bug: {error}")))?
     }
 }
 
@@ -165,7 +163,7 @@ pub(crate) async fn wait<T>(engine: &Handle, deadline: Instant, event: impl Futu
 pub(crate) fn timed_out() -> QueryError {
     QueryError::new(
         code::CANCELLED,
-        "canceling statement due to statement timeout; a condition on _time makes a question read less, and \
+        "canceling statement due to statement timeout; a condition on _time makes a query read less, and \
          statement_timeout and ottla.query.timeout.ms set the limit",
     )
 }

@@ -75,7 +75,7 @@ impl ScalarUDFImpl for Check {
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
         if self.0.0.load(Ordering::Relaxed) {
-            return Err(QueryError::new(code::CANCELLED, "the question is cancelled").into());
+            return Err(QueryError::new(code::CANCELLED, "the query is cancelled").into());
         }
         Ok(ColumnarValue::Scalar(true.into()))
     }

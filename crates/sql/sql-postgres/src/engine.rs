@@ -116,7 +116,7 @@ impl Engine {
             .thread_stack_size(STACK_BYTES)
             .on_thread_start(move || {
                 if let Err(error) = rustix::process::nice(niceness) {
-                    tracing::debug!(%error, "the threads for questions keep their priority");
+                    tracing::debug!(%error, "the threads for queries keep their priority");
                 }
             })
             .enable_all()

@@ -24,6 +24,7 @@ pub(crate) mod code {
     pub(crate) const SYNTAX: &str = "42601";
     pub(crate) const NO_COLUMN: &str = "42703";
     pub(crate) const NO_SETTING: &str = "42704";
+    pub(crate) const NO_FUNCTION: &str = "42883";
     pub(crate) const NO_TABLE: &str = "42P01";
     pub(crate) const MEMORY: &str = "53200";
     pub(crate) const LIMIT: &str = "54000";
@@ -77,7 +78,41 @@ impl From<ArrowError> for QueryError {
 
 impl From<DataFusionError> for QueryError {
     fn from(error: DataFusionError) -> Self {
-        let root = error.find_root();
+        let mut error = Self::of_root(error.find_root());
+        if let Some(message) = missing_function(&error.message) {
+            return Self::new(code::NO_FUNCTION, message);
+        }
+        // DataFusion also asks for a report of mistakes in a query, within the texts of other errors.
+        if let Some(start) = error.message.find("\nThis issue was likely caused by a bug") {
+            error.message.truncate(start);
+        }
+        error
+    }
+}
+
+/// PostgreSQL's words for a call with the wrong types, if that is what DataFusion's message says.
+fn missing_function(message: &str) -> Option<String> {
+    const TYPES: [(&str, &str); 6] = [
+        ("Utf8", "text"),
+        ("Int64", "bigint"),
+        ("Int32", "integer"),
+        ("Float64", "double precision"),
+        ("Boolean", "boolean"),
+        ("Date32", "date"),
+    ];
+    let (_, rest) = message.split_once("No function matches the given name and argument types '")?;
+    let (name, types) = rest.split_once(")'")?.0.split_once('(')?;
+    let shown = |own| TYPES.iter().find(|(arrow, _)| *arrow == own).map_or(own, |(_, postgres)| *postgres);
+    let types: Vec<&str> = types.split(", ").map(shown).collect();
+    let remedy = match types[..] {
+        ["text"] => format!("cast the argument, for a number in JSON as in {name}((data->>'n')::numeric)"),
+        _ => "check the number of arguments, or cast them as in value::numeric or value::text".to_owned(),
+    };
+    Some(format!("function {name}({}) does not exist; {remedy}", types.join(", ")))
+}
+
+impl QueryError {
+    fn of_root(root: &DataFusionError) -> Self {
         match root {
             DataFusionError::External(cause) => {
                 cause.downcast_ref().cloned().unwrap_or_else(|| Self::new(code::DATA, cause.to_string()))
@@ -88,7 +123,7 @@ impl From<DataFusionError> for QueryError {
             DataFusionError::ResourcesExhausted(cause) => Self::new(
                 code::MEMORY,
                 format!(
-                    "the question needs more memory or temporary files than it may have; ask for fewer rows or columns, or raise \
+                    "the query needs more memory or temporary files than it may have; ask for fewer rows or columns, or raise \
                      ottla.query.memory or ottla.query.spill.bytes ({})",
                     cause.lines().next().unwrap_or_default()
                 ),

@@ -311,7 +311,7 @@ async fn logical_plan(state: &SessionState, statement: ast::Statement) -> Result
         .with_allow_dml(false)
         .with_allow_statements(false)
         .verify_plan(&plan)?;
-    Ok(plan)
+    dialect::order_json(plan)
 }
 
 /// The types that the plan expects of its open parameters, by names such as `$1`.

@@ -80,7 +80,7 @@ impl Question {
             Ok([Statement::Question(question)]) => Ok(question),
             _ => Err(QueryError::new(
                 code::SYNTAX,
-                "one question is expected, such as SELECT * FROM orders LIMIT 10",
+                "one query is expected, such as SELECT * FROM orders LIMIT 10",
             )),
         }
     }
@@ -130,12 +130,12 @@ impl Question {
         self.words.iter().any(|word| word == name)
     }
 
-    /// Whether its rows may all be about a key or an index, which no topic has. DataFusion cannot plan those of JDBC.
+    /// Whether its rows may all be about a key or an index, which no topic has. DataFusion cannot plan those of JDBC and SQLAlchemy.
     pub(crate) fn is_about_keys(&self) -> bool {
         let mentions_any = |names: &[&str]| names.iter().any(|name| self.mentions(name));
         self.is_about_catalog()
             && mentions_any(&["conkey", "confkey", "indkey"])
-            && (self.mentions("_pg_expandarray")
+            && (mentions_any(&["_pg_expandarray", "generate_subscripts"])
                 || !mentions_any(&["left", "right", "full", "union", "count"]))
     }
 
@@ -213,12 +213,12 @@ pub(crate) fn refusal(first_word: &str) -> QueryError {
         let remedy = "ottla produce writes records, ottla sql creates streams and tables, and ottla query --output writes files";
         return QueryError::new(
             code::READ_ONLY,
-            format!("cannot execute {word}: questions only read; {remedy}"),
+            format!("cannot execute {word}: queries only read; {remedy}"),
         );
     }
     QueryError::new(
         code::SYNTAX,
-        format!("a question begins with SELECT, WITH, VALUES or EXPLAIN, not with {word}"),
+        format!("a query begins with SELECT, WITH, VALUES or EXPLAIN, not with {word}"),
     )
 }
 
@@ -239,8 +239,8 @@ fn set(words: &[&str]) -> Result<Statement> {
 
 fn declare(cursor: &str, words: &[&str], tokens: &[Token]) -> Result<Statement> {
     let start = tokens.iter().position(|token| matches!(token, Token::Word(_)) && plain(token) == "for");
-    let start = start
-        .ok_or_else(|| QueryError::new(code::SYNTAX, "DECLARE name CURSOR FOR question would be right"))?;
+    let start =
+        start.ok_or_else(|| QueryError::new(code::SYNTAX, "DECLARE name CURSOR FOR query would be right"))?;
     let has = |option: &str| words.iter().take_while(|word| **word != "for").any(|word| *word == option);
     if has("binary") {
         return Err(QueryError::new(code::UNSUPPORTED, "binary cursors are not supported"));

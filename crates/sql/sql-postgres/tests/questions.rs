@@ -493,3 +493,49 @@ async fn values_within_the_limits_are_built() {
         assert_eq!(shop.answer(question).await.expect(question)[1], expected, "{question}");
     }
 }
+
+#[tokio::test]
+async fn nested_numbers_are_ordered_by_value_or_refused() {
+    let shop = Shop::with(&[
+        (0, 1, "a", r#"{"d":{"n":145}}"#),
+        (0, 2, "b", r#"{"d":{"n":95.04}}"#),
+        (0, 3, "c", r#"{"d":{"n":45}}"#),
+    ])
+    .await;
+    for (query, expected) in [
+        ("select _key from shop.stock order by d->'n'", "c b a"),
+        ("select d->'n' from shop.stock group by 1 order by 1 desc limit 2", "145 95.04"),
+        ("select n from (select distinct d->'n' as n from shop.stock) s order by n", "45 95.04 145"),
+        ("select _key from shop.stock where d->'n' > 95 and d->'n' < 95.1", "b"),
+        ("select min((d->>'n')::numeric)::int from shop.stock", "45"),
+    ] {
+        assert_eq!(shop.answer(query).await.unwrap()[1..].join(" "), expected, "{query}");
+    }
+    for item in [
+        "min(d->'n')",
+        "max(n)",
+        "sum(n)",
+        "avg(d->>'n')",
+        "n > '100'",
+        "rank() over (order by n)",
+        "least(n, n)",
+        "sum(true)",
+    ] {
+        let error = shop
+            .answer(&format!("select {item} from (select d, d->'n' as n from shop.stock) s"))
+            .await
+            .unwrap_err();
+        assert_eq!(error.code, "42883", "{item}: {error}");
+        assert!(
+            error.message.contains("::numeric") && !error.message.contains("DataFusion"),
+            "{item}: {error}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn like_takes_any_escape() {
+    let query =
+        r"select 'a_' like 'a/_' escape '/', 'ab' like 'a/_' escape '/', '/x\y' like '//_\_' escape '/'";
+    assert_eq!(Shop::with(&[]).await.answer(query).await.unwrap()[1], "t | f | t");
+}

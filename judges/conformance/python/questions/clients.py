@@ -13,6 +13,7 @@ from pathlib import Path
 from random import Random
 
 import psycopg
+import sqlalchemy
 
 from analysts import questions
 from bed import PATIENCE, QUICK, SEED, Node, Postgres, Table, check, execute, refusal
@@ -259,6 +260,18 @@ def a_session_follows_a_topic(server, connection):
             yield Answer(None, [sorted(zip(answer.names, row)) for row in answer.rows])
 
 
+def sqlalchemy_reflects_a_table(server, _connection):
+    engine = sqlalchemy.create_engine("postgresql+psycopg://", creator=lambda: psycopg.connect(server.address), poolclass=sqlalchemy.NullPool)
+    with engine.connect() as connection:
+        inspector = sqlalchemy.inspect(connection)
+        yield value(inspector.get_schema_names(), "things" in inspector.get_table_names(), inspector.has_table("nothing"))
+        table = sqlalchemy.Table("things", sqlalchemy.MetaData(), autoload_with=connection)
+        columns = [column for column in table.columns if not ONLY_ON_NODE.search(column.name)]
+        yield Answer(None, [(column.name, repr(column.type), column.nullable, column.primary_key) for column in columns])
+        rows = connection.execute(sqlalchemy.select(*columns).where(table.c.id < 20).order_by(table.c.id))
+        yield Answer(None, [tuple(row) for row in rows])
+
+
 PSYCOPG = [
     all_types_as_text_and_binary,
     parameters_as_text_and_binary,
@@ -268,6 +281,7 @@ PSYCOPG = [
     a_pipeline_has_all_answers,
     a_question_is_cancelled,
     a_session_follows_a_topic,
+    sqlalchemy_reflects_a_table,
 ]
 
 

@@ -10,9 +10,11 @@ mod from;
 mod functions;
 mod grammar;
 mod json;
+mod json_order;
 mod names;
 mod operators;
 mod parameters;
+mod reflection;
 mod series;
 mod subqueries;
 mod syntax;
@@ -25,6 +27,7 @@ use datafusion::sql::sqlparser::ast::{Expr, Statement};
 
 pub(crate) use self::dependencies::optimizer_rules;
 pub(crate) use self::functions::functions;
+pub(crate) use self::json_order::order_json;
 pub(crate) use self::names::{
     TableCall, is_table_function, match_case, name_columns, name_tables, shown_name, without_rows,
 };
@@ -46,7 +49,10 @@ pub(crate) fn parse(question: &Question, library: &Library) -> Result<Statement>
     } else {
         syntax::statements(&question.text)?
     };
-    let statement = statements.pop().ok_or_else(|| refusal(""))?;
+    let mut statement = statements.pop().ok_or_else(|| refusal(""))?;
+    if question.is_about_catalog() {
+        reflection::clear_absent_columns(&mut statement)?;
+    }
     let inner = if let Statement::Explain { statement, .. } = &statement { statement } else { &statement };
     match inner {
         Statement::Query(_) => Ok(statement),

@@ -263,7 +263,7 @@ fn quoted(name: impl Into<String>) -> Ident {
     Ident::with_quote('"', name)
 }
 
-fn column_name(expr: &Expr) -> Option<&Ident> {
+pub(super) fn column_name(expr: &Expr) -> Option<&Ident> {
     match expr {
         Expr::Identifier(name) => Some(name),
         Expr::CompoundIdentifier(names) => names.last(),

@@ -13,6 +13,7 @@ use datafusion::sql::sqlparser::ast::{self, BinaryOperator as Op, TimezoneInfo};
 use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
 
 use super::functions::{self as own, function};
+use super::json_order::is_member;
 use crate::error::{QueryError, code};
 use crate::sizes::FIXED_ITEMS_MAX;
 use crate::times::{LOCAL, Zone};
@@ -60,6 +61,11 @@ impl Postgres {
             }
             DataType::Interval(_) | DataType::Duration(_) if own == &DataType::Date32 => {
                 self.call(own::TO_TIMESTAMP, vec![expr])
+            }
+            // DataFusion would read 19.99 as the type of the other side, which may have fewer digits.
+            _ if is_comparison && other.is_floating() && is_member(&expr) => cast(expr, DataType::Float64),
+            _ if is_comparison && other.is_numeric() && is_member(&expr) => {
+                self.call(own::TO_NUMERIC, vec![expr])
             }
             DataType::Decimal128(..) if is_text => cast(expr, DataType::Decimal128(38, DIVIDEND_SCALE)),
             _ if is_text && (other.is_numeric() || other == &DataType::Boolean) => cast(expr, other.clone()),

@@ -130,7 +130,8 @@ impl VisitorMut for Translator<'_> {
 
 impl Translator<'_> {
     /// The parts of the expression are translated already.
-    fn expression(&self, expr: Expr) -> Result<Expr> {
+    fn expression(&self, mut expr: Expr) -> Result<Expr> {
+        escape_by_backslash(&mut expr);
         Ok(match expr {
             Expr::Function(_) => self.function(expr)?,
             Expr::Cast { .. } => conversion(expr),
@@ -329,7 +330,14 @@ impl Translator<'_> {
                     value => text(value?),
                 }
             }
-            ("pg_function_is_visible" | "pg_type_is_visible", [_]) => Expr::value(Value::Boolean(true)),
+            ("pg_function_is_visible" | "pg_type_is_visible" | "pg_collation_is_visible", [_]) => {
+                Expr::value(Value::Boolean(true))
+            }
+            ("to_regtype", [name]) if self.is_about_catalog && !is_long(name) => {
+                syntax::expression(&format!(
+                    "(SELECT min(oid) FROM pg_catalog.pg_type WHERE ({name}) IN (typname, format_type(oid, -1)))"
+                ))?
+            }
             ("set_config", [setting, value, _]) if text_of(setting) == Some("jit") => copy(value),
             ("pg_is_in_recovery", []) => Expr::value(Value::Boolean(false)),
             (
@@ -440,6 +448,27 @@ impl Translator<'_> {
             _ => expr,
         })
     }
+}
+
+/// DataFusion's `LIKE` takes no other `ESCAPE` than the backslash.
+fn escape_by_backslash(like: &mut Expr) {
+    /// Stands for an escape character that means itself. Unicode keeps it for such uses.
+    const LITERAL: &str = "\u{fdd0}";
+    let (Expr::Like { pattern, escape_char, .. } | Expr::ILike { pattern, escape_char, .. }) = like else {
+        return;
+    };
+    let written = escape_char.as_ref().map(ToString::to_string).unwrap_or_default();
+    let escape = written.trim_matches('\'');
+    if escape.chars().count() != 1 || ["\\", "%", "_"].contains(&escape) {
+        return;
+    }
+    let (doubled, before_backslash) = (escape.repeat(2), format!("{escape}\\"));
+    for (from, to) in
+        [(&*doubled, LITERAL), (&*before_backslash, "\\"), ("\\", "\\\\"), (escape, "\\"), (LITERAL, escape)]
+    {
+        **pattern = call("replace", [replace(&mut **pattern, null()), text(from), text(to)]);
+    }
+    *escape_char = None;
 }
 
 /// Makes a literal such as `0.5` a double if another of these alternatives is one. DataFusion would make all of them decimals.

@@ -38,9 +38,8 @@ impl Connection<'_> {
             }
             Statement::Begin { wants_snapshot } => {
                 if wants_snapshot {
-                    self.socket.send_notice(
-                        "each question sees the records of its own start, as with READ COMMITTED",
-                    );
+                    self.socket
+                        .send_notice("each query sees the records of its own start, as with READ COMMITTED");
                 }
                 self.transaction = TransactionStatus::Transaction;
                 self.later_settings.get_or_insert_with(|| [(); 2].map(|()| self.session.settings.clone()));

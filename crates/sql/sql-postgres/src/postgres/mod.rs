@@ -59,7 +59,7 @@ impl QueryService {
             none => none.insert(start(limits).map_err(|error| {
                 QueryError::new(
                     code::INTERNAL,
-                    format!("questions cannot start; is ottla.query.spill.dir writable? {error}"),
+                    format!("queries cannot start; is ottla.query.spill.dir writable? {error}"),
                 )
             })?),
         };
@@ -79,7 +79,7 @@ impl QueryService {
             Box::pin(Connection::new(&self, admitted).run()).await
         };
         if let Err::<(), io::Error>(error) = served.await {
-            tracing::debug!(%address, %error, "a connection for questions has ended");
+            tracing::debug!(%address, %error, "a connection for queries has ended");
         }
     }
 }
@@ -98,7 +98,7 @@ fn start(limits: &Limits) -> io::Result<Engine> {
         limits.spill_directory.take_if(|directory| std::fs::create_dir_all(directory).is_err())
     {
         tracing::warn!(
-            "{} cannot be created, so questions spill to the temporary directory; see ottla.query.spill.dir",
+            "{} cannot be created, so queries spill to the temporary directory; see ottla.query.spill.dir",
             directory.display()
         );
     }
@@ -129,7 +129,7 @@ impl Service for QueryService {
                 .serve_each(|stream, address| self.clone().serve(stream, address), stopped.clone())
                 .await
             {
-                tracing::error!(%error, "the listener for questions has stopped");
+                tracing::error!(%error, "the listener for queries has stopped");
                 let _ = stopped.wait_for(|stopped| *stopped).await;
             }
         })

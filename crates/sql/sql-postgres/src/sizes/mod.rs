@@ -179,7 +179,7 @@ fn check(function: &str, bytes: usize, bytes_max: usize) -> Result<()> {
         return Ok(());
     }
     let message = format!(
-        "the question builds more than {} MiB of values at once in {function}; use shorter texts and arrays, or raise \
+        "the query builds more than {} MiB of values at once in {function}; use shorter texts and arrays, or raise \
          ottla.query.memory",
         bytes_max >> 20
     );

@@ -29,7 +29,7 @@ pub(super) const SERVICES: [UsualPort; 8] = [
     UsualPort { name: "console", title: "Console", port: 8080 },
     UsualPort { name: "registry", title: "Registry", port: 8081 },
     UsualPort { name: "sql", title: "SQL", port: 8088 },
-    UsualPort { name: "query", title: "Questions", port: 5433 },
+    UsualPort { name: "query", title: "Queries", port: 5433 },
     UsualPort { name: "connect", title: "Connect", port: 8083 },
     UsualPort { name: "rest", title: "REST", port: 8082 },
     UsualPort { name: "webhook", title: "Webhooks", port: 8084 },

@@ -29,12 +29,12 @@ const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let text = match (arguments.words().first(), arguments.value(&FILE)?) {
         (Some(_), Some(_)) => {
-            return Err(Stop::Usage("A question and --file exclude each other.".to_owned()));
+            return Err(Stop::Usage("A query and --file exclude each other.".to_owned()));
         }
         (Some(text), None) => text.clone(),
         (None, Some(file)) => read_text(file).map_err(anyhow::Error::msg)?,
         (None, None) if console.terminals().input => {
-            return Err(Stop::Usage("Name a question, such as 'select * from orders limit 10'. For a shell, use psql -h localhost -p 5433.".to_owned()));
+            return Err(Stop::Usage("Name a query, such as 'select * from orders limit 10'. For a shell, use psql -h localhost -p 5433.".to_owned()));
         }
         (None, None) => read_input(console)?,
     };

@@ -10,10 +10,10 @@ use crate::tools::daily::table_output::{FORMAT, OUTPUT};
 pub(crate) const TOOL: Tool = Tool {
     name: "query",
     script: None,
-    summary: "Ask a question over any topic, in PostgreSQL's SQL.",
-    description: "Each topic is a table, with the fields of its records as columns, and _key, _time, _value, _partition, _offset and _headers. latest('topic') has the last record of each key, and latest('topic', time) those of that moment. The question runs in this process, so it works with any Kafka cluster. Without a question, it comes from --file or standard input.",
+    summary: "Query any topic, in PostgreSQL's SQL.",
+    description: "Each topic is a table, with the fields of its records as columns, and _key, _time, _value, _partition, _offset and _headers. latest('topic') has the last record of each key, and latest('topic', time) those of that moment. The query runs in this process, so it works with any Kafka cluster. Without a query, it comes from --file or standard input.",
     syntax: Syntax::Operands {
-        operands: &[Operand::optional("QUESTION")],
+        operands: &[Operand::optional("QUERY")],
         options: &[
             FILE,
             OUTPUT,
@@ -41,7 +41,7 @@ pub(crate) const TOOL: Tool = Tool {
     run: Run::Async(|arguments, console| Box::pin(ask::run(arguments, console))),
 };
 
-const FILE: OptionSpec = OptionSpec::value("file", "FILE", "Read the question from this file.").short('f');
+const FILE: OptionSpec = OptionSpec::value("file", "FILE", "Read the query from this file.").short('f');
 const TIME_ZONE: OptionSpec = OptionSpec::value(
     "time-zone",
     "ZONE",

@@ -87,7 +87,7 @@ const SERVICES: [Service; 8] = [
     },
     Service {
         name: "query",
-        title: "questions",
+        title: "queries",
         address: |keys| &keys.query_listener,
         schemes: POSTGRES,
         admission: Admission::FirstListener,
