@@ -159,8 +159,9 @@ export function trafficCharts({ messages, bytes: written }) {
   ];
 }
 
-/** @param {{groups: string[], connector: string | null}} concern */
-function links({ groups, connector }) {
+/** @param {{groups: string[], connector: string | null, query: string | null}} concern */
+function links({ groups, connector, query }) {
+  if (query) return h("p", { class: "links" }, h("a", { href: place(["sql"]) }, query));
   if (connector) return h("p", { class: "links" }, h("a", { href: place(["connectors"]) }, connector));
   if (groups.length === 0) return null;
   return h(

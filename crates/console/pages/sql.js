@@ -181,6 +181,7 @@ export class SqlPage extends Part {
         this.showSettings();
       } else if (line.answer) output.add(answer(line.answer));
       else if (line.columns) output.beginQuery(line);
+      else if (line.notices) output.warn(line.notices);
       else if (line.end) Object.assign(output.rows ?? {}, line.end);
       else output.row(line.cells ?? [line.text]);
     }
@@ -396,6 +397,12 @@ class Output {
     this.drawChart();
     this.ending = text;
     this.say(text);
+  }
+
+  /** @param {string[]} notices */
+  warn(notices) {
+    if (this.rows) this.rows.notices = notices;
+    this.say("");
   }
 
   /** @param {unknown} error */

@@ -1,16 +1,23 @@
 //! The overview of the cluster.
 
+use std::time::Duration;
+
 use ottla_io::now_ms;
 use serde_json::{Value, json};
 
-use super::{Answer, Context, connectors, reply};
+use super::{Answer, Context, connectors, reply, sql};
 use crate::core::concern::Concern;
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
+use crate::core::query_health;
 use crate::core::traffic::{Amount, TrafficMeter};
 use crate::server::group_view::GroupView;
+use ottla_gateway::shared::secret_topics::is_command_topic;
 
 /// How many busy topics the overview lists.
 const BUSIEST: usize = 5;
+
+/// How long the overview waits for the SQL server.
+const SQL_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn show(context: &Context) -> Answer {
     let view = context.access.view().await?;
@@ -19,9 +26,20 @@ pub(super) async fn show(context: &Context) -> Answer {
     if groups.has_worker {
         groups.concerns = connectors::add_concerns(context, &groups.concerns).await;
     }
+    // A request would also start an SQL server that was never used.
+    if view.topics.iter().any(|topic| is_command_topic(&topic.name)) {
+        groups.concerns.extend(query_concerns(context).await);
+    }
     let mut overview = describe(&view, &groups, now_ms());
     overview["busiest"] = busiest(&view, &context.access.history.lock().traffic);
     Ok(reply(&overview))
+}
+
+/// None if SQL is off, or closed to this user.
+async fn query_concerns(context: &Context) -> Vec<Concern> {
+    let asked = async { sql::Server::of(context).await.ok()?.statements("SHOW QUERIES;").await.ok()?.pop() };
+    let answer = tokio::time::timeout(SQL_TIMEOUT, Box::pin(asked)).await.ok().flatten().unwrap_or_default();
+    query_health::concerns(&answer["queries"], context.sees_all)
 }
 
 /// The topics to which most is written.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::rights::{Purpose, need_cluster};
 use super::{Answer, Context, reply, text};
-use crate::core::script::{Part, SqlSession, is_push_query, parts};
+use crate::core::script::{Change, Part, SqlSession, is_push_query, parts};
 use crate::server::error::ApiError;
 use crate::server::lines::{Ended, Lines, respond};
 
@@ -20,7 +20,8 @@ use crate::server::lines::{Ended, Lines, respond};
 /// has a line `{"answer": …}` for each statement. A query has a line with its columns, and a line `{"row": […]}` for each row.
 ///
 /// With a `session`, which may be `{}`, the response always has lines. `{"session": …}` is the session after `SET` and `DEFINE`, for the next
-/// request. Rows are `{"cells": […]}` with the text of each value, since a browser would round long numbers.
+/// request. Rows are `{"cells": […]}` with the text of each value, since a browser would round long numbers. `{"notices": […]}`
+/// between them tells of skipped records.
 pub(super) async fn run(context: &Context, request: &Request) -> Answer {
     let body = request.object()?;
     let parts = parts(text(&body, "sql")?);
@@ -58,7 +59,7 @@ pub(super) async fn run(context: &Context, request: &Request) -> Answer {
                         }
                     }
                     Part::Change(change) => {
-                        let message = server.session.change(change);
+                        let message = server.change(change).await?;
                         lines.put(&json!({"answer": {"message": message}})).await?;
                         lines.put(&json!({"session": server.session.to_json()})).await?;
                     }
@@ -111,10 +112,19 @@ impl Server {
         for part in parts {
             match part {
                 Part::Query(sql) | Part::Statements(sql) => answers.extend(self.statements(&sql).await?),
-                Part::Change(change) => drop(self.session.change(change)),
+                Part::Change(change) => drop(self.change(change).await?),
             }
         }
         Ok(reply(&json!({"answers": answers})))
+    }
+
+    /// Changes the session. The server refuses a property with a typing error.
+    async fn change(&mut self, change: Change) -> Result<String, ApiError> {
+        if let Change::Set(name, value) = &change {
+            let [name, value] = [name, value].map(|text| text.replace('\'', "''"));
+            self.statements(&format!("SET '{name}' = '{value}';")).await?;
+        }
+        Ok(self.session.change(change))
     }
 
     async fn post(&self, path: &str, body: &Value) -> Result<HttpStream, ApiError> {
@@ -144,7 +154,10 @@ impl Server {
     /// Starts a query. The server refuses all other statements at this path.
     pub(crate) async fn ask(&self, sql: &str) -> Result<HttpStream, ApiError> {
         let SqlSession { properties, variables } = &self.session;
-        let body = json!({"sql": sql, "properties": properties, "sessionVariables": variables});
+        let mut body = json!({"sql": sql, "properties": properties, "sessionVariables": variables});
+        if self.has_session {
+            body["properties"]["ottla.inline.warnings"] = "true".into();
+        }
         self.post("/query-stream", &body).await
     }
 
@@ -199,6 +212,7 @@ pub(crate) fn row(line: &str, shown: Option<&str>) -> Result<String, ApiError> {
         Ok(error) if error.get("error_code").is_some() => {
             return Err(ApiError::bad_request(message(&error, line)));
         }
+        Ok(line) if line["warnings"].is_array() => json!({"notices": [line["warnings"][0]["message"]]}),
         // PRINT answers in text.
         _ => json!({"text": line}),
     };
@@ -246,6 +260,7 @@ mod tests {
         assert!(head(Some("SELECT a FROM b EMIT CHANGES;")).ends_with(r#"EMIT CHANGES;","isLive":true}"#));
         let warned = row(r#"{"columnNames":[],"columnTypes":[],"warnings":[{"message":"2 skipped"}]}"#, None);
         assert_eq!(warned.unwrap(), r#"{"columns":[],"types":[],"notices":["2 skipped"]}"#);
+        assert_eq!(row(r#"{"warnings":[{"message":"late"}]}"#, None).unwrap(), r#"{"notices":["late"]}"#);
         assert_eq!(row("[1], key: 7", None).unwrap(), r#"{"text":"[1], key: 7"}"#);
         let refusal = row(r#"{"@type":"generic_error","error_code":50000,"message":"it broke"}"#, None);
         assert_eq!(refusal, Err(ApiError::bad_request("it broke")));

@@ -17,6 +17,8 @@ pub(crate) struct Concern {
     pub(crate) groups: Vec<String>,
     /// The affected connector, for a link.
     pub(crate) connector: Option<String>,
+    /// The affected persistent query, for a link.
+    pub(crate) query: Option<String>,
     /// When the problem began, if `text` says it.
     pub(crate) since: Option<Moment>,
     /// A whole message, of which `text` has the essence.
@@ -55,13 +57,14 @@ impl Concern {
             remedy: remedy.into(),
             groups: Vec::new(),
             connector: None,
+            query: None,
             since: None,
             details: None,
         }
     }
 
     pub(crate) fn to_json(&self) -> Value {
-        let Self { is_urgent, text, remedy, groups, connector, since, details } = self;
+        let Self { is_urgent, text, remedy, groups, connector, query, since, details } = self;
         let since = since.as_ref().map(|since| json!({"ms": since.ms, "text": since.text}));
         json!({
             "isUrgent": is_urgent,
@@ -69,6 +72,7 @@ impl Concern {
             "remedy": remedy,
             "groups": groups,
             "connector": connector,
+            "query": query,
             "since": since,
             "details": details,
         })

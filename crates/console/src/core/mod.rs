@@ -24,6 +24,7 @@ pub(crate) mod numeral;
 pub(crate) mod partition_health;
 pub(crate) mod placement;
 pub(crate) mod progress;
+pub(crate) mod query_health;
 pub(crate) mod range;
 pub(crate) mod reset;
 pub(crate) mod roles;
