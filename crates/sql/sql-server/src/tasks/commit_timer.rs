@@ -37,6 +37,8 @@ pub(super) struct CommitTimer {
     last_commit: Instant,
     /// From this time on, output may be committed early.
     early: Instant,
+    /// When all commits so far have had their pauses.
+    rested: Instant,
     /// The moving average of the time that a commit takes.
     cost: Duration,
     has_backlog: bool,
@@ -44,7 +46,7 @@ pub(super) struct CommitTimer {
 
 impl CommitTimer {
     pub(super) const fn new(interval: Option<Duration>, now: Instant) -> Self {
-        Self { interval, last_commit: now, early: now, cost: Duration::ZERO, has_backlog: false }
+        Self { interval, last_commit: now, early: now, rested: now, cost: Duration::ZERO, has_backlog: false }
     }
 
     /// The time of the next commit.
@@ -76,8 +78,10 @@ impl CommitTimer {
         // One slow commit must not delay the results after it.
         let cost = (now - began).min(2 * self.cost + PAUSE_MIN);
         self.cost = (7 * self.cost + cost) / 8;
-        let pause = (self.cost * PAUSE_PER_COST).max(times(PAUSE_PER_RECORD, records));
-        self.early = now + pause.clamp(PAUSE_MIN, INTERVAL);
+        // The next commit waits only for the pauses of those before this one: a row that is repartitioned needs two in a row.
+        let turn = self.rested.clamp(began, now + INTERVAL);
+        self.rested = turn + self.cost * (1 + PAUSE_PER_COST);
+        self.early = turn.max(now + times(PAUSE_PER_RECORD, records).clamp(PAUSE_MIN, INTERVAL));
     }
 }
 
@@ -118,6 +122,16 @@ mod tests {
         assert!((19 * MS..=20 * MS).contains(&settled_pause(None, 5 * MS, 1000.0)));
         assert_eq!(settled_pause(None, 60 * MS, 1000.0), INTERVAL);
         assert_eq!(settled_pause(None, MS, 20_000.0), INTERVAL);
+    }
+
+    #[test]
+    fn second_commit_after_a_rest_follows_at_once() {
+        let now = Instant::now();
+        let mut timer = CommitTimer { cost: 5 * MS, ..CommitTimer::new(None, now) };
+        timer.handle_commit(now, now + 5 * MS, 1);
+        assert_eq!(timer.due(true), now + 7 * MS);
+        timer.handle_commit(now + 7 * MS, now + 12 * MS, 1);
+        assert_eq!(timer.due(true), now + 25 * MS);
     }
 
     #[test]
