@@ -94,17 +94,17 @@ section! {
         mqtt_connections: i32 = Key::int("ottla.mqtt.connections", 10_000).at_least(1).internal(),
         /// Bytes of a Kafka topic that an MQTT client which was away reads at most. It goes on at the end if there are more.
         mqtt_offline_bytes: i64 = Key::long("ottla.mqtt.offline.bytes", 256 << 20).at_least(1 << 20).internal(),
-        /// Address for questions over any topic in PostgreSQL's protocol, as `HOST:PORT`, or with TLS as
+        /// Address for queries over any topic in PostgreSQL's protocol, as `HOST:PORT`, or with TLS as
         /// `postgresql+tls://HOST:PORT`. Empty or not set: none.
         query_listener: Option<String> = Key::optional(Type::String, "ottla.query.listener").internal(),
-        /// Memory in bytes for the groups, sorts and joins of all questions. Beyond it they use temporary files.
+        /// Memory in bytes for the groups, sorts and joins of all queries. Beyond it they use temporary files.
         query_memory: i64 = Key::long("ottla.query.memory", 512 << 20).at_least(16 << 20).internal(),
         /// Directory for these files, which belongs to this node alone. Not set: the first of `log.dirs` with `-query` appended
         /// to its name.
         query_spill_dir: Option<String> = Key::optional(Type::String, "ottla.query.spill.dir").internal(),
         /// Bytes that these files may have together. They never take more than half of the room that their disk had free.
         query_spill_bytes: i64 = Key::long("ottla.query.spill.bytes", 20 << 30).at_least(0).internal(),
-        /// How long one question may take.
+        /// How long one query may take.
         query_timeout_ms: i64 = Key::long("ottla.query.timeout.ms", 300_000).at_least(1).internal(),
         /// Address of streaming SQL with ksqlDB's HTTP API, as `HOST:PORT`, or with TLS as `https://HOST:PORT`.
         /// Empty or not set: none.
