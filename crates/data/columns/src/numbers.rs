@@ -8,8 +8,8 @@ pub const OPEN_SCALE: u8 = 9;
 /// Amounts of money and goods have at most so many places. Numbers with more are taken for measurements.
 const AMOUNT_SCALE_MAX: usize = 4;
 
-/// The digits of the milliseconds since 1970, from 2001 on.
-const EPOCH_DIGITS: usize = 13;
+/// The digits of the seconds since 1970, from 2001 on.
+const EPOCH_DIGITS: usize = 10;
 
 /// A type for numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,6 +102,11 @@ impl Numbers {
         self.are_doubles
     }
 
+    /// Whether one has so many digits before its point that a double may mistake it for its neighbour.
+    pub const fn has_long_wholes(&self) -> bool {
+        self.whole_digits_max > f64::DIGITS as usize
+    }
+
     /// Whether they are doubles with more places than amounts have.
     pub const fn are_measurements(&self) -> bool {
         self.are_doubles && (self.has_exponents || self.scale_max > AMOUNT_SCALE_MAX)
@@ -162,7 +167,7 @@ mod tests {
         for name in ["amount", "paid", "BID", ""] {
             assert_eq!(numbers("20 5").open(name), Decimal { scale: OPEN_SCALE }, "{name}");
         }
-        assert_eq!(numbers("1772429400000").open("at"), Integer);
+        assert_eq!(numbers("1772429400 1772429400000").open("at"), Integer);
         assert_eq!(numbers("52.520008").open("lat"), Double);
     }
 }

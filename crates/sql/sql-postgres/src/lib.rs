@@ -23,6 +23,7 @@ pub mod postgres;
 mod settings;
 mod sizes;
 mod statement;
+mod sum;
 mod times;
 mod topics;
 mod walk;

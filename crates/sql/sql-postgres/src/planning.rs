@@ -261,7 +261,7 @@ impl Planner {
             .with_scalar_functions(
                 library.scalar_functions.iter().cloned().chain(dialect::functions(zone)).collect(),
             )
-            .with_aggregate_functions(SessionStateDefaults::default_aggregate_functions())
+            .with_aggregate_functions(crate::sum::aggregate_functions())
             .with_window_functions(SessionStateDefaults::default_window_functions())
             .with_table_functions(library.table_functions.clone())
             .build();

@@ -32,7 +32,7 @@ pub(super) struct DeclaredColumns {
     pub(super) key_format: String,
     pub(super) value_format: String,
     pub(super) is_guessed: bool,
-    /// Whether it is a guessed stream of JSON, whose keys are texts.
+    /// Whether it is a guessed stream of JSON, without key columns.
     pub(super) is_plain_guess: bool,
     pub(super) window: Option<Window>,
 }
@@ -103,7 +103,15 @@ impl Declaration {
                         (Some(_), Shape::Object(members)) => of_any_case(members, name),
                         (Some(_), key) => Some(key),
                     };
-                    Some((name.to_owned(), kind(&field["schema"], seen)))
+                    let kind = match (kind(&field["schema"], seen), seen) {
+                        (Kind::Text, Some(time @ (Shape::Date | Shape::DateTime | Shape::Instant)))
+                            if role.is_none() && description["guessedTimes"] == true =>
+                        {
+                            time.into()
+                        }
+                        (kind, _) => kind,
+                    };
+                    Some((name.to_owned(), kind))
                 })
                 .collect()
         };
@@ -113,10 +121,8 @@ impl Declaration {
             .map(|name| if name == "SESSION" { Window::Session } else { Window::Time });
         let keys: Vec<(String, Kind)> = columns(Some("KEY"));
         let is_guessed = description["guessed"] == true;
-        let has_text_keys = text("keyFormat") == "KAFKA"
-            && window.is_none()
-            && keys.iter().all(|(_, kind)| *kind == Kind::Text);
-        let is_plain_guess = is_guessed && !self.is_table && text("valueFormat") == "JSON" && has_text_keys;
+        let has_plain_keys = text("keyFormat") == "KAFKA" && window.is_none() && keys.is_empty();
+        let is_plain_guess = is_guessed && !self.is_table && text("valueFormat") == "JSON" && has_plain_keys;
         Ok(DeclaredColumns {
             keys,
             values: columns(None),

@@ -106,10 +106,12 @@ impl From<&Shape> for Kind {
             Shape::Number(numbers) => match numbers.exact() {
                 NumberType::Integer => Self::Long,
                 // Records outside the sample may have more places, and Arrow's decimals have one scale.
-                NumberType::Decimal { scale: 1.. } if numbers.are_doubles() => Self::Double,
+                NumberType::Decimal { scale: 1.. } if numbers.are_doubles() && !numbers.has_long_wholes() => {
+                    Self::Double
+                }
                 NumberType::Decimal { scale } => Self::decimal(38, scale.into(), false),
-                NumberType::Double => Self::Double,
-                NumberType::Text => Self::Text,
+                NumberType::Text if numbers.has_long_wholes() => Self::Text,
+                NumberType::Double | NumberType::Text => Self::Double,
             },
             Shape::Date => Self::Date,
             Shape::DateTime => Self::Timestamp { unit: MILLIS },
@@ -340,6 +342,8 @@ mod tests {
             Kind::from(&shape)
         };
         assert_eq!(kind(&["9007199254740993", "1.5"]), Kind::decimal(38, 1, false));
+        assert_eq!(kind(&["9007199254740994", "1.5"]), Kind::decimal(38, 1, false));
+        assert_eq!(kind(&["1.000000000000000056e-01"]), Kind::Double);
         assert_eq!(kind(&["1", "1.5"]), Kind::Double);
         assert_eq!(kind(&["1", "18446744073709551616"]), Kind::decimal(38, 0, false));
         assert_eq!(kind(&["1", "\"007\""]), Kind::Text);

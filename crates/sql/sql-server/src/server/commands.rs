@@ -56,7 +56,12 @@ impl Command {
     pub(super) fn declared(&self, mut source: Source) -> Source {
         let excess = if self.rules >= Rules::Third { Excess::Refused } else { Excess::Cut };
         (source.key.excess, source.value.excess) = (excess, excess);
-        source.value.spelling = self.spelling.clone().map(Into::into);
+        // Earlier releases stored no spelling. Columns that no registry gave were guessed.
+        let is_guessed = self.columns.is_some()
+            && !source.key.format.is_registered()
+            && !source.value.format.is_registered();
+        source.value.spelling =
+            self.spelling.clone().or_else(|| is_guessed.then(Spelling::default)).map(Into::into);
         source
     }
 
@@ -208,5 +213,18 @@ mod tests {
     fn command_of_earlier_release_keeps_its_rules() {
         let record = br#"{"version":1,"statement":"DROP TYPE a;","properties":{},"columns":null}"#;
         assert_eq!(Command::from_bytes(record).map(|command| command.rules), Some(Rules::First));
+    }
+
+    #[test]
+    fn guess_of_earlier_release_is_known_as_one() {
+        for (format, columns, is_guessed) in
+            [("JSON", Some("N BIGINT"), true), ("JSON", None, false), ("AVRO", Some("N BIGINT"), false)]
+        {
+            let text = format!("CREATE STREAM s (n BIGINT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='{format}');");
+            let record = json!({ "version": 1, "statement": text, "properties": {}, "columns": columns });
+            let command = Command::from_bytes(record.to_string().as_bytes()).unwrap();
+            let source = (*ottla_sql::testing::catalogue(&[&text]).sources["S"]).clone();
+            assert_eq!(command.declared(source).is_guessed(), is_guessed, "{record}");
+        }
     }
 }

@@ -183,6 +183,8 @@ pub(super) fn schema(sql_type: &SqlType) -> Value {
                 |(name, field): &(String, SqlType)| json!({ "name": name, "schema": self::schema(field) });
             schema["fields"] = fields.iter().map(field).collect();
         }
+        // ksqlDB's shell fails for a decimal without this member.
+        SqlType::Numeric => schema["parameters"] = json!({}),
         SqlType::Decimal { precision, scale } => {
             schema["parameters"] = json!({ "precision": precision, "scale": scale });
         }
@@ -296,6 +298,7 @@ fn source_description(
         "clusterStatistics": [], "clusterErrorStats": [],
         "owner": origin.map(|origin| origin.owner.principal.as_str()),
         "historyMs": source.history, "vectors": vectors, "guessed": source.is_guessed(),
+        "guessedTimes": source.value.spelling.as_ref().is_some_and(|spelling| spelling.has_times),
     })
 }
 

@@ -199,7 +199,7 @@ fn respond(answer: Answer, format: ResponseFormat, request: &Request) -> Respons
         ResponseFormat::Array => {
             let text = |(column, is_key): &(Column, bool)| {
                 let key = if *is_key { " KEY" } else { "" };
-                format!("`{}` {}{key}", column.name, column.sql_type)
+                format!("`{}` {}{key}", column.name, column.sql_type.with_precisions())
             };
             let schema = answer.columns.iter().map(text).collect::<Vec<_>>().join(", ");
             format!(
@@ -209,8 +209,11 @@ fn respond(answer: Answer, format: ResponseFormat, request: &Request) -> Respons
         }
         ResponseFormat::Lines | ResponseFormat::List => {
             let names: Vec<&str> = answer.columns.iter().map(|(column, _)| column.name.as_str()).collect();
-            let types: Vec<String> =
-                answer.columns.iter().map(|(column, _)| column.sql_type.to_string()).collect();
+            let types: Vec<String> = answer
+                .columns
+                .iter()
+                .map(|(column, _)| column.sql_type.with_precisions().to_string())
+                .collect();
             let mut head =
                 with_warnings(json!({ "queryId": answer.id, "columnNames": names, "columnTypes": types }));
             if let Some(partitions) = &answer.partitions {

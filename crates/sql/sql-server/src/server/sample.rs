@@ -12,7 +12,6 @@ use ottla_sql::parser::StatementError;
 use ottla_sql::parser::ast::{ColumnRole, CreateSource, IfTaken, SourceKind};
 use ottla_sql::plan::With;
 use ottla_sql::topics::{list_offsets, partitions_of};
-use ottla_sql::types::SqlType;
 
 use super::commands::Command;
 use super::engine::Engine;
@@ -85,8 +84,6 @@ pub(super) async fn add_columns(
         // A replacement only adds columns.
         if let Some(known) = known.find(|known| known.name == column.name) {
             column.sql_type = known.sql_type.clone();
-        } else if with.has_time_pattern(&column.name) {
-            column.sql_type = SqlType::Varchar;
         }
     }
     let keys = key.iter().map(|column| column_text(&column.name, &column.sql_type, key_role(create.kind)));

@@ -173,7 +173,7 @@ fn schema(schema: &Value) -> String {
     match name.as_str() {
         "ARRAY" => format!("ARRAY<{}>", self::schema(&schema["memberSchema"])),
         "MAP" => format!("MAP<STRING, {}>", self::schema(&schema["memberSchema"])),
-        "DECIMAL" if schema["parameters"].is_object() => {
+        "DECIMAL" if schema["parameters"]["scale"].is_number() => {
             let parameters = &schema["parameters"];
             format!("DECIMAL({}, {})", parameters["precision"], parameters["scale"])
         }

@@ -6,7 +6,7 @@ use super::compile::Compiled;
 use super::scope::Cells;
 use crate::functions::{Fault, common_type};
 use crate::parser::expression::Operator;
-use crate::types::{Decimal, PRECISION_MAX, SqlType, Value};
+use crate::types::{Decimal, PRECISION_MAX, SqlType, Value, rounded_to_fit};
 
 /// The comparison of an operator; `None` if it does not compare. A comparison with null is false, except for `IS DISTINCT FROM`.
 pub(super) fn comparison(operator: Operator) -> Option<fn(&Value, &Value) -> bool> {
@@ -82,7 +82,7 @@ pub(super) fn arithmetic(operator: Operator, left: Compiled, right: Compiled) ->
                 _ => left % right,
             })),
             (Value::Decimal(left), Value::Decimal(right)) => {
-                let result = exact(operator, left, right, 0).filter(|result| result.scale <= PRECISION_MAX);
+                let result = rounded_to_fit(left, right, |left, right| exact(operator, left, right, 0));
                 result.map(Value::Decimal).ok_or_else(|| inexact(operator, left, right))
             }
             _ => Err(null()),

@@ -161,6 +161,13 @@ impl Compiled {
         if self.sql_type == Some(SqlType::Numeric) { self.passed_as(&SqlType::Bigint) } else { self }
     }
 
+    /// Compiles an expression where a time is wanted: a guessed text is ISO 8601, and a number is milliseconds.
+    pub(crate) fn time(expression: &Expr, scope: &Scope) -> Result<Self> {
+        let time = compile(expression, scope)?;
+        let is_text = time.sql_type == Some(SqlType::Varchar) && has_times(expression, scope);
+        Ok(if is_text { time.cast_to(&SqlType::Timestamp) } else { time.whole_if_numeric() })
+    }
+
     /// Casts the values to another type. `CAST` must support it.
     pub(crate) fn cast_to(self, to: &SqlType) -> Self {
         match &self.sql_type {
@@ -599,6 +606,7 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
     let refused = |why: String| {
         StatementError::new(at, format!("{left} {} {right} is not possible: {why}", operator.symbol()))
     };
+    let has_times = has_times(left, scope) || has_times(right, scope);
     let (mut left, mut right) = (compile(left, scope)?, compile(right, scope)?);
     if let Some(compare) = arithmetic::comparison(operator) {
         left = as_time(left, &right);
@@ -610,10 +618,30 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
             return Err(refused(format!("{one} and {other} cannot be compared this way")));
         }
         return Ok(Compiled::new(SqlType::Boolean, move |cells| {
-            Ok(Value::Boolean(compare(&left.eval(cells)?, &right.eval(cells)?)))
+            let (left, right) = (left.eval(cells)?, right.eval(cells)?);
+            if has_times && let (Some(left), Some(right)) = (instant(&left), instant(&right)) {
+                return Ok(Value::Boolean(compare(&left, &right)));
+            }
+            Ok(Value::Boolean(compare(&left, &right)))
         }));
     }
     arithmetic::arithmetic(operator, left, right).map_err(refused)
+}
+
+/// Whether the expression is a guessed column with times, or a part of one.
+fn has_times(expression: &Expr, scope: &Scope) -> bool {
+    match &expression.kind {
+        ExprKind::Column { source, name } => {
+            scope.column(source.as_deref(), name, 0).is_ok_and(|column| column.has_times)
+        }
+        ExprKind::Field(of, _) | ExprKind::Index(of, _) => has_times(of, scope),
+        _ => false,
+    }
+}
+
+/// The microseconds of a text in ISO 8601.
+fn instant(text: &Value) -> Option<Value> {
+    Some(Value::Bigint(ottla_columns::IsoTime::parse(text.as_text()?)?.micros()))
 }
 
 /// Parses a text that is compared with a time, and converts a time that is compared with `ROWTIME`.

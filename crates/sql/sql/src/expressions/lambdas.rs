@@ -145,7 +145,13 @@ fn body(
     let first = scope.columns.iter().filter(|column| matches!(column.slot, Slot::Local(_))).count();
     for (index, (name, sql_type)) in names.iter().zip(types).enumerate() {
         let slot = Slot::Local(first + index);
-        let column = ScopeColumn { source: None, name: name.clone(), sql_type: sql_type.clone(), slot };
+        let column = ScopeColumn {
+            source: None,
+            name: name.clone(),
+            sql_type: sql_type.clone(),
+            has_times: false,
+            slot,
+        };
         inner.columns.push(column);
     }
     compile(body, &inner)

@@ -27,6 +27,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) source: Option<String>,
     pub(crate) name: String,
     pub(crate) sql_type: SqlType,
+    /// Whether it was guessed to be or hold texts of ISO 8601.
+    pub(crate) has_times: bool,
     pub(crate) slot: Slot,
 }
 
@@ -58,7 +60,13 @@ impl Scope {
         let mut scope = Self::default();
         let mut add = |name: &str, sql_type: &SqlType, slot| {
             let (source, name) = (Some(alias.to_owned()), name.to_owned());
-            scope.columns.push(ScopeColumn { source, name, sql_type: sql_type.clone(), slot });
+            scope.columns.push(ScopeColumn {
+                source,
+                name,
+                sql_type: sql_type.clone(),
+                has_times: false,
+                slot,
+            });
         };
         key.iter()
             .enumerate()

@@ -14,12 +14,13 @@ const KEY: &str = "ROWKEY";
 /// Where a value is in its record.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
-    /// Keys must be written again with the same bytes, so their times stay texts.
+    /// Keys must be written again with the same bytes, so their whole numbers stay whole.
     Key,
     Value,
 }
 
-/// The type for a member with this name. Text holds every value.
+/// The type for a member with this name. Text holds every value. Times stay texts, since a `TIMESTAMP` has neither
+/// their offset nor their microseconds.
 fn sql_type(shape: &Shape, name: &str, place: Place) -> SqlType {
     match shape {
         Shape::Boolean => SqlType::Boolean,
@@ -27,12 +28,10 @@ fn sql_type(shape: &Shape, name: &str, place: Place) -> SqlType {
             match if place == Place::Key { numbers.exact() } else { numbers.open(name) } {
                 NumberType::Integer => SqlType::Bigint,
                 NumberType::Decimal { .. } => SqlType::Numeric,
-                NumberType::Double => SqlType::Double,
-                NumberType::Text => SqlType::Varchar,
+                NumberType::Text if numbers.has_long_wholes() => SqlType::Varchar,
+                NumberType::Double | NumberType::Text => SqlType::Double,
             }
         }
-        Shape::Date if place == Place::Value => SqlType::Date,
-        Shape::DateTime | Shape::Instant if place == Place::Value => SqlType::Timestamp,
         Shape::Array(item) => SqlType::Array(Box::new(match &**item {
             // Vectors and positions are arrays of doubles.
             Shape::Number(numbers) if numbers.are_doubles() && numbers.exact() != NumberType::Integer => {
@@ -84,7 +83,6 @@ fn spelling(shape: &Shape, name: Option<&str>) -> Spelling {
         name: name.map(str::to_owned),
         has_times: matches!(shape, Shape::Date | Shape::DateTime | Shape::Instant)
             || fields.values().any(|field| field.has_times),
-        lacks_zone: *shape == Shape::DateTime,
         fields,
     }
 }
@@ -248,7 +246,7 @@ mod tests {
 
     #[test]
     fn rows_are_written_as_the_topic_has_them() {
-        let record = r#"{"userId":9007199254740993,"n":20,"at":"2026-03-02T05:30:00.000Z","in":[{"day":"2026-03-02","local":"2026-03-02T05:30:00.120"}]}"#;
+        let record = r#"{"userId":9007199254740993,"n":20,"at":"2026-03-02T05:30:00.123456+01:00","in":[{"day":"2026-03-02","local":"2026-03-02T05:30:00.120"}]}"#;
         let mut guess = Guess::new(Format::Kafka, Format::Json);
         guess.add(None, record.as_bytes());
         let written = |spelling: Option<Spelling>| {
@@ -275,5 +273,10 @@ mod tests {
         );
         let change = [(r#"{"id":1}"#, r#"{"op":"c","after":{"id":1,"n":2}}"#)];
         assert_eq!(guessed([Format::Debezium; 2], true, &change), "`ID` BIGINT KEY, `N` DECIMAL");
+    }
+
+    #[test]
+    fn doubles_that_are_printed_with_many_digits_are_numbers() {
+        assert_eq!(guessed(JSON, false, &[("", r#"{"n":1.000000000000000056e-01}"#)]), "`N` DOUBLE");
     }
 }

@@ -8,10 +8,7 @@ use serde_json::value::RawValue;
 
 use super::members::{self, is_plain, text_of};
 use super::{Column, Excess, FormatError, Spelling};
-use crate::types::{
-    Decimal, SqlType, Value, base64, date_text, double_text, exact_whole, from_base64, parse_value,
-    timestamp_text,
-};
+use crate::types::{Decimal, SqlType, Value, base64, double_text, exact_whole, from_base64, parse_value};
 
 pub(super) fn decode(
     bytes: &[u8],
@@ -224,14 +221,6 @@ fn write_plain(out: &mut String, value: impl std::fmt::Display) {
 }
 
 fn write(out: &mut String, value: &Value, sql_type: &SqlType, spelling: Option<&Spelling>) {
-    let time = spelling.and_then(|spelling| match value {
-        Value::Date(days) => date_text(*days),
-        Value::Timestamp(time) => Some(timestamp_text(*time)? + if spelling.lacks_zone { "" } else { "Z" }),
-        _ => None,
-    });
-    if let Some(time) = time {
-        return write_text(out, &time);
-    }
     match (value, sql_type) {
         (Value::Null, _) => out.push_str("null"),
         (Value::Boolean(value), _) => out.push_str(if *value { "true" } else { "false" }),

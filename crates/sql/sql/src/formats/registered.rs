@@ -9,7 +9,7 @@ use ottla_schema::{Form, Schema};
 
 use super::data::columns_of;
 use super::{Format, FormatError, Layout, json, schema};
-use crate::types::{SqlType, Value};
+use crate::types::{PRECISION_MAX, SqlType, Value};
 
 /// A schema to write records with.
 #[derive(Debug)]
@@ -96,7 +96,39 @@ pub(super) fn decode(
     columns_of(&data, &layout.columns, layout.is_wrapped, layout.excess)
 }
 
+/// The value without the rounding errors of doubles, as in `0.30000000000000004`, for which its schema has no places.
+/// `None` if it stays.
+fn rounded(value: &Value, sql_type: &SqlType) -> Option<Value> {
+    match (value, sql_type) {
+        (Value::Decimal(number), SqlType::Numeric) if number.scale > u32::from(ottla_columns::OPEN_SCALE) => {
+            let short = number.rescaled(PRECISION_MAX, ottla_columns::OPEN_SCALE.into())?;
+            let is_noise = (short.to_f64() - number.to_f64()).abs() <= number.to_f64().abs().max(1.0) * 1e-15;
+            is_noise.then_some(Value::Decimal(short))
+        }
+        (Value::Array(items), SqlType::Array(item)) => {
+            all_rounded(items, std::iter::repeat(&**item)).map(Value::Array)
+        }
+        (Value::Struct(values), SqlType::Struct(fields)) => {
+            all_rounded(values, fields.iter().map(|(_, field)| field)).map(Value::Struct)
+        }
+        _ => None,
+    }
+}
+
+fn all_rounded<'a>(values: &[Value], types: impl Iterator<Item = &'a SqlType>) -> Option<Vec<Value>> {
+    let mut changed: Option<Vec<Value>> = None;
+    for (index, (value, sql_type)) in values.iter().zip(types).enumerate() {
+        if let Some(value) = rounded(value, sql_type) {
+            changed.get_or_insert_with(|| values.to_vec())[index] = value;
+        }
+    }
+    changed
+}
+
 pub(super) fn encode(values: &[Value], layout: &Layout) -> Result<Option<Vec<u8>>, FormatError> {
+    let types = layout.columns.iter().map(|column| &column.sql_type);
+    let changed = if layout.format == Format::JsonSr { None } else { all_rounded(values, types) };
+    let values = changed.as_deref().unwrap_or(values);
     let Some(text) = json::encode(values, &layout.columns, layout.is_wrapped, None) else { return Ok(None) };
     let missing = || FormatError(format!("there is no schema to write {} with", layout.format.name()));
     let RecordSchema { id, schema } = &**layout.writer.as_ref().ok_or_else(missing)?;
@@ -167,5 +199,18 @@ mod tests {
             "the value does not begin with a schema's id: a zero byte and four more are needed"
         );
         assert_eq!(error(&[0, 0, 0, 0, 1, 2]), "the record has no schema");
+    }
+
+    #[test]
+    fn avro_takes_rounding_errors_but_cuts_no_places() {
+        let mut layout = Layout {
+            is_wrapped: true,
+            ..Layout::key(Format::Avro, vec![Column::new("N", SqlType::Numeric)])
+        };
+        layout.writer =
+            Some(Arc::new(RecordSchema { id: Some(7), ..RecordSchema::of_columns(&layout, "Row").unwrap() }));
+        let written = |text| layout.encode(&[Value::Decimal(Decimal::parse(text).unwrap())]);
+        assert_eq!(written("0.30000000000000004").unwrap(), written("0.3").unwrap());
+        assert_eq!(written("0.123456789012").ok(), None);
     }
 }

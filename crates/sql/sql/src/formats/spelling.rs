@@ -4,23 +4,21 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-/// How a value is written in JSON. With a spelling, dates and timestamps are texts of ISO 8601 instead of numbers.
+/// How a value is written in JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Spelling {
     /// The name of its member, instead of that of its column.
     pub(super) name: Option<String>,
-    /// Whether it is or holds a date or timestamp.
-    pub(super) has_times: bool,
-    pub(super) lacks_zone: bool,
+    /// Whether it is or holds a text of ISO 8601.
+    pub has_times: bool,
     /// The fields of a struct, or of the structs in an array, by their names in SQL.
     pub(super) fields: BTreeMap<String, Self>,
 }
 
-static DEFAULT: Spelling =
-    Spelling { name: None, has_times: false, lacks_zone: false, fields: BTreeMap::new() };
+static DEFAULT: Spelling = Spelling { name: None, has_times: false, fields: BTreeMap::new() };
 
 impl Spelling {
-    pub(super) fn field(&self, name: &str) -> &Self {
+    pub(crate) fn field(&self, name: &str) -> &Self {
         self.fields.get(name).unwrap_or(&DEFAULT)
     }
 
@@ -34,7 +32,7 @@ impl Spelling {
     pub fn to_json(&self) -> Value {
         let fields: Map<String, Value> =
             self.fields.iter().map(|(name, field)| (name.clone(), field.to_json())).collect();
-        json!({ "name": self.name, "hasTimes": self.has_times, "lacksZone": self.lacks_zone, "fields": fields })
+        json!({ "name": self.name, "hasTimes": self.has_times, "fields": fields })
     }
 
     /// Reads the result of [`Self::to_json`].
@@ -43,7 +41,6 @@ impl Spelling {
         Some(Self {
             name: json["name"].as_str().map(str::to_owned),
             has_times: json["hasTimes"] == true,
-            lacks_zone: json["lacksZone"] == true,
             fields: json["fields"].as_object()?.iter().map(field).collect::<Option<_>>()?,
         })
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_service::Caller;
 
 use super::{RowTime, Rules};
+use crate::expressions::Scope;
 use crate::formats::{Column, Columns, Layout};
 use crate::models::Definition;
 use crate::parser::ast::{Name, SourceKind};
@@ -46,9 +47,21 @@ pub struct Source {
 }
 
 impl Source {
-    /// Whether its value columns were guessed. Statements of earlier releases do not say so.
+    /// Whether its value columns were guessed.
     pub const fn is_guessed(&self) -> bool {
         !self.is_result && self.value.spelling.is_some()
+    }
+
+    /// Its columns for the expressions of a query.
+    pub(crate) fn scope(&self, alias: &str) -> Scope {
+        let mut scope = Scope::of(alias, &self.key.columns, &self.value_columns(), self.window.is_some());
+        if let Some(spelling) = &self.value.spelling {
+            // Keys are looked up by their bytes.
+            for column in scope.columns.iter_mut().skip(self.key.columns.len()) {
+                column.has_times = spelling.field(&column.name).has_times;
+            }
+        }
+        scope
     }
 
     /// The value columns for queries, including headers.

@@ -149,7 +149,7 @@ pub fn plan_create_as(
         inherit_message_name(&mut with.key_schema, planned.key.format, &planned.from.key);
         inherit_message_name(&mut with.value_schema, value_format, &planned.from.value);
     }
-    // Times that came as texts go on as texts.
+    // Guessed times are compared as times in the result, too.
     let spelling =
         planned.plan.inputs.iter().find_map(|input| input.source.value.spelling.as_ref()?.of_result());
     let spelling = spelling.filter(|_| settings.rules >= Rules::Third).map(Arc::new);
@@ -206,9 +206,16 @@ pub fn plan_insert(
     };
     let planned = persistent(catalogue, &fitted_to(&sink, query), purpose)?;
     let types = |columns: &[Column]| columns.iter().map(|column| column.sql_type.clone()).collect::<Vec<_>>();
+    let fits = |(own, wanted): (&Column, &Column)| {
+        own == wanted
+            || own.name == wanted.name
+                && sink.value.format != Format::Kafka
+                && is_written_alike(&own.sql_type, &wanted.sql_type)
+    };
     if planned.kind == SourceKind::Table
         || types(&planned.key.columns) != types(&sink.key.columns)
-        || planned.value != sink.value.columns
+        || planned.value.len() != sink.value.columns.len()
+        || !planned.value.iter().zip(&sink.value.columns).all(fits)
     {
         let message = format!(
             "the columns of the result do not match {}: they are {}, and must be {}",
@@ -268,4 +275,21 @@ fn persistent(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -> Res
         }
     }
     Ok(planned)
+}
+
+/// Whether the types differ only where one has a guessed number. All formats but `KAFKA` write a number by its digits.
+fn is_written_alike(own: &SqlType, wanted: &SqlType) -> bool {
+    match (own, wanted) {
+        (SqlType::Numeric, SqlType::Bigint | SqlType::Double) => true,
+        (_, SqlType::Numeric) => own.is_number(),
+        (SqlType::Array(own), SqlType::Array(wanted)) => is_written_alike(own, wanted),
+        (SqlType::Struct(own), SqlType::Struct(wanted)) => {
+            own.len() == wanted.len()
+                && own
+                    .iter()
+                    .zip(wanted)
+                    .all(|(own, wanted)| own.0 == wanted.0 && is_written_alike(&own.1, &wanted.1))
+        }
+        _ => own == wanted,
+    }
 }

@@ -162,6 +162,7 @@ impl<'a> Grouping<'a> {
             source: None,
             name,
             sql_type: sql_type.clone(),
+            has_times: false,
             slot,
         };
         let keys = self.key_types.iter().enumerate();

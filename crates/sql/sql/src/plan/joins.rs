@@ -71,8 +71,9 @@ fn as_of(join: &Join, left: &Rows, table: &Source) -> Result<Option<AsOf>> {
             table.name
         ));
     };
-    let time = compile(written, &Scope { columns: side_by_side(left.scope.columns.clone(), Vec::new()) });
-    let time = time.map(Compiled::whole_if_numeric).map_err(|error| StatementError {
+    let time =
+        Compiled::time(written, &Scope { columns: side_by_side(left.scope.columns.clone(), Vec::new()) });
+    let time = time.map_err(|error| StatementError {
         message: format!("AS OF takes a time of the stream: {}", error.message),
         ..error
     })?;
@@ -441,7 +442,13 @@ fn joined(
     if keys.is_empty() {
         for (index, sql_type) in left.key_types.into_iter().enumerate() {
             let name = free_name(&columns);
-            columns.push(ScopeColumn { source: None, name: name.clone(), sql_type, slot: Slot::Key(index) });
+            columns.push(ScopeColumn {
+                source: None,
+                name: name.clone(),
+                sql_type,
+                has_times: false,
+                slot: Slot::Key(index),
+            });
             keys.push(Expr::column(name, 0));
         }
     }

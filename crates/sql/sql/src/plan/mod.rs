@@ -4,6 +4,8 @@ mod catalogue;
 mod change;
 mod create;
 mod grouping;
+#[cfg(test)]
+mod guess_tests;
 mod insert;
 mod joins;
 mod keys;

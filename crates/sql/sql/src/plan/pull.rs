@@ -150,7 +150,7 @@ pub fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
     check_clauses(query, source)?;
     let (query, predictors) = &bind(&catalogue.predictors, query);
     let alias = query.from.alias();
-    let scope = Scope::of(alias, &source.key.columns, &source.value_columns(), source.window.is_some());
+    let scope = source.scope(alias);
     let projection = Projection { scope: &scope, is_join: false, with_windows: true, new_keys: None };
     let mut items = projection.items(&query.select)?;
     if let Some(item) = items.iter().find(|item| has_table_function(&item.expression)) {

@@ -16,14 +16,6 @@ pub struct RowTime {
     pattern: Option<Pattern>,
 }
 
-impl With {
-    /// Whether `TIMESTAMP_FORMAT` is for this column, which must be a text then.
-    pub fn has_time_pattern(&self, column: &str) -> bool {
-        let is_named = |name: &str| name.trim_matches('`').eq_ignore_ascii_case(column);
-        self.timestamp_format.is_some() && self.timestamp.as_deref().is_some_and(is_named)
-    }
-}
-
 impl RowTime {
     /// Reads the properties for a source with these columns.
     pub(crate) fn new(with: &With, key: &[Column], value: &[Column]) -> Result<Option<Self>> {

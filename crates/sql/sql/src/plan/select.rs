@@ -321,8 +321,7 @@ fn select_items(rows: &Rows, query: &Query, new_keys: &[Expr], purpose: Purpose<
 /// Reads a source. With `keeps_old`, changes of a table also have the old row.
 pub(super) fn source(mut plan: Plan, from: &Arc<Source>, alias: &str, keeps_old: bool) -> Rows {
     plan.inputs.push(Input { source: Arc::clone(from), to: Port { node: plan.nodes.len(), input: 0 } });
-    let value = from.value_columns();
-    let scope = Scope::of(alias, &from.key.columns, &value, from.window.is_some());
+    let scope = from.scope(alias);
     if from.kind == SourceKind::Table && keeps_old {
         let store = plan.store(StoreSpec { name: "KsqlTopic-Reduce".to_owned(), retention: None });
         let node = plan.then(TableSource { store, key_length: from.key.columns.len() });
@@ -356,7 +355,7 @@ pub(super) fn refuse_without_group(query: &Query) -> Result<()> {
     Ok(())
 }
 
-/// The format of a new key: JSON if it has several columns or a type of guessed columns, which KAFKA cannot hold.
+/// The format of a new key: JSON if it has several columns or a type that KAFKA cannot hold.
 fn format_of_key(asked: Option<Format>, before: Format, columns: &[Column]) -> Format {
     let needs_json = columns.len() > 1 || columns.iter().any(|column| column.sql_type.needs_json_key());
     match asked.unwrap_or(before) {

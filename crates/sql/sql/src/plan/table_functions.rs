@@ -38,7 +38,13 @@ pub(super) fn explode(rows: &mut Rows, items: Vec<Item>) -> Result<Vec<Item>> {
                     let (name, slot) =
                         (format!("{RESULT}{}", calls.len()), Slot::Value(before + calls.len()));
                     calls.push(call);
-                    columns.push(ScopeColumn { source: None, name: name.clone(), sql_type, slot });
+                    columns.push(ScopeColumn {
+                        source: None,
+                        name: name.clone(),
+                        sql_type,
+                        has_times: false,
+                        slot,
+                    });
                     Some(Expr::column(name, part.at()))
                 }
                 Err(found) => {
@@ -70,6 +76,6 @@ fn call(
     let types: Vec<_> = arguments.iter().map(|argument| argument.sql_type.clone()).collect();
     let found = functions::find(function.signatures, &types)
         .ok_or_else(|| no_signature(function.name, function.signatures, &types, written.at()))?;
-    let arguments = arguments.into_iter().zip(&found.parameters).map(|(argument, to)| argument.cast_to(to));
+    let arguments = arguments.into_iter().zip(&found.parameters).map(|(argument, to)| argument.passed_as(to));
     Ok((TableCall { function, arguments: arguments.collect(), text: written.to_string() }, found.result))
 }

@@ -1,6 +1,6 @@
 //! `CAST`, by ksqlDB's rules.
 
-use super::{Decimal, SqlType, Value, trimmed};
+use super::{Decimal, SqlType, Value, parse_numeric, trimmed};
 use super::{
     base64, date_text, double_text, parse_date, parse_time, parse_timestamp, time_text, timestamp_text,
 };
@@ -122,7 +122,7 @@ pub(crate) fn parse_value(text: &str, to: &SqlType) -> Option<Value> {
         SqlType::Decimal { precision, scale } => {
             Value::Decimal(Decimal::parse(text)?.rescaled(*precision, *scale)?)
         }
-        SqlType::Numeric => trimmed(Value::Decimal(Decimal::parse(text)?)),
+        SqlType::Numeric => trimmed(Value::Decimal(parse_numeric(text)?)),
         SqlType::Time => Value::Time(parse_time(text)?),
         SqlType::Date => Value::Date(parse_date(text)?),
         SqlType::Timestamp => Value::Timestamp(parse_timestamp(text)?),

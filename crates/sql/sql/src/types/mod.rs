@@ -12,7 +12,7 @@ use std::fmt;
 pub(crate) use ottla_decimal::{Decimal, PRECISION_MAX};
 
 pub(crate) use self::cast::{cast, is_castable, parse_value};
-pub(crate) use self::numeric::{exact_whole, trimmed};
+pub(crate) use self::numeric::{exact_whole, parse_numeric, rounded_to_fit, trimmed};
 pub(crate) use self::pattern::{Pattern, time_zone};
 pub(crate) use self::text::double_text;
 pub use self::text::{base64, from_base64};
@@ -55,9 +55,26 @@ impl SqlType {
     pub(crate) const NUMERIC_IN_SCHEMAS: Self =
         Self::Decimal { precision: PRECISION_MAX, scale: ottla_columns::OPEN_SCALE as u32 };
 
-    /// Whether a key of this type is JSON where the default is `KAFKA`, which cannot hold it. Guessed columns have such types.
+    /// Whether a key of this type is JSON where the default is `KAFKA`, which cannot hold it.
     pub(crate) const fn needs_json_key(&self) -> bool {
         matches!(self, Self::Numeric | Self::Date | Self::Timestamp)
+    }
+
+    /// The type for the head of a result. ksqlDB's clients cannot parse a `DECIMAL` without a precision.
+    #[must_use]
+    pub fn with_precisions(&self) -> Self {
+        match self {
+            // Room for every `BIGINT`, and for the places of a double.
+            Self::Numeric => Self::Decimal { precision: PRECISION_MAX, scale: 18 },
+            Self::Array(item) => Self::Array(Box::new(item.with_precisions())),
+            Self::Map(key, value) => {
+                Self::Map(Box::new(key.with_precisions()), Box::new(value.with_precisions()))
+            }
+            Self::Struct(fields) => Self::Struct(
+                fields.iter().map(|(name, field)| (name.clone(), field.with_precisions())).collect(),
+            ),
+            other => other.clone(),
+        }
     }
 
     /// Whether values are numbers.

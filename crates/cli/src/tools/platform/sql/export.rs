@@ -84,8 +84,6 @@ fn column_type(sql_type: &str) -> ColumnType {
         "BOOLEAN" => ColumnType::Boolean,
         "INTEGER" | "BIGINT" => ColumnType::Integer,
         "DOUBLE" => ColumnType::Double,
-        // Room for every `BIGINT`, and for the places of a double.
-        "DECIMAL" => ColumnType::Decimal { precision: 38, scale: 18 },
         "STRING" => ColumnType::Text,
         "BYTES" => ColumnType::Bytes,
         "DATE" => ColumnType::Date,

@@ -3,7 +3,7 @@
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
 
-use super::{Compiled, compile};
+use super::Compiled;
 use crate::expressions::Scope;
 use crate::functions::{Fault, TimeField};
 use crate::parser::expression::{Expr, ExprKind, Operator};
@@ -25,7 +25,7 @@ pub(super) fn moved(
         }
         _ => return Ok(None),
     };
-    let compiled = compile(time, scope)?.whole_if_numeric();
+    let compiled = Compiled::time(time, scope)?;
     let sql_type = match compiled.type_or_text() {
         SqlType::Bigint => SqlType::Bigint,
         SqlType::Timestamp | SqlType::Date => SqlType::Timestamp,

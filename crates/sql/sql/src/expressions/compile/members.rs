@@ -41,7 +41,7 @@ pub(super) fn member(of: &Expr, key: &Expr, as_text: bool, scope: &Scope) -> Res
 }
 
 fn of_json(text: Compiled, key: &Expr, as_text: bool, scope: &Scope) -> Result<Compiled> {
-    let compiled = compile(key, scope)?;
+    let compiled = compile(key, scope)?.whole_if_numeric();
     if !matches!(compiled.type_or_text(), SqlType::Varchar | SqlType::Integer | SqlType::Bigint) {
         return Err(StatementError::new(key.at(), format!("{key} is neither a name nor a position")));
     }

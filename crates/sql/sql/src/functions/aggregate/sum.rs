@@ -1,7 +1,7 @@
 //! `SUM` and `SUM_LIST`
 
 use super::super::{Aggregate, Fault};
-use crate::types::{Decimal, SqlType, Value};
+use crate::types::{Decimal, SqlType, Value, rounded_to_fit};
 
 pub(super) const SUM: Aggregate = Aggregate {
     name: "SUM",
@@ -54,8 +54,27 @@ fn add(state: Value, value: &Value, sign: i32) -> Result<Value, Fault> {
         (Value::Double(sum), Value::Double(value)) => Value::Double(sum + value * f64::from(sign)),
         (Value::Decimal(sum), Value::Decimal(value)) => {
             let signed = Decimal { digits: value.digits * i128::from(sign), ..*value };
-            Value::Decimal(sum.checked_add(signed).ok_or_else(|| Fault::new("the sum has too many digits"))?)
+            // Values of a type with a scale all have that scale, and so must their sum.
+            let total = if sum.scale == signed.scale {
+                sum.checked_add(signed)
+            } else {
+                rounded_to_fit(*sum, signed, Decimal::checked_add)
+            };
+            Value::Decimal(total.ok_or_else(|| Fault::new("the sum has too many digits"))?)
         }
         _ => state,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tiny_value_leaves_room_for_large_ones() {
+        let [tiny, large] =
+            ["5.551115123125783e-17", "5000000"].map(|text| Value::Decimal(Decimal::parse(text).unwrap()));
+        let Ok(Value::Decimal(sum)) = add(tiny, &large, 1) else { panic!("there is no sum") };
+        assert_eq!(sum.whole(), 5_000_000);
+    }
 }
