@@ -54,13 +54,13 @@ export async function askForConnector(signal) {
   const passwords = new Set();
   /**
    * @param {Record<string, string>} chosen
-   * @returns {Promise<{known: Setting[], warnings: string[]}>}
+   * @returns {Promise<{known: Setting[], warnings: string[], refusal: string | null}>}
    */
   const check = async (chosen) => {
-    /** @type {{settings: Setting[], warnings: string[]}} */
-    const { settings: known, warnings } = await change("POST", ["connector-plugins", kind.value], { settings: chosen });
+    /** @type {{settings: Setting[], warnings: string[], refusal: string | null}} */
+    const { settings: known, warnings, refusal } = await change("POST", ["connector-plugins", kind.value], { settings: chosen });
     for (const { name: key, type } of known) if (type === "PASSWORD") passwords.add(key);
-    return { known, warnings };
+    return { known, warnings, refusal };
   };
   /** The warnings that the user has seen. */
   let seen = "";
@@ -93,7 +93,7 @@ export async function askForConnector(signal) {
     title: "Create a connector",
     body: [
       field("Name", name),
-      field("Plugin", kind, "ottla connect install adds more plugins."),
+      field("Plugin", kind, "Sinks in small letters find the format of a topic by themselves. ottla connect install adds more plugins."),
       fields,
       field("More configuration, one key per line", more),
       warned,
@@ -108,10 +108,11 @@ export async function askForConnector(signal) {
     action: "Create",
     run: async () => {
       const chosen = settings();
-      const { known, warnings } = await check(chosen);
+      const { known, warnings, refusal } = await check(chosen);
       const wrong = known.filter((setting) => setting.errors.length);
       for (const { problem } of inputs.values()) fill(problem);
       for (const { name: key, errors } of wrong) fill(inputs.get(key)?.problem ?? h("p"), errors.join(" "));
+      if (refusal) throw new Error(refusal);
       const [first] = wrong;
       if (first) throw new Error(`${first.name}: ${first.errors.join(" ")}`);
       fill(warned, warnings.map((text) => concern({ isUrgent: false, text, remedy: "" })));

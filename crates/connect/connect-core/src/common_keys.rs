@@ -5,6 +5,14 @@ use crate::config_key::{ConfigKey, ConfigType, Importance, Validator, Width};
 /// The setting that pins a connector to a runtime.
 pub const RUNTIME: &str = "ottla.runtime";
 
+/// For sinks that write columns.
+#[rustfmt::skip]
+pub const GUESS_COLUMNS: ConfigKey = ConfigKey::new("ottla.guess.columns", ConfigType::Boolean, "Whether JSON without a schema gets columns that also hold later values, such as 19.99 after 20.").with_default("false");
+
+/// How many records a validation tries.
+#[rustfmt::skip]
+pub const TRY_RECORDS: ConfigKey = ConfigKey::new("ottla.try.records", ConfigType::Short, "About how many of a topic's first records create and validate try; 0 for none.").with_default("100").valid_if(Validator::AtLeast(0)).importance(Importance::Low);
+
 const COMMON: &str = "Common";
 const ERRORS: &str = "Error Handling";
 
@@ -81,4 +89,5 @@ pub const SINK_KEYS: &[ConfigKey] = &[
     .with_default("false")
     .grouped(ERRORS, 8)
     .shown("Enable Error Context Headers", Width::Medium),
+    TRY_RECORDS,
 ];

@@ -37,6 +37,21 @@ pub struct Checks {
     pub inspect: Option<fn(TaskContext) -> Work<'static, ()>>,
     /// Removes what the connector has created in the other system for its own use, such as a replication slot.
     pub drop_resources: Option<DropResources>,
+    /// For sinks: what these settings demand of each record. It does not ask the other system.
+    pub records: fn(&Settings) -> Result<RecordCheck, TaskError>,
+    /// Whether the sink looks at keys. Otherwise they are read only for transforms.
+    pub uses_keys: bool,
+}
+
+/// Says why a sink would refuse a record.
+pub type RecordCheck = Box<dyn FnMut(&SinkRecord) -> Result<(), String> + Send>;
+
+/// The name of the schema of keys from a table of SQL.
+pub const TABLE_KEY: &str = "io.ottla.sql.TableKey";
+
+/// Whether a record comes from a table of SQL, where it replaces or deletes the row with its key.
+pub fn is_table_row(record: &SinkRecord) -> bool {
+    record.record.key.schema.as_ref().is_some_and(|schema| schema.name() == Some(TABLE_KEY))
 }
 
 /// See [`Checks::drop_resources`]. Returns a sentence for each resource that was removed or left.
@@ -44,7 +59,13 @@ pub type DropResources = fn(TaskContext) -> Work<'static, Vec<String>>;
 
 impl Checks {
     /// For a connector that has nothing to check.
-    pub const NONE: Self = Self { without_effect: |_| Vec::new(), inspect: None, drop_resources: None };
+    pub const NONE: Self = Self {
+        without_effect: |_| Vec::new(),
+        inspect: None,
+        drop_resources: None,
+        records: |_| Ok(Box::new(|_| Ok(()))),
+        uses_keys: true,
+    };
 }
 
 /// Starts a task. It may wait for the other system; an error counts as one of the task.

@@ -1,5 +1,6 @@
 //! The converters of a task: those of `ottla-connect-data`, and those that ask a schema registry.
 
+mod auto;
 mod avro;
 #[cfg(test)]
 mod confluent;
@@ -16,6 +17,8 @@ use ottla_connect_data::{
     full_class,
 };
 
+use self::auto::AutoConverter;
+pub use self::auto::{AUTO_CONVERTER, Form, as_text};
 use self::avro::AvroFormat;
 pub use self::avro::AvroWriter;
 use self::json_schema::JsonSchemaFormat;
@@ -28,6 +31,7 @@ pub const REGISTRY_CONVERTERS: &[ConverterClass] = &[
     ConverterClass { class: avro::CLASS, java_key: java_key::<AvroFormat> },
     ConverterClass { class: protobuf::CLASS, java_key: java_key::<ProtobufFormat> },
     ConverterClass { class: json_schema::CLASS, java_key: java_key::<JsonSchemaFormat> },
+    ConverterClass { class: AUTO_CONVERTER, java_key: |_| None },
 ];
 
 fn java_key<'a, F: Format>(setting: &dyn Fn(&str) -> Option<&'a str>) -> Option<&'static str> {
@@ -53,6 +57,7 @@ pub struct AnyConverter(Converters);
 
 enum Converters {
     Plain(Box<dyn Converter>),
+    Auto(Box<AutoConverter>),
     /// `StringConverter`, which reads any bytes.
     Text(ConverterWarnings),
     Avro(Box<RegistryConverter<AvroFormat>>),
@@ -124,6 +129,12 @@ impl AnyConverter {
         setting: impl Fn(&str) -> Option<&'a str>,
     ) -> Result<(&'static str, Self), String> {
         match (class, part) {
+            (AUTO_CONVERTER, Some(part)) => {
+                return Ok((
+                    AUTO_CONVERTER,
+                    Self(Converters::Auto(Box::new(AutoConverter::new(part, setting)?))),
+                ));
+            }
             (avro::CLASS, Some(part)) => {
                 return Ok((
                     avro::CLASS,
@@ -153,10 +164,16 @@ impl AnyConverter {
         })
     }
 
+    /// The form, if it is `AutoConverter`.
+    pub fn form(&self) -> Option<Form> {
+        if let Converters::Auto(converter) = &self.0 { Some(converter.form) } else { None }
+    }
+
     /// Asks this registry, in place of the one that the settings name.
     pub fn use_registry(&mut self, registry: SchemaRegistry) {
         match &mut self.0 {
             Converters::Plain(_) | Converters::Text(_) => {}
+            Converters::Auto(converter) => converter.use_registry(registry),
             Converters::Avro(converter) => converter.use_registry(registry),
             Converters::Protobuf(converter) => converter.use_registry(registry),
             Converters::JsonSchema(converter) => converter.use_registry(registry),
@@ -168,6 +185,7 @@ impl AnyConverter {
         match &mut self.0 {
             Converters::Plain(_) => {}
             Converters::Text(own) => *own = warnings,
+            Converters::Auto(converter) => converter.warn_in(warnings),
             Converters::Avro(converter) => converter.warn_in(warnings),
             Converters::Protobuf(converter) => converter.warn_in(warnings),
             Converters::JsonSchema(converter) => converter.warn_in(warnings),
@@ -184,6 +202,9 @@ impl AnyConverter {
         match &mut self.0 {
             Converters::Plain(converter) => Ok(converter.write(schema.as_ref(), value)?),
             Converters::Text(_) => Ok(PlainConverter::String.write(schema.as_ref(), value)?),
+            Converters::Auto(_) => Err(ConverterError::Task(TaskError::Stop(
+                "AutoConverter only reads: give a source the converter of the format to write".to_owned(),
+            ))),
             Converters::Avro(converter) => converter.write(topic, schema.as_ref(), value).await,
             Converters::Protobuf(converter) => converter.write(topic, schema.as_ref(), value).await,
             Converters::JsonSchema(converter) => converter.write(topic, schema.as_ref(), value).await,
@@ -199,19 +220,26 @@ impl AnyConverter {
     ) -> Result<SchemaAndValue, ConverterError> {
         match &mut self.0 {
             Converters::Plain(converter) => Ok(converter.read(bytes)?),
-            Converters::Text(warnings) => {
-                if bytes.is_some_and(|bytes| str::from_utf8(bytes).is_err()) {
-                    warnings.of_topic(topic).add("not-text", |prefix| {
-                        format!("bytes that are not UTF-8 become U+FFFD; set {prefix} to the topic's format, or to ByteArrayConverter")
-                    });
-                }
-                Ok(PlainConverter::String.read(bytes)?)
-            }
+            Converters::Text(warnings) => Ok(read_text(warnings, topic, bytes)?),
+            Converters::Auto(converter) => converter.read(topic, header, bytes).await,
             Converters::Avro(converter) => converter.read(topic, header, bytes).await,
             Converters::Protobuf(converter) => converter.read(topic, header, bytes).await,
             Converters::JsonSchema(converter) => converter.read(topic, header, bytes).await,
         }
     }
+}
+
+fn read_text(
+    warnings: &ConverterWarnings,
+    topic: &str,
+    bytes: Option<&Bytes>,
+) -> Result<SchemaAndValue, DataError> {
+    if bytes.is_some_and(|bytes| str::from_utf8(bytes).is_err()) {
+        warnings.of_topic(topic).add("not-text", |prefix| {
+            format!("bytes that are not UTF-8 become U+FFFD; set {prefix} to the topic's format, or to ByteArrayConverter")
+        });
+    }
+    PlainConverter::String.read(bytes)
 }
 
 #[cfg(test)]

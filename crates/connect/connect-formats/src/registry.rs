@@ -123,6 +123,10 @@ impl<F: Format> RegistryConverter<F> {
         })
     }
 
+    pub(super) const fn schemas(&self) -> &Schemas {
+        &self.schemas
+    }
+
     pub(super) fn use_registry(&mut self, registry: SchemaRegistry) {
         self.schemas = Schemas::new(registry);
     }
@@ -138,7 +142,7 @@ impl<F: Format> RegistryConverter<F> {
     }
 
     /// The name of the header that may have the schema's id.
-    const fn id_header(&self) -> &'static str {
+    pub(super) const fn id_header(&self) -> &'static str {
         match self.part {
             Part::Key => "__key_schema_id",
             Part::Value => "__value_schema_id",

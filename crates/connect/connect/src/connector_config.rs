@@ -2,6 +2,7 @@
 
 use ottla_connect_core::settings_that_keep_nulls;
 use ottla_connect_data::topics::Settings;
+use ottla_connect_formats::AUTO_CONVERTER;
 use ottla_java::Properties;
 use serde_json::{Map, Value};
 
@@ -9,7 +10,7 @@ use crate::file_converters::converters;
 use crate::java::catalog;
 use crate::settings::DECIMAL_FORMAT;
 use crate::short_names::mysql::EXACT_UNSIGNED;
-use crate::short_names::{postgres, tables};
+use crate::short_names::{postgres, sinks, tables};
 use crate::worker_variables::{KnownVariables, SERVERS};
 
 const CLASS: &str = "connector.class";
@@ -50,6 +51,8 @@ pub struct ConnectorConfig {
     is_for_files: bool,
     /// Whether converters and transforms are set up to keep null. A class name or a file keeps the defaults of Java.
     keeps_nulls: bool,
+    /// The short name or alias by which it is created.
+    short_name: Option<String>,
 }
 
 /// Why a configuration cannot be used.
@@ -119,12 +122,27 @@ impl ConnectorConfig {
             _ => (kind, Vec::new()),
         };
         config.set(CLASS, class);
-        config.is_for_files = catalog::FILE_CONNECTORS.contains(&class);
+        config.is_for_files = catalog::FILE_CONNECTORS.contains(&class) || kind == "file";
         config.keeps_nulls = !kind.contains('.');
+        config.short_name = config.keeps_nulls.then(|| kind.to_owned());
         let (slot, id) = (slot_of(name), id_of(name).to_string());
         let value = |value: &str| value.replace("{name}", name).replace("{slot}", &slot).replace("{id}", &id);
         config.defaults = defaults.iter().map(|(key, text)| ((*key).to_owned(), value(text))).collect();
         config
+    }
+
+    /// Has a sink with a short name or an alias read its topics in any format. Comes before [`complete`](Self::complete), for a worker
+    /// that [can do so](reads_any_format). `is_built_in` says whether it runs these settings without Java.
+    pub fn add_sink_defaults(&mut self, is_built_in: impl Fn(&Settings) -> bool) {
+        let Some(kind) = &self.short_name else { return };
+        let given: Settings =
+            self.settings.iter().map(|(key, value)| (key.clone(), text(Some(value)))).collect();
+        let defaults = sinks::defaults(kind, &given);
+        let mut all: Settings = self.defaults.iter().cloned().chain(given).collect();
+        all.extend(defaults.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+        if is_built_in(&all) && tables::earlier_class(&self.settings).is_none() {
+            defaults.into_iter().for_each(|(key, value)| self.set(key, value));
+        }
     }
 
     /// Whether [`complete`](Self::complete) needs to know the worker's variables.
@@ -247,6 +265,14 @@ impl ConnectorConfig {
     fn set(&mut self, key: &str, value: &str) {
         self.settings.insert(key.to_owned(), value.into());
     }
+}
+
+/// The request that lists a worker's connectors and converters.
+pub const ALL_PLUGINS: &str = "/connector-plugins?connectorsOnly=false";
+
+/// Whether the worker with this answer to [`ALL_PLUGINS`] has `AutoConverter`. Apache's and those of earlier releases lack it.
+pub fn reads_any_format(plugins: &Value) -> bool {
+    plugins.as_array().into_iter().flatten().any(|plugin| plugin["class"] == AUTO_CONVERTER)
 }
 
 fn text(value: Option<&Value>) -> String {
@@ -387,6 +413,33 @@ mod tests {
         assert_eq!(publication("publication.autocreate.mode=filtered"), ["debezium_shop", "filtered"]);
         assert_eq!(publication("publication.name=mine"), ["mine", ""]);
         assert_eq!(publication("publication.autocreate.mode=disabled"), ["", "disabled"]);
+    }
+
+    #[test]
+    fn only_short_names_and_aliases_read_any_format() {
+        let setting = |kind: &str, given: &str, key: &str| {
+            let mut config = ConnectorConfig::of_kind("a", kind);
+            config.add(given).unwrap();
+            config.add_sink_defaults(|all| !all.contains_key("ottla.runtime"));
+            config.complete(OURS, "");
+            text(config.settings.get(key))
+        };
+        for (kind, given, key, value) in [
+            ("s3", "a=", "key.converter", AUTO_CONVERTER),
+            ("S3Sink", "a=", "value.converter", AUTO_CONVERTER),
+            ("io.confluent.connect.s3.S3SinkConnector", "a=", "value.converter", ""),
+            ("s3", "ottla.runtime=java", "value.converter", ""),
+            ("debezium-postgres", "a=", "value.converter", ""),
+            ("s3", "flush.size=9", "rotate.schedule.interval.ms", "60000"),
+            ("S3Sink", "flush.size=9", "rotate.schedule.interval.ms", ""),
+            ("opensearch", "a=", "key.converter.form", "id"),
+            ("opensearch", "key.ignore=false", "key.converter.form", ""),
+            ("opensearch", "transforms.id.type=ValueToKey", "key.converter.form", ""),
+            ("opensearch", "key.converter=StringConverter", "behavior.on.null.values", ""),
+            ("iceberg", "value.converter=JsonConverter", "value.converter.schemas.enable", ""),
+        ] {
+            assert_eq!(setting(kind, given, key), value, "{kind} {given}");
+        }
     }
 
     #[test]

@@ -15,5 +15,7 @@ pub mod rest;
 pub mod runtime;
 pub mod settings;
 mod short_names;
+pub mod sql_key;
 pub mod worker_variables;
+pub use short_names::sinks::sink_names;
 pub use short_names::tables::{SHORT_NAMES, ShortName, by_name as short_name};

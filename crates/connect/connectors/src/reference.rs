@@ -11,7 +11,7 @@ use crate::{CONNECTORS, file, redis};
 const INTRODUCTION: &str = "# Settings of connectors
 
 The settings of each built-in [connector](../build/connect.md). `ottla connector create` takes them as `KEY=VALUE`, and the REST API as `config`. \
-Types and defaults are those of the class; the short names that begin with `debezium-`, `jdbc`, `pgvector` and `qdrant` change some defaults. Times whose keys \
+Types and defaults are those of the class; short names change some defaults. Times whose keys \
 end with `.ms` are in milliseconds. `cargo xtask docs` writes this page from the code.
 
 Keys *without effect* are accepted, so that existing configurations run. A key that *needs Java* makes the connector run in Apache's worker, \
@@ -25,11 +25,21 @@ const SHORT_NAMES: &[(BuiltIn, &str)] = &[
     (mysql::MARIADB, "debezium-mariadb"),
     (ottla_connectors_mongodb::SOURCE, "debezium-mongodb"),
     (jdbc::DEBEZIUM, "jdbc"),
+    (jdbc::CONFLUENT, "jdbc-confluent"),
     (qdrant::BUILT_IN, "qdrant"),
     (clickhouse::BUILT_IN, "clickhouse"),
     (snowflake::BUILT_IN, "snowflake"),
     (bigquery::BUILT_IN, "bigquery"),
     (redshift::BUILT_IN, "redshift"),
+    (objects::S3, "s3"),
+    (objects::GCS, "gcs"),
+    (objects::AZURE, "azure-blob"),
+    (elasticsearch::ELASTICSEARCH, "elasticsearch"),
+    (elasticsearch::OPENSEARCH, "opensearch"),
+    (http::BUILT_IN, "http"),
+    (webhook::BUILT_IN, "webhook"),
+    (redis::BUILT_IN, "redis"),
+    (file::SINK, "file"),
 ];
 
 /// A chapter of the page.

@@ -1,6 +1,9 @@
 //! The plugins of a Connect worker and their settings, from which the page makes the form for a new connector.
 
+use ottla_connect::connector_config::{ALL_PLUGINS, ConnectorConfig, reads_any_format};
 use ottla_connect::rest::{Rest, escape};
+use ottla_connect::sink_names;
+use ottla_connect::worker_variables::KnownVariables;
 use ottla_registry::api::{Method, Request};
 use serde_json::{Map, Value, json};
 
@@ -29,9 +32,13 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
 }
 
 async fn list(worker: &Rest) -> Answer {
-    let plugins = worker.exchange("GET", "/connector-plugins", None, TIMEOUT).await.map_err(refused)?;
+    let plugins = worker.exchange("GET", ALL_PLUGINS, None, TIMEOUT).await.map_err(refused)?;
     let is_connector = |plugin: &&Value| matches!(plugin["type"].as_str(), Some("source" | "sink"));
-    let plugins: Vec<&Value> = plugins.as_array().into_iter().flatten().filter(is_connector).collect();
+    let short = sink_names()
+        .filter(|_| reads_any_format(&plugins))
+        .map(|name| json!({"class": name, "type": "sink"}));
+    let plugins: Vec<Value> =
+        short.chain(plugins.as_array().into_iter().flatten().filter(is_connector).cloned()).collect();
     Ok(reply(&json!({"plugins": plugins})))
 }
 
@@ -44,16 +51,33 @@ async fn check(worker: &Rest, class: &str, request: &Request) -> Answer {
     settings.insert("connector.class".to_owned(), json!(class));
     // A missing name would be an error.
     settings.entry("name").or_insert_with(|| json!("new"));
+    let given = settings.clone();
+    let settings = completed(settings);
+    let class = settings["connector.class"].as_str().unwrap_or(class);
     let target = format!("/connector-plugins/{}/config/validate", escape(class));
-    let found = worker.exchange("PUT", &target, Some(&Value::Object(settings)), TIMEOUT).await;
+    let found = worker.exchange("PUT", &target, Some(&json!(settings)), TIMEOUT).await;
     let found = found.map_err(refused)?;
     let configs = found["configs"].as_array().into_iter().flatten();
-    let settings: Vec<Value> = configs.filter_map(setting).collect();
+    let mut defaults = settings;
+    defaults.retain(|key, _| !given.contains_key(key));
+    let settings: Vec<Value> = configs.filter_map(|config| setting(config, &defaults)).collect();
     let warnings = found["warnings"].as_array().cloned().unwrap_or_default();
-    Ok(reply(&json!({"settings": settings, "warnings": warnings})))
+    Ok(reply(&json!({"settings": settings, "warnings": warnings, "refusal": found["refusal"]})))
 }
 
-fn setting(config: &Value) -> Option<Value> {
+/// The settings with the class and the defaults of a sink's short name, if they have one in place of the class.
+pub(super) fn completed(mut settings: Map<String, Value>) -> Map<String, Value> {
+    let is_chosen = |name: &&str| settings.get("connector.class").is_some_and(|class| class == name);
+    let Some(kind) = sink_names().find(is_chosen) else { return settings };
+    settings.remove("connector.class");
+    let mut config = ConnectorConfig::of_kind("", kind);
+    config.settings.extend(settings);
+    config.add_sink_defaults(|all| all.get("ottla.runtime").is_none_or(|runtime| runtime != "java"));
+    config.complete(KnownVariables { servers: true, decimal_format: true }, "");
+    config.settings
+}
+
+fn setting(config: &Value, defaults: &Map<String, Value>) -> Option<Value> {
     let (definition, value) = (&config["definition"], &config["value"]);
     let name = value["name"].as_str().filter(|name| !OF_EACH.contains(name))?;
     let errors = value["errors"].as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -64,9 +88,12 @@ fn setting(config: &Value) -> Option<Value> {
     setting.insert("name".to_owned(), json!(name));
     setting.insert("type".to_owned(), definition["type"].clone());
     setting.insert("about".to_owned(), definition["documentation"].clone());
-    setting.insert("default".to_owned(), definition["default_value"].clone());
+    setting.insert(
+        "default".to_owned(),
+        defaults.get(name).unwrap_or_else(|| &definition["default_value"]).clone(),
+    );
     setting.insert("choices".to_owned(), value["recommended_values"].clone());
-    let is_required = definition["required"] == true;
+    let is_required = definition["required"] == true && !defaults.contains_key(name);
     setting.insert("isRequired".to_owned(), json!(is_required));
     setting.insert("isMain".to_owned(), json!(is_required || definition["importance"] == "HIGH"));
     setting.insert("errors".to_owned(), json!(errors));

@@ -63,7 +63,9 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
 /// `{"name": "lines", "settings": {"connector.class": "FileStreamSink", "topics": "hello", "file": "/tmp/hello.txt"}}`
 async fn create(worker: &Rest, request: &Request) -> Answer {
     let body = request.object()?;
-    let config = json!({"name": text(&body, "name")?, "config": body.get("settings")});
+    let settings =
+        body.get("settings").and_then(Value::as_object).cloned().map(super::connector_plugins::completed);
+    let config = json!({"name": text(&body, "name")?, "config": settings});
     worker.exchange("POST", "/connectors", Some(&config), TIMEOUT).await.map_err(refused)?;
     Ok(reply(&json!({})))
 }

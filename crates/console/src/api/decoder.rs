@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::{SchemaId, unframe_record};
+use ottla_connect::sql_key::{KeyLayout, Window};
 use ottla_registry::Schemas;
 use ottla_schema::Form;
 use serde_json::{Value, json};
@@ -13,7 +14,6 @@ use crate::core::content::Content;
 use crate::core::dead_letter::origin;
 use crate::core::filter::{Filter, RawHeader};
 use crate::core::masks::Mask;
-use crate::core::sql_key::{KeyLayout, Window};
 
 /// Schema ids that the registry did not find. After this number of misses, no more ids are looked up: other data may look like ids.
 const UNKNOWN_MAX: usize = 100;

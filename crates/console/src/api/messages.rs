@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use ottla_client::TopicPartition;
 use ottla_client::admin::IsolationLevel;
+use ottla_connect::sql_key::KeyLayout;
 use ottla_registry::Schemas;
 use ottla_registry::api::Request;
 use serde_json::json;
@@ -22,7 +23,6 @@ use crate::core::content::Content;
 use crate::core::filter::Filter;
 use crate::core::masks::Mask;
 use crate::core::range::{PagePositions, Start};
-use crate::core::sql_key::KeyLayout;
 use crate::server::error::ApiError;
 use crate::server::lines::{Ended, Lines, respond};
 

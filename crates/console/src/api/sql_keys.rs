@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use ottla_connect::sql_key::{KeyLayout, describe};
 use ottla_gateway::shared::secret_topics::is_command_topic;
-use ottla_service::ServiceClient;
-use serde_json::{Value, json};
 
 use super::Context;
-use crate::core::sql_key::KeyLayout;
 
 /// How long messages wait for the SQL server. After that their keys are shown as bytes.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -16,12 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn layout(context: &Context, topic: &str) -> Option<KeyLayout> {
     let asked = async {
         let server = used_server(context).await?;
-        let lists = run(server, "SHOW TABLES; SHOW STREAMS;").await?;
-        let lists = [&lists[0]["tables"], &lists[1]["streams"]];
-        let mut sources = lists.into_iter().filter_map(Value::as_array).flatten();
-        let name = sources.find(|source| source["topic"] == topic)?["name"].as_str()?;
-        let described = run(server, &format!("DESCRIBE `{}`;", name.replace('`', "``"))).await?;
-        KeyLayout::of(&described[0]["sourceDescription"])
+        KeyLayout::of(&describe(server, topic, TIMEOUT).await.ok()?)
     };
     tokio::time::timeout(TIMEOUT, Box::pin(asked)).await.ok()?
 }
@@ -33,9 +26,4 @@ pub(super) async fn used_server(context: &Context) -> Option<&ServiceClient> {
     let node = context.services.node_access.as_ref().filter(|_| port.checks_rights);
     let topics = node.unwrap_or(&context.access).admin.list_topics().await.ok()?;
     topics.iter().any(|topic| is_command_topic(&topic.name)).then_some(&port.client)
-}
-
-async fn run(server: &ServiceClient, statements: &str) -> Option<Value> {
-    let mut answer = server.post("/ksql", &json!({"ksql": statements}).to_string()).await.ok()?;
-    serde_json::from_str(&answer.text().await.ok()?).ok()
 }

@@ -30,7 +30,6 @@ pub(crate) mod reset;
 pub(crate) mod roles;
 pub(crate) mod script;
 pub(crate) mod secrets;
-pub(crate) mod sql_key;
 pub(crate) mod tail;
 pub(crate) mod tiers;
 pub(crate) mod tile_query;

@@ -1,19 +1,27 @@
 //! What a connector does outside of its tasks: it looks at the other system before it is created, and removes what it made there.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_core::rest::Answer;
-use ottla_connect_core::{Plugins, TaskContext, TaskError, settings_without_effect};
+use ottla_connect_core::{
+    ConnectorKind, Plugins, TaskContext, TaskError, Validation, Work, settings_without_effect,
+};
 use ottla_connect_data::topics::Settings;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::clients::Clients;
 use super::protected_files;
 use super::rights::Owner;
+use super::trial::Trial;
 use super::worker::Worker;
 
 /// How long the other system may take.
 const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How long a sink's first records may take.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause while the other system has not noticed yet that a stopped task is gone.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
@@ -29,8 +37,13 @@ fn context(worker: &Worker, settings: &Settings) -> Result<TaskContext, String> 
     })
 }
 
-/// Checks the settings of a built-in connector, and has it look at the other system if they are valid.
-pub(super) async fn validate(worker: &Worker, owner: &Owner, class: &str, settings: &Settings) -> Answer {
+/// Checks the settings of a built-in connector, and if they are valid the other system and the first records of a sink.
+pub(super) async fn validate(
+    worker: &Arc<Worker>,
+    owner: &Owner,
+    class: &str,
+    settings: &Settings,
+) -> Answer {
     let Some(built_in) = worker.config.plugins.built_in(class) else {
         return Answer::error(404, &format!("Unknown plugin {class}."));
     };
@@ -39,13 +52,39 @@ pub(super) async fn validate(worker: &Worker, owner: &Owner, class: &str, settin
     if let Err(denial) = owner.check(&worker.config, settings) {
         validation.refuse(denial);
     }
-    let inspect = built_in.checks.inspect.filter(|_| validation.errors().next().is_none());
-    let Some(inspect) = inspect else { return Answer::ok(validation.to_json()) };
+    if let Some(inspect) = built_in.checks.inspect {
+        check(worker, settings, &mut validation, ("the other system was not checked", TIMEOUT), inspect)
+            .await;
+    }
+    if built_in.class.kind == ConnectorKind::Sink {
+        let trial = |context: TaskContext| -> Work<'_, ()> {
+            Box::pin(async move {
+                let clients = Clients::new(worker, &owner.caller, &context.settings);
+                Trial { worker, caller: &owner.caller, clients, built_in }.run(&context).await
+            })
+        };
+        check(worker, settings, &mut validation, ("the first records were not tried", TRIAL_TIMEOUT), trial)
+            .await;
+    }
+    Answer::ok(validation.to_json())
+}
+
+/// Adds what `inspect` finds to a validation without errors. `warning` is for when it comes to no result.
+async fn check<'a>(
+    worker: &Worker,
+    settings: &Settings,
+    validation: &mut Validation,
+    (warning, limit): (&str, Duration),
+    inspect: impl FnOnce(TaskContext) -> Work<'a, ()>,
+) {
+    if validation.errors().next().is_some() {
+        return;
+    }
     let variables = worker.config.variables(settings);
     let unchecked = match context(worker, settings) {
         Ok(context) => {
             let warnings = context.warnings.clone();
-            let inspected = timeout(TIMEOUT, inspect(context)).await;
+            let inspected = timeout(limit, inspect(context)).await;
             validation.warnings.extend(warnings.texts().iter().map(|text| variables.hide(text)));
             match inspected {
                 Ok(Ok(())) => None,
@@ -54,16 +93,15 @@ pub(super) async fn validate(worker: &Worker, owner: &Owner, class: &str, settin
                     None
                 }
                 Ok(Err(TaskError::Again { cause, .. })) => Some(cause),
-                Err(_) => Some(format!("no answer within {} s", TIMEOUT.as_secs())),
+                Err(_) => Some(format!("no answer within {} s", limit.as_secs())),
             }
         }
         // The worker that runs the task may have the variable.
         Err(cause) => Some(cause),
     };
     if let Some(cause) = unchecked {
-        validation.warnings.push(format!("the other system was not checked: {}", variables.hide(&cause)));
+        validation.warnings.push(format!("{warning}: {}", variables.hide(&cause)));
     }
-    Answer::ok(validation.to_json())
 }
 
 /// Removes what a stopped connector has created in the other system.

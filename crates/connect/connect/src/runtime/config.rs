@@ -1,11 +1,12 @@
 //! The settings of a worker: the keys of Apache's `connect-distributed.properties`.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_client::{ConfigError, ConfigProviders};
 use ottla_connect_core::{Plugins, RetainedLog, Variables};
 use ottla_connect_data::topics::Settings;
-use ottla_service::{Caller, KafkaLogin, ServiceContext};
+use ottla_service::{Caller, KafkaLogin, Peer, ServiceContext};
 
 use super::metrics::ConnectMetrics;
 use super::protected_files::ProtectedFiles;
@@ -50,8 +51,19 @@ pub struct WorkerConfig {
     pub metrics: ConnectMetrics,
     /// Its cluster and its port. At first those of a worker in a process of its own, with the login that the settings have.
     pub context: ServiceContext,
+    /// The node's SQL server, whose port opens after the worker's.
+    pub sql: Arc<OnceLock<SqlPeer>>,
     settings: Settings,
     providers: ConfigProviders,
+}
+
+/// The SQL server that knows the keys of its results.
+#[derive(Debug)]
+pub struct SqlPeer {
+    /// Its port.
+    pub peer: Peer,
+    /// The topic of its statements, which exists once it has been used.
+    pub command_topic: String,
 }
 
 /// An internal topic.
@@ -93,6 +105,7 @@ impl WorkerConfig {
             instance,
             protected: ProtectedFiles::default(),
             java: None,
+            sql: Arc::default(),
             retained_logs: &[],
             metrics: ConnectMetrics::default(),
             context: ServiceContext::standalone("connect", login),

@@ -33,6 +33,7 @@ mod protected_files;
 mod retained_logs;
 mod rights;
 mod sink;
+mod sink_keys;
 mod source;
 mod source_progress;
 mod source_topics;
@@ -41,6 +42,7 @@ mod state;
 mod task;
 mod tolerance;
 mod topic_log;
+mod trial;
 mod truncates;
 mod worker;
 
@@ -52,7 +54,7 @@ use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use tokio::sync::{Mutex, OnceCell, mpsc, watch};
 use tokio::time::Instant;
 
-pub use config::{ALLOW_PRIVATE, WorkerConfig};
+pub use config::{ALLOW_PRIVATE, SqlPeer, WorkerConfig};
 use herder::Herder;
 use http::Api;
 pub use http::HAND_OVER;

@@ -3,11 +3,16 @@
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::{Part as RecordPart, SchemaRegistry};
 use ottla_connect_core::transforms::Chain;
-use ottla_connect_core::{Stage, TaskError, Warnings};
+use ottla_connect_core::{BuiltIn, Stage, TaskError, Warnings};
 use ottla_connect_data::topics::Settings;
-use ottla_connect_data::{ByteString, Bytes, DataError, Headers, Record, SinkRecord, TimestampType};
+use ottla_connect_data::{
+    ByteString, Bytes, DataError, Headers, Record, SchemaAndValue, SinkRecord, TimestampType,
+};
+use ottla_service::Caller;
 
 use super::null_check::NullCheck;
+use super::sink_keys::SinkKeys;
+use super::worker::Worker;
 use ottla_connect_formats::{AnyConverter, ConverterError, ConverterWarnings};
 
 /// The parts of a record with the prefixes of their settings, their default classes and their stages.
@@ -26,6 +31,10 @@ pub(super) struct Pipeline {
     key: Part,
     value: Part,
     header: Part,
+    /// Whether the sink or a transform looks at keys.
+    uses_keys: bool,
+    /// For `AutoConverter`.
+    sink_keys: Option<SinkKeys>,
     pub(super) null_check: NullCheck,
 }
 
@@ -75,6 +84,26 @@ impl From<Failure> for Refusal {
 }
 
 impl Pipeline {
+    /// The pipeline of a connector, which asks the node's registry and SQL server with the rights of `caller`.
+    pub(super) fn of(
+        worker: &Worker,
+        caller: &Caller,
+        built_in: &BuiltIn,
+        settings: &Settings,
+    ) -> Result<Self, TaskError> {
+        let registry = worker.config.context.registry.as_ref();
+        let url = registry.map(|registry| registry.url.as_str());
+        let mut pipeline = Self::new(settings, worker.config.settings(), url).map_err(TaskError::Stop)?;
+        if let Some(registry) = registry {
+            pipeline.use_registry(
+                &registry.registry(caller).map_err(|error| TaskError::Stop(error.to_string()))?,
+            );
+        }
+        pipeline.uses_keys = built_in.checks.uses_keys || !pipeline.transforms.is_empty();
+        pipeline.sink_keys = pipeline.key.converter.form().map(|form| SinkKeys::new(worker, caller, form));
+        Ok(pipeline)
+    }
+
     /// The pipeline of a connector. A converter that it does not name is the worker's, with the worker's settings.
     /// `own_registry` is the URL of the node's registry, whose client [follows](Self::use_registry).
     ///
@@ -104,7 +133,15 @@ impl Pipeline {
             let errors: Vec<_> = errors.iter().map(ToString::to_string).collect();
             errors.join("; ")
         })?;
-        Ok(Self { transforms, key: key?, value: value?, header: header?, null_check: NullCheck::default() })
+        Ok(Self {
+            transforms,
+            key: key?,
+            value: value?,
+            header: header?,
+            uses_keys: true,
+            sink_keys: None,
+            null_check: NullCheck::default(),
+        })
     }
 
     /// Gives this client to the converters that use the node's registry, and to no others: it has a ticket of the node.
@@ -156,10 +193,17 @@ impl Pipeline {
     /// The record of a topic for a sink, or none if a transform drops it.
     pub(super) async fn read(&mut self, raw: &ConsumerRecord<'_>) -> Result<Option<SinkRecord>, Refusal> {
         let header = |name: &str| raw.headers().find(|(key, _)| *key == name.as_bytes())?.1;
-        let key = self.key.converter.read(raw.topic(), header, raw.key_bytes().as_ref()).await;
-        let key = key.map_err(|error| self.key.refusal(error))?;
+        let mut key = SchemaAndValue::null();
+        if self.uses_keys && self.sink_keys.is_none() {
+            let read = self.key.converter.read(raw.topic(), header, raw.key_bytes().as_ref()).await;
+            key = read.map_err(|error| self.key.refusal(error))?;
+        }
         let value = self.value.converter.read(raw.topic(), header, raw.value_bytes().as_ref()).await;
-        let value = value.map_err(|error| self.value.refusal(error))?;
+        let mut value = value.map_err(|error| self.value.refusal(error))?;
+        if let Some(keys) = &mut self.sink_keys {
+            let read = keys.read(&mut self.key.converter, raw, &mut value, self.uses_keys).await;
+            key = read.map_err(|error| self.key.refusal(error))?;
+        }
         let mut headers = Headers::default();
         for (name, bytes) in raw.headers() {
             let bytes = bytes.map(Bytes::copy_from_slice);
@@ -231,7 +275,6 @@ impl Part {
 
 #[cfg(test)]
 mod tests {
-    use ottla_connect_data::SchemaAndValue;
 
     use super::*;
 

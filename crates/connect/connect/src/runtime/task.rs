@@ -258,13 +258,7 @@ impl Task {
     /// The transforms and converters of a connector with these settings.
     pub(super) fn pipeline(&self, settings: &Settings) -> Result<Pipeline, TaskError> {
         let of_worker = self.worker.config.settings();
-        let own_registry = self.worker.config.context.registry.as_ref().map(|registry| registry.url.as_str());
-        let mut pipeline = Pipeline::new(settings, of_worker, own_registry).map_err(TaskError::Stop)?;
-        if let Some(registry) = &self.worker.config.context.registry {
-            let client =
-                registry.registry(&self.owner.caller).map_err(|error| TaskError::Stop(error.to_string()))?;
-            pipeline.use_registry(&client);
-        }
+        let mut pipeline = Pipeline::of(&self.worker, &self.owner.caller, self.built_in, settings)?;
         pipeline.null_check = NullCheck::new(settings, of_worker, self.warnings.clone());
         pipeline.warn_in(&self.warnings);
         Ok(pipeline)

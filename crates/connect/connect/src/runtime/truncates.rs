@@ -34,8 +34,8 @@ pub(super) fn truncated_table(record: &Record) -> Option<String> {
     Some(format!("{schema}.{}", source.get("table")?.as_str()?))
 }
 
-/// What keeps the consumers of this topic from following a truncate. A connector may lack the right to ask for a topic's settings.
-pub(super) async fn obstacle(admin: &Admin, topic: &str) -> Result<Option<Obstacle>, TaskError> {
+/// Whether a topic keeps only the last record of each key. A connector may lack the right to ask for a topic's settings.
+pub(super) async fn is_compacted(admin: &Admin, topic: &str) -> Result<bool, TaskError> {
     let resource = ConfigResource::new(ConfigResourceType::Topic, topic);
     let options = DescribeConfigsOptions::default();
     let entries = match admin.describe_configs(from_ref(&resource), &options).await.remove(&resource) {
@@ -46,7 +46,12 @@ pub(super) async fn obstacle(admin: &Admin, topic: &str) -> Result<Option<Obstac
         _ => Vec::new(),
     };
     let policy = entries.iter().find(|entry| &*entry.name == "cleanup.policy");
-    if policy.and_then(|entry| entry.value.as_deref()).is_some_and(|policy| policy.contains("compact")) {
+    Ok(policy.and_then(|entry| entry.value.as_deref()).is_some_and(|policy| policy.contains("compact")))
+}
+
+/// What keeps the consumers of this topic from following a truncate.
+pub(super) async fn obstacle(admin: &Admin, topic: &str) -> Result<Option<Obstacle>, TaskError> {
+    if is_compacted(admin, topic).await? {
         return Ok(Some(Obstacle::Compaction));
     }
     let selector = TopicSelector::Name(topic.into());

@@ -4,4 +4,5 @@
 pub(crate) mod jdbc;
 pub(crate) mod mysql;
 pub(crate) mod postgres;
+pub(crate) mod sinks;
 pub(crate) mod tables;

@@ -1,6 +1,8 @@
-//! The short names for warehouses, lakes, stores of vectors and Salesforce. Their classes are built in, and the catalogue need not have them.
+//! The short names for sinks and Salesforce. Their classes are built in, and the catalogue need not have them.
 
 use serde_json::{Map, Value};
+
+use super::sinks::EACH_MINUTE;
 
 /// A name that stands for a built-in class with settings.
 #[derive(Debug)]
@@ -18,6 +20,8 @@ pub struct ShortName {
 /// Each table appears by itself, with real dates and decimals, and follows updates, deletions and new columns.
 const COPIES: &[(&str, &str)] =
     &[("ottla.table.mode", "auto"), ("ottla.table.types", "exact"), ("ottla.table.evolve", "true")];
+
+const FILES: &[(&str, &str)] = &[EACH_MINUTE];
 
 const PLAIN_NAMES: (&str, &str) = ("ottla.table.names", "plain");
 
@@ -69,6 +73,70 @@ pub const SHORT_NAMES: &[ShortName] = &[
         about: "topics to tables of Apache Iceberg",
         class: "org.apache.iceberg.connect.IcebergSinkConnector",
         defaults: &[COPIES, &[("ottla.table.interval.ms", "60000")]],
+    },
+    ShortName {
+        name: "s3",
+        about: "topics to files in S3",
+        class: "io.confluent.connect.s3.S3SinkConnector",
+        defaults: &[FILES],
+    },
+    ShortName {
+        name: "gcs",
+        about: "topics to files in Google Cloud Storage",
+        class: "io.confluent.connect.gcs.GcsSinkConnector",
+        defaults: &[FILES],
+    },
+    ShortName {
+        name: "azure-blob",
+        about: "topics to files in Azure Blob Storage",
+        class: "io.confluent.connect.azure.blob.AzureBlobStorageSinkConnector",
+        defaults: &[FILES],
+    },
+    ShortName {
+        name: "elasticsearch",
+        about: "topics to Elasticsearch",
+        class: "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
+        defaults: &[],
+    },
+    ShortName {
+        name: "opensearch",
+        about: "topics to OpenSearch",
+        class: "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
+        defaults: &[],
+    },
+    ShortName {
+        name: "http",
+        about: "topics to HTTP requests",
+        class: "io.aiven.kafka.connect.http.HttpSinkConnector",
+        defaults: &[&[("decimal.format", "NUMERIC")]],
+    },
+    ShortName {
+        name: "webhook",
+        about: "topics to signed webhooks; ottla webhook send creates them",
+        class: "io.ottla.connect.webhook.WebhookSinkConnector",
+        defaults: &[],
+    },
+    ShortName {
+        name: "redis",
+        about: "topics to Redis",
+        class: "com.redis.kafka.connect.RedisSinkConnector",
+        defaults: &[],
+    },
+    ShortName {
+        name: "file",
+        about: "topics to lines of a file",
+        class: "org.apache.kafka.connect.file.FileStreamSinkConnector",
+        defaults: &[],
+    },
+    ShortName {
+        name: "jdbc-confluent",
+        about: "topics to tables, with the settings of Confluent's connector",
+        class: "io.confluent.connect.jdbc.JdbcSinkConnector",
+        defaults: &[&[
+            ("auto.create", "true"),
+            ("auto.evolve", "true"),
+            ("replace.null.with.default", "false"),
+        ]],
     },
     ShortName {
         name: "pgvector",

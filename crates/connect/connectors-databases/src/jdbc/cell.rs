@@ -8,6 +8,7 @@ use super::capacity::{Capacity, Digits, Misfit};
 use super::change::{Change, Field};
 use super::dialect::Dialect;
 use super::fault::{Fault, Note};
+use super::guess::infers_types;
 use super::pgvector;
 use super::settings::{Settings, TIME_UNITS};
 use super::table::{Column, Table};
@@ -52,8 +53,7 @@ impl Filling<'_> {
             None => {}
             Some(Misfit::TooFine) => notes.push(self.rounding()),
             // The type came from an earlier value, and one odd record must not stop all others.
-            Some(Misfit::Foreign)
-                if field.schema.is_none() && pgvector::infers_types(settings, self.change) => {}
+            Some(Misfit::Foreign) if field.schema.is_none() && infers_types(settings, self.change) => {}
             Some(_) if follows => return Ok(Cell::NeedsWidth(text.chars().count())),
             Some(Misfit::Rounded) if self.is_measure() => notes.push(self.rounding()),
             // The server reads more forms of a value than the sink, and refuses the others.
@@ -157,7 +157,13 @@ impl Filling<'_> {
     fn check_digits(&self, text: &str) -> Result<(), Fault> {
         let capacity = &self.column.capacity;
         let is_exact = matches!(capacity, Capacity::Decimal(_) | Capacity::Integer { .. });
-        if !is_exact || self.field.schema.is_some() || !matches!(*self.field.value, Value::Float64(_)) {
+        // A guessed column takes the digits that the record shows.
+        let is_guessed = self.table.is_own() && infers_types(self.settings, self.change);
+        if !is_exact
+            || is_guessed
+            || self.field.schema.is_some()
+            || !matches!(*self.field.value, Value::Float64(_))
+        {
             return Ok(());
         }
         let Some(Digits { whole, scale }) = Digits::of(text) else { return Ok(()) };

@@ -6,7 +6,8 @@ use super::change::{Change, Field};
 use super::definition::{NewColumn, add_columns, create_table};
 use super::dialect::{ColumnType, Dialect};
 use super::fault::{NEW_SNAPSHOT, Note};
-use super::pgvector::{self, check_extension, infers_types, waits_for_value};
+use super::guess::{self, infers_types};
+use super::pgvector::{self, check_extension, waits_for_value};
 use super::settings::{Product, Settings};
 use super::table::{Table, own_comment};
 use super::text::{Form, Origin, shape_type, text};
@@ -160,7 +161,8 @@ fn column_name(settings: &Settings, field: &Field<'_>) -> String {
 }
 
 fn column(settings: &Settings, field: &Field<'_>, is_key: bool) -> NewColumn {
-    if let Some(kind) = pgvector::column_type(settings, field) {
+    let guessed = || field.schema.is_none().then(|| guess::column_type(settings, &field.value, is_key));
+    if let Some(kind) = pgvector::column_type(settings, field).or_else(guessed) {
         return NewColumn { name: column_name(settings, field), kind, default: None, is_nullable: true };
     }
     let plain = Schema::new(Kind::String);

@@ -2,13 +2,14 @@
 //!
 //! Columns only grow. Records with an older schema come again after a crash, or later from another partition, and must still fit.
 
-use ottla_connect_data::Schema;
+use ottla_connect_data::{Schema, Value};
 
 use super::capacity::{Capacity, Digits, Length, SECOND_DIGITS_MAX};
 use super::change::{Change, Field};
 use super::definition::{Alteration, NewType};
 use super::dialect::{ColumnType, Dialect};
 use super::fault::{Fault, NEW_SNAPSHOT, Note};
+use super::guess::any_number;
 use super::settings::Settings;
 use super::table::{Column, Table};
 
@@ -64,6 +65,10 @@ impl Evolution<'_> {
     ) -> Result<Alteration, Fault> {
         let (dialect, column) = (self.settings.dialect, &self.table.columns[place]);
         let wanted = field.schema.map(|schema| self.wanted(schema, is_key).sql);
+        let is_guessed =
+            self.table.is_own() && (self.settings.guesses_columns || !self.settings.vector_fields.is_empty());
+        let is_number = matches!(*field.value, Value::Int64(_) | Value::Float64(_));
+        let wanted = wanted.or_else(|| (is_guessed && is_number).then(|| any_number(dialect).sql));
         let wider = longer(dialect, &column.capacity, is_key.then_some(length))
             .or_else(|| joined(dialect, &column.capacity, wanted.as_deref()?));
         let kind = match (wider, wanted) {

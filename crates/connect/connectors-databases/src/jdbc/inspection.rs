@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use ottla_connect_core::{TaskContext, TaskError};
+use ottla_connect_core::{RecordCheck, TaskContext, TaskError, is_table_row};
 
 use super::change;
 use super::database::limited;
@@ -52,4 +52,12 @@ pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Re
         context.warnings.condition(name.to_string(), format!("the table {name} {problem}"));
     }
     Ok(())
+}
+
+/// What the sink demands of records, whatever their tables are.
+pub(super) fn record_check(settings: Settings) -> RecordCheck {
+    Box::new(move |record| match settings.unchosen_mode() {
+        Some(problem) if is_table_row(record) => Err(problem.to_owned()),
+        _ => change::read(&settings, record).map(drop),
+    })
 }

@@ -1,8 +1,8 @@
 //! The settings of both classes, and which of them only Java can follow.
 
 use ottla_connect_core::{
-    Choice, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, DefaultValue, Importance, Validator,
-    changed_without_effect,
+    Choice, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, DefaultValue, GUESS_COLUMNS, Importance,
+    Validator, changed_without_effect,
 };
 use ottla_connect_data::topics::Settings;
 use ottla_debezium::unavailable::PLACEHOLDER;
@@ -56,6 +56,7 @@ pub(super) const DEBEZIUM_KEYS: &[ConfigKey] = &[
     PLACEHOLDER,
     UNITS,
     VECTORS,
+    GUESS_COLUMNS,
     no_effect("connection.pool.min_size", ConfigType::Int, "5"),
     no_effect("connection.pool.max_size", ConfigType::Int, "32"),
     no_effect("connection.pool.timeout", ConfigType::Long, "1800"),
@@ -87,6 +88,7 @@ pub(super) const CONFLUENT_KEYS: &[ConfigKey] = &[
     PLACEHOLDER,
     UNITS,
     VECTORS,
+    GUESS_COLUMNS,
     no_effect("connection.attempts", ConfigType::Int, "3"),
     no_effect("connection.backoff.ms", ConfigType::Long, "10000"),
     ignored("date.calendar.system", ConfigType::String, "LEGACY", TIMES),

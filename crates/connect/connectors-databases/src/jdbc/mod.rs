@@ -6,7 +6,7 @@
 //!
 //! # What differs from the Java classes
 //!
-//! - Records without schemas are written, too, if their table exists. Fields without a column are left out, with a warning for each.
+//! - Records without schemas are written, too, if their table exists or `ottla.guess.columns` is set. Fields without a column are left out, with a warning for each.
 //!   Numbers for dates and times count in Debezium's units if the record is one of its events, else in milliseconds, with a warning.
 //! - No value is rounded or cut in silence. Columns are widened and lose NOT NULL as a copied table needs it, or the task waits.
 //! - Null stays null, unless `replace.null.with.default=true` is set. In Confluent's class, that is the default.
@@ -42,6 +42,7 @@ mod evolution;
 pub mod ewkb;
 mod fault;
 mod feeds;
+mod guess;
 mod inspection;
 pub mod keys;
 mod mysql;
@@ -60,7 +61,7 @@ mod url;
 
 use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, TaskError, Work};
 
-use self::inspection::inspect;
+use self::inspection::{inspect, record_check};
 use self::settings::Settings;
 pub use self::settings::{InsertMode, KeyMode};
 use self::sink::JdbcSink;
@@ -72,6 +73,7 @@ pub const DEBEZIUM: BuiltIn = BuiltIn {
     start: StartTask::Sink(start_debezium),
     checks: Checks {
         without_effect: |settings| keys::without_effect(keys::DEBEZIUM_KEYS, settings),
+        records: |given| Settings::debezium(given).map(record_check),
         inspect: Some(|context| {
             Box::pin(async move { inspect(Settings::debezium(&context.settings)?, &context).await })
         }),
@@ -84,6 +86,7 @@ pub const CONFLUENT: BuiltIn = BuiltIn {
     start: StartTask::Sink(start_confluent),
     checks: Checks {
         without_effect: |settings| keys::without_effect(keys::CONFLUENT_KEYS, settings),
+        records: |given| Settings::confluent(given).map(record_check),
         inspect: Some(|context| {
             Box::pin(async move { inspect(Settings::confluent(&context.settings)?, &context).await })
         }),

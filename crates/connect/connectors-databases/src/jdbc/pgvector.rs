@@ -6,9 +6,10 @@ use ottla_connect_data::{Kind, Schema, Value};
 use super::change::{Change, Field};
 use super::dialect::ColumnType;
 use super::fault::Note;
+use super::guess::infers_types;
 use super::settings::Settings;
 use super::table::{Column, Table};
-use super::text::{Form, Origin, element_schema};
+use super::text::{Form, element_schema};
 
 /// The key that names the fields.
 pub(super) const VECTOR_FIELDS: &str = "ottla.vector.fields";
@@ -82,11 +83,6 @@ fn has_floats(field: &Field<'_>) -> bool {
     }
 }
 
-/// Whether fields of this change that have no schema get columns by their values. Debezium's events would get numbers for times.
-pub(super) fn infers_types(settings: &Settings, change: &Change<'_>) -> bool {
-    !settings.vector_fields.is_empty() && change.origin == Origin::Plain
-}
-
 /// Whether a field gets its column only with a later record, since this value does not tell the type.
 pub(super) fn waits_for_value(settings: &Settings, change: &Change<'_>, field: &Field<'_>) -> bool {
     match entry(settings, field) {
@@ -97,23 +93,15 @@ pub(super) fn waits_for_value(settings: &Settings, change: &Change<'_>, field: &
     }
 }
 
-/// The type of a new column for a vector, or for a value without a schema; none for other fields.
+/// The type of a new column for a vector; none for other fields.
 pub(super) fn column_type(settings: &Settings, field: &Field<'_>) -> Option<ColumnType> {
-    if let Some(entry) = entry(settings, field) {
-        let dimensions = match &*field.value {
-            Value::Array(values) => entry.dimensions.unwrap_or(values.len()),
-            _ => entry.dimensions?,
-        };
-        let kind = settings.pgvector.qualified(entry.kind);
-        return Some(ColumnType::new(format!("{kind}({dimensions})"), Form::Vector));
-    }
-    field.schema.is_none().then(|| match &*field.value {
-        Value::Boolean(_) => ColumnType::new("boolean", Form::Boolean),
-        Value::Int64(_) => ColumnType::new("bigint", Form::Number(None)),
-        Value::Float64(_) => ColumnType::new("double precision", Form::Number(None)),
-        Value::Array(_) | Value::Map(_) => ColumnType::new("jsonb", Form::Json),
-        _ => ColumnType::new("text", Form::Text),
-    })
+    let entry = entry(settings, field)?;
+    let dimensions = match &*field.value {
+        Value::Array(values) => entry.dimensions.unwrap_or(values.len()),
+        _ => entry.dimensions?,
+    };
+    let kind = settings.pgvector.qualified(entry.kind);
+    Some(ColumnType::new(format!("{kind}({dimensions})"), Form::Vector))
 }
 
 /// Refuses a record whose vector could not give a column its type.

@@ -12,7 +12,8 @@ use super::definition::Alteration;
 use super::dialect::Dialect;
 use super::evolution::Evolution;
 use super::fault::{Fault, NEW_SNAPSHOT, Note};
-use super::pgvector::{self, infers_types, waits_for_value};
+use super::guess::infers_types;
+use super::pgvector::{self, waits_for_value};
 use super::settings::{InsertMode, Settings};
 use super::table::Table;
 use super::text::{Form, Origin};
@@ -124,6 +125,8 @@ fn matches<'a>(
 ) -> Result<(Vec<Match<'a>>, Vec<String>), Fault> {
     let (mut matches, mut missing) = (Vec::with_capacity(change.key.len() + change.rest.len()), Vec::new());
     let name = &table.name;
+    // The user's own table may leave out fields on purpose.
+    let takes_guesses = settings.adds_columns && (table.is_own() || !settings.vector_fields.is_empty());
     for (field, is_key) in change.fields() {
         match (table.place(settings, &field.name), field.schema) {
             (Some(place), _) => matches.push(Match { place, field, is_key }),
@@ -136,7 +139,7 @@ fn matches<'a>(
                 });
             }
             (None, _) if waits_for_value(settings, change, field) => {}
-            (None, None) if settings.adds_columns && infers_types(settings, change) => {
+            (None, None) if takes_guesses && infers_types(settings, change) => {
                 missing.push(field.name.to_string())
             }
             (None, Some(_)) if is_undecided(settings, field) => {

@@ -1,6 +1,6 @@
 //! What the keys of both classes ask for.
 
-use ottla_connect_core::{KeyValues, TaskError, choices};
+use ottla_connect_core::{GUESS_COLUMNS, KeyValues, TaskError, choices};
 use ottla_connect_data::topics::Settings as Configuration;
 use ottla_debezium::unavailable::Placeholder;
 
@@ -21,6 +21,8 @@ pub(super) struct Settings {
     /// Whose types new columns have.
     pub(super) product: Product,
     pub(super) insert_mode: InsertMode,
+    /// Whether the user has chosen it.
+    pub(super) has_insert_mode: bool,
     pub(super) key_mode: KeyMode,
     pub(super) key_fields: Vec<String>,
     pub(super) deletes: bool,
@@ -29,6 +31,8 @@ pub(super) struct Settings {
     pub(super) truncates: bool,
     pub(super) creates_tables: bool,
     pub(super) adds_columns: bool,
+    /// Whether plain JSON creates tables and columns.
+    pub(super) guesses_columns: bool,
     pub(super) table_format: String,
     /// Whether names keep their capital letters.
     pub(super) keeps_case: bool,
@@ -132,6 +136,7 @@ impl Settings {
             dialect,
             product: Product::Debezium,
             insert_mode: keys.choice("insert.mode"),
+            has_insert_mode: values.contains_key("insert.mode"),
             key_mode: keys.choice("primary.key.mode"),
             key_fields: keys.list("primary.key.fields").map(str::to_owned).collect(),
             deletes: keys.is_true("delete.enabled"),
@@ -147,6 +152,7 @@ impl Settings {
             batch_size: keys.number::<usize>("batch.size").max(1),
             has_geometry: true,
             postgis_schema: keys.text("dialect.postgres.postgis.schema").to_owned(),
+            guesses_columns: keys.is_true(GUESS_COLUMNS.name),
             vector_fields: vector_fields(&keys)?,
             pgvector: Extension::Usable(String::new()),
             placeholder: Placeholder::read(&keys),
@@ -165,6 +171,7 @@ impl Settings {
             dialect,
             product: Product::Confluent,
             insert_mode: keys.choice("insert.mode"),
+            has_insert_mode: values.contains_key("insert.mode"),
             key_mode: keys.choice("pk.mode"),
             key_fields: keys.list("pk.fields").map(str::to_owned).collect(),
             deletes: keys.is_true("delete.enabled"),
@@ -181,6 +188,7 @@ impl Settings {
             batch_size: keys.number::<usize>("batch.size").max(1),
             has_geometry: true,
             postgis_schema: "public".to_owned(),
+            guesses_columns: keys.is_true(GUESS_COLUMNS.name),
             vector_fields: vector_fields(&keys)?,
             pgvector: Extension::Usable(String::new()),
             placeholder: Placeholder::read(&keys),
@@ -193,6 +201,19 @@ impl Settings {
     pub(super) fn time_unit(&self, field: &str) -> Option<Unit> {
         let named = self.time_units.iter().find(|(name, _)| name.as_deref() == Some(field));
         named.or_else(|| self.time_units.iter().find(|(name, _)| name.is_none())).map(|(_, unit)| *unit)
+    }
+
+    /// What is wrong with the changes of a table of SQL, unless the user has chosen how to write them.
+    pub(super) const fn unchosen_mode(&self) -> Option<&'static str> {
+        Some(match self.product {
+            _ if self.has_insert_mode => return None,
+            Product::Debezium => {
+                "each change of this table becomes a new row. For one row for each key, set: insert.mode=upsert primary.key.mode=record_key delete.enabled=true"
+            }
+            Product::Confluent => {
+                "each change of this table becomes a new row. For one row for each key, set: insert.mode=upsert pk.mode=record_key delete.enabled=true"
+            }
+        })
     }
 
     /// Refuses modes that do not go together.

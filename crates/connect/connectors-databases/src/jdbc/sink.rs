@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 use ottla_connect_core::Progress;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
+use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work, is_table_row};
 use ottla_connect_data::{Schema, SinkRecord};
 
 use super::change::{self, Action, Change, is_event, source_name};
@@ -155,6 +155,9 @@ impl JdbcSink {
             return Ok(None);
         }
         let mut notes = Vec::from_iter(self.feeds.handle(&change, &record.original)?);
+        if let Some(problem) = self.settings.unchosen_mode().filter(|_| is_table_row(record)) {
+            notes.push(Note::condition("mode", "", problem.to_owned()));
+        }
         let before = schemas.get(&record.original).or_else(|| self.schemas.get(&record.original));
         let new = change.schema.filter(|schema| before != Some(*schema));
         let before = new.map(|new| {

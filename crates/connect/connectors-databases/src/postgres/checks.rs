@@ -16,6 +16,7 @@ pub(super) const CHECKS: Checks = Checks {
     without_effect: |values| without_effect(values).into_iter().map(str::to_owned).collect(),
     inspect: Some(inspect),
     drop_resources: Some(drop_resources),
+    ..Checks::NONE
 };
 
 /// Finds what a start would find, and changes nothing.

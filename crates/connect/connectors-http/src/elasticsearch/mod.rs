@@ -22,7 +22,7 @@ mod settings;
 mod sink;
 
 use ottla_connect_core::{
-    BuiltIn, Checks, Sink, StartTask, TaskContext, TaskError, Work, changed_without_effect,
+    BuiltIn, Checks, RecordCheck, Sink, StartTask, TaskContext, TaskError, Work, changed_without_effect,
 };
 
 use settings::SearchSettings;
@@ -30,6 +30,7 @@ use sink::SearchSink;
 
 const OPENSEARCH_CHECKS: Checks = Checks {
     without_effect: |settings| changed_without_effect(keys::OPENSEARCH_KEYS, settings),
+    records: |settings| SearchSettings::opensearch(settings).map(record_check),
     ..Checks::NONE
 };
 
@@ -39,6 +40,7 @@ pub const ELASTICSEARCH: BuiltIn = BuiltIn {
     start: StartTask::Sink(start_elasticsearch),
     checks: Checks {
         without_effect: |settings| changed_without_effect(keys::ELASTICSEARCH_KEYS, settings),
+        records: |settings| SearchSettings::elasticsearch(settings).map(record_check),
         ..Checks::NONE
     },
 };
@@ -67,4 +69,15 @@ fn started(
     context: &TaskContext,
 ) -> Result<Box<dyn Sink>, TaskError> {
     Ok(Box::new(SearchSink::new(settings?, context)))
+}
+
+fn record_check(settings: SearchSettings) -> RecordCheck {
+    let SearchSettings { mut rules, drops_invalid, .. } = settings;
+    Box::new(move |record| match rules.operation(record, "") {
+        Err(error) if !drops_invalid => Err(error.to_string()),
+        Ok(_) if record.record.value.value.as_str().is_some() => {
+            Err("the value is text, and a document needs fields".to_owned())
+        }
+        _ => Ok(()),
+    })
 }

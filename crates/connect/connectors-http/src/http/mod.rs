@@ -27,6 +27,7 @@ pub const BUILT_IN: BuiltIn = BuiltIn {
     start: StartTask::Sink(start_task),
     checks: Checks {
         without_effect: |settings| changed_without_effect(keys::KEYS, settings),
+        uses_keys: false,
         ..Checks::NONE
     },
 };

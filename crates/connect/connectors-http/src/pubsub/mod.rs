@@ -23,7 +23,9 @@ mod record;
 mod sink;
 mod source;
 
-use ottla_connect_core::{BuiltIn, Checks, Sink, Source, StartTask, changed_without_effect};
+use ottla_connect_core::{
+    BuiltIn, Checks, KeyValues, Sink, Source, StartTask, Warnings, changed_without_effect,
+};
 
 /// The source as the runtime starts it.
 pub const SOURCE: BuiltIn = BuiltIn {
@@ -34,7 +36,7 @@ pub const SOURCE: BuiltIn = BuiltIn {
     checks: Checks {
         without_effect: |settings| changed_without_effect(keys::SOURCE.keys, settings),
         inspect: Some(|context| Box::pin(inspect::source(context))),
-        drop_resources: None,
+        ..Checks::NONE
     },
 };
 
@@ -47,7 +49,12 @@ pub const SINK: BuiltIn = BuiltIn {
     checks: Checks {
         without_effect: |settings| changed_without_effect(keys::SINK.keys, settings),
         inspect: Some(|context| Box::pin(inspect::sink(context))),
-        drop_resources: None,
+        records: |settings| {
+            let form =
+                message::MessageForm::read(&KeyValues::new(keys::SINK.keys, settings)?, Warnings::default());
+            Ok(Box::new(move |record| form.message(record).map(drop)))
+        },
+        ..Checks::NONE
     },
 };
 

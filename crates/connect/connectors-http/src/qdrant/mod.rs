@@ -30,6 +30,10 @@ pub const BUILT_IN: BuiltIn = BuiltIn {
     checks: Checks {
         without_effect: |settings| changed_without_effect(keys::KEYS, settings),
         inspect: Some(|context| Box::pin(async move { QdrantSink::new(&context)?.inspect(&context).await })),
+        records: |settings| {
+            let mut reader = settings::QdrantSettings::read(settings)?.reader;
+            Ok(Box::new(move |record| reader.read(&record.record).map(drop)))
+        },
         ..Checks::NONE
     },
 };

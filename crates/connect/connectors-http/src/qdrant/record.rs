@@ -83,6 +83,9 @@ impl Reader {
     }
 
     fn row(&mut self, record: &Record) -> Result<Change, String> {
+        if record.value.value.as_str().is_some() {
+            return Err(NO_FIELDS.to_owned());
+        }
         let (id, key) = self.key(&record.key)?;
         let collection = self.collection_of(&record.topic).unwrap_or_default();
         let SchemaAndValue { schema, value } = &record.value;
@@ -215,7 +218,7 @@ impl Reader {
     }
 }
 
-const NO_FIELDS: &str = "the record has no fields: it needs a struct or a JSON object, and a value.converter that reads its format";
+const NO_FIELDS: &str = "the record has no fields: it needs a struct or a JSON object, and a value.converter that reads its format. For lines of text, read a view of SQL that gives each one a vector";
 
 /// The fields of a value; none if it has none with names.
 fn members<'a>(schema: Option<&'a Arc<Schema>>, value: &'a Value) -> Option<Vec<Member<'a>>> {

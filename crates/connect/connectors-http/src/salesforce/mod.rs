@@ -46,7 +46,7 @@ pub const CHANGE_EVENTS: BuiltIn = BuiltIn {
     checks: Checks {
         without_effect: |settings| changed_without_effect(keys::CHANGE_EVENTS.keys, settings),
         inspect: Some(|context| inspect_events(context, EventKind::Change)),
-        drop_resources: None,
+        ..Checks::NONE
     },
 };
 
@@ -57,7 +57,7 @@ pub const PLATFORM_EVENTS: BuiltIn = BuiltIn {
     checks: Checks {
         without_effect: |settings| changed_without_effect(keys::PLATFORM_EVENTS.keys, settings),
         inspect: Some(|context| inspect_events(context, EventKind::Platform)),
-        drop_resources: None,
+        ..Checks::NONE
     },
 };
 

@@ -17,7 +17,7 @@ mod settings;
 mod task;
 mod write;
 
-use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work};
+use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Warnings, Work};
 
 use self::task::MongoSink;
 
@@ -25,7 +25,17 @@ use self::task::MongoSink;
 pub const SINK: BuiltIn = BuiltIn {
     class: keys::CLASS,
     start: StartTask::Sink(start_task),
-    checks: Checks { inspect: Some(|context| Box::pin(task::inspect(context))), ..Checks::NONE },
+    checks: Checks {
+        inspect: Some(|context| Box::pin(task::inspect(context))),
+        records: |settings| {
+            let (settings, warnings) = (settings::Settings::read(settings)?, Warnings::default());
+            Ok(Box::new(move |record| {
+                let rules = settings.rules(&record.record.topic);
+                write::Writer { record, rules, warnings: &warnings, is_ordered: true }.writes().map(drop)
+            }))
+        },
+        ..Checks::NONE
+    },
 };
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Sink>> {

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use mongodb::bson::RawDocumentBuf;
-use ottla_connect_core::Warnings;
 use ottla_connect_core::transforms::extended_json::{self, Bson, Document, field};
+use ottla_connect_core::{Warnings, is_table_row};
 use ottla_connect_data::{SchemaAndValue, SinkRecord, Value};
 use ottla_debezium::unavailable::{FULL_IDENTITY, has_new_key};
 use xxhash_rust::xxh3::xxh3_64;
@@ -105,6 +105,7 @@ impl<'a> Writer<'a> {
 
     fn of_tombstone(&self) -> Result<Vec<Write>, String> {
         match self.rules {
+            Rules { ids: IdStrategy::ObjectId, .. } if is_table_row(self.record) => Ok(vec![delete(Filter::Id(self.new_id()?))?]),
             Rules { deletes: true, .. } if !self.record.record.key.value.is_null() => Ok(vec![delete(Filter::Id(self.new_id()?))?]),
             Rules { deletes: true, .. } => Err("the record has neither a key nor a value".to_owned()),
             // The event before it has deleted the document.
@@ -118,6 +119,7 @@ impl<'a> Writer<'a> {
         match self.rules.ids {
             IdStrategy::Offset => Ok(Bson::Text(format!("{}#{partition}#{offset}", record.topic).into())),
             IdStrategy::Key => self.key().map(Bson::Document),
+            IdStrategy::ObjectId if is_table_row(self.record) => self.key().map(Bson::Document),
             IdStrategy::InKey => provided(take(&mut self.key()?, ID), "key"),
             IdStrategy::ObjectId | IdStrategy::InValue => Ok(self.object_id()),
         }

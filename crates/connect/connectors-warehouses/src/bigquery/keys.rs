@@ -1,6 +1,8 @@
 //! The keys of Aiven's connector for BigQuery.
 
-use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
+use ottla_connect_core::{
+    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, GUESS_COLUMNS, Importance, Validator,
+};
 use ottla_connectors_databases::jdbc::keys::needs_java;
 use ottla_connectors_http::cloud::google::CREDENTIALS;
 use ottla_connectors_http::cloud::trust::{TRUSTSTORE, TRUSTSTORE_PASSWORD};
@@ -47,7 +49,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("clusteringPartitionFieldNames", ConfigType::List, "The columns by which new tables are clustered. Without them, the key counts.").importance(Importance::Low),
     ConfigKey::new(ENDPOINT, ConfigType::String, "The REST API. With http:// and without keyfile, as for an emulator, there is no login.").with_default("https://bigquery.googleapis.com").importance(Importance::Low),
     ConfigKey::new(STORAGE_ENDPOINT, ConfigType::String, "The Storage Write API, with its port.").with_default("https://bigquerystorage.googleapis.com:443").importance(Importance::Low),
-    MODE, TYPES, INTERVAL, EVOLVES, COORDINATES, PLACEHOLDER, CREDENTIALS, TRUSTSTORE, TRUSTSTORE_PASSWORD,
+    MODE, TYPES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, CREDENTIALS, TRUSTSTORE, TRUSTSTORE_PASSWORD,
 ];
 
 /// Keys of the Java class that are accepted, and have no effect here.

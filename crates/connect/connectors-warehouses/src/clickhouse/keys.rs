@@ -1,6 +1,8 @@
 //! The keys of ClickHouse's connector.
 
-use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
+use ottla_connect_core::{
+    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, GUESS_COLUMNS, Importance, Validator,
+};
 use ottla_connectors_databases::jdbc::keys::needs_java;
 use ottla_connectors_http::cloud::trust::{TRUSTSTORE, TRUSTSTORE_PASSWORD};
 use ottla_debezium::unavailable::PLACEHOLDER;
@@ -38,7 +40,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("proxyType", ConfigType::String, "With HTTP, requests go through the proxy below. With IGNORE, the variables of the environment count.").with_default("IGNORE").importance(Importance::Low),
     ConfigKey::new("proxyHost", ConfigType::String, "The proxy.").importance(Importance::Low),
     ConfigKey::new("proxyPort", ConfigType::Int, "Its port.").importance(Importance::Low),
-    MODE, TYPES, NAMES, INTERVAL, EVOLVES, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
+    MODE, TYPES, NAMES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
 ];
 
 /// Keys of the Java class that are accepted, and have no effect here.

@@ -1,7 +1,8 @@
 //! The settings of the Iceberg sink.
 
 use ottla_connect_core::{
-    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator, changed_without_effect,
+    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, GUESS_COLUMNS, Importance, Validator,
+    changed_without_effect,
 };
 use ottla_connect_data::topics::Settings;
 use ottla_connectors_http::cloud::trust::{TRUSTSTORE, TRUSTSTORE_PASSWORD};
@@ -59,7 +60,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("ottla.credentials", ConfigType::String, "With machine, the sink asks the cloud for the identity of the node's machine, if it has no key.").with_default("settings").valid_if(Validator::OneOf(&["settings", "machine"])),
     ConfigKey::new("ottla.iceberg.expire", ConfigType::Boolean, "Whether the sink removes its old snapshots, as the table's properties history.expire.* say.").with_default("true"),
     ConfigKey::new(WORK_DIRECTORY, ConfigType::String, "Where a task keeps unfinished files, and the keys of tables with upserts. Without it, in the node's temporary directory."),
-    MODE, TYPES, INTERVAL, EVOLVES, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
+    MODE, TYPES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
 ];
 
 /// The beginnings of the keys for Java's coordinator and its control topic. One that `KEYS` has is not meant.

@@ -54,7 +54,12 @@ use target::Iceberg;
 pub const BUILT_IN: BuiltIn = BuiltIn {
     class: keys::CLASS,
     start: StartTask::Sink(start_task),
-    checks: Checks { without_effect: keys::without_effect, inspect: Some(inspect), ..Checks::NONE },
+    checks: Checks {
+        without_effect: keys::without_effect,
+        inspect: Some(inspect),
+        records: |_| Ok(tables::warehouse::needs_fields()),
+        ..Checks::NONE
+    },
 };
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Sink>> {

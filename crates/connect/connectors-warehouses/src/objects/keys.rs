@@ -1,7 +1,9 @@
 //! The settings of the sinks for object stores.
 
 use jiff::tz::TimeZone;
-use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
+use ottla_connect_core::{
+    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, GUESS_COLUMNS, Importance, Validator,
+};
 use ottla_connect_data::topics::Settings;
 
 use super::format::{AvroCodec, ParquetCodec};
@@ -75,6 +77,7 @@ macro_rules! keys {
         &[
             $($own,)*
             ConfigKey::new("format.class", ConfigType::Class, "The format of the files: JsonFormat, AvroFormat, ParquetFormat or ByteArrayFormat, with or without its package.").required().valid_if(Validator::NonEmpty),
+            GUESS_COLUMNS,
             ConfigKey::new("flush.size", ConfigType::Int, "How many records of a topic's partition make its files complete.").required().valid_if(Validator::AtLeast(1)),
             ConfigKey::new("rotate.interval.ms", ConfigType::Long, "Files also end before a record that is so much newer than their first one; -1 for never.").with_default("-1").importance(Importance::High),
             ConfigKey::new("rotate.schedule.interval.ms", ConfigType::Long, "Files also end at these times of the day, counted from midnight; -1 for never. After a crash, records may then be in two files.").with_default("-1"),

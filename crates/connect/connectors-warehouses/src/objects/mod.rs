@@ -27,25 +27,37 @@ mod store;
 mod upload;
 
 use ottla_connect_core::{
-    BuiltIn, Checks, ConfigKey, KeyValues, Sink, StartTask, TaskContext, TaskError, Work,
+    BuiltIn, Checks, ConfigKey, KeyValues, RecordCheck, Sink, StartTask, TaskContext, TaskError, Work,
 };
+use ottla_connect_data::topics::Settings;
 
 use keys::Names;
 use settings::{FileSettings, Retries};
 use sink::ObjectSink;
 use store::Store;
 
-const CHECKS: Checks = Checks { without_effect: keys::without_effect, ..Checks::NONE };
+const CHECKS: Checks = Checks { without_effect: keys::without_effect, uses_keys: false, ..Checks::NONE };
 
 /// Confluent's connector for S3 as the runtime starts it.
-pub const S3: BuiltIn = BuiltIn { class: keys::S3, start: StartTask::Sink(start_s3), checks: CHECKS };
+pub const S3: BuiltIn = BuiltIn {
+    class: keys::S3,
+    start: StartTask::Sink(start_s3),
+    checks: Checks { records: |all| record_check(all, keys::S3_KEYS, keys::S3_NAMES), ..CHECKS },
+};
 
 /// That for Google Cloud Storage.
-pub const GCS: BuiltIn = BuiltIn { class: keys::GCS, start: StartTask::Sink(start_gcs), checks: CHECKS };
+pub const GCS: BuiltIn = BuiltIn {
+    class: keys::GCS,
+    start: StartTask::Sink(start_gcs),
+    checks: Checks { records: |all| record_check(all, keys::GCS_KEYS, keys::GCS_NAMES), ..CHECKS },
+};
 
 /// That for Azure Blob Storage.
-pub const AZURE: BuiltIn =
-    BuiltIn { class: keys::AZURE, start: StartTask::Sink(start_azure), checks: CHECKS };
+pub const AZURE: BuiltIn = BuiltIn {
+    class: keys::AZURE,
+    start: StartTask::Sink(start_azure),
+    checks: Checks { records: |all| record_check(all, keys::AZURE_KEYS, keys::AZURE_NAMES), ..CHECKS },
+};
 
 type Connect = fn(&KeyValues<'_>, Retries) -> Result<Store, TaskError>;
 
@@ -72,4 +84,17 @@ async fn started(
     let store = connect(&values, Retries::read(&values, names))?;
     store.check(&settings.names.root).await?;
     Ok(Box::new(ObjectSink::new(settings, store, context.leaves_out, context.warnings.clone())))
+}
+
+/// Writes each record to a file of its own, in memory.
+fn record_check(all: &Settings, keys: &'static [ConfigKey], names: Names) -> Result<RecordCheck, TaskError> {
+    let settings = FileSettings::read(&KeyValues::new(keys, all)?, names, all)?;
+    Ok(Box::new(move |record| {
+        let (schema, value) = (record.record.value.schema.as_ref(), &record.record.value.value);
+        if value.is_null() {
+            return Ok(());
+        }
+        settings.partitioner.place(record, &settings.names.directory_delimiter, 0)?;
+        settings.encoder("", schema)?.add(schema, value)
+    }))
 }

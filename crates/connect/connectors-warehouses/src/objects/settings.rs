@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use ottla_connect_core::{KeyValues, TaskError};
+use ottla_connect_core::{GUESS_COLUMNS, KeyValues, TaskError};
+use ottla_connect_data::Schema;
 use ottla_connect_data::json::{DecimalFormat, JsonOptions};
 use ottla_connect_data::topics::Settings;
 
 use super::compatibility::Compatibility;
-use super::format::{AvroCodec, Format, ParquetCodec};
+use super::format::{AvroCodec, Encoder, Format, GuessedFile, ParquetCodec};
 use super::keys::{Names, simple_name};
 use super::partitioner::{Clock, Partitioner};
 use super::path_format::PathFormat;
@@ -22,6 +23,8 @@ pub(super) struct FileSettings {
     pub(super) partitioner: Partitioner,
     pub(super) rules: Rules,
     pub(super) format: Format,
+    /// Whether records without a schema get columns by their values.
+    pub(super) guesses_columns: bool,
     /// Whether records without a value are left out, and not refused.
     pub(super) ignores_nulls: bool,
     pub(super) names: FileNames,
@@ -72,6 +75,18 @@ impl Retries {
 }
 
 impl FileSettings {
+    /// Begins a file for records with this schema.
+    pub(super) fn encoder(
+        &self,
+        name: &str,
+        schema: Option<&Arc<Schema>>,
+    ) -> Result<Box<dyn Encoder>, String> {
+        match schema {
+            None if self.guesses_columns => Ok(Box::new(GuessedFile::new(&self.format, name))),
+            _ => self.format.encoder(name, schema),
+        }
+    }
+
     pub(super) fn read(values: &KeyValues<'_>, names: Names, all: &Settings) -> Result<Self, TaskError> {
         let zone = zone(values)?;
         let partitioner = partitioner(values, &zone)?;
@@ -90,6 +105,7 @@ impl FileSettings {
                 },
             },
             partitioner,
+            guesses_columns: format.has_schema() && values.is_true(GUESS_COLUMNS.name),
             ignores_nulls: values.text("behavior.on.null.values").eq_ignore_ascii_case("ignore"),
             names: FileNames {
                 root: values.text("topics.dir").trim_matches('/').to_owned(),

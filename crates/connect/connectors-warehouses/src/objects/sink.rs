@@ -129,7 +129,7 @@ impl ObjectSink {
             FileOf::New(_) => {
                 let name = names.name(&place.directory, (&partition.0, partition.1), record.offset);
                 let path = Path::parse(&name).map_err(|error| error.to_string())?;
-                let mut encoder = format.encoder(&name, file_schema)?;
+                let mut encoder = self.settings.encoder(&name, file_schema)?;
                 encoder.add(schema, value)?;
                 open.files.push(File::new(path, encoder));
                 0

@@ -1,7 +1,7 @@
 //! The keys of Confluent's connector for Redshift.
 
 use ottla_connect_core::{
-    Choice, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator,
+    Choice, ConfigKey, ConfigType, ConnectorClass, ConnectorKind, GUESS_COLUMNS, Importance, Validator,
 };
 use ottla_connectors_databases::databases::postgres::SslMode;
 use ottla_connectors_databases::jdbc::keys::needs_java;
@@ -34,7 +34,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("fields.whitelist", ConfigType::List, "The fields to write besides the key. Without a list, all are written.").with_default("").importance(Importance::Low),
     ConfigKey::new("ottla.redshift.sslmode", ConfigType::String, "As PostgreSQL's sslmode. Without it: verify-full, and prefer for a host on this machine.").valid_if(Validator::OneOf(SslMode::NAMES)).importance(Importance::Low),
     ConfigKey::new("ottla.redshift.sslrootcert", ConfigType::String, "A file with the certificates to accept, instead of the system's.").importance(Importance::Low),
-    MODE, TYPES, NAMES, INTERVAL, EVOLVES, COORDINATES, PLACEHOLDER,
+    MODE, TYPES, NAMES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER,
 ];
 
 /// Keys of the Java class that are accepted, and have no effect here.

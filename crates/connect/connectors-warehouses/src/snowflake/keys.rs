@@ -1,6 +1,8 @@
 //! The keys of Snowflake's connector.
 
-use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
+use ottla_connect_core::{
+    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, GUESS_COLUMNS, Importance, Validator,
+};
 use ottla_connectors_databases::jdbc::keys::needs_java;
 use ottla_connectors_http::cloud::trust::{TRUSTSTORE, TRUSTSTORE_PASSWORD};
 use ottla_debezium::unavailable::PLACEHOLDER;
@@ -54,7 +56,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("jvm.proxy.port", ConfigType::Int, "Its port.").importance(Importance::Low),
     ConfigKey::new("jvm.proxy.username", ConfigType::String, "The user for the proxy.").importance(Importance::Low),
     ConfigKey::new("jvm.proxy.password", ConfigType::Password, "That user's password.").importance(Importance::Low),
-    MODE, TYPES, NAMES, INTERVAL, EVOLVES, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
+    MODE, TYPES, NAMES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
 ];
 
 /// Keys of the Java class that are accepted, and have no effect here.

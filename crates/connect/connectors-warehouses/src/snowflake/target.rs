@@ -218,6 +218,7 @@ impl Feed {
 }
 
 impl Warehouse for Snowflake {
+    const NEEDS_FIELDS: bool = false;
     const WITHOUT_EFFECT: &[&str] = keys::WITHOUT_EFFECT;
 
     /// Reads the settings, and logs in.

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
+use ottla_connect_core::is_table_row;
 use ottla_connect_data::{Kind, Schema, SchemaAndValue, SinkRecord, Value};
 use ottla_debezium::envelope::{member, operation};
 
@@ -90,7 +91,7 @@ fn content(mode: Mode, record: &SinkRecord) -> Result<Change<'_>, String> {
     let plain = Change {
         action: Action::Write,
         is_event: false,
-        is_keyed: mode == Mode::Upsert,
+        is_keyed: mode == Mode::Upsert || mode == Mode::Auto && is_table_row(record),
         key,
         row: Vec::new(),
     };

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use ottla_columns::{NumberType, Shape};
+
 use super::batch::Row;
 use super::cell::Cell;
 use super::change::{Action, Change, Field};
@@ -16,7 +18,7 @@ const COLUMNS_MAX: usize = 1500;
 /// The column for a key that has no fields.
 const PLAIN_KEY: &str = "_key";
 
-const NO_FIELDS: &str =
+pub(super) const NO_FIELDS: &str =
     "the record has no fields: it needs a struct or a JSON object, so check value.converter";
 
 /// A table with the columns of the fields that it has seen.
@@ -102,7 +104,7 @@ impl Layout {
                     ));
                 }
                 Some(place) => self.fill(rules, change, field, place, &mut reading)?,
-                None => self.add(rules, field, &mut reading)?,
+                None => self.add(rules, change, field, &mut reading)?,
             }
         }
         if self.key_places.iter().any(|place| reading.row.cells[*place].is_null()) {
@@ -190,9 +192,15 @@ impl Layout {
     }
 
     /// For a field without a column.
-    fn add(&self, rules: Rules<'_>, field: &Field<'_>, reading: &mut Reading) -> Result<(), String> {
+    fn add(
+        &self,
+        rules: Rules<'_>,
+        change: &Change<'_>,
+        field: &Field<'_>,
+        reading: &mut Reading,
+    ) -> Result<(), String> {
         let has_room = self.table.columns.len() + reading.alterations.len() < COLUMNS_MAX;
-        let column = (rules.settings.evolves && has_room).then(|| rules.column(field)).flatten();
+        let column = (rules.settings.evolves && has_room).then(|| rules.new_column(change, field)).flatten();
         match column.map(Alteration::Add).filter(|alteration| !rules.tried.contains(alteration)) {
             Some(alteration) => {
                 let name = |alteration: &Alteration| folded(rules.target, &alteration.column().name);
@@ -233,8 +241,12 @@ impl Rules<'_> {
         let mut table = Table { name: name.to_owned(), columns: Vec::new(), key };
         let is_own =
             |key: &&Field<'_>| change.is_keyed && change.row.iter().all(|field| field.name != key.name);
-        let columns =
-            change.key.iter().filter(is_own).chain(&change.row).filter_map(|field| self.column(field));
+        let columns = change
+            .key
+            .iter()
+            .filter(is_own)
+            .chain(&change.row)
+            .filter_map(|field| self.new_column(change, field));
         for column in columns.take(COLUMNS_MAX) {
             if table
                 .columns
@@ -269,6 +281,26 @@ impl Rules<'_> {
     fn column(self, field: &Field<'_>) -> Option<Column> {
         let kind = Type::of(field.schema, &field.value, self.settings.is_exact)?;
         Some(Column::new(self.column_name(field), self.stored(kind)))
+    }
+
+    /// The same, but a whole number of plain JSON gets room for a fraction if the target cannot add that later.
+    fn new_column(self, change: &Change<'_>, field: &Field<'_>) -> Option<Column> {
+        let column = self.column(field)?;
+        let is_guessed = self.settings.guesses_columns
+            && field.schema.is_none()
+            && !change.is_event
+            && change.key.iter().all(|key| key.name != field.name);
+        if let Some(number) = field.value.as_i64().filter(|_| is_guessed)
+            && self.widened(&column, &Field::added("", None, 0.5)).is_none()
+            && let Shape::Number(numbers) = Shape::of(&number.to_string())
+            && let NumberType::Decimal { scale } = numbers.open(&field.name)
+        {
+            return Some(Column {
+                kind: self.stored(Type::Decimal { precision: 38, scale: scale.into() }),
+                ..column
+            });
+        }
+        Some(column)
     }
 
     fn stored(self, kind: Type) -> Type {

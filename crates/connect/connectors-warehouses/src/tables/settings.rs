@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use ottla_connect_core::{Choice, ConfigKey, ConfigType, Importance, KeyValues, Validator, choices};
+use ottla_connect_core::{
+    Choice, ConfigKey, ConfigType, GUESS_COLUMNS, Importance, KeyValues, Validator, choices,
+};
 use ottla_connect_data::topics::Settings;
 use ottla_debezium::unavailable::Placeholder;
 
@@ -19,7 +21,7 @@ choices! {
 }
 
 #[rustfmt::skip]
-pub(crate) const MODE: ConfigKey = ConfigKey::new("ottla.table.mode", ConfigType::String, "append: each record is a row. upsert: a record replaces the row with its key, and one without a value deletes it. auto: upsert for events of changes and for tables with a key, else append. Without it, the keys of the class decide.").valid_if(Validator::OneOfAnyCase(Mode::NAMES));
+pub(crate) const MODE: ConfigKey = ConfigKey::new("ottla.table.mode", ConfigType::String, "append: each record is a row. upsert: a record replaces the row with its key, and one without a value deletes it. auto: upsert for events of changes, for tables of SQL and for tables with a key, else append. Without it, the keys of the class decide.").valid_if(Validator::OneOfAnyCase(Mode::NAMES));
 #[rustfmt::skip]
 pub(crate) const TYPES: ConfigKey = ConfigKey::new("ottla.table.types", ConfigType::String, "The types of new columns. class: as the Java class makes them. exact: dates, times, decimals and JSON of Debezium get types of their own.").with_default("class").valid_if(Validator::OneOf(&["class", "exact"]));
 #[rustfmt::skip]
@@ -47,6 +49,8 @@ pub(crate) struct TableSettings {
     /// Whether a record with a value that has no column is refused. Otherwise the value is left out, with a warning.
     pub(crate) refuses_unknown: bool,
     pub(crate) adds_coordinates: bool,
+    /// See [`GUESS_COLUMNS`].
+    pub(crate) guesses_columns: bool,
     pub(crate) placeholder: Placeholder,
 }
 
@@ -68,6 +72,7 @@ impl Default for TableSettings {
             relaxes: false,
             refuses_unknown: false,
             adds_coordinates: false,
+            guesses_columns: false,
             placeholder: Placeholder::default(),
         }
     }
@@ -87,6 +92,7 @@ impl TableSettings {
             evolves: evolves.unwrap_or(self.evolves),
             relaxes: evolves.unwrap_or(self.relaxes),
             adds_coordinates: values.is_true(COORDINATES.name),
+            guesses_columns: values.is_true(GUESS_COLUMNS.name),
             placeholder: Placeholder::read(values),
             ..self
         }

@@ -1,7 +1,11 @@
 //! Makes a connector of a warehouse's target.
 
-use ottla_connect_core::{BuiltIn, Checks, ConnectorClass, Sink, StartTask, TaskContext, TaskError, Work};
+use ottla_connect_core::{
+    BuiltIn, Checks, ConnectorClass, RecordCheck, Sink, StartTask, TaskContext, TaskError, Work,
+};
 
+use super::change::fields;
+use super::row::NO_FIELDS;
 use super::service::Purpose;
 use super::settings::without_effect;
 use super::{TableSettings, Target, start};
@@ -10,6 +14,9 @@ use super::{TableSettings, Target, start};
 pub(crate) trait Warehouse: Target + Sized + 'static {
     /// Settings that the connector accepts and ignores.
     const WITHOUT_EFFECT: &[&str];
+
+    /// Whether it has no column for a value without fields.
+    const NEEDS_FIELDS: bool = true;
 
     /// Reads the settings and logs in.
     fn open(
@@ -25,7 +32,8 @@ pub(crate) const fn built_in<W: Warehouse>(class: ConnectorClass) -> BuiltIn {
         checks: Checks {
             without_effect: |settings| without_effect(settings, W::WITHOUT_EFFECT),
             inspect: Some(inspect::<W>),
-            drop_resources: None,
+            records: if W::NEEDS_FIELDS { |_| Ok(needs_fields()) } else { Checks::NONE.records },
+            ..Checks::NONE
         },
     }
 }
@@ -39,4 +47,12 @@ fn start_task<W: Warehouse>(context: TaskContext) -> Work<'static, Box<dyn Sink>
 
 fn inspect<W: Warehouse>(context: TaskContext) -> Work<'static, ()> {
     Box::pin(async move { W::open(&context, Purpose::Inspection).await.map(drop) })
+}
+
+/// Refuses records that make no row.
+pub(crate) fn needs_fields() -> RecordCheck {
+    Box::new(|record| match fields(None, &record.record.value.value)?.first() {
+        Some(field) if field.name.is_empty() => Err(NO_FIELDS.to_owned()),
+        _ => Ok(()),
+    })
 }

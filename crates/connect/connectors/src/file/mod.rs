@@ -52,7 +52,7 @@ pub const SINK: BuiltIn = BuiltIn {
         needs_java: |_| None,
     },
     start: StartTask::Sink(sink::start),
-    checks: Checks::NONE,
+    checks: Checks { uses_keys: false, ..Checks::NONE },
 };
 
 fn setting<'a>(context: &'a TaskContext, key: &str) -> Result<&'a str, TaskError> {

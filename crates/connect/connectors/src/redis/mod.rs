@@ -30,6 +30,10 @@ pub const BUILT_IN: BuiltIn = BuiltIn {
     start: StartTask::Sink(start_task),
     checks: Checks {
         without_effect: |settings| changed_without_effect(keys::KEYS, settings),
+        records: |settings| {
+            let mut rules = settings::RedisSettings::read(settings)?.rules;
+            Ok(Box::new(move |record| rules.commands(record).map(drop).map_err(|error| error.to_string())))
+        },
         ..Checks::NONE
     },
 };

@@ -97,9 +97,9 @@ pub(crate) fn similar_connector(given: &str) -> Option<&'static str> {
     }
     let names = CONNECTORS.iter().map(|connector| connector.name).chain(catalog::FILE_CONNECTORS);
     let names = names.chain(SHORT_NAMES.iter().map(|short| short.name));
-    let names = names.chain(further_built_in().into_iter().map(|[name, ..]| name));
     let classes = PLUGINS.connectors.iter().map(|connector| connector.class.class);
-    most_similar(given.trim_matches(['"', '\'']), names.chain(classes))
+    let aliases = classes.clone().filter_map(|class| class.rsplit('.').next()?.strip_suffix("Connector"));
+    most_similar(given.trim_matches(['"', '\'']), names.chain(aliases).chain(classes))
 }
 
 /// Downloads a plugin that is not in the built-in table.
@@ -178,16 +178,7 @@ fn is_built_in(connector: &Connector) -> bool {
 
 /// What the built-in connectors do that are neither in the catalogue nor for files, by the ends of their classes.
 const ABOUT: &[(&str, &str)] = &[
-    ("jdbc.JdbcSinkConnector", "as jdbc, with the settings of Confluent's connector"),
     (".JdbcSourceConnector", "new rows of PostgreSQL, MySQL or MariaDB to topics"),
-    (".ElasticsearchSinkConnector", "topics to Elasticsearch"),
-    (".OpensearchSinkConnector", "topics to OpenSearch"),
-    (".HttpSinkConnector", "topics to HTTP requests"),
-    (".WebhookSinkConnector", "topics to signed webhooks; ottla webhook send creates them"),
-    (".RedisSinkConnector", "topics to Redis"),
-    (".S3SinkConnector", "topics to files in S3"),
-    (".GcsSinkConnector", "topics to files in Google Cloud Storage"),
-    (".AzureBlobStorageSinkConnector", "topics to files in Azure Blob Storage"),
     (".SalesforceCdcSourceConnector", "change events of Salesforce to a topic; has not met the real service"),
     (
         ".SalesforcePlatformEventSourceConnector",
@@ -204,8 +195,7 @@ fn further_built_in() -> Vec<[&'static str; 3]> {
         let short = simple.strip_suffix("Connector").unwrap_or(simple);
         let is_listed = catalog::FILE_CONNECTORS.contains(&short)
             || CONNECTORS.iter().any(|connector| connector.classes.contains(&class))
-            || SHORT_NAMES.iter().any(|short| short.class == class)
-            || found.iter().any(|[name, ..]| name.eq_ignore_ascii_case(short));
+            || SHORT_NAMES.iter().any(|short| short.class.eq_ignore_ascii_case(class));
         if !is_listed {
             // A short name that the catalogue knows means the connector there.
             let name = if catalog::by_class(short).is_some() { class } else { short };
@@ -288,8 +278,8 @@ mod tests {
         let found = further_built_in();
         assert!(found.iter().all(|[_, _, about]| !about.is_empty()), "{found:?}");
         let names: Vec<&str> = found.iter().map(|[name, ..]| *name).collect();
-        assert!(names.contains(&"JdbcSource") && names.contains(&"RedisSink"), "{names:?}");
-        assert!(names.contains(&"io.confluent.connect.jdbc.JdbcSinkConnector"), "{names:?}");
+        assert!(names.contains(&"JdbcSource"), "{names:?}");
+        assert!(!names.iter().any(|name| name.contains("Sink")), "each sink needs a short name: {names:?}");
         assert!(names.iter().all(|name| PLUGINS.connector(name).is_some()), "{names:?}");
     }
 }

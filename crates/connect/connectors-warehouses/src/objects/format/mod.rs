@@ -2,6 +2,7 @@
 //! same bytes.
 
 pub(crate) mod avro;
+mod guessed;
 mod gzip;
 mod lines;
 pub(crate) mod parquet;
@@ -13,6 +14,7 @@ use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Schema, Value};
 
 pub(super) use avro::AvroCodec;
+pub(super) use guessed::GuessedFile;
 pub(super) use parquet::ParquetCodec;
 
 /// Turns the records of a file into its bytes.
@@ -77,8 +79,9 @@ impl Format {
                 Box::new(avro::AvroFile::new(name, schema.cloned(), *codec, settings)?)
             }
             Self::Parquet { codec, settings } => {
-                let schema =
-                    schema.ok_or("Parquet needs records with a schema: choose a converter that has them")?;
+                let schema = schema.ok_or(
+                    "Parquet needs records with a schema: for plain JSON, set ottla.guess.columns=true",
+                )?;
                 Box::new(parquet::ParquetFile::new(schema, *codec, settings)?)
             }
         })

@@ -40,6 +40,7 @@ pub(super) fn open(
         WorkerConfig::new(settings.into_entries(), PLUGINS, instance).map_err(|error| error.to_string())?;
     worker.protected = site.protected.clone();
     worker.java.clone_from(&site.java);
+    worker.sql.clone_from(&site.sql);
     worker.retained_logs = RETAINED_LOGS;
     let metrics = worker.metrics.clone();
     context.metrics.add(move || metrics.samples());

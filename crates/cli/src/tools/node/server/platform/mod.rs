@@ -19,7 +19,7 @@ mod webhooks;
 use std::cell::OnceCell;
 use std::convert::Infallible;
 use std::future::pending;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::bail;
@@ -27,7 +27,7 @@ use futures_util::future::join_all;
 use ottla_broker_server::Node;
 use ottla_config::{PlatformConfig, ServerConfig, Written};
 use ottla_connect::java::setup::JavaSetup;
-use ottla_connect::runtime::ProtectedFiles;
+use ottla_connect::runtime::{ProtectedFiles, SqlPeer};
 use ottla_console::Questions;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::{Cluster, Peer, ServiceContext};
@@ -156,6 +156,8 @@ struct Site<'a> {
     peers: Vec<(&'static str, Peer)>,
     /// The names of the peers that listen on loopback.
     local_peers: Vec<&'static str>,
+    /// Tells sinks the keys of SQL's results, once that service is open.
+    sql: Arc<OnceLock<SqlPeer>>,
     /// Answers the console's questions, once their service is open.
     questions: OnceCell<Arc<dyn Questions>>,
 }
@@ -200,6 +202,9 @@ impl Site<'_> {
         let url = format!("{}://{}", context.scheme(), reachable(address));
         let (peer, metrics) = (Peer { url, tls: context.peer_tls.clone(), cluster }, context.metrics.clone());
         let (server, need) = (service.open)(self, listener, context)?;
+        if let ("sql", Need::Topic(topic)) = (name, &need) {
+            self.sql.get_or_init(|| SqlPeer { peer: peer.clone(), command_topic: topic.clone() });
+        }
         self.peers.push((name, peer));
         if let Some((broker, stores)) = self.node.monitor().broker().zip(port.stores) {
             broker.certificates.watch(name, stores);
@@ -233,6 +238,7 @@ impl Platform {
             java,
             peers: Vec::new(),
             local_peers: Vec::new(),
+            sql: Arc::default(),
             questions: OnceCell::new(),
         };
         let mut platform = Self(Vec::new());

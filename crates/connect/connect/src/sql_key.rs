@@ -1,10 +1,14 @@
 //! Reads the keys of SQL's streams and tables, whose bytes do not show what they are.
 
-use serde_json::Value;
+use std::time::Duration;
+
+use ottla_connect_data::Value as Data;
+use ottla_service::ServiceClient;
+use serde_json::{Value, json};
 
 /// How a stream or table writes its keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct KeyLayout {
+pub struct KeyLayout {
     number: Option<NumberType>,
     window: Option<WindowType>,
 }
@@ -27,15 +31,16 @@ enum WindowType {
 
 /// The window of a key, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Window {
-    pub(crate) start: i64,
+pub struct Window {
+    /// Its start.
+    pub start: i64,
     /// Only sessions have their end in the key.
-    pub(crate) end: Option<i64>,
+    pub end: Option<i64>,
 }
 
 impl KeyLayout {
     /// The layout in the `sourceDescription` of `DESCRIBE`; none if the keys have neither windows nor binary numbers.
-    pub(crate) fn of(description: &Value) -> Option<Self> {
+    pub fn of(description: &Value) -> Option<Self> {
         let mut fields = description["fields"].as_array()?.iter();
         let key = fields.find(|field| field["type"] == "KEY").filter(|_| description["keyFormat"] == "KAFKA");
         let number = match key.and_then(|key| key["schema"]["type"].as_str()) {
@@ -51,7 +56,7 @@ impl KeyLayout {
     }
 
     /// The bytes of a key before its window, and the window. A key that is too short for one stays whole.
-    pub(crate) fn split(self, key: &[u8]) -> (&[u8], Option<Window>) {
+    pub fn split(self, key: &[u8]) -> (&[u8], Option<Window>) {
         let split = || {
             let (rest, start) = key.split_last_chunk()?;
             let start = i64::from_be_bytes(*start);
@@ -65,18 +70,65 @@ impl KeyLayout {
     }
 
     /// The number in a key without its window, if keys are numbers and this one has the right length.
-    pub(crate) fn number(self, key: &[u8]) -> Option<String> {
+    pub(crate) fn value(self, key: &[u8]) -> Option<Data> {
         Some(match self.number? {
-            NumberType::Integer => i32::from_be_bytes(key.try_into().ok()?).to_string(),
-            NumberType::Bigint => i64::from_be_bytes(key.try_into().ok()?).to_string(),
-            NumberType::Double => format!("{:?}", f64::from_be_bytes(key.try_into().ok()?)),
+            NumberType::Integer => Data::Int64(i32::from_be_bytes(key.try_into().ok()?).into()),
+            NumberType::Bigint => i64::from_be_bytes(key.try_into().ok()?).into(),
+            NumberType::Double => f64::from_be_bytes(key.try_into().ok()?).into(),
         })
+    }
+
+    /// That number as text.
+    pub fn number(self, key: &[u8]) -> Option<String> {
+        match self.value(key)? {
+            Data::Float64(number) => Some(format!("{number:?}")),
+            other => other.as_i64().map(|number| number.to_string()),
+        }
+    }
+}
+
+/// The `sourceDescription` of the table or stream of a topic, if possible of the one that a query writes; null if it has none.
+///
+/// # Errors
+///
+/// The SQL server refuses a request, or does not answer it within `limit`.
+pub async fn describe(server: &ServiceClient, topic: &str, limit: Duration) -> Result<Value, String> {
+    let lists = run(server, "SHOW TABLES; SHOW STREAMS;", limit).await?;
+    let statements: String = [&lists[0]["tables"], &lists[1]["streams"]]
+        .into_iter()
+        .filter_map(Value::as_array)
+        .flatten()
+        .filter(|source| source["topic"] == topic)
+        .filter_map(|source| Some(format!("DESCRIBE `{}`;", source["name"].as_str()?.replace('`', "``"))))
+        .collect();
+    if statements.is_empty() {
+        return Ok(Value::Null);
+    }
+    let answers = run(server, &statements, limit).await?;
+    let descriptions = answers.as_array().into_iter().flatten().map(|answer| &answer["sourceDescription"]);
+    Ok(descriptions.min_by_key(|description| !is_result(description)).cloned().unwrap_or_default())
+}
+
+/// Whether a query writes it. The server hides a query, and its statement, from users who may not see what it reads.
+pub(crate) fn is_result(description: &Value) -> bool {
+    description["writeQueries"][0].is_object() || description["statement"] == ""
+}
+
+async fn run(server: &ServiceClient, statements: &str, limit: Duration) -> Result<Value, String> {
+    let body = json!({"ksql": statements}).to_string();
+    let response =
+        server.send("POST", "/ksql", &[("Content-Type", "application/json")], body.as_bytes(), limit).await;
+    let response = response.map_err(|error| error.to_string())?;
+    match serde_json::from_slice(&response.body).unwrap_or_default() {
+        answers @ Value::Array(_) => Ok(answers),
+        other => Err(other["message"]
+            .as_str()
+            .map_or_else(|| format!("status {}", response.status), str::to_owned)),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
 
     use super::*;
 
