@@ -44,6 +44,7 @@ mod security;
 mod seeds;
 mod segments;
 mod sharing;
+mod sink_topics;
 mod sql;
 mod streams;
 mod tiered;
@@ -121,6 +122,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(schemas::SCENARIO, Changed(&[Data, Services]), &[Python, KafkaJs], 90),
     entry(contracts::SCENARIO, Changed(&[Data]), &[Java, Python], 60),
     entry(connect::FILES, Changed(&[Connect]), &[], 60),
+    entry(sink_topics::SCENARIO, Changed(&[Connect]), &[], 40),
     entry(copy::SCENARIO, Changed(&[Connect]), &[], 120),
     entry(copy::warehouses::SCENARIO, Changed(&[Connect]), &[], 240),
     entry(iceberg::SCENARIO, Changed(&[Data, Connect]), &[], 180),

@@ -15,6 +15,9 @@ pub(super) const SCENARIO: Scenario = Scenario {
     run,
 };
 
+/// The server on conda-forge.
+pub(super) const PACKAGE: &str = "mongodb=8.3.7";
+
 /// Each with the connectors in Java that it needs. The quick form has only the first.
 const STORIES: [(&str, &[&str]); 6] = [
     ("copy", &[]),
@@ -42,5 +45,5 @@ fn arguments(bed: &TestBed, story: &str, connectors: &[&str]) -> anyhow::Result<
     for connector in connectors {
         java_connector(&bed.pair.ottla, &data_home, connector)?;
     }
-    Ok(vec![story.into(), own_or_from_conda(bed.work(), "mongod", "mongodb=8.3.7")?, data_home])
+    Ok(vec![story.into(), own_or_from_conda(bed.work(), "mongod", PACKAGE)?, data_home])
 }

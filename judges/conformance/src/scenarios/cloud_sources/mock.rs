@@ -27,18 +27,18 @@ const DEFINITIONS: [(&str, &str); 3] = [
     ("salesforce-pubsub-api-client", SALESFORCE_CLIENT),
 ];
 
-pub(super) struct Mock {
+pub(crate) struct Mock {
     /// Has `ca.pem`, and the keys of logins: `google.json`, `app.pem`, and `app.p12` with the password `secret`.
-    pub(super) dir: PathBuf,
+    pub(crate) dir: PathBuf,
     pub(super) url: String,
     /// Host and port of gRPC.
-    pub(super) endpoint: String,
-    control: u16,
+    pub(crate) endpoint: String,
+    pub(crate) control: u16,
     _server: Server,
 }
 
 impl Mock {
-    pub(super) fn start(bed: &TestBed, dir: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn start(bed: &TestBed, dir: &Path) -> anyhow::Result<Self> {
         let modules = clients::node_modules(&bed.work().join("cloud-mocks"), MODULES)?;
         let packages = definitions(&bed.work().join("cloud-definitions"))?;
         let [control, https, grpc] = ports::free()?;
@@ -62,7 +62,7 @@ impl Mock {
     }
 
     /// The setting by which a connector trusts the mock.
-    pub(super) fn trust(&self) -> String {
+    pub(crate) fn trust(&self) -> String {
         format!("ottla.ssl.truststore.location={}/ca.pem", self.dir.display())
     }
 }

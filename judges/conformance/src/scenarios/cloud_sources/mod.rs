@@ -4,7 +4,7 @@
 
 mod emulator;
 mod java_sink;
-mod mock;
+pub(super) mod mock;
 mod pubsub;
 mod salesforce;
 

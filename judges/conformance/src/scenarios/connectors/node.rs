@@ -157,6 +157,11 @@ impl<'a> Node<'a> {
         self.services[0]
     }
 
+    /// The port of the SQL server.
+    pub(in super::super) fn sql_port(&self) -> u16 {
+        self.services[2]
+    }
+
     /// The committed records of a topic in a format of kcat; empty if the topic does not exist yet.
     pub(super) fn committed(&self, topic: &str, format: &str) -> anyhow::Result<String> {
         self.bed.committed_as(format, &self.bootstrap(), topic)

@@ -25,10 +25,10 @@ pub(super) const EMULATOR: Program = Program("bigquery_emulator");
 
 /// A program, by the name of its file. Each has packages of its own, so that the quick form downloads few.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in super::super) struct Program(&'static str);
+pub(crate) struct Program(&'static str);
 
 impl Program {
-    pub(in super::super) const fn of(warehouse: Warehouse) -> Self {
+    pub(crate) const fn of(warehouse: Warehouse) -> Self {
         Self(match warehouse {
             Warehouse::ClickHouse => "clickhouse_engine",
             Warehouse::Snowflake => "snowflake_engine",
@@ -77,8 +77,8 @@ impl StoredTable {
 
 /// A running program.
 #[derive(Debug)]
-pub(in super::super) struct Engine {
-    port: u16,
+pub(crate) struct Engine {
+    pub(crate) port: u16,
     _server: Server,
     /// What runs the statements for Redshift.
     postgres: Option<Database>,
@@ -87,7 +87,7 @@ pub(in super::super) struct Engine {
 
 impl Engine {
     /// Its data and its log, with all statements, go into `dir`.
-    pub(in super::super) fn start(bed: &TestBed, program: Program, dir: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn start(bed: &TestBed, program: Program, dir: &Path) -> anyhow::Result<Self> {
         let ports @ [port, _] = ports::free()?;
         let mut python = program.command(bed, dir, ports)?;
         let (mut postgres, mut catalog) = (None, None);

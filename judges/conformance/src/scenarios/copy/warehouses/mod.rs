@@ -5,7 +5,7 @@
 //! Values for which a warehouse has no form are its [limits]. The long form also measures a [load].
 
 pub(super) mod cells;
-pub(super) mod engine;
+pub(crate) mod engine;
 pub(super) mod hits;
 pub(super) mod limits;
 mod load;
@@ -40,7 +40,7 @@ const SEEDS: u64 = 12;
 const AT_ONCE: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Warehouse {
+pub(crate) enum Warehouse {
     ClickHouse,
     Snowflake,
     BigQuery,
@@ -49,10 +49,11 @@ pub(super) enum Warehouse {
 }
 
 impl Warehouse {
-    const ALL: [Self; 5] = [Self::ClickHouse, Self::Snowflake, Self::BigQuery, Self::Redshift, Self::Iceberg];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::ClickHouse, Self::Snowflake, Self::BigQuery, Self::Redshift, Self::Iceberg];
 
     /// The short name of its sink.
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::ClickHouse => "clickhouse",
             Self::Snowflake => "snowflake",
