@@ -272,3 +272,16 @@ fn expired_certificate_is_named_until_its_files_are_replaced() {
     );
     assert!(log.iter().any(|line| line.contains("ERROR") && line.contains("tls.crt expired")), "{log:#?}");
 }
+
+#[test]
+fn removed_version_is_logged_with_client_and_remedy() -> io::Result<()> {
+    let directory = TempDir::new()?;
+    let mut node = Node::start(&formatted(directory.path(), "")?)?;
+    let mut client = TcpStream::connect(node.address_of("PLAINTEXT")?)?;
+    // The header of Fetch in version 3.
+    client.write_all(b"\0\0\0\x12\0\x01\0\x03\0\0\0\x01\0\x08Telegraf")?;
+    let line = node.line_with("connection closed")?;
+    node.stop()?;
+    assert!(line.contains("\"Telegraf\" sends Fetch version 3") && line.contains("kafka_version"), "{line}");
+    Ok(())
+}

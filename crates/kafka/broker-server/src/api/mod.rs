@@ -143,6 +143,19 @@ pub(crate) enum RequestError {
         /// The listener.
         listener: String,
     },
+    /// The client uses a version that Kafka 4.0 has removed (KIP-896). It sees only that its connection closes.
+    #[error(
+        "client {client_id:?} sends {api} version {version}, which Kafka 4 has removed: upgrade the client, or set its Kafka \
+         version to 2.1 or later (kafka_version in Telegraf, Config.Version in Sarama)"
+    )]
+    Removed {
+        /// The API.
+        api: ApiKey,
+        /// The version.
+        version: i16,
+        /// The start of the client's name for itself.
+        client_id: String,
+    },
     /// The body is malformed.
     #[error("malformed request: {0}")]
     Malformed(#[from] DecodeError),
@@ -153,8 +166,12 @@ pub(crate) enum RequestError {
 
 impl RequestError {
     pub(crate) fn not_served(context: &RequestContext) -> Self {
-        let listener = context.connection.endpoint.listener.to_string();
-        Self::NotServed { api: context.api_key, version: context.api_version, listener }
+        let (api, version) = (context.api_key, context.api_version);
+        if api.api().is_some_and(|api| (0..api.versions().first).contains(&version)) {
+            let client_id = context.client_id.iter().flat_map(|id| id.as_str().chars()).take(100).collect();
+            return Self::Removed { api, version, client_id };
+        }
+        Self::NotServed { api, version, listener: context.connection.endpoint.listener.to_string() }
     }
 }
 
