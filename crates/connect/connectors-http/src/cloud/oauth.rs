@@ -67,9 +67,9 @@ pub(crate) fn read_key_file(key: &str, path: &str) -> Result<String, TaskError> 
         if !found.is_file() || found.len() > KEY_FILE_BYTES_MAX {
             return Err(io::Error::other("it is no file of at most 1 MiB"));
         }
-        let mut text = String::new();
-        File::open(path)?.take(KEY_FILE_BYTES_MAX).read_to_string(&mut text)?;
-        Ok(text)
+        let mut bytes = Vec::new();
+        File::open(path)?.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+        Ok(ottla_java::text::decode(&bytes).map_err(io::Error::other)?.into_owned())
     };
     // Users mix up the settings for a key and for its file.
     if path.starts_with('{') || path.contains("PRIVATE KEY") {

@@ -82,9 +82,10 @@ impl Secret {
             |cause| SettingError::Unreadable { path: path.clone(), variable: self.variable, cause };
         let value = match self.value {
             Value::Path => fs::metadata(&path).map(|_| path.display().to_string()),
-            Value::Password => {
-                fs::read_to_string(&path).map(|text| text.trim_end_matches(['\r', '\n']).to_owned())
-            }
+            Value::Password => fs::read(&path).and_then(|bytes| {
+                let text = ottla_java::text::decode(&bytes).map_err(std::io::Error::other)?;
+                Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+            }),
         };
         variables.insert(self.becomes.to_owned(), value.map_err(unreadable)?);
         Ok(())

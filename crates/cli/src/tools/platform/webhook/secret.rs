@@ -81,7 +81,7 @@ fn read_line(is_terminal: bool, console: &mut Console<'_>) -> io::Result<String>
     let mut input = console.take_input();
     if !is_terminal {
         input.read_line(&mut line)?;
-        return Ok(line.trim().to_owned());
+        return Ok(line.trim_start_matches('\u{feff}').trim().to_owned());
     }
     let terminal = io::stdin();
     let before = tcgetattr(&terminal)?;

@@ -103,9 +103,16 @@ fn read_file(path: &str) -> std::io::Result<String> {
     if !fs::metadata(path)?.is_file() {
         return Err(std::io::Error::other("it is no file"));
     }
-    let mut secret = String::new();
-    File::open(path)?.take(SECRET_BYTES_MAX).read_to_string(&mut secret)?;
-    Ok(secret)
+    let mut bytes = Vec::new();
+    File::open(path)?.take(SECRET_BYTES_MAX).read_to_end(&mut bytes)?;
+    secret_in(&bytes)
+}
+
+/// The secret in a file as an editor has saved it. Blanks around it do not count, as for a secret that is typed.
+fn secret_in(file: &[u8]) -> std::io::Result<String> {
+    // The decoder's error would show a byte of the secret.
+    let text = ottla_java::text::decode(file).map_err(|_| std::io::Error::other("save it as UTF-8"))?;
+    Ok(text.trim().to_owned())
 }
 
 #[cfg(test)]
@@ -146,5 +153,12 @@ mod tests {
         let first = Endpoint::new(settings("a"), None);
         assert!(Arc::ptr_eq(&Endpoint::new(settings("a"), Some(&first)).memory, &first.memory));
         assert!(!Arc::ptr_eq(&Endpoint::new(settings("b"), Some(&first)).memory, &first.memory));
+    }
+
+    #[test]
+    fn secret_file_is_read_as_an_editor_saves_it() {
+        for file in [&b"a b\n"[..], b"\xef\xbb\xbfa b\r\n", b"a b \n", b"\xff\xfea\0 \0b\0\r\0\n\0"] {
+            assert_eq!(secret_in(file).unwrap(), "a b");
+        }
     }
 }

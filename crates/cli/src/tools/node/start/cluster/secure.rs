@@ -39,7 +39,9 @@ impl Secure {
         let (key_store, authority) = (file(&format!("{host}.pem"))?, file("ca.pem")?);
         let password = |user: &str| {
             let name = format!("{user}.password");
-            if let Ok(password) = fs::read_to_string(directory.file(&name)) {
+            if let Ok(bytes) = fs::read(directory.file(&name))
+                && let Ok(password) = ottla_java::text::decode(&bytes)
+            {
                 return Ok(password.trim().to_owned());
             }
             let password = random_text::<16>();
