@@ -184,9 +184,16 @@ pub(crate) fn group_cells(
         let lag = sum(rows, tails);
         (lag, [id, group.state.to_string(), group.members.len().to_string(), text(lag)])
     };
-    let mut lines: Vec<_> = groups.iter().map(line).collect();
+    let exists =
+        |listed: &&GroupListing| !matches!(found.get(&listed.group_id), Some(Err(error)) if is_gone(error));
+    let mut lines: Vec<_> = groups.iter().filter(exists).map(line).collect();
     lines.sort_by_cached_key(|(lag, cells)| (lag.map(std::cmp::Reverse), cells[0].clone()));
     lines.into_iter().map(|(_, cells)| cells).collect()
+}
+
+/// Whether a group was deleted after it was listed.
+fn is_gone(error: &ClientError) -> bool {
+    error.code() == ErrorCode::GroupIdNotFound
 }
 
 fn text(number: Option<i64>) -> String {
@@ -202,8 +209,12 @@ async fn of_all(admin: &Admin, groups: &[GroupListing], console: &mut Console<'_
     let beginning: Vec<String> = beginning.map(|(group, _)| group.group_id.to_string()).collect();
     write_note(console, &beginning)?;
     write_unknown(console, described().flat_map(|(_, rows)| rows))?;
-    let mut failed =
-        found.iter().filter_map(|(id, group)| Some((id.to_string(), group.as_ref().err()?))).peekable();
+    let mut failed = found
+        .iter()
+        .filter_map(|(id, group)| {
+            Some((id.to_string(), group.as_ref().err().filter(|error| !is_gone(error))?))
+        })
+        .peekable();
     if let Some(&(_, error)) = failed.peek() {
         let ids: Vec<String> = failed.map(|(id, _)| id).collect();
         console.note_failure();
@@ -374,7 +385,13 @@ mod tests {
             group_type: empty(),
         };
         let found = Results::from([("g".into(), Err(ErrorCode::CoordinatorNotAvailable.into()))]);
-        assert_eq!(group_cells(&[group], &found, &EmptyTails::default()), [["g", "Stable", "-", "-"]]);
+        let groups = [group];
+        assert_eq!(group_cells(&groups, &found, &EmptyTails::default()), [["g", "Stable", "-", "-"]]);
+        let gone = Results::from([("g".into(), Err(ErrorCode::GroupIdNotFound.into()))]);
+        assert!(
+            group_cells(&groups, &gone, &EmptyTails::default()).is_empty(),
+            "a deleted group has no line"
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! `consume`: prints the records of a topic.
 
+mod last;
 mod printer;
 mod start;
 mod table;
@@ -73,7 +74,7 @@ pub(crate) const TOOL: Tool = Tool {
 const FROM: OptionSpec = OptionSpec::value(
     "from",
     "WHERE",
-    "Where to start: an age such as 30m, 2h or 7d; a date such as 2026-11-21 or \"2026-11-21 10:00\", in local time unless Z or an offset such as +02:00 follows; today or yesterday; milliseconds since 1970; an offset, or -10 for ten before the end; beginning or end.",
+    "Where to start: an age such as 30m, 2h or 7d; a date such as 2026-11-21 or \"2026-11-21 10:00\", in local time unless Z or an offset such as +02:00 follows; today or yesterday; milliseconds since 1970; an offset, or -10 for the last ten records of each partition; beginning or end.",
 )
 .with_default("beginning");
 const UNTIL: OptionSpec = OptionSpec::value(

@@ -23,7 +23,7 @@ pub(super) enum Start {
     /// At the first record at or after this time, in milliseconds since the epoch.
     Time(i64),
     At(i64),
-    /// This many offsets before the end.
+    /// This many records before the end.
     Last(i64),
 }
 
@@ -74,10 +74,13 @@ impl Start {
     /// The start offsets, given the first and last offsets of the partitions.
     pub(super) async fn offsets(
         self,
-        consumer: &Consumer,
+        consumer: &mut Consumer,
         beginnings: &Offsets,
         ends: &Offsets,
     ) -> Result<Offsets, ConsumerError> {
+        if let Self::Last(count) = self {
+            return Box::pin(super::last::starts(consumer, count, beginnings, ends)).await;
+        }
         let Self::Time(time_ms) = self else {
             let begin = |partition, end| self.offset(beginnings.get(partition).copied().unwrap_or(end), end);
             return Ok(ends
@@ -92,13 +95,12 @@ impl Start {
         Ok(ends.iter().map(|(partition, end)| (partition.clone(), offset(partition, *end))).collect())
     }
 
-    /// The start offset in a partition with these first and last offsets, unless the start is a time.
+    /// The start offset in a partition with these first and last offsets, unless the start depends on its records.
     fn offset(self, beginning: Offset, end: Offset) -> Offset {
         let offset = match self {
             Self::Beginning => beginning.0,
-            Self::End | Self::Time(_) => end.0,
+            Self::End | Self::Time(_) | Self::Last(_) => end.0,
             Self::At(offset) => offset,
-            Self::Last(count) => end.0.saturating_sub(count),
         };
         Offset(offset.clamp(beginning.0, end.0.max(beginning.0)))
     }
@@ -196,8 +198,6 @@ mod tests {
             (Start::At(7), 7),
             (Start::At(0), 5),
             (Start::At(99), 20),
-            (Start::Last(3), 17),
-            (Start::Last(99), 5),
         ] {
             assert_eq!(start.offset(Offset(5), Offset(20)), Offset(expected), "{start:?}");
         }

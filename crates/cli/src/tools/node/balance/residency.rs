@@ -75,6 +75,9 @@ async fn queries(admin: &Admin) -> anyhow::Result<Queries> {
         groups.into_iter().map(|group| group.group_id).filter(|id| id.starts_with(SQL_GROUPS)).collect();
     let mut queries = Queries::new();
     for (group, offsets) in admin.list_offsets_of_groups(&groups).await {
+        if offsets.as_ref().is_err_and(|error| error.code() == ottla_wire::ErrorCode::GroupIdNotFound) {
+            continue;
+        }
         queries.insert(group, offsets?.into_keys().map(|partition| partition.topic).collect());
     }
     Ok(queries)

@@ -68,7 +68,8 @@ async fn sample(
     let starts = offsets(admin, partitions, OffsetSpec::Earliest).await?;
     let mut ends = offsets(admin, partitions, OffsetSpec::Latest).await?;
     ends.retain(|partition, end| starts.get(partition) != Some(end));
-    let share = (OFFSETS_MAX / ends.len().max(1) as i64).max(1);
+    // The last offsets of a partition may be markers of transactions.
+    let share = (OFFSETS_MAX / ends.len().max(1) as i64).max(10);
     consumer.assign(ends.keys().cloned().collect::<Vec<_>>()).await?;
     for (partition, end) in &ends {
         consumer.seek(
