@@ -14,18 +14,20 @@ const LEFT_WIDTH_MAX: usize = 40;
 pub const KAFKA_VERSION: &str = "4.3.1";
 pub const OTTLA_VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The list of all tools.
-pub fn write_overview(out: &mut dyn Write, tools: &[&Tool]) -> io::Result<()> {
+/// The list of all tools, in groups with headings.
+pub fn write_overview(out: &mut dyn Write, groups: &[(&str, &[&Tool])]) -> io::Result<()> {
     writeln!(out, "Ottla {OTTLA_VERSION}, with the tools of Apache Kafka {KAFKA_VERSION}.")?;
     writeln!(out)?;
     writeln!(out, "Usage: ottla                       a node on this machine, nothing to configure")?;
     writeln!(out, "       ottla TOOL [OPTION]...")?;
     writeln!(out, "       ottla help TOOL")?;
     writeln!(out)?;
-    writeln!(out, "Tools:")?;
-    let rows = tools.iter().map(|tool| (format!("  {}", tool.name), tool.summary.to_owned()));
-    write_table(out, &rows.collect::<Vec<_>>())?;
-    writeln!(out)?;
+    for (heading, tools) in groups {
+        writeln!(out, "{heading}:")?;
+        let rows = tools.iter().map(|tool| (format!("  {}", tool.name), tool.summary.to_owned()));
+        write_table(out, &rows.collect::<Vec<_>>())?;
+        writeln!(out)?;
+    }
     writeln!(out, "Kafka's tools take the options of its scripts, and also run when the binary is")?;
     writeln!(out, "called by the name of a script: kafka-dump-log.sh is ottla dump-log.")
 }

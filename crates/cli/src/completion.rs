@@ -6,7 +6,7 @@ use ottla_cli_frame::{Argument, HELP, OptionSpec, VERSION};
 use ottla_cli_frame::{Command, Syntax, Tool};
 
 use super::dispatch::by_script;
-use crate::tools::TOOLS;
+use crate::tools::all_tools;
 
 /// The hidden command that shells call to complete a command line. Its arguments are the words of that line: the
 /// program's name first, the word to complete last.
@@ -46,7 +46,7 @@ pub(super) fn offer(words: &[String]) -> Offer {
         (Some(tool), before) => of_tool(tool, before, last),
         (None, []) => Offer::These(of_ottla()),
         (None, [name]) if name == "help" => Offer::These(tool_names()),
-        (None, [name, before @ ..]) => match TOOLS.iter().copied().find(|tool| tool.name == name) {
+        (None, [name, before @ ..]) => match all_tools().find(|tool| tool.name == name) {
             Some(tool) => of_tool(tool, before, last),
             None => by_script(name).map_or(Offer::Files, |tool| of_tool(tool, before, last)),
         },
@@ -69,7 +69,7 @@ fn of_ottla() -> Vec<Candidate> {
 }
 
 fn tool_names() -> Vec<Candidate> {
-    TOOLS.iter().map(|tool| Candidate::new(tool.name, tool.summary)).collect()
+    all_tools().map(|tool| Candidate::new(tool.name, tool.summary)).collect()
 }
 
 fn of_tool(tool: &Tool, before: &[String], last: &str) -> Offer {

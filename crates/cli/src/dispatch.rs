@@ -14,7 +14,8 @@ use ottla_connect::java::launcher::{LAUNCH, launch};
 
 use super::completion::{COMPLETE, Candidate, Offer, offer, rejoined};
 use super::completion_names::{Names, names_in_cluster};
-use crate::tools::{BARE, TOOLS};
+use super::slips::{right_form, with_verb_as_flag};
+use crate::tools::{BARE, GROUPS, all_tools};
 
 /// Runs the tool that the binary's own name `program` stands for, such as `kafka-topics.sh`, or else the tool that the
 /// first of `arguments` names.
@@ -71,7 +72,7 @@ fn dispatch(program: &OsStr, arguments: Vec<OsString>, console: &mut Console<'_>
             None => unknown(console, name),
         },
         ("--help" | "-h" | "help", _) => {
-            write_overview(console.out(), TOOLS)?;
+            write_overview(console.out(), GROUPS)?;
             Ok(Ended::SUCCESS)
         }
         ("--version" | "-V" | "version", _) => {
@@ -84,26 +85,29 @@ fn dispatch(program: &OsStr, arguments: Vec<OsString>, console: &mut Console<'_>
             run_tool(&Call { tool: &BARE, is_script: false }, &texts, console)
         }
         (name, _) => match find(name) {
-            Some(call) => run_tool(&call, rest, console),
+            Some(call) if call.is_script => run_tool(&call, rest, console),
+            Some(call) => run_tool(&call, &with_verb_as_flag(call.tool, rest), console),
             None => unknown(console, name),
         },
     }
 }
 
 fn find(name: &str) -> Option<Call> {
-    let by_name =
-        TOOLS.iter().copied().find(|tool| tool.name == name).map(|tool| Call { tool, is_script: false });
+    let by_name = all_tools().find(|tool| tool.name == name).map(|tool| Call { tool, is_script: false });
     by_name.or_else(|| by_script(name).map(|tool| Call { tool, is_script: true }))
 }
 
 /// The tool of a script of Kafka's: `kafka-dump-log.sh` or, as some packages call it, `kafka-dump-log`.
 pub(super) fn by_script(name: &str) -> Option<&'static Tool> {
     let name = name.strip_suffix(".sh").unwrap_or(name);
-    TOOLS.iter().copied().find(|tool| tool.script == Some(name))
+    all_tools().find(|tool| tool.script == Some(name))
 }
 
 fn unknown(console: &mut Console<'_>, name: &str) -> io::Result<Ended> {
-    let similar = most_similar(name, TOOLS.iter().map(|tool| tool.name));
+    if let Some(form) = right_form(name) {
+        return write_error(console, &format!("there is no tool {name:?}; {form}"));
+    }
+    let similar = most_similar(name, all_tools().map(|tool| tool.name));
     let hint = similar.map_or_else(|| ";".to_owned(), |similar| format!(", did you mean {similar}?"));
     write_error(console, &format!("there is no tool {name:?}{hint} ottla --help lists them"))
 }

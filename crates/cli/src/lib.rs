@@ -16,6 +16,7 @@ mod dispatch;
 mod man;
 mod open_files;
 mod reference;
+mod slips;
 mod tools;
 
 pub use dispatch::run;

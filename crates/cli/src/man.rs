@@ -6,7 +6,7 @@ use ottla_cli_frame::help::{OTTLA_VERSION, command_line, flags, right};
 use ottla_cli_frame::{Command, Syntax, Tool};
 use ottla_cli_frame::{HELP, OptionSpec, VERSION};
 
-use crate::tools::TOOLS;
+use crate::tools::all_tools;
 
 /// A page of section 1, such as `ottla(1)` or `ottla-topics(1)`.
 pub(crate) struct ManPage {
@@ -18,7 +18,7 @@ pub(crate) struct ManPage {
 
 /// All pages: the one of the binary, and one for each tool.
 pub(crate) fn man_pages() -> Vec<ManPage> {
-    [overview()].into_iter().chain(TOOLS.iter().copied().map(of_tool)).collect()
+    [overview()].into_iter().chain(all_tools().map(of_tool)).collect()
 }
 
 /// A page being written. Its methods take plain text and escape roff's special characters.
@@ -76,9 +76,9 @@ fn overview() -> ManPage {
     page.section("DESCRIPTION");
     page.text("Without a tool it is a node on this machine, with nothing to configure.");
     page.section("TOOLS");
-    TOOLS.iter().for_each(|tool| page.term(tool.name, tool.summary));
+    all_tools().for_each(|tool| page.term(tool.name, tool.summary));
     let tools: Vec<String> =
-        TOOLS.iter().map(|tool| format!(".BR {} (1)", escape(&format!("ottla-{}", tool.name)))).collect();
+        all_tools().map(|tool| format!(".BR {} (1)", escape(&format!("ottla-{}", tool.name)))).collect();
     page.finish("ottla", &tools.join(" ,\n"))
 }
 
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn every_tool_has_a_page_that_the_overview_names() {
         let overview = page("ottla.1");
-        for tool in TOOLS {
+        for tool in all_tools() {
             page(&format!("ottla-{}.1", tool.name));
             assert!(overview.contains(&format!("\\fB{}\\fR", escape(tool.name))), "{}", tool.name);
         }

@@ -6,7 +6,7 @@ use ottla_cli_frame::OptionSpec;
 use ottla_cli_frame::help::{KAFKA_VERSION, command_line, label};
 use ottla_cli_frame::{Command, Syntax, Tool};
 
-use crate::tools::TOOLS;
+use crate::tools::all_tools;
 
 /// The page that lists every tool with its options, in Markdown.
 pub fn reference_page() -> String {
@@ -16,7 +16,7 @@ pub fn reference_page() -> String {
          by the name of Kafka's script. `--help` comes with each, `--version` with those that have it in Kafka. What fails ends with a status other than 0; by the \
          name of a script, with the status of Kafka's, which is 0 for some failures.\n"
     );
-    for tool in TOOLS {
+    for tool in all_tools() {
         write_tool(&mut page, tool);
     }
     page

@@ -310,3 +310,13 @@ fn follow_starts_over_in_a_topic_that_is_created_again() {
     let output = child.wait_with_output().expect("it ends");
     assert!(String::from_utf8_lossy(&output.stderr).contains("orders was deleted and created again"));
 }
+
+#[test]
+fn produce_creates_a_topic_once() {
+    let node = Node::start();
+    for line in ["a\n", "b\n"] {
+        assert_eq!(node.ask("produce new --create", line), "exit 0\n");
+    }
+    assert_eq!(node.ask("consume new", ""), "a\nb\nexit 0\n");
+    assert_eq!(node.ask("topics list new", ""), "new\nexit 0\n");
+}

@@ -37,6 +37,16 @@ fn overview() {
     let out = String::from_utf8(out).expect("text");
     assert!(out.starts_with("Ottla 0.1.0, with the tools of Apache Kafka 4.3.1.\n"), "{out}");
     assert!(out.contains("\n  dump-log "), "{out}");
+    assert!(out.contains("\n\nCommon tools:\n  start "), "{out}");
+    check(
+        "ottla",
+        &["stop"],
+        expect![[r#"
+        exit 1
+        --
+        ottla: there is no tool "stop"; ottla server-stop stops all nodes on this machine, and with --port 9092 only one
+    "#]],
+    );
     check(
         "ottla",
         &["--version"],

@@ -48,7 +48,7 @@ mod tests {
         let arguments = [OsString::from("man"), man.clone().into()];
         crate::run(OsStr::new("ottla"), arguments, &mut Console::new(&mut out, &mut err));
         assert_eq!((out, err), (Vec::new(), Vec::new()));
-        assert_eq!(fs::read_dir(&man).unwrap().count(), crate::tools::TOOLS.len() + 1);
+        assert_eq!(fs::read_dir(&man).unwrap().count(), crate::tools::all_tools().count() + 1);
         assert!(fs::read_to_string(man.join("ottla-topics.1")).unwrap().contains(".SH OPTIONS"));
     }
 }

@@ -1,7 +1,7 @@
 //! Looks up topics by name, for tools that must not create one because of a typing error.
 
 use ottla_cli_frame::{Arguments, BOOTSTRAP_SERVER, Stop, most_similar};
-use ottla_client::admin::{DescribeTopicsOptions, TopicSelector};
+use ottla_client::admin::{CreateTopicsOptions, DescribeTopicsOptions, NewTopic, TopicSelector};
 use ottla_client::{Admin, TopicPartition};
 use ottla_wire::ErrorCode;
 
@@ -27,6 +27,21 @@ pub(crate) async fn ensure_exists(admin: &Admin, topic: &str, arguments: &Argume
         ),
         false => absence(topic, known, servers),
     }))
+}
+
+/// Creates a topic with the cluster's defaults. For one that exists, the user needs no right to create it.
+pub(super) async fn create_if_absent(admin: &Admin, topic: &str) -> Result<(), Stop> {
+    if admin.list_topics().await?.iter().any(|listing| listing.name.as_str() == topic) {
+        return Ok(());
+    }
+    let created =
+        admin.create_topics(&[NewTopic::new(topic, None, None)], CreateTopicsOptions::default()).await?;
+    match created.into_values().find_map(Result::err) {
+        Some(error) if error.code() != ErrorCode::TopicAlreadyExists => {
+            Err(Stop::Message(format!("Cannot create the topic {topic}: {error}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Whether the cluster hides the topic from this user, who lacks the right to describe it.

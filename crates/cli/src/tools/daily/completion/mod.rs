@@ -4,7 +4,7 @@
 use ottla_cli_frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool};
 
 use crate::completion::COMPLETE;
-use crate::tools::TOOLS;
+use crate::tools::all_tools;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "completion",
@@ -32,7 +32,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         "zsh" => include_str!("ottla.zsh"),
         _ => include_str!("ottla.fish"),
     };
-    let scripts: Vec<String> = TOOLS.iter().filter_map(|tool| Some(format!("{}.sh", tool.script?))).collect();
+    let scripts: Vec<String> = all_tools().filter_map(|tool| Some(format!("{}.sh", tool.script?))).collect();
     Ok(write!(
         console.out(),
         "{}",

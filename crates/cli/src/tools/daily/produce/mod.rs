@@ -19,7 +19,7 @@ use self::options::{
     OF_FILES, SHEET, TEXT, TIME, TIME_ZONE, read_options,
 };
 use super::record_json;
-use super::topic_names::ensure_exists;
+use super::topic_names::{create_if_absent, ensure_exists};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "produce",
@@ -29,6 +29,7 @@ pub(crate) const TOOL: Tool = Tool {
     syntax: Syntax::Operands {
         operands: &[Operand::required("TOPIC")],
         options: &[
+            CREATE,
             KEY,
             KEY_SEPARATOR,
             HEADER,
@@ -68,6 +69,8 @@ pub(crate) const TOOL: Tool = Tool {
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
+const CREATE: OptionSpec =
+    OptionSpec::flag("create", "Create the topic with the cluster's defaults, unless it exists.");
 const KEY: OptionSpec =
     OptionSpec::value("key", "KEY", "The key of all records. With --file: the column with the keys.")
         .short('k');
@@ -98,7 +101,12 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     arguments.find_node(&config.client).await?;
     options.record_bytes_max = Some(reader.record_bytes_max(&config));
     let producer = Producer::with_own_thread(config).map_err(|error| Stop::Failed(error.into()))?;
-    ensure_exists(&Admin::of(producer.client().clone()), topic, arguments).await?;
+    let admin = Admin::of(producer.client().clone());
+    if arguments.has(&CREATE) {
+        create_if_absent(&admin, topic).await?;
+    } else {
+        ensure_exists(&admin, topic, arguments).await?;
+    }
     let arrived = match path {
         Some(path) => {
             Import { path, topic, headers: &reader.headers, producer }.run(options, console).await?

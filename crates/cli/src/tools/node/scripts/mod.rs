@@ -12,7 +12,7 @@ use std::path::Path;
 use anyhow::{Context, anyhow};
 use ottla_cli_frame::{Arguments, Console, Operand, Run, Stop, Syntax, Tool};
 
-use crate::tools::TOOLS;
+use crate::tools::all_tools;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "scripts",
@@ -68,7 +68,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let (mut scripts, mut kept) = (0, Vec::new());
     let bin = directory.join("bin");
     let paths =
-        TOOLS.iter().filter_map(|tool| tool.script).map(|script| (script, bin.join(format!("{script}.sh"))));
+        all_tools().filter_map(|tool| tool.script).map(|script| (script, bin.join(format!("{script}.sh"))));
     if let Some((_, foreign)) = paths.clone().find(|(_, path)| is_foreign(path)) {
         return Err(anyhow!(
             "{} is not one of Ottla's scripts, and stays as it is; name a directory without another Kafka",

@@ -52,11 +52,7 @@ impl Page {
         line("Ready", &format!("in {milliseconds} ms"))?;
         writeln!(out)?;
         writeln!(out, "  Try it from another terminal:")?;
-        for command in [
-            format!("ottla topics --bootstrap-server {address} --create --topic hello"),
-            format!("echo hello, world | ottla console-producer --bootstrap-server {address} --topic hello"),
-            format!("ottla console-consumer --bootstrap-server {address} --topic hello --from-beginning"),
-        ] {
+        for command in first_lesson(&address, started) {
             writeln!(out, "    {}", self.styled(BOLD, &command))?;
         }
         writeln!(out)?;
@@ -67,6 +63,27 @@ impl Page {
     fn styled(&self, style: &str, text: &str) -> String {
         if self.is_plain { text.to_owned() } else { format!("{style}{text}{PLAIN}") }
     }
+}
+
+/// The README's first commands. They name an address only if it is not the default.
+fn first_lesson(address: &str, started: &Started<'_>) -> Vec<String> {
+    let option = |name: &str, value: &str, default: &str| {
+        if value.replace("localhost", "127.0.0.1") == default {
+            String::new()
+        } else {
+            format!(" --{name} {value}")
+        }
+    };
+    let server = option("bootstrap-server", address, "127.0.0.1:9092");
+    let mut commands = vec![
+        format!("ottla topics{server} --create --topic hello"),
+        format!("echo hello, world | ottla produce hello{server}"),
+        format!("ottla consume hello{server}"),
+    ];
+    if let Some((_, url)) = started.services.iter().find(|(name, _)| *name == "console") {
+        commands.push(format!("ottla demo{}", option("console", url, "http://127.0.0.1:8080")));
+    }
+    commands
 }
 
 #[cfg(test)]
@@ -118,9 +135,10 @@ mod tests {
               Ready       in 7 ms
 
               Try it from another terminal:
-                ottla topics --bootstrap-server 127.0.0.1:9092 --create --topic hello
-                echo hello, world | ottla console-producer --bootstrap-server 127.0.0.1:9092 --topic hello
-                ottla console-consumer --bootstrap-server 127.0.0.1:9092 --topic hello --from-beginning
+                ottla topics --create --topic hello
+                echo hello, world | ottla produce hello
+                ottla consume hello
+                ottla demo
 
               Ctrl-C stops the node.
 
@@ -133,5 +151,19 @@ mod tests {
     fn colours_only_at_a_terminal() {
         assert!(!text(true, None).contains('\x1b'));
         assert!(text(false, None).contains("\x1b[32m127.0.0.1:9092\x1b[0m"));
+    }
+
+    #[test]
+    fn first_lesson_names_other_ports() {
+        let services = vec![("console", "http://127.0.0.1:8180".to_owned())];
+        let commands =
+            first_lesson("127.0.0.1:9192", &Started { listeners: &[], elapsed: Duration::ZERO, services });
+        assert_eq!(
+            commands[2..],
+            [
+                "ottla consume hello --bootstrap-server 127.0.0.1:9192",
+                "ottla demo --console http://127.0.0.1:8180"
+            ]
+        );
     }
 }

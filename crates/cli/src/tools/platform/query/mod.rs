@@ -1,4 +1,4 @@
-//! `query`: asks a question over any topic, in this process.
+//! `query`: asks a query over any topic, in this process.
 
 mod ask;
 
