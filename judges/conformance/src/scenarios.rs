@@ -47,6 +47,7 @@ mod sharing;
 mod sink_topics;
 mod sql;
 mod streams;
+mod test_server;
 mod tiered;
 mod tools;
 mod transactions;
@@ -98,6 +99,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(sql::SCENARIO, Gate, &[Java, Kcat], 60),
     entry(questions::SCENARIO, Gate, &[], 120),
     entry(connectors::SCENARIO, Gate, &[Kcat], 30),
+    entry(recipes::SCENARIO, Gate, &[], 90),
     entry(registries::SCENARIO, Gate, &[], 10),
     entry(mqtt::SCENARIO, Gate, &[Python, Kcat], 20),
     entry(rest::SCENARIO, Gate, &[], 20),
@@ -135,7 +137,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(console::SCENARIO, Changed(&[Services]), &[Kcat], 180),
     entry(console::RIGHTS, Changed(&[Services]), &[Kcat], 60),
     entry(mcp::SCENARIO, Changed(&[Services]), &[], 90),
-    entry(recipes::SCENARIO, Changed(&[Node, Cli]), &[KafkaJs], 60),
+    entry(test_server::SCENARIO, Changed(&[Node, Cli]), &[KafkaJs], 60),
     entry(operating::JOINING, Changed(&[Node, Cli]), &[Python], 90),
     entry(container::SCENARIO, Changed(&[Node, Packaging]), &[Kcat], 30),
     entry(operating::KUBERNETES, Changed(&[Node, Packaging]), &[Python], 120),

@@ -24,7 +24,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
     run,
 };
 
-const MINILM: &str = "sentence-transformers/all-MiniLM-L6-v2";
+pub(super) const MINILM: &str = "sentence-transformers/all-MiniLM-L6-v2";
 const MODELS: [&str; 3] =
     [MINILM, "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2", "intfloat/e5-small-v2"];
 const PACKAGES: [&str; 4] =

@@ -20,6 +20,9 @@ const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python/warehouses")
 /// Has Snowflake's SDK write to the mock.
 pub(super) const SDK: Program = Program("snowflake_sdk");
 
+/// ClickHouse's real engine behind its HTTP interface.
+pub(crate) const CLICKHOUSE: Program = Program::of(Warehouse::ClickHouse);
+
 /// Another project's emulator of BigQuery.
 pub(super) const EMULATOR: Program = Program("bigquery_emulator");
 
@@ -51,7 +54,7 @@ impl Program {
         virtual_environment(&bed.work().join("warehouses").join(self.0), Path::new(&requirements), &[])
     }
 
-    pub(super) fn command(self, bed: &TestBed, dir: &Path, ports: [u16; 2]) -> anyhow::Result<Command> {
+    pub(crate) fn command(self, bed: &TestBed, dir: &Path, ports: [u16; 2]) -> anyhow::Result<Command> {
         let mut python = Command::new(self.python(bed)?);
         python.args(["-u", &format!("{PROGRAMS}/{}.py", self.0)]).arg(dir);
         python.args(ports.map(|port| port.to_string()));

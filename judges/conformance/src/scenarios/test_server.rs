@@ -68,7 +68,7 @@ fn file_of_page(name: &str) -> anyhow::Result<String> {
 }
 
 /// The variable `PATH` with a directory in front in which the tested binary is called `ottla`.
-fn path_with_ottla(bed: &TestBed, bin: &Path) -> anyhow::Result<OsString> {
+pub(super) fn path_with_ottla(bed: &TestBed, bin: &Path) -> anyhow::Result<OsString> {
     let ottla = &bed.pair.ottla;
     let ottla = ottla.canonicalize().with_context(|| format!("there is no binary {}", ottla.display()))?;
     renew(bin)?;
