@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ottla_connect::sql_key::{KeyLayout, describe};
 use ottla_gateway::shared::secret_topics::is_command_topic;
+use ottla_service::ServiceClient;
 
 use super::Context;
 
