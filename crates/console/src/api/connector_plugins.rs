@@ -117,7 +117,7 @@ mod tests {
             "name": "file", "type": "STRING", "about": "Source filename.", "default": null, "choices": [],
             "isRequired": true, "isMain": true, "errors": ["is missing"],
         });
-        assert_eq!(setting(&config), Some(expected));
-        assert_eq!(setting(&json!({"value": {"name": "connector.class"}})), None);
+        assert_eq!(setting(&config, &Map::new()), Some(expected));
+        assert_eq!(setting(&json!({"value": {"name": "connector.class"}}), &Map::new()), None);
     }
 }

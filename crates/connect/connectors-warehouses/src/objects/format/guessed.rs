@@ -188,7 +188,7 @@ fn typed(value: Value, shape: &Shape, schema: &Arc<Schema>) -> Result<Value, Str
 
 #[cfg(test)]
 mod tests {
-    use ::parquet::file::reader::SerializedFileReader;
+    use ::parquet::file::reader::{FileReader, SerializedFileReader};
     use expect_test::expect;
 
     use super::super::{AvroCodec, ParquetCodec};
@@ -208,16 +208,16 @@ mod tests {
             file.finish().unwrap();
             Bytes::from(file.bytes)
         });
-        SerializedFileReader::new(parquet)
-            .unwrap()
-            .into_iter()
-            .map(|row| row.unwrap().to_string() + "\n")
-            .collect()
+        let file = SerializedFileReader::new(parquet).unwrap();
+        file.get_row_iter(None).unwrap().map(|row| row.unwrap().to_string() + "\n").collect()
     }
 
     #[test]
     fn later_records_widen_the_columns() {
-        expect![[""]].assert_eq(&rows(&[
+        expect![[r#"
+            {id: 1, price: 20.000000000, note: null, at: 2026-03-02 05:30:00.000 +00:00, new: null, fine: null}
+            {id: 2, price: 19.990000000, note: "a", at: null, new: {tags: ["b", null]}, fine: "2026-03-02T05:30:00.000000001Z"}
+        "#]].assert_eq(&rows(&[
             r#"{"id":1,"price":20,"note":null,"at":"2026-03-02T06:30:00+01:00","never":null}"#,
             r#"{"id":2,"price":19.99,"note":"a","new":{"tags":["b",null]},"fine":"2026-03-02T05:30:00.000000001Z"}"#,
         ]));
@@ -225,7 +225,11 @@ mod tests {
 
     #[test]
     fn odd_records_lose_nothing() {
-        expect![[""]].assert_eq(&rows(&[
+        expect![[r#"
+            {a-b: "1", a_b: "{}", _: [], 1.x: 9007199254740993.000000000, l: [[1E300], []]}
+            {a-b: "x", a_b: null, _: null, 1.x: 0.500000000, l: null}
+        "#]]
+        .assert_eq(&rows(&[
             r#"{"a-b":1,"a_b":{},"":[],"1.x":9007199254740993,"l":[[1e300],[]]}"#,
             r#"{"a-b":"x","1.x":0.5}"#,
         ]));
