@@ -21,14 +21,14 @@ LOG, TABLE, POINTS = range(3)
 
 # The name of the check, what the user types, the class, what it keeps, the topics that it refuses at first, and its target.
 QUICK = [
-    ("file", "file", "FileStream", LOG, "", targets.file),
-    ("http", "http", "Http", LOG, "", lambda: targets.web("http.url")),
-    ("webhook", "webhook", "Webhook", LOG, "", lambda: targets.web("webhook.url", f"webhook.secret=whsec_{'a' * 32}")),
     ("s3", "s3", "S3", LOG, "", lambda: store(*S3, *(SOON if SITE["quick"] else []))),
     ("opensearch", "opensearch", "Opensearch", TABLE, "", targets.search),
     ("jdbc", "jdbc", "connector.jdbc.Jdbc", TABLE, "texts windows", lambda: database("postgres")),
 ]
 SINKS = QUICK + [
+    ("file", "file", "FileStream", LOG, "", targets.file),
+    ("http", "http", "Http", LOG, "", lambda: targets.web("http.url")),
+    ("webhook", "webhook", "Webhook", LOG, "", lambda: targets.web("webhook.url", f"webhook.secret=whsec_{'a' * 32}")),
     ("s3-parquet", "s3", "S3", LOG, "texts", lambda: store(*S3, *SOON, "format.class=ParquetFormat")),
     ("s3-avro", "S3Sink", "S3", LOG, "", lambda: store(*S3, *SOON, "format.class=AvroFormat")),
     ("gcs", "gcs", "Gcs", LOG, "", lambda: store("gcs.bucket.name=archive", f"gcs.credentials.json={GCS}", *SOON)),
