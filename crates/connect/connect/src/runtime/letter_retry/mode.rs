@@ -57,10 +57,12 @@ pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode,
             }
         }
         "Redis" => {
-            let key = if is("redis.command", &[""]) { "redis.type" } else { "redis.command" };
+            // As in the sink, the type wins over the older command.
+            let has_type = settings.contains_key("redis.type");
+            let key = if has_type { "redis.type" } else { "redis.command" };
             match is(key, &["", "STREAM", "XADD", "LIST", "LPUSH", "RPUSH"]) {
                 true => Mode::Append,
-                false => by_key(is(key, &["STRING", "JSON", "JSONSET"]) || is("redis.command", &["SET"]))?,
+                false => by_key(is(key, &["STRING", "JSON", "JSONSET"]) || !has_type && is(key, &["SET"]))?,
             }
         }
         // Values may name their documents and points.

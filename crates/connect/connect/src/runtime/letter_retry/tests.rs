@@ -222,3 +222,18 @@ fn sinks_that_cannot_take_old_records_name_the_remedy() {
         assert!(of(class, more).unwrap_err().contains(remedy), "{class} {more}");
     }
 }
+
+#[test]
+fn redis_type_wins_over_the_command() {
+    for (kind, command, expected) in
+        [("STRING", "XADD", Some(Mode::ByKey)), ("HASH", "SET", None), ("STREAM", "SET", Some(Mode::Append))]
+    {
+        let settings = [
+            ("redis.type", kind),
+            ("redis.command", command),
+            ("errors.deadletterqueue.context.headers.enable", "true"),
+        ];
+        let settings = settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        assert_eq!(mode("a", "RedisSinkConnector", &settings).ok(), expected, "{kind}");
+    }
+}
