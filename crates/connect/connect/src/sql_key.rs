@@ -109,9 +109,22 @@ pub async fn describe(server: &ServiceClient, topic: &str, limit: Duration) -> R
     Ok(descriptions.min_by_key(|description| !is_result(description)).cloned().unwrap_or_default())
 }
 
-/// Whether a query writes it. The server hides a query, and its statement, from users who may not see what it reads.
+/// Whether a query writes it, or did until it was terminated. The server hides a query, and its statement, from users who may not see what it reads.
 pub(crate) fn is_result(description: &Value) -> bool {
-    description["writeQueries"][0].is_object() || description["statement"] == ""
+    let has_query = |statement: &str| {
+        let words = || {
+            statement
+                .split(|letter: char| letter.is_whitespace() || letter == '(')
+                .filter(|word| !word.is_empty())
+        };
+        words()
+            .zip(words().skip(1))
+            .any(|(one, next)| one.eq_ignore_ascii_case("AS") && next.eq_ignore_ascii_case("SELECT"))
+    };
+    description["writeQueries"][0].is_object()
+        || description["statement"]
+            .as_str()
+            .is_some_and(|statement| statement.is_empty() || has_query(statement))
 }
 
 async fn run(server: &ServiceClient, statements: &str, limit: Duration) -> Result<Value, String> {
@@ -145,6 +158,14 @@ mod tests {
         assert_eq!(number("DOUBLE", &1.5_f64.to_be_bytes()).unwrap(), "1.5");
         assert_eq!(number("BIGINT", b"ABCD"), None);
         assert_eq!([layout("KAFKA", "STRING", None), layout("JSON", "INTEGER", None)], [None, None]);
+    }
+
+    #[test]
+    fn result_outlasts_its_query() {
+        let is = |statement| is_result(&json!({"writeQueries": [], "statement": statement}));
+        assert!(is("CREATE TABLE T WITH (KAFKA_TOPIC='T') AS SELECT\n P, COUNT(*) FROM V GROUP BY P;"));
+        assert!(is("create stream s as\nselect * from v;"));
+        assert!(!is("CREATE TABLE T (P STRING PRIMARY KEY) WITH (KAFKA_TOPIC='T');"));
     }
 
     #[test]
