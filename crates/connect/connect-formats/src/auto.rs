@@ -48,6 +48,8 @@ pub(crate) struct AutoConverter {
     json_schema: RegistryConverter<JsonSchemaFormat>,
     /// Whether the registry has a subject for the keys of each topic.
     key_subjects: HashMap<String, bool>,
+    /// Whether the first key of each topic was taken for a binary number; none after the warning that another one differs.
+    number_keys: HashMap<String, Option<bool>>,
     warnings: ConverterWarnings,
 }
 
@@ -85,6 +87,7 @@ impl AutoConverter {
             protobuf: RegistryConverter::new(part, of_registry)?,
             json_schema: RegistryConverter::new(part, of_registry)?,
             key_subjects: HashMap::new(),
+            number_keys: HashMap::new(),
             warnings: ConverterWarnings::default(),
         })
     }
@@ -119,11 +122,15 @@ impl AutoConverter {
                 Ok(read) if is_unparsed => {
                     return Ok(text(as_text(&read)?));
                 }
+                Ok(read) if self.part == Part::Key => {
+                    self.note_key(topic, false);
+                    return Ok(read);
+                }
                 read => return read,
             }
         }
         Ok(match self.part {
-            Part::Key => self.key(bytes)?,
+            Part::Key => self.key(topic, bytes)?,
             Part::Value if self.form == Form::Bytes => PlainConverter::ByteArray.read(Some(bytes))?,
             Part::Value => self.value(topic, bytes)?,
         })
@@ -161,18 +168,37 @@ impl AutoConverter {
         Ok(exists)
     }
 
-    fn key(&mut self, bytes: &Bytes) -> Result<SchemaAndValue, DataError> {
+    /// A large integer can look like four letters, and a short key of another format like an integer. Earlier keys must not decide
+    /// this, or a key would name another row after a restart.
+    fn note_key(&mut self, topic: &str, is_number: bool) {
+        let Some(first) = self.number_keys.get_mut(topic) else {
+            self.number_keys.insert(topic.to_owned(), Some(is_number));
+            return;
+        };
+        if first.take_if(|first| *first != is_number).is_some() {
+            self.warnings.of_topic(topic).add("mixed-keys", |prefix| {
+                format!(
+                    "only some keys look like binary integers, so the sink may misread keys; set {prefix} to their format, such as \
+                     IntegerConverter, LongConverter, ByteArrayConverter or io.confluent.connect.avro.AvroConverter"
+                )
+            });
+        }
+    }
+
+    fn key(&mut self, topic: &str, bytes: &Bytes) -> Result<SchemaAndValue, DataError> {
         let is_binary = |letter: char| letter.is_ascii_control() && !letter.is_ascii_whitespace();
         let Some(key) = str::from_utf8(bytes).ok().filter(|key| !key.contains(is_binary)) else {
             let mut plain = match bytes.len() {
                 // The number 7 would replace the row of the text 7.
-                _ if self.form == Form::Text => PlainConverter::String,
+                _ if self.form == Form::Text => return crate::read_text(&self.warnings, topic, Some(bytes)),
                 4 => PlainConverter::Integer,
                 8 => PlainConverter::Long,
                 _ => PlainConverter::ByteArray,
             };
+            self.note_key(topic, matches!(bytes.len(), 4 | 8));
             return plain.read(Some(bytes));
         };
+        self.note_key(topic, false);
         // As JSON, 007 and 7 would be one key, and so would 1.10 and 1.1.
         let is_json = key.starts_with(['{', '[', '"'])
             || key.parse::<i64>().is_ok_and(|number| number.to_string() == key);
@@ -190,10 +216,14 @@ impl AutoConverter {
             ));
         };
         let is_object = line.trim_start_matches('\u{feff}').trim_start().starts_with('{');
+        let is_padded =
+            matches!(line.trim_start().trim_start_matches('-').as_bytes(), [b'0', b'0'..=b'9', ..]);
         match (self.json(bytes), &self.text_field) {
             // A broken object is a bad record, and no line of text.
             (read, _) if is_object || line.is_empty() || line == "null" => read,
             (_, Some(field)) => Ok(SchemaAndValue::schemaless(vec![(field.clone(), Value::from(line))])),
+            // Connect's JSON would make 1067 of the postcode 01067.
+            (_, None) if is_padded => Ok(text(line)),
             (read, None) => Ok(read.unwrap_or_else(|_| text(line))),
         }
     }
@@ -275,6 +305,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn doubtful_keys_are_a_warning() {
+        for (form, keys, warning) in [
+            ("value", [&b"Bonn"[..], b"K\xf6ln"], Some("IntegerConverter")),
+            ("value", [&7_i32.to_be_bytes(), &825_373_492_i32.to_be_bytes()], Some("IntegerConverter")),
+            ("value", [&7_i32.to_be_bytes(), &200_i32.to_be_bytes()], None),
+            ("value", [b"Bonn", b"1234"], None),
+            ("text", [b"Bonn", b"K\xf6ln"], Some("U+FFFD")),
+        ] {
+            let mut converter = AutoConverter::new(Part::Key, |key| (key == "form").then_some(form)).unwrap();
+            for key in keys {
+                converter.read("t", |_| None, Some(&Bytes::copy_from_slice(key))).await.unwrap();
+            }
+            let said = converter.warnings.warnings.texts().concat();
+            assert!(warning.map_or(said.is_empty(), |warning| said.contains(warning)), "{keys:?}: {said}");
+        }
+    }
+
+    #[tokio::test]
     async fn values_by_their_bytes() {
         let envelope = br#"{"payload":1,"schema":{"type":"int8"}}"#;
         for (setting, bytes, value) in [
@@ -286,6 +334,9 @@ mod tests {
                 Some(object("a", "1.000000000000000001")),
             ),
             (("", ""), br#"{"a":"#, None),
+            (("", ""), b"01067", Some("01067".into())),
+            (("", ""), b"-007", Some("-007".into())),
+            (("", ""), b"0.5", Some(0.5.into())),
             (("", ""), b"\xff", None),
             (("text.field", "line"), b"42", Some(object("line", "42"))),
             (("text.field", "line"), br#"{"a":1}"#, Some(object("a", 1_i64))),

@@ -4,6 +4,7 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::{Part as RecordPart, SchemaRegistry};
 use ottla_connect_core::transforms::Chain;
 use ottla_connect_core::{BuiltIn, Stage, TaskError, Warnings};
+use ottla_connect_data::json::LongNumbers;
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{
     ByteString, Bytes, DataError, Headers, Record, SchemaAndValue, SinkRecord, TimestampType,
@@ -13,7 +14,7 @@ use ottla_service::Caller;
 use super::null_check::NullCheck;
 use super::sink_keys::SinkKeys;
 use super::worker::Worker;
-use ottla_connect_formats::{AnyConverter, ConverterError, ConverterWarnings};
+use ottla_connect_formats::{AUTO_CONVERTER, AnyConverter, ConverterError, ConverterWarnings};
 
 /// The parts of a record with the prefixes of their settings, their default classes and their stages.
 const PARTS: [(&str, &str, Option<RecordPart>, Stage); 3] = [
@@ -154,6 +155,9 @@ impl Pipeline {
     /// Gives the task's warnings to the transforms and converters.
     pub(super) fn warn_in(&mut self, warnings: &Warnings) {
         self.transforms.warn_in(warnings);
+        if let Some(keys) = &mut self.sink_keys {
+            keys.warnings = warnings.clone();
+        }
         for (part, (prefix, ..)) in [&mut self.key, &mut self.value, &mut self.header].into_iter().zip(PARTS)
         {
             part.converter.warn_in(ConverterWarnings { warnings: warnings.clone(), prefix });
@@ -245,9 +249,23 @@ fn converter_setting<'a>(
     let full_key = format!("{prefix}.{key}");
     let value = |settings: &'a Settings| settings.get(&full_key).map(String::as_str);
     if key != REGISTRY {
-        return value(settings);
+        return value(settings).or_else(|| value(worker).filter(|_| inherits(settings, prefix, key)));
     }
     value(settings).filter(|url| !url.trim().is_empty()).or_else(|| value(worker))
+}
+
+/// Whether the worker's setting counts for `AutoConverter`, which new sinks get in place of the worker's converter.
+fn inherits(settings: &Settings, prefix: &str, key: &str) -> bool {
+    let is_of_json = |key: &str| ["schemas.enable", LongNumbers::KEY].contains(&key);
+    let is_login =
+        ["basic.auth.", "bearer.auth.", "schema.registry."].iter().any(|start| key.starts_with(start));
+    // Any other setting might send the worker's login to another server.
+    let keeps_registry = settings
+        .keys()
+        .filter_map(|own| own.strip_prefix(prefix)?.strip_prefix('.'))
+        .all(|own| is_of_json(own) || ["form", "text.field"].contains(&own));
+    settings.get(prefix).is_some_and(|class| class.trim() == AUTO_CONVERTER)
+        && (is_of_json(key) || is_login && keeps_registry)
 }
 
 fn is_same_url(one: &str, other: &str) -> bool {
@@ -323,6 +341,22 @@ mod tests {
         let own = [("value.converter.schema.registry.url", "http://a:1")];
         assert_eq!(setting(&own, REGISTRY).as_deref(), Some("http://a:1"));
         assert_eq!(setting(&[], "schemas.enable"), None, "all else belongs to the converter that it names");
+    }
+
+    #[test]
+    fn auto_converter_reads_with_the_settings_of_the_worker() {
+        let worker = settings(&[("c.schemas.enable", "true"), ("c.basic.auth.user.info", "a:b")]);
+        for (class, own, expected) in [
+            (AUTO_CONVERTER, ("c.form", "text"), [Some("true"), Some("a:b")]),
+            (AUTO_CONVERTER, ("c.schemas.enable", "false"), [Some("false"), Some("a:b")]),
+            (AUTO_CONVERTER, ("c.schema.registry.url", "http://a:1"), [Some("true"), None]),
+            (AUTO_CONVERTER, ("c.proxy.host", "a"), [Some("true"), None]),
+            ("JsonConverter", ("", ""), [None, None]),
+        ] {
+            let own = settings(&[("c", class), own]);
+            let keys = ["schemas.enable", "basic.auth.user.info"];
+            assert_eq!(keys.map(|key| converter_setting(&own, &worker, "c", key)), expected, "{own:?}");
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ottla_client::Admin;
 use ottla_client::admin::{DescribeTopicsOptions, TopicSelector};
 use ottla_client::consumer::ConsumerRecord;
-use ottla_connect_core::{TABLE_KEY, TaskError};
+use ottla_connect_core::{TABLE_KEY, TaskError, Warnings};
 use ottla_connect_data::{ByteString, DataError, Field, Kind, Schema, SchemaAndValue, Struct, Value};
 use ottla_connect_formats::{AnyConverter, ConverterError, Form, as_text};
 use ottla_service::{Caller, ServiceClient};
@@ -20,6 +20,9 @@ use crate::sql_key::{KeyLayout, Window, describe, is_result};
 
 const SQL_TIMEOUT: Duration = Duration::from_secs(30);
 
+const LOST_DELETION: &str = "its tombstones delete nothing, since the topic is not compacted and so each record has an id of its own. \
+    To keep one document for each key, set key.converter.form=value, empty the target and reset the offsets";
+
 /// Reads the keys of one task.
 pub(super) struct SinkKeys {
     form: Form,
@@ -28,6 +31,7 @@ pub(super) struct SinkKeys {
     /// With the topic of its statements.
     sql: Option<(ServiceClient, String)>,
     topics: HashMap<String, TopicKeys>,
+    pub(super) warnings: Warnings,
 }
 
 /// What the keys of a topic are.
@@ -48,7 +52,7 @@ impl SinkKeys {
     pub(super) fn new(worker: &Worker, caller: &Caller, form: Form) -> Self {
         let sql = worker.config.sql.get();
         let sql = sql.map(|sql| (ServiceClient::of_peer(&sql.peer, caller), sql.command_topic.clone()));
-        Self { form, admin: worker.admin.clone(), sql, topics: HashMap::new() }
+        Self { form, admin: worker.admin.clone(), sql, topics: HashMap::new(), warnings: Warnings::default() }
     }
 
     /// The key of a record. Its columns are added to the value. A key that is not `is_used` is read only for these.
@@ -72,6 +76,9 @@ impl SinkKeys {
             self.topics.insert(topic.to_owned(), keys);
         }
         let keys = &self.topics[topic];
+        if keys.loses_deletion(form, value) {
+            self.warnings.condition(format!("tombstones:{topic}"), format!("{topic}: {LOST_DELETION}"));
+        }
         let is_used = is_used && (form != Form::Id || keys.is_table);
         if !is_used && keys.columns.is_empty() {
             return Ok(in_place_of_key());
@@ -133,6 +140,11 @@ impl TopicKeys {
             columns: keys.filter_map(|key| key["name"].as_str()).map(Into::into).collect(),
             is_table: description["type"] == "TABLE",
         }
+    }
+
+    /// Whether a record with a key and this value is a tombstone that finds nothing to delete.
+    fn loses_deletion(&self, form: Form, value: &SchemaAndValue) -> bool {
+        form == Form::Id && !self.is_table && value.value.is_null()
     }
 
     /// A key in SQL's format `KAFKA`, without its window.
@@ -258,6 +270,17 @@ mod tests {
             [r#"{"TRUCK":7,"WINDOWSTART":5}"#, row]
         );
         assert_eq!(read(Form::Text, Some("SESSION"), &json!([{}]))[0], "7@5@9");
+    }
+
+    #[test]
+    fn tombstone_is_lost_only_with_ids_from_offsets() {
+        let loses = |form, is_table, value| {
+            TopicKeys { is_table, ..TopicKeys::default() }.loses_deletion(form, &value)
+        };
+        assert!(loses(Form::Id, false, SchemaAndValue::null()));
+        assert!(!loses(Form::Id, true, SchemaAndValue::null()));
+        assert!(!loses(Form::Text, false, SchemaAndValue::null()));
+        assert!(!loses(Form::Id, false, SchemaAndValue::schemaless("a")));
     }
 
     #[test]
