@@ -34,7 +34,7 @@ SINKS = QUICK + [
     ("gcs", "gcs", "Gcs", LOG, "", lambda: store("gcs.bucket.name=archive", f"gcs.credentials.json={GCS}", *SOON)),
     ("azure-blob", "azure-blob", "AzureBlobStorage", LOG, "", lambda: store("azblob.account.name=a", "azblob.account.key=YWJj", *SOON)),
     ("elasticsearch", "elasticsearch", "Elasticsearch", TABLE, "", targets.search),
-    ("opensearch-4", "OpenSearchSink", "OpenSearch", TABLE, "", targets.search),
+    ("opensearch-4", "OpenSearchSink", "OpenSearch", POINTS, "keyless texts registered", targets.search),
     ("jdbc-mariadb", "jdbc", "connector.jdbc.Jdbc", TABLE, "texts windows", lambda: database("mariadb")),
     ("jdbc-confluent", "jdbc-confluent", "connect.jdbc.Jdbc", TABLE, "windows", lambda: database("postgres", "connection.user")),
     ("pgvector", "pgvector", "connector.jdbc.Jdbc", POINTS, "keyless texts registered", lambda: database("postgres")),

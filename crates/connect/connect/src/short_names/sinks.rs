@@ -15,6 +15,7 @@ const GUESSES: Setting = (GUESS_COLUMNS.name, "true");
 const KEY_FIELDS: Setting = ("key.converter.form", "fields");
 const KEY_TEXT: Setting = ("key.converter.form", "text");
 const VALUE_BYTES: Setting = ("value.converter.form", "bytes");
+const MESSAGE: Setting = ("value.converter.text.field", "message");
 const ENVELOPES: [Setting; 2] =
     [("key.converter.schemas.enable", "true"), ("value.converter.schemas.enable", "true")];
 
@@ -63,8 +64,12 @@ pub(crate) fn defaults(kind: &str, given: &Settings) -> Vec<Setting> {
             defaults.extend([KEY_FIELDS, GUESSES]);
             defaults.extend(ENVELOPES);
         }
-        "ElasticsearchSink" | "OpensearchSink" | "OpenSearchSink" => {
-            defaults.push(("value.converter.text.field", "message"));
+        // With an alias, the key identifies the document, as it did in earlier releases.
+        "ElasticsearchSink" | "OpensearchSink" | "OpenSearchSink" if kind.contains("Sink") => {
+            defaults.push(MESSAGE)
+        }
+        "ElasticsearchSink" | "OpensearchSink" => {
+            defaults.extend([MESSAGE, GUESSES]);
             let changes_keys = given.iter().any(|(key, class)| {
                 key.starts_with("transforms.") && key.ends_with(".type") && class.trim().ends_with("Key")
             });

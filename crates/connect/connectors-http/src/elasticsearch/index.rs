@@ -52,8 +52,8 @@ pub(super) fn mapping_put(name: &str, schema: &Schema) -> Put {
 }
 
 /// The request that makes an index.
-pub(super) fn index_put(name: &str, schema: Option<&Schema>) -> Put {
-    let body = schema.map_or_else(|| json!({}), |schema| json!({"mappings": mapping(schema)}));
+pub(super) fn index_put(name: &str, mapping: Option<Json>) -> Put {
+    let body = mapping.map_or_else(|| json!({}), |mapping| json!({"mappings": mapping}));
     (format!("/{}", encode_form(name)), body.to_string())
 }
 
@@ -95,7 +95,7 @@ mod tests {
         let fields = "{\"properties\":{\"id\":{\"type\":\"long\"}}}";
         for ((path, body), expected_path, expected_body) in [
             (index_put("a", None), "/a", "{}".to_owned()),
-            (index_put("a/_b", Some(&schema)), "/a%2F_b", format!("{{\"mappings\":{fields}}}")),
+            (index_put("a/_b", Some(mapping(&schema))), "/a%2F_b", format!("{{\"mappings\":{fields}}}")),
             (mapping_put("a", &schema), "/a/_mapping", fields.to_owned()),
             (data_stream_put("a"), "/_data_stream/a", String::new()),
             (

@@ -1,6 +1,8 @@
 //! The settings of the sinks for search.
 
-use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
+use ottla_connect_core::{
+    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, GUESS_COLUMNS, Importance, Validator,
+};
 use ottla_connect_data::topics::Settings;
 use ottla_debezium::unavailable::PLACEHOLDER;
 
@@ -62,6 +64,7 @@ macro_rules! keys {
             ConfigKey::new(concat!($tls, "ssl.cipher.suites"), ConfigType::List, "The cipher suites, if not all are wanted.").importance(Importance::Low),
             ConfigKey::new(concat!($tls, "ssl.endpoint.identification.algorithm"), ConfigType::String, "With https, the certificate must name the host; empty for no check.").with_default("https").importance(Importance::Low),
             PLACEHOLDER,
+            GUESS_COLUMNS,
             $($own,)*
         ]
     };

@@ -1,10 +1,15 @@
 //! Mappings: the types of an index's fields, made of a schema.
 
+use std::collections::BTreeSet;
+
 use ottla_connect_data::logical::{Logical, scale};
 use ottla_connect_data::{Decimal, Kind, Schema, Value};
 use serde_json::{Map, Value as Json, json};
 
 const DAY_MS: i64 = 86_400_000;
+
+/// From here on, an integer is taken for a time or a hash.
+const LARGE: u64 = 1_000_000_000_000;
 
 /// The mapping of documents with this schema.
 pub(super) fn mapping(schema: &Schema) -> Json {
@@ -33,6 +38,33 @@ pub(super) fn mapping(schema: &Schema) -> Json {
         Kind::Float64 => "double",
     };
     with_default(json!({"type": kind}), schema.default_value().and_then(plain))
+}
+
+/// The mapping of plain JSON that begins with this document. After 20, the server would index 19.99 as 19. So numbers are doubles,
+/// except for ids and large integers, whose last digits a double may lose.
+pub(super) fn open_mapping(first: &Value) -> Json {
+    let mut whole = BTreeSet::from(["id", "*_id", "*-id", "*Id", "*ID"]);
+    add_large_integers("", first, &mut whole);
+    let rules = whole.into_iter().map(|name| (name, "long", "long"));
+    let rules = rules.chain([("*", "long", "double"), ("*", "double", "double")]).enumerate();
+    let templates = rules.map(|(place, (name, found, kind))| {
+        json!({format!("ottla_{place}"): {"match": name, "match_mapping_type": found, "mapping": {"type": kind}}})
+    });
+    json!({"dynamic_templates": templates.collect::<Vec<_>>()})
+}
+
+fn add_large_integers<'a>(name: &'a str, value: &'a Value, names: &mut BTreeSet<&'a str>) {
+    match value {
+        // The server reads dots as nested objects.
+        Value::Int64(number) if number.unsigned_abs() >= LARGE => names.extend(name.rsplit('.').next()),
+        Value::Array(items) => items.iter().for_each(|item| add_large_integers(name, item, names)),
+        Value::Map(entries) => {
+            for (key, value) in entries {
+                add_large_integers(key.as_str().unwrap_or(name), value, names);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// The value that the index takes for null.
@@ -70,6 +102,21 @@ mod tests {
     use ottla_connect_data::{Field, logical};
 
     use super::*;
+
+    #[test]
+    fn plain_numbers_get_room_for_fractions() {
+        let first = Value::Map(vec![("price".into(), 20_i64.into()), ("a.hash".into(), i64::MIN.into())]);
+        let mapping = open_mapping(&first);
+        let rules = mapping["dynamic_templates"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .flat_map(|rule| rule.as_object().unwrap().values());
+        let kind = |name: &str| {
+            &rules.clone().find(|rule| rule["match"] == name || rule["match"] == "*").unwrap()["mapping"]["type"]
+        };
+        assert_eq!(["price", "hash", "id"].map(kind), ["double", "long", "long"]);
+    }
 
     #[test]
     fn types_of_fields() {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use ottla_connect_core::{KeyValues, TaskError};
+use ottla_connect_core::{GUESS_COLUMNS, KeyValues, TaskError};
 use ottla_connect_data::topics::Settings;
 use ottla_debezium::unavailable::Placeholder;
 use ottla_http::{Authorization, HttpClient, HttpOptions, Proxy};
@@ -48,6 +48,8 @@ pub(super) struct SearchSettings {
     pub(super) on_conflict: OnRefusal,
     /// Whether records that make no document are left out.
     pub(super) drops_invalid: bool,
+    /// Whether a new index for plain JSON has room for fractions.
+    pub(super) guesses_columns: bool,
     pub(super) documents_max: usize,
     pub(super) bytes_max: usize,
     pub(super) is_compressed: bool,
@@ -202,6 +204,7 @@ impl SearchSettings {
             on_malformed: OnRefusal::named(values.text("behavior.on.malformed.documents")),
             on_conflict: OnRefusal::Warn,
             drops_invalid: values.is_true("drop.invalid.message"),
+            guesses_columns: values.is_true(GUESS_COLUMNS.name),
             documents_max: values.number("batch.size"),
             bytes_max: 5 << 20,
             is_compressed: false,

@@ -9,7 +9,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use ottla_connect_core::Progress;
 use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
-use ottla_connect_data::{Schema, SinkRecord};
+use ottla_connect_data::{Schema, SinkRecord, Value};
 use ottla_debezium::unavailable::FULL_IDENTITY;
 use ottla_http::{HttpClient, HttpResponse};
 use tokio::time::sleep;
@@ -20,6 +20,7 @@ use super::conflicts::Conflicts;
 use super::index::{
     Put, Resource, data_stream_put, exists_already, has_fields, index_put, mapping_path, mapping_put,
 };
+use super::mapping::{mapping, open_mapping};
 use super::operation::{Guard, Identity, Operation};
 use super::settings::{OnRefusal, SearchSettings};
 use crate::http::masking::server;
@@ -283,7 +284,7 @@ impl SearchSink {
         })?;
         let schema = record.record.value.schema.as_deref();
         let schema = schema.filter(|_| !self.settings.rules.without_schema.has(topic));
-        self.prepare(&name, schema).await?;
+        self.prepare(&name, schema, &record.record.value.value).await?;
         // A tombstone has no schema: a later record says which fields there are.
         if !record.record.value.value.is_null() {
             self.ready.insert(topic.clone(), name.clone());
@@ -291,7 +292,7 @@ impl SearchSink {
         Ok(name)
     }
 
-    async fn prepare(&mut self, name: &str, schema: Option<&Schema>) -> Result<(), TaskError> {
+    async fn prepare(&mut self, name: &str, schema: Option<&Schema>, first: &Value) -> Result<(), TaskError> {
         let answer = self.ask(&mapping_path(name)).await;
         let status = answer.as_ref().map_or(0, |answer| answer.status);
         if status != 404 {
@@ -312,7 +313,11 @@ impl SearchSink {
                 );
                 Err(TaskError::Again { cause, after: Default::default() })
             }
-            Resource::Index => self.create(index_put(name, schema)).await,
+            Resource::Index => {
+                let is_open = self.settings.guesses_columns && matches!(first, Value::Map(_));
+                let mapping = schema.map(mapping).or_else(|| is_open.then(|| open_mapping(first)));
+                self.create(index_put(name, mapping)).await
+            }
             Resource::DataStream { template } => {
                 if let Some(template) = template {
                     match self.node().get(&template.path(name)).await {
