@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_sql::formats::json_text;
+use ottla_sql::formats::{Spelling, json_text};
 use ottla_sql::parser::ast::Statement;
 use ottla_sql::parser::{StatementError, parse};
 use ottla_sql::plan::{Pull, TimeRange, at_time, plan_pull};
@@ -135,6 +135,40 @@ fn latest(moves: &[Move], before: i64) -> impl Iterator<Item = &Move> {
     let latest: BTreeMap<_, _> =
         moves.iter().filter(|record| record.time < before).map(|record| (record.sku, record)).collect();
     latest.into_values()
+}
+
+#[test]
+fn guessed_times_go_by_their_instants() {
+    let times = [
+        "2026-03-02T12:00:00+05:00",
+        "2026-03-02T08:00:00Z",
+        "2026-03-02T08:00:00.5Z",
+        "2026-03-01T23:00:00-11:00",
+    ];
+    let [first, second, third, last] = times;
+    let shops = [None, Some(second), Some(last), Some(first), None, Some(third)].into_iter().enumerate();
+    let moves: Vec<Move> = shops
+        .map(|(sku, shop)| Move { sku, value: Some((shop.map(str::to_owned), None)), time: 1 })
+        .collect();
+    let mut catalogue = catalogue(&SOURCES);
+    let spelling = json!({ "hasTimes": true, "fields": { "SHOP": { "hasTimes": true, "fields": {} } } });
+    Arc::make_mut(catalogue.sources.get_mut("MOVES").unwrap()).value.spelling =
+        Spelling::from_json(&spelling).map(Arc::new);
+    let sorted = json!(times.map(|time| [time]));
+    for (text, expected) in [
+        ("SELECT shop FROM moves ORDER BY shop LIMIT 4;", &sorted),
+        ("SELECT DISTINCT shop FROM moves ORDER BY 1 LIMIT 4;", &sorted),
+        ("SELECT shop FROM moves GROUP BY shop ORDER BY shop LIMIT 4;", &sorted),
+        ("SELECT MAX(shop) AS m FROM moves GROUP BY sku ORDER BY m LIMIT 4;", &sorted),
+        ("SELECT MIN(shop), MAX(shop) FROM moves;", &json!([[first, last]])),
+        ("SELECT MAX(shop) > '2026-03-02T09:00:00Z' FROM moves;", &json!([[true]])),
+        ("SELECT shop FROM moves WHERE shop IN ('2026-03-02T07:00:00Z', 'x') ORDER BY 1;", &json!([[first]])),
+    ] {
+        let Some(Statement::Query(query)) = parse(text).unwrap().pop() else { panic!("{text}") };
+        let query = Arc::new(plan_pull(&catalogue, &query).unwrap());
+        let summary = read(&query, &moves, |_| true, &mut Random(1)).unwrap();
+        assert_eq!(&json!(rows(&query, summary)), expected, "{text}");
+    }
 }
 
 #[test]

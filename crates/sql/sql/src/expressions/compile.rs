@@ -16,7 +16,8 @@ use crate::parser::{Result, StatementError};
 use crate::predictions;
 use crate::size::{bytes_inside, bytes_of, check_json, check_row, check_text, field_bytes};
 use crate::types::{
-    Decimal, SqlType, Value, cast, exact_whole, is_castable, parse_date, parse_time, parse_timestamp, trimmed,
+    Decimal, SqlType, Value, cast, exact_whole, is_castable, parse_date, parse_time, parse_timestamp,
+    sortable_time, trimmed,
 };
 
 /// Computes the value of an expression for a row.
@@ -168,6 +169,15 @@ impl Compiled {
         Ok(if is_text { time.cast_to(&SqlType::Timestamp) } else { time.whole_if_numeric() })
     }
 
+    /// Texts of ISO 8601 in a form that compares as their times do.
+    pub(crate) fn sortable_times(self) -> Self {
+        match &self.work {
+            _ if self.sql_type != Some(SqlType::Varchar) => self,
+            Work::Constant(value) => Self::constant(Some(SqlType::Varchar), sortable_time(value)),
+            _ => Self::new(SqlType::Varchar, move |cells| Ok(sortable_time(&self.eval(cells)?))),
+        }
+    }
+
     /// Casts the values to another type. `CAST` must support it.
     pub(crate) fn cast_to(self, to: &SqlType) -> Self {
         match &self.sql_type {
@@ -317,6 +327,9 @@ fn hashed_constant(item: &Compiled) -> Option<Hashed> {
 fn in_list(of: &Expr, list: &[Expr], negated: bool, scope: &Scope, at: usize) -> Result<Compiled> {
     let all: Vec<Expr> = std::iter::once(of).chain(list).cloned().collect();
     let mut items = coercion::unified(&all, scope, at)?;
+    if all.iter().any(|item| has_times(item, scope)) {
+        items = items.into_iter().map(Compiled::sortable_times).collect();
+    }
     let of = items.remove(0);
     if let Some(listed) = items.iter().map(hashed_constant).collect::<Option<HashSet<Hashed>>>() {
         // A look-up may list thousands of keys, and has as many rows.
@@ -629,12 +642,12 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
 }
 
 /// Whether the expression is a guessed column with times, or a part of one.
-fn has_times(expression: &Expr, scope: &Scope) -> bool {
+pub(crate) fn has_times(expression: &Expr, scope: &Scope) -> bool {
     match &expression.kind {
         ExprKind::Column { source, name } => {
             scope.column(source.as_deref(), name, 0).is_ok_and(|column| column.has_times)
         }
-        ExprKind::Field(of, _) | ExprKind::Index(of, _) => has_times(of, scope),
+        ExprKind::Field(of, _) | ExprKind::Index(of, _) | ExprKind::Distinct(of) => has_times(of, scope),
         _ => false,
     }
 }

@@ -12,7 +12,7 @@ mod tests;
 
 pub(crate) use self::coercion::fitted;
 pub use self::compile::constant;
-pub(crate) use self::compile::{Compiled, compile, condition, no_signature, slot_of};
+pub(crate) use self::compile::{Compiled, compile, condition, has_times, no_signature, slot_of};
 pub(crate) use self::lambdas::NAMES as LAMBDA_FUNCTIONS;
 pub(crate) use self::models::model_request;
 pub use self::models::{ModelCall, ModelTask};

@@ -3,7 +3,7 @@
 use super::Settings;
 use super::projection::{Item, qualified};
 use crate::expressions::{
-    Compiled, LAMBDA_FUNCTIONS, PSEUDO_COLUMNS, Scope, ScopeColumn, Slot, WINDOW_COLUMNS, compile,
+    Compiled, LAMBDA_FUNCTIONS, PSEUDO_COLUMNS, Scope, ScopeColumn, Slot, WINDOW_COLUMNS, compile, has_times,
     no_signature,
 };
 use crate::functions;
@@ -146,7 +146,7 @@ impl<'a> Grouping<'a> {
         }
         let arguments = first..self.arguments.len();
         self.aggregates.push(AggregateColumn {
-            function,
+            function: if self.takes_times(call) { function.of_times() } else { function },
             arguments,
             is_distinct,
             result: found.result,
@@ -156,13 +156,23 @@ impl<'a> Grouping<'a> {
         Ok(self.calls.len() - 1)
     }
 
+    /// Whether the first argument of a call has guessed times.
+    fn takes_times(&self, call: &Expr) -> bool {
+        let ExprKind::Call { arguments, .. } = &call.kind else { return false };
+        arguments.first().is_some_and(|first| has_times(first, self.scope))
+    }
+
     /// The columns after the aggregation.
     pub(super) fn scope_after(&self) -> Scope {
         let column = |name: String, sql_type: &SqlType, slot| ScopeColumn {
             source: None,
             name,
             sql_type: sql_type.clone(),
-            has_times: false,
+            has_times: match slot {
+                Slot::Key(index) => has_times(&self.keys[index], self.scope),
+                Slot::Value(index) => self.takes_times(&self.calls[index]),
+                _ => false,
+            },
             slot,
         };
         let keys = self.key_types.iter().enumerate();

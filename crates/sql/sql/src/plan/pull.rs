@@ -10,7 +10,7 @@ use super::select::{refuse_without_group, skip_unused_columns, where_condition};
 use super::table_functions::has_table_function;
 use super::time_range::constant_time;
 use super::{Catalogue, Source, TimeRange};
-use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, slot_of};
+use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, has_times, slot_of};
 use crate::formats::Column;
 use crate::functions::Fault;
 use crate::operators::{AggregateColumn, Row, Windows};
@@ -159,16 +159,16 @@ pub fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
     }
     let query = &with_resolved_groups(query, &items, &scope)?;
     let selected = items.len();
-    let order = add_sort_keys(query, &scope, &mut items)?;
+    let mut order = add_sort_keys(query, &scope, &mut items)?;
     let mut scanned = Arc::clone(source);
     skip_unused_columns(&mut scanned, query, &items);
     let search = Search::of(query, &scope, &items, &order)?;
     let (inputs, groups, mut header) = if is_grouped(query) {
-        let (inputs, groups, header) = plan_groups(query, source, &scope, items)?;
+        let (inputs, groups, header) = plan_groups(query, source, &scope, items, &mut order)?;
         (inputs, Some(groups), header)
     } else {
         refuse_without_group(query)?;
-        let (columns, header) = compile_items(items, &scope)?;
+        let (columns, header) = compile_items(items, &scope, &mut order)?;
         (columns, None, header)
     };
     for ((index, _), key) in order.iter().zip(&query.order_by) {
@@ -285,8 +285,18 @@ fn add_sort_keys(query: &Query, scope: &Scope, items: &mut Vec<Item>) -> Result<
 
 type Header = Vec<(Column, bool)>;
 
-fn compile_items(items: Vec<Item>, scope: &Scope) -> Result<(Vec<Compiled>, Header)> {
+/// A guessed time in `order` gets another column to be sorted by, since the result keeps its text.
+fn compile_items(
+    items: Vec<Item>,
+    scope: &Scope,
+    order: &mut [(usize, Direction)],
+) -> Result<(Vec<Compiled>, Header)> {
     let (mut columns, mut header) = (Vec::new(), Vec::new());
+    let mut times = Vec::new();
+    for (index, _) in order.iter_mut().filter(|(index, _)| has_times(&items[*index].expression, scope)) {
+        times.push(compile(&items[*index].expression, scope)?.sortable_times());
+        *index = items.len() + times.len() - 1;
+    }
     for item in items {
         let compiled = compile(&item.expression, scope)?;
         let is_key = matches!(
@@ -296,6 +306,8 @@ fn compile_items(items: Vec<Item>, scope: &Scope) -> Result<(Vec<Compiled>, Head
         header.push((Column::new(item.name, compiled.type_or_text()), is_key));
         columns.push(compiled);
     }
+    header.extend(times.iter().map(|time| (Column::new(String::new(), time.type_or_text()), false)));
+    columns.extend(times);
     Ok((columns, header))
 }
 
@@ -305,6 +317,7 @@ fn plan_groups(
     source: &Source,
     scope: &Scope,
     items: Vec<Item>,
+    order: &mut [(usize, Direction)],
 ) -> Result<(Vec<Compiled>, Groups, Header)> {
     let mut grouping = Grouping::new(scope, &query.group_by, query.window.is_some(), Grouped::Pulled)?;
     let items = grouping.items_after(items)?;
@@ -318,7 +331,7 @@ fn plan_groups(
         return Err(StatementError::new(query.at, message));
     }
     let after = grouping.scope_after();
-    let (columns, header) = compile_items(items, &after)?;
+    let (columns, header) = compile_items(items, &after, order)?;
     let mut inputs = grouping.keys.iter().map(|key| compile(key, scope)).collect::<Result<Vec<_>>>()?;
     inputs.extend(grouping.arguments);
     let groups = Groups {

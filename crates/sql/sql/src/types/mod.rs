@@ -17,7 +17,7 @@ pub(crate) use self::pattern::{Pattern, time_zone};
 pub(crate) use self::text::double_text;
 pub use self::text::{base64, from_base64};
 pub use self::time::timestamp_text;
-pub(crate) use self::time::{date_text, parse_date, parse_time, parse_timestamp, time_text};
+pub(crate) use self::time::{date_text, parse_date, parse_time, parse_timestamp, sortable_time, time_text};
 pub use self::value::Value;
 
 /// An SQL type.

@@ -7,6 +7,8 @@ use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
 use ottla_columns::{IsoTime, time_of_day};
 
+use super::Value;
+
 const DAY_MS: i32 = 86_400_000;
 
 /// `2020-01-31` for days since 1970.
@@ -64,6 +66,13 @@ pub(crate) fn parse_time(text: &str) -> Option<i32> {
 /// Milliseconds since 1970 of `2020-01-31T10:05:30.123+02:00`. Only the year is required; the default time zone is UTC.
 pub(crate) fn parse_timestamp(text: &str) -> Option<i64> {
     IsoTime::parse_any(&with_day(text.trim())).map(IsoTime::millis)
+}
+
+/// Writes a text of ISO 8601 in UTC with a fixed length, so that such texts have the order of their times. Other values stay.
+pub(crate) fn sortable_time(value: &Value) -> Value {
+    let time = value.as_text().and_then(IsoTime::parse);
+    let time = time.and_then(|time| Timestamp::from_microsecond(time.micros()).ok());
+    time.map_or_else(|| value.clone(), |time| Value::text(format!("{time:.6}")))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use super::super::{Aggregate, Fault};
-use crate::types::Value;
+use crate::types::{Value, sortable_time};
 
 pub(super) const MIN: Aggregate = Aggregate {
     name: "MIN",
@@ -28,6 +28,26 @@ pub(super) const MAX: Aggregate = Aggregate {
     merge: |left, right| keep(left, &right, Ordering::Greater),
     finish: Value::clone,
 };
+
+pub(super) const MIN_OF_TIMES: Aggregate = Aggregate {
+    add: |state, arguments| keep_time(state, &arguments[0], Ordering::Less),
+    merge: |left, right| keep_time(left, &right, Ordering::Less),
+    ..MIN
+};
+
+pub(super) const MAX_OF_TIMES: Aggregate = Aggregate {
+    add: |state, arguments| keep_time(state, &arguments[0], Ordering::Greater),
+    merge: |left, right| keep_time(left, &right, Ordering::Greater),
+    ..MAX
+};
+
+/// Between two texts of the same time the text decides, so that the order of the rows does not.
+fn keep_time(state: Value, value: &Value, better: Ordering) -> Result<Value, Fault> {
+    match sortable_time(value).compare(&sortable_time(&state)) {
+        Some(order) if order.is_ne() => Ok(if order == better { value.clone() } else { state }),
+        _ => keep(state, value, better),
+    }
+}
 
 fn keep(state: Value, value: &Value, better: Ordering) -> Result<Value, Fault> {
     let is_better = state.is_null() || value.compare(&state) == Some(better);

@@ -39,6 +39,15 @@ pub(super) const ALL: &[&Aggregate] = &[
 ];
 
 impl Aggregate {
+    /// The function for texts of ISO 8601.
+    pub(crate) fn of_times(&'static self) -> &'static Self {
+        match self.name {
+            "MIN" => &extremes::MIN_OF_TIMES,
+            "MAX" => &extremes::MAX_OF_TIMES,
+            _ => self,
+        }
+    }
+
     /// The signature that matches the arguments.
     pub(crate) fn find(&self, arguments: &[Option<SqlType>]) -> Option<Match> {
         if self.name == top::TOPK.name {
