@@ -204,5 +204,5 @@ async fn queries(context: &Context) -> Result<Vec<Value>, ApiError> {
     if sql_keys::used_server(context).await.is_none() {
         return Ok(Vec::new());
     }
-    SqlServer::of(context).await?.statements("DESCRIBE STREAMS; DESCRIBE TABLES;").await
+    SqlServer::of(context).await?.statements("DESCRIBE STREAMS; DESCRIBE TABLES; SHOW QUERIES;").await
 }

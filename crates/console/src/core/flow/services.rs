@@ -47,9 +47,10 @@ impl Flow {
         self.sinks.insert(group.map_or_else(|| format!("connect-{name}"), str::to_owned), id);
     }
 
-    /// Takes an answer to `DESCRIBE STREAMS` or `DESCRIBE TABLES`. Statements and causes may have the values of hidden fields, so they are
-    /// only for a user who sees all.
+    /// Takes an answer to `DESCRIBE STREAMS` or `DESCRIBE TABLES`, and then one to `SHOW QUERIES`, which has the states of all servers.
+    /// Statements and causes may have the values of hidden fields, so they are only for a user who sees all.
     pub(crate) fn add_queries(&mut self, answer: &Value, sees_all: bool) {
+        items(&answer["queries"]).for_each(|query| self.add_query(query, sees_all));
         for source in items(&answer["sourceDescriptions"]) {
             for query in items(&source["readQueries"]) {
                 self.add_query(query, sees_all);

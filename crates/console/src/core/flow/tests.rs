@@ -79,6 +79,14 @@ fn query_owns_its_group_and_its_producers() {
 }
 
 #[test]
+fn query_has_the_state_of_all_servers() {
+    let mut flow = flow();
+    flow.add_queries(&queries(), true);
+    flow.add_queries(&json!({"queries": [{"id": "CTAS_A-B_1", "skippedRecords": 77}]}), true);
+    assert_eq!(flow.vertex(&Kind::Query.id("CTAS_A-B_1")).concerns[0].text, "Skipped messages: 77.");
+}
+
+#[test]
 fn hidden_topics_owners_and_statements_are_not_named() {
     let mut flow = flow();
     flow.add_queries(&queries(), false);

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::engine::{Engine, Outcome, Running, shown_address};
 use super::error::ApiError;
+use super::peer_states::PeerStates;
 use super::statements::Request;
 use crate::rights::Rights;
 use crate::tasks::Health;
@@ -53,14 +54,19 @@ pub(super) async fn listing(
     engine: &Engine,
     rights: &Rights,
     listing: Listing,
-    Request { variables, properties: own, .. }: &Request,
+    request @ Request { variables, properties: own, .. }: &Request,
     text: &str,
 ) -> Result<Value, ApiError> {
     let entity = |kind: &str, field: &str, items: Value| json!({ "@type": kind, "statementText": text, field: items, "warnings": [] });
     Ok(match listing {
         Listing::Streams => entity("streams", "streams", sources(engine, rights, SourceKind::Stream)),
         Listing::Tables => entity("tables", "tables", sources(engine, rights, SourceKind::Table)),
-        Listing::Queries => entity("queries", "queries", queries(engine, rights)),
+        Listing::Queries => {
+            let peers = Box::pin(PeerStates::gather(engine, rights.caller(), request)).await;
+            let mut answer = entity("queries", "queries", queries(engine, rights, &peers));
+            answer["warnings"] = peers.warnings();
+            answer
+        }
         Listing::Types => {
             let catalogue = engine.catalogue.lock();
             let types = catalogue.types.iter().map(|(name, sql_type)| (name.clone(), schema(sql_type)));
@@ -136,11 +142,22 @@ fn properties(properties: &BTreeMap<String, String>, text: &str) -> Value {
     })
 }
 
-fn queries(engine: &Engine, rights: &Rights) -> Value {
+fn queries(engine: &Engine, rights: &Rights, peers: &PeerStates) -> Value {
     let running = engine.running.lock();
     let catalogue = engine.catalogue.lock();
     let seen = catalogue.queries.values().filter(|query| rights.sees_query(query));
-    seen.map(|query| running_query(query, &health(&running, query), rights)).collect()
+    seen.map(|query| query_of_service(query, health(&running, query), peers, rights)).collect()
+}
+
+/// A query with its states and errors on all servers.
+fn query_of_service(query: &PersistentQuery, own: Health, peers: &PeerStates, rights: &Rights) -> Value {
+    let mut counts = BTreeMap::from([(state(query, &own), 1)]);
+    for (_, state) in peers.states(&query.id) {
+        *counts.entry(state).or_default() += 1;
+    }
+    let mut entity = running_query(query, &peers.total(&query.id, own), rights);
+    entity["statusCount"] = json!(counts);
+    entity
 }
 
 fn health(running: &BTreeMap<String, Running>, query: &PersistentQuery) -> Health {
@@ -376,6 +393,7 @@ pub(super) fn explain(
     engine: &Engine,
     rights: &Rights,
     explained: &Explained,
+    peers: &PeerStates,
     text: &str,
 ) -> Result<Value, StatementError> {
     let running = engine.running.lock();
@@ -392,6 +410,8 @@ pub(super) fn explain(
             let health = health(&running, query);
             // `HOST:PORT`, as in `/clusterStatus`.
             let host = shown_address(engine.process());
+            let hosts = peers.states(id).chain([(host.as_str(), state(query, &health))]).collect();
+            let health = peers.total(id, health);
             QueryDescription {
                 id,
                 statement: &query.statement,
@@ -400,7 +420,7 @@ pub(super) fn explain(
                 sources: &query.reads,
                 sink: Some(&query.sink),
                 plan: known.plan.describe(),
-                status: Some((host, state(query, &health))),
+                status: Some((hosts, state(query, &health))),
                 error: error(query, &health, rights).map(str::to_owned),
                 owner: Some(&query.origin.owner.principal),
                 group: &known.group,
@@ -410,7 +430,7 @@ pub(super) fn explain(
         Explained::Statement(statement) => explain_statement(&catalogue, statement, text)?,
     };
     Ok(json!({
-        "@type": "queryDescription", "statementText": text, "warnings": [], "queryDescription": description,
+        "@type": "queryDescription", "statementText": text, "warnings": peers.warnings(), "queryDescription": description,
     }))
 }
 
@@ -477,8 +497,8 @@ struct QueryDescription<'a> {
     sources: &'a [String],
     sink: Option<&'a str>,
     plan: String,
-    /// The server and the state there; `None` for a query that does not run.
-    status: Option<(String, &'static str)>,
+    /// The state on each server, and that of the whole query; `None` for a query that does not run.
+    status: Option<(BTreeMap<&'a str, &'a str>, &'static str)>,
     error: Option<String>,
     owner: Option<&'a Principal>,
     group: &'a str,
@@ -488,8 +508,7 @@ impl QueryDescription<'_> {
     /// Has all fields that ksqlDB's client requires.
     fn to_json(&self) -> Value {
         let sinks: Vec<&str> = self.sink.into_iter().collect();
-        let statuses: BTreeMap<&str, &str> =
-            self.status.iter().map(|(host, state)| (host.as_str(), *state)).collect();
+        let statuses = self.status.as_ref().map(|(hosts, _)| hosts.clone()).unwrap_or_default();
         let error = |message: &String| json!({ "timestamp": 0, "errorMessage": message, "type": "UNKNOWN" });
         json!({
             "id": self.id, "statementText": self.statement, "windowType": window_type(self.window), "fields": self.fields,
@@ -593,6 +612,28 @@ mod tests {
                 .count()
         };
         assert_eq!(["bob DESCRIBE TOPIC *", "bob READ TOPIC *"].map(values), [0, 2]);
+    }
+
+    #[test]
+    fn problems_of_all_servers_are_added_up() {
+        let query = &shop().queries["CTAS_SUMS_3"];
+        let (own, other) = (Status::default(), Status::default());
+        own.add_problem(&ottla_sql::operators::Problem { message: "late".to_owned(), is_late: true });
+        other.add_problem(&ottla_sql::operators::Problem { message: "value".to_owned(), is_late: false });
+        other.set_error(0, "value".to_owned());
+        let reader = rights("bob", &["bob READ TOPIC *"]);
+        let answer = json!([{ "queries": [running_query(query, &other.health(), &reader)] }]);
+        let mut peers = PeerStates::default();
+        peers.add("b:1".to_owned(), Ok(answer.to_string()));
+        peers.add("c:1".to_owned(), Err("c:1: refused".to_owned()));
+        let all = query_of_service(query, own.health(), &peers, &reader);
+        let fields =
+            ["state", "error", "skippedRecords", "lateRecords", "lastProblem"].map(|name| &all[name]);
+        assert_eq!(json!(fields), json!(["ERROR", "on b:1: value", 2, 1, "value"]));
+        assert_eq!(all["statusCount"], json!({ "RUNNING": 1, "ERROR": 1, "UNRESPONSIVE": 1 }));
+        assert!(peers.warnings().to_string().contains("c:1: refused"));
+        let hidden = query_of_service(query, own.health(), &peers, &rights("bob", &["bob DESCRIBE TOPIC *"]));
+        assert!(!hidden.to_string().contains("value"), "{hidden}");
     }
 
     #[test]

@@ -104,7 +104,7 @@ fn misdirected(why: impl std::fmt::Display) -> ApiError {
     ApiError::new(MISDIRECTED, format!("the rows are on another server: {why}"))
 }
 
-async fn members(engine: &Engine, group: &str) -> Result<Members, ApiError> {
+pub(super) async fn members(engine: &Engine, group: &str) -> Result<Members, ApiError> {
     if let Some(members) = engine.peers.known(group) {
         return Ok(members);
     }
@@ -179,19 +179,38 @@ async fn request_from(
     caller: Option<&Caller>,
     query: &Forwarded<'_>,
 ) -> Result<(BTreeSet<i32>, Answered), ApiError> {
-    let context = engine.clients.context();
     // As bits, since JSON's numbers are not read back exactly.
     let bits = |vector: &Vec<f64>| vector.iter().map(|number| number.to_bits()).collect::<Value>();
     let vectors: Value = query.vectors.iter().map(bits).collect();
     let properties = json!({ SKIP_FORWARDING: "true", NOW: query.now, VECTORS: vectors });
-    let body = json!({ "sql": query.statement, "properties": properties }).to_string();
+    let body = json!({ "sql": query.statement, "properties": properties });
+    let limit = if query.is_summary { SUMMARY_TIMEOUT } else { TIMEOUT };
+    let text = post(engine, &host, caller, "/query-stream", &body, limit).await?;
+    let mut lines = text.lines();
+    let head: Value = serde_json::from_str(lines.next().unwrap_or_default()).unwrap_or_default();
+    let partitions = head[PARTITIONS].as_array().into_iter().flatten();
+    let partitions = partitions.filter_map(|partition| i32::try_from(partition.as_i64()?).ok()).collect();
+    let warnings = head["warnings"].as_array().into_iter().flatten();
+    let warnings = warnings.filter_map(|warning| Some(warning["message"].as_str()?.to_owned())).collect();
+    Ok((partitions, Answered { rows: lines.map(str::to_owned).collect(), warnings }))
+}
+
+/// Sends a request to another server in the name of the caller. Returns the body of the response.
+pub(super) async fn post(
+    engine: &Engine,
+    host: &str,
+    caller: Option<&Caller>,
+    path: &str,
+    body: &Value,
+    limit: Duration,
+) -> Result<String, ApiError> {
+    let (context, body) = (engine.clients.context(), body.to_string());
     let ticket = caller.and_then(|caller| context.forwarding_authorization(caller));
     let mut headers = vec![("Content-Type", "application/json")];
     headers.extend(ticket.as_deref().map(|ticket| ("Authorization", ticket)));
     let failed = |error: &dyn std::fmt::Display| ApiError::failed(format!("{host}: {error}"));
-    let client = engine.peers.client(context, &host).map_err(|error| failed(&error))?;
-    let limit = if query.is_summary { SUMMARY_TIMEOUT } else { TIMEOUT };
-    let response = tokio::time::timeout(limit, client.post("/query-stream", &headers, body.as_bytes())).await;
+    let client = engine.peers.client(context, host).map_err(|error| failed(&error))?;
+    let response = tokio::time::timeout(limit, client.post(path, &headers, body.as_bytes())).await;
     let response =
         response.map_err(|_| failed(&"it has not answered in time"))?.map_err(|error| failed(&error))?;
     let text = String::from_utf8_lossy(&response.body);
@@ -203,13 +222,7 @@ async fn request_from(
             message,
         ));
     }
-    let mut lines = text.lines();
-    let head: Value = serde_json::from_str(lines.next().unwrap_or_default()).unwrap_or_default();
-    let partitions = head[PARTITIONS].as_array().into_iter().flatten();
-    let partitions = partitions.filter_map(|partition| i32::try_from(partition.as_i64()?).ok()).collect();
-    let warnings = head["warnings"].as_array().into_iter().flatten();
-    let warnings = warnings.filter_map(|warning| Some(warning["message"].as_str()?.to_owned())).collect();
-    Ok((partitions, Answered { rows: lines.map(str::to_owned).collect(), warnings }))
+    Ok(text.into_owned())
 }
 
 /// The embeddings that came with a forwarded query.

@@ -17,6 +17,7 @@ mod http;
 mod inference;
 mod inserts;
 mod metrics;
+mod peer_states;
 mod predictors;
 mod print;
 mod pulls;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_client::Admin;
 use ottla_client::admin::{NewTopic, TopicSelector};
-use ottla_sql::parser::ast::{SourceKind, Statement};
+use ottla_sql::parser::ast::{Explained, SourceKind, Statement};
 use ottla_sql::parser::{Parsed, Variables, parse_all};
 use ottla_sql::plan::{Rules, Source, With, insert_values};
 use ottla_wire::ErrorCode;
@@ -18,6 +18,7 @@ use super::engine::Engine;
 use super::entities;
 use super::error::{ApiError, RequestError};
 use super::inserts::write_row;
+use super::peer_states::PeerStates;
 use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
 use super::{connectors, history, inference, predictors, residency, sample};
@@ -109,7 +110,13 @@ async fn run_statement(
         Statement::DescribeAll(kind) => entities::all_sources(engine, rights, kind, &text).await,
         Statement::DescribeFunction(name) => entities::function(&name, &text)?,
         Statement::DescribeModel(name) => entities::model(engine, &name, &text).await?,
-        Statement::Explain(explained) => entities::explain(engine, rights, &explained, &text)?,
+        Statement::Explain(explained) => {
+            let peers = match explained {
+                Explained::QueryId(_) => Box::pin(PeerStates::gather(engine, rights.caller(), request)).await,
+                Explained::Statement(_) => PeerStates::default(),
+            };
+            entities::explain(engine, rights, &explained, &peers, &text)?
+        }
         Statement::InsertValues(insert) => {
             let (source, row) = insert_values(&engine.catalogue.lock(), &insert)?;
             write_row(engine, rights, &source, &row).await?;

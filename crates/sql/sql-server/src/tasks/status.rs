@@ -22,6 +22,13 @@ pub(crate) struct Health {
 }
 
 impl Health {
+    /// Sets an error, unless there is one.
+    pub(crate) fn or_error(&mut self, error: String) {
+        if self.errors.is_empty() {
+            self.errors.insert(0, error);
+        }
+    }
+
     /// Why the query does not run; `None` if it runs.
     pub(crate) fn error(&self) -> Option<&str> {
         self.errors.values().next().map(String::as_str)
