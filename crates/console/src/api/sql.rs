@@ -155,6 +155,7 @@ impl Server {
     pub(crate) async fn ask(&self, sql: &str) -> Result<HttpStream, ApiError> {
         let SqlSession { properties, variables } = &self.session;
         let mut body = json!({"sql": sql, "properties": properties, "sessionVariables": variables});
+        body["properties"]["ottla.shared.chunks"] = "true".into();
         if self.has_session {
             body["properties"]["ottla.inline.warnings"] = "true".into();
         }

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 /// With this property of a request, `/query-stream` also sends lines with `warnings` between rows. ksqlDB's clients would fail on them.
 pub(crate) const INLINE_WARNINGS: &str = "ottla.inline.warnings";
 
+/// With this property of a request, rows of `/query-stream` share chunks. Programs for ksqlDB may parse each chunk as one row.
+pub(crate) const SHARED_CHUNKS: &str = "ottla.shared.chunks";
+
 /// The properties that affect statements, with their defaults. An empty one has no fixed value.
 const PROPERTIES: [(&str, &str); 9] = [
     ("auto.offset.reset", "latest"),

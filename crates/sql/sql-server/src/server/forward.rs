@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::engine::Engine;
 use super::error::{ApiError, TOO_LARGE};
+use crate::properties::SHARED_CHUNKS;
 use crate::tasks::{address_of, process_of};
 
 /// ksqlDB's property for a request that the server must not forward again.
@@ -182,7 +183,8 @@ async fn request_from(
     // As bits, since JSON's numbers are not read back exactly.
     let bits = |vector: &Vec<f64>| vector.iter().map(|number| number.to_bits()).collect::<Value>();
     let vectors: Value = query.vectors.iter().map(bits).collect();
-    let properties = json!({ SKIP_FORWARDING: "true", NOW: query.now, VECTORS: vectors });
+    let properties =
+        json!({ SKIP_FORWARDING: "true", SHARED_CHUNKS: "true", NOW: query.now, VECTORS: vectors });
     let body = json!({ "sql": query.statement, "properties": properties });
     let limit = if query.is_summary { SUMMARY_TIMEOUT } else { TIMEOUT };
     let text = post(engine, &host, caller, "/query-stream", &body, limit).await?;

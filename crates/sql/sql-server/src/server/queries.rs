@@ -20,7 +20,7 @@ use super::engine::Engine;
 use super::error::ApiError;
 use super::statements::Request;
 use super::{forward, pulls};
-use crate::properties::INLINE_WARNINGS;
+use crate::properties::{INLINE_WARNINGS, SHARED_CHUNKS};
 use crate::rights::{Needs, Rights};
 use crate::tasks::{Push, PushItem};
 
@@ -222,10 +222,18 @@ fn respond(answer: Answer, format: ResponseFormat, request: &Request) -> Respons
             if format == ResponseFormat::List { format!("[{head}") } else { format!("{head}\n") }
         }
     };
-    let has_inline_warnings = format == ResponseFormat::Lines
-        && request.properties.get(INLINE_WARNINGS).is_some_and(|value| value == "true");
-    let start =
-        ResponseWriter { answer, format, has_inline_warnings, head: Some(head), count: 0, is_done: false };
+    let is_set = |name: &str| {
+        format == ResponseFormat::Lines && request.properties.get(name).is_some_and(|value| value == "true")
+    };
+    let start = ResponseWriter {
+        answer,
+        format,
+        has_inline_warnings: is_set(INLINE_WARNINGS),
+        shares_chunks: is_set(SHARED_CHUNKS),
+        head: Some(head),
+        count: 0,
+        is_done: false,
+    };
     let body = stream::unfold(start, |mut writer| async move {
         let chunk = writer.next_chunk().await?;
         Some((Ok::<_, std::convert::Infallible>(Bytes::from(chunk)), writer))
@@ -243,15 +251,16 @@ struct ResponseWriter {
     answer: Answer,
     format: ResponseFormat,
     has_inline_warnings: bool,
+    shares_chunks: bool,
     head: Option<String>,
     count: u64,
     is_done: bool,
 }
 
 impl ResponseWriter {
-    /// Never waits for a second row. The head and the parts of arrays stay alone, since a client may parse them chunk by chunk.
+    /// Never waits for a second row.
     async fn next_chunk(&mut self) -> Option<String> {
-        let is_shared = self.format == ResponseFormat::Lines && self.head.is_none();
+        let is_shared = self.shares_chunks && self.head.is_none();
         let mut chunk = self.next().await?;
         while is_shared && chunk.len() < CHUNK_BYTES {
             let Some(line) = self.next().now_or_never().flatten() else { break };
@@ -331,5 +340,35 @@ impl ResponseWriter {
             (ResponseFormat::Array, Some(message)) => format!(",\n{}]", json!({ "finalMessage": message })),
             (ResponseFormat::Array, None) => "]".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::StreamExt as _;
+
+    use super::*;
+
+    #[test]
+    fn rows_share_a_chunk_only_on_request() {
+        let chunks = |property: &str| {
+            let rows = Rows::Pulled(Box::new(std::iter::repeat_n("[]".to_owned(), 3)));
+            let answer = Answer {
+                id: String::new(),
+                columns: Vec::new(),
+                rows,
+                limit: None,
+                partitions: None,
+                warnings: Vec::new(),
+            };
+            let request = Request {
+                properties: [(property.to_owned(), "true".to_owned())].into(),
+                ..Request::default()
+            };
+            let body = respond(answer, ResponseFormat::Lines, &request).into_body().into_data_stream();
+            let chunks: Vec<_> = body.collect().now_or_never().unwrap();
+            chunks.iter().flatten().filter(|chunk| chunk.starts_with(b"[")).count()
+        };
+        assert_eq!(["other", SHARED_CHUNKS].map(chunks), [3, 1]);
     }
 }

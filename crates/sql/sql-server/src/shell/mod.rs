@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 pub use self::completion::completions;
 pub use self::query_table::QueryTable;
-use crate::properties::{self, INLINE_WARNINGS, is_statement_property};
+use crate::properties::{self, INLINE_WARNINGS, SHARED_CHUNKS, is_statement_property};
 use ottla_sql::parser::ast::Statement;
 use ottla_sql::parser::{Parsed, StatementError, Variables, expand, parse_all};
 
@@ -168,6 +168,7 @@ impl Session {
 
     async fn post_query(&self, text: &str) -> Result<HttpStream, ShellError> {
         let mut body = json!({ "sql": text, "properties": self.properties });
+        body["properties"][SHARED_CHUNKS] = "true".into();
         body["properties"][INLINE_WARNINGS] = "true".into();
         let body = body.to_string();
         let posted = self.server.post("/query-stream", &body).await;
