@@ -17,6 +17,7 @@ use super::config::ServerConfig;
 use super::engine::Engine;
 use super::entities;
 use super::error::{ApiError, RequestError};
+use super::forward::SKIP_FORWARDING;
 use super::inserts::write_row;
 use super::peer_states::PeerStates;
 use super::start::{create_topic, has_topic, topic_size};
@@ -53,6 +54,8 @@ pub(super) async fn run(
     }
     match statements.first().map(|parsed| &parsed.statement) {
         Some(Statement::InsertValues(insert)) => engine.refresh_unless_known(&insert.target).await,
+        // The server that asks waits only briefly, and the leader of the command topic may be down.
+        Some(Statement::Show(_)) if request.properties.contains_key(SKIP_FORWARDING) => {}
         _ => engine.refresh().await,
     }
     let ends_queries = statements
