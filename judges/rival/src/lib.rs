@@ -6,8 +6,9 @@
 //! itself and is never released.
 //!
 //! For connectors there are [`Database`]s and Apache Kafka's [`ConnectWorker`], and for tiered storage a [`Bucket`]
-//! and [`AivenPlugin`].
+//! and [`AivenPlugin`]. Judges that play many seeds give each a [`sandbox`] with a [`terminal`], and follow the product's [`advice`].
 
+pub mod advice;
 mod bucket;
 mod cluster;
 mod command;
@@ -25,8 +26,11 @@ pub mod process;
 mod product;
 mod python;
 mod release;
+pub mod sandbox;
 mod server;
+pub mod terminal;
 pub mod usage;
+mod wait;
 
 pub use bucket::{AivenPlugin, Bucket, Settings};
 pub use cluster::Cluster;
@@ -43,3 +47,4 @@ pub use product::Product;
 pub use python::virtual_environment;
 pub use release::Release;
 pub use server::Server;
+pub use wait::Wait;

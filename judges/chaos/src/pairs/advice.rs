@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+pub(super) use ottla_rival::advice::{commands, has_placeholder};
+
 use super::verdict::{Loss, Partition};
 
 /// A problem that `top` shows.
@@ -37,27 +39,6 @@ pub(super) fn problems(page: &str) -> Vec<Problem> {
         Some(Problem { text: text.to_owned(), remedy: remedy.trim().to_owned() })
     };
     paragraphs(page).iter().filter_map(problem).collect()
-}
-
-/// The commands that a text spells: after a colon, in backticks, or on a line of their own.
-pub(super) fn commands(text: &str) -> Vec<String> {
-    let command = |(at, _)| {
-        let (before, rest) = text.split_at(at);
-        let end =
-            ["`", "\n", ". ", ", ", "; "].iter().filter_map(|end| rest.find(end)).min().unwrap_or(rest.len());
-        before
-            .trim_end_matches(' ')
-            .ends_with([':', '`', '\n'])
-            .then(|| rest[..end].trim_end_matches('.').to_owned())
-    };
-    text.match_indices("ottla ").filter_map(command).collect()
-}
-
-/// Whether the reader has yet to fill in a word such as `TOPIC`.
-pub(super) fn has_placeholder(command: &str) -> bool {
-    command
-        .split([' ', '='])
-        .any(|word| !word.is_empty() && word.chars().all(|letter| letter.is_ascii_uppercase()))
 }
 
 /// The partitions and offsets in the paragraphs that speak of a loss.
@@ -137,18 +118,6 @@ mod tests {
             problems("Brokers: 3\n! Node 2 is down.\n  Start it.\n! Groups cannot be listed\n  \n\nTOPIC\n");
         let found: Vec<_> = found.iter().map(|problem| (problem.remedy.as_str(), problem.node())).collect();
         assert_eq!(found, [("Start it.", Some(2)), ("", None)]);
-    }
-
-    #[test]
-    fn only_spelled_commands_are_found() {
-        let found = commands(
-            "ottla balance spreads them. Run `ottla disk`, then: ottla configs a.b=1,c=2. Or: ottla drain ID",
-        );
-        assert_eq!(found, ["ottla disk", "ottla configs a.b=1,c=2", "ottla drain ID"]);
-        assert_eq!(
-            found.iter().map(|command| has_placeholder(command)).collect::<Vec<_>>(),
-            [false, false, true]
-        );
     }
 
     #[test]

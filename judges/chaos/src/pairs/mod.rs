@@ -22,30 +22,19 @@ mod store;
 mod terminal;
 mod trial;
 mod verdict;
-mod wait;
 
 use std::ffi::OsString;
+use std::fs;
 use std::num::NonZeroUsize;
 use std::path::Path;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::time::Instant;
 
+use ottla_rival::sandbox::side_by_side;
 use parking_lot::Mutex;
 use plan::{Pair, Plan};
 
 use crate::install::Installed;
 use crate::sandbox;
-
-/// A pair mostly waits.
-const JOBS_PER_CORE: usize = 6;
-
-/// With more threads than these at work or waiting for each core, no further pair starts. Starved nodes miss their heartbeats,
-/// and the elections that follow need still more CPU.
-const RUNNABLE_PER_CORE_MAX: usize = 4;
-
-/// The runnable threads are counted so often, with this pause.
-const SAMPLES: usize = 10;
-const SAMPLE_PAUSE: Duration = Duration::from_millis(150);
 
 const FINDINGS: &str = "findings.txt";
 
@@ -74,21 +63,11 @@ pub(crate) fn play_all(options: &crate::Options) -> anyhow::Result<bool> {
     Installed::at(&options.work)?.complete_network()?;
     let (dir, _lock) = sandbox::claim_directory(&options.work)?;
     let count = options.pairs.pairs.map_or(1, NonZeroUsize::get);
-    let cores = thread::available_parallelism()?.get();
-    let jobs = options.pairs.jobs.map_or(cores * JOBS_PER_CORE, NonZeroUsize::get);
     let (failed, begin) = (Mutex::new(Vec::new()), Instant::now());
-    thread::scope(|scope| {
-        let mut playing: Vec<thread::ScopedJoinHandle<'_, ()>> = Vec::new();
-        for seed in (options.seed..=u64::MAX).take(count) {
-            while !playing.is_empty() && (is_busy(cores) || playing.len() >= jobs) {
-                playing.retain(|pair| !pair.is_finished());
-            }
-            let (plan, dir, failed) = (Plan::new(seed, options.pairs.pair), &dir, &failed);
-            playing.push(scope.spawn(move || {
-                if let Some(findings) = play_in_sandbox(&plan, &options.ottla, dir) {
-                    failed.lock().push((plan, findings));
-                }
-            }));
+    side_by_side((options.seed..=u64::MAX).take(count), options.pairs.jobs, |seed| {
+        let plan = Plan::new(seed, options.pairs.pair);
+        if let Some(findings) = play_in_sandbox(&plan, &options.ottla, &dir) {
+            failed.lock().push((plan, findings));
         }
     });
     let mut failed = failed.into_inner();
@@ -99,16 +78,6 @@ pub(crate) fn play_all(options: &crate::Options) -> anyhow::Result<bool> {
     let (seconds, dir) = (begin.elapsed().as_secs(), dir.display());
     println!("\n{count} pairs in {seconds} s, {} failed; transcripts and logs are in {dir}", failed.len());
     Ok(failed.is_empty())
-}
-
-/// Watches the machine for a moment, in which the last pair gets over its start.
-fn is_busy(cores: usize) -> bool {
-    let runnable = |_| {
-        thread::sleep(SAMPLE_PAUSE);
-        let load = fs::read_to_string("/proc/loadavg").ok()?;
-        load.split([' ', '/']).nth(3)?.parse::<usize>().ok()
-    };
-    (0..SAMPLES).filter_map(runnable).sum::<usize>() > SAMPLES * cores * RUNNABLE_PER_CORE_MAX
 }
 
 /// Returns the findings of a pair that has failed.

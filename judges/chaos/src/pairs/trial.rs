@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use std::{mem, thread};
 
 use anyhow::{Context, ensure};
+use ottla_rival::Wait;
 use ottla_rival::process::until_within;
 
 use super::client::{Client, EARLIEST_LOCAL};
@@ -17,7 +18,6 @@ use super::plan::{Fault, Moment, Plan};
 use super::site::Site;
 use super::terminal::Terminal;
 use super::verdict::{self, Audit, Destroyed, Finding, Partition};
-use super::wait::Wait;
 use super::{backups, certificate, copies};
 use crate::cluster::admin;
 use crate::network::NODES;

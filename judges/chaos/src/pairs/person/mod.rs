@@ -8,6 +8,7 @@ mod restores;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_rival::Wait;
 use restores::Restores;
 
 use super::advice::{self, Problem};
@@ -18,7 +19,6 @@ use super::site::Site;
 use super::store::MOUNT_POINT;
 use super::terminal::{Output, at_cluster};
 use super::verdict::Loss;
-use super::wait::Wait;
 use crate::network::{self, NODES};
 
 /// How long a problem must stay, also after the last step, before its remedy is tried.

@@ -5,8 +5,9 @@ use std::time::Instant;
 /// A limit is over when both its seconds have passed and half as many looks at the cluster have ended. A busy machine slows the
 /// looks as it slows the nodes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Wait {
-    pub(super) since: Instant,
+pub struct Wait {
+    /// When the wait began.
+    pub since: Instant,
     looks: u64,
 }
 
@@ -17,11 +18,13 @@ impl Default for Wait {
 }
 
 impl Wait {
-    pub(super) fn count_look(&mut self) {
+    /// Notes that a look has ended.
+    pub fn count_look(&mut self) {
         self.looks += 1;
     }
 
-    pub(super) fn is_over(&self, seconds: u64) -> bool {
+    /// Whether a limit of so many seconds is over.
+    pub fn is_over(&self, seconds: u64) -> bool {
         self.since.elapsed().as_secs() >= seconds && self.looks * 2 >= seconds
     }
 }
