@@ -6,6 +6,7 @@
 mod bench;
 mod chaos;
 mod ci;
+mod company;
 mod conformance;
 mod deny;
 mod differential;
@@ -63,6 +64,8 @@ enum Command {
     Differential(differential::Options),
     /// Kill, hang and cut off the nodes of a loaded cluster, and judge the records
     Chaos(chaos::Options),
+    /// Strike a firm that uses all features together with daily work, and judge its data
+    Company(company::Options),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -82,5 +85,6 @@ fn main() -> anyhow::Result<()> {
         Command::Conformance(options) => conformance::run(&options),
         Command::Differential(options) => differential::run(&options),
         Command::Chaos(options) => chaos::run(&options),
+        Command::Company(options) => company::run(&options),
     }
 }

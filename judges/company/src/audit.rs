@@ -26,17 +26,25 @@ pub(crate) fn all(firm: &mut Firm) -> anyhow::Result<()> {
 
 /// Fails with the last finding, and leaves the others with the firm.
 pub(crate) fn of(firm: &mut Firm, is_chosen: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-    let chosen = departments::ALL.iter().filter(|department| is_chosen(department.name));
+    let chosen = departments::ALL
+        .iter()
+        .filter(|department| is_chosen(department.name) && firm.audits(department.name));
     let mut open: Vec<_> = chosen
         .map(|department| Case { department, findings: Vec::new(), followed: BTreeSet::new() })
         .collect();
-    let mut wait = Wait::default();
+    let (mut wait, mut agreed) = (Wait::default(), Vec::new());
     while !open.is_empty() && !firm.main.terminal.is_over(&wait) {
         pause(&mut wait);
         firm.standby.iter_mut().chain([&mut firm.main]).try_for_each(Cluster::check_nodes)?;
         for case in &mut open {
             case.look(firm);
-            if !case.findings.is_empty() && wait.is_over(SECONDS_BEFORE_ADVICE) && case.follow_advice(firm)? {
+            if case.findings.is_empty() {
+                agreed.push(format!(
+                    "{} after {:.1} s",
+                    case.department.name,
+                    wait.since.elapsed().as_secs_f64()
+                ));
+            } else if wait.is_over(SECONDS_BEFORE_ADVICE) && case.follow_advice(firm)? {
                 wait = Wait::default();
             }
         }
@@ -48,10 +56,8 @@ pub(crate) fn of(firm: &mut Firm, is_chosen: impl Fn(&str) -> bool) -> anyhow::R
         let topics = firm.main.clients.topics().unwrap_or_default();
         findings.extend(judge(case.findings, &stops, &topics, &case.followed));
     }
-    let Some(last) = findings.pop() else {
-        firm.note("the audit agrees with the model");
-        return Ok(());
-    };
+    firm.note(&format!("right: {}", agreed.join(", ")));
+    let Some(last) = findings.pop() else { return Ok(()) };
     firm.findings.extend(findings);
     Err(last.into())
 }

@@ -27,11 +27,15 @@ pub(crate) const AUTHORITY: &str = "/run/firm/certificates/ca.pem";
 /// A look that takes longer fails, and is repeated.
 pub(crate) const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A client pauses this long between two requests for metadata, and each look makes one.
+const QUICK_METADATA: (&str, &str) = ("retry.backoff.ms", "20");
+
 const READER: &[(&str, &str)] = &[
     ("isolation.level", "read_committed"),
     ("auto.offset.reset", "earliest"),
     ("allow.auto.create.topics", "false"),
-    ("fetch.max.wait.ms", "50"),
+    ("fetch.max.wait.ms", "20"),
+    QUICK_METADATA,
 ];
 
 #[derive(Debug, Clone, Copy)]
@@ -91,7 +95,7 @@ impl Clients {
     pub(crate) fn metadata(&self) -> anyhow::Result<Arc<ottla_client::Cluster>> {
         let client = match self.observer.take() {
             Some(client) => client,
-            None => Client::new(ClientConfig::admin(settings(self.site, &[]))?),
+            None => Client::new(ClientConfig::admin(settings(self.site, &[QUICK_METADATA]))?),
         };
         client.metadata().want_all();
         let view = block_on(client.metadata().refresh((Instant::now() + LOOK_TIMEOUT).into()))?;
@@ -215,7 +219,7 @@ async fn read_to_end(
     consumer.seek_to_beginning(partitions)?;
     for (partition, end) in consumer.end_offsets(partitions).await? {
         while consumer.position(&partition).await? < end {
-            for record in consumer.poll(Duration::from_millis(100)).await?.iter() {
+            for record in consumer.poll(Duration::from_millis(30)).await?.iter() {
                 rows.entry(record.topic().to_owned()).or_default().push(Row {
                     partition: record.partition(),
                     offset: record.offset().0,

@@ -166,8 +166,9 @@ impl Cluster {
                 Some(self.terminal.start(&name, &format!("ottla server {}", self.site.node_file(node)))?);
         }
         self.terminal.until("node does not start", || {
+            // A connection to the port of a service would start that service.
             for node in 1..=self.size() {
-                TcpStream::connect(self.site.address(node, Port::Sql))?;
+                TcpStream::connect(self.site.address(node, Port::Kafka))?;
             }
             let view = self.clients.metadata()?;
             ensure!(view.brokers.len() == self.nodes.len(), "the brokers are {:?}", view.brokers.keys());

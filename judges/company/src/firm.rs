@@ -34,6 +34,7 @@ pub(crate) struct Firm {
     pub(crate) random: ChaCha8Rng,
     /// The binary that an upgrade installs.
     pub(crate) newest: PathBuf,
+    unaudited: Vec<String>,
     days: u16,
     sites: u16,
 }
@@ -56,6 +57,7 @@ impl Firm {
             findings: Vec::new(),
             random: ChaCha8Rng::seed_from_u64(!options.seed),
             newest: options.ottla.clone(),
+            unaudited: options.without.clone(),
             days: 0,
             sites: 1,
         })
@@ -118,6 +120,10 @@ impl Firm {
     pub(crate) fn audited_day(&mut self) -> anyhow::Result<()> {
         self.day()?;
         audit::all(self)
+    }
+
+    pub(crate) fn audits(&self, department: &str) -> bool {
+        !self.unaudited.iter().any(|name| name == department)
     }
 
     /// The node that programs call today.

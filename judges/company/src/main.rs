@@ -65,6 +65,9 @@ struct Options {
     /// How long a result may take; longer on a busy machine
     #[arg(long, value_name = "SECONDS", default_value_t = 90)]
     patience: u64,
+    /// Do not audit these departments, so that a known fault does not hide the next one
+    #[arg(long, value_name = "DEPARTMENT", value_delimiter = ',', value_parser = departments::optional())]
+    without: Vec<String>,
     /// Let a seed pass that stops with a named cause
     #[arg(long)]
     allow_stops: bool,
@@ -139,6 +142,7 @@ fn play_in_sandbox(options: &Options, plan: &Plan, dir: &Path) -> anyhow::Result
     let mut arguments: Vec<OsString> = line.split(' ').map(Into::into).collect();
     arguments.push(options.ottla.clone().into());
     arguments.extend(options.from.iter().flat_map(|from| ["--from".into(), from.into()]));
+    arguments.extend(options.without.iter().map(|name| format!("--without={name}").into()));
     anyhow::ensure!(sandbox::run_inside(dir, arguments, "")?, "the judge has failed in its sandbox");
     read_text(&dir.join(FINDINGS)).lines().map(Finding::from_row).collect()
 }

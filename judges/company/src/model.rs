@@ -203,7 +203,8 @@ pub(crate) fn compare_sums(
     }
     let faults = keys.iter().filter_map(|(key, (due, optional))| {
         let sum = found.get(key).copied().unwrap_or(0);
-        let detail = format!("{place} has {sum} for {key}; right is {due}, with any of {optional:?}");
+        let more = if optional.is_empty() { String::new() } else { format!(", plus any of {optional:?}") };
+        let detail = format!("{place} has {sum} for {key}; right is {due}{more}");
         match sum.checked_sub(*due) {
             Some(rest) if is_sum_of_some(rest, optional) => None,
             Some(rest) if rest > optional.iter().sum() => Some(Finding::wrong("sum too high", detail)),

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 
 use super::{JOBS, Options, Step, downloading, local};
 use crate::programs::{self, For};
-use crate::{chaos, conformance, deny, differential, fuzz, oracle, package, shell};
+use crate::{chaos, company, conformance, deny, differential, fuzz, oracle, package, shell};
 
 pub(super) const STEPS: &[Step] = &[
     local("release", |options| binary(options).map(drop)),
@@ -21,6 +21,7 @@ pub(super) const STEPS: &[Step] = &[
     downloading("differential-4.4", |options| judge(differential::compare, options, &["--kafka", "4.4.0"])),
     downloading("chaos", |options| judge(chaos::judge, options, ALL)),
     downloading("pairs", |options| judge(chaos::judge, options, &["--pairs"])),
+    downloading("company", |options| judge(company::judge, options, &["--seeds=200"])),
     downloading("conformance-quick", |options| judge(conformance::judge, options, &["--quick", JOBS])),
     downloading("conformance", |options| judge(conformance::judge, options, &["--jobs=2"])),
     downloading("conformance-4.4", |options| {

@@ -54,7 +54,8 @@ fn undone(firm: &Firm) -> Vec<Finding> {
 }
 
 async fn work(firm: &mut Firm) -> anyhow::Result<()> {
-    let own = [("group.id", "workers"), ("share.acknowledgement.mode", "explicit")];
+    let own =
+        [("group.id", "workers"), ("share.acknowledgement.mode", "explicit"), ("fetch.max.wait.ms", "100")];
     let mut worker = ShareConsumer::new(ShareConsumerConfig::new(settings(firm.main.site, &own))?);
     worker.subscribe([NAME])?;
     let mut empty_polls = 0;

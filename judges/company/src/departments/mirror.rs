@@ -13,10 +13,7 @@ use crate::events::{Event, Forms};
 use crate::firm::{Firm, REGION};
 use crate::verdict::Finding;
 
-const NAME: &str = "mirror";
-
-/// The states in `ottla mirror status` that wait for a person.
-const STOPPED: [&str; 4] = ["DIVERGED", "STALE", "SOURCE_GONE", "MADE_ANEW"];
+pub(crate) const NAME: &str = "mirror";
 
 pub(super) const DEPARTMENT: Department = Department {
     stops,
@@ -70,10 +67,19 @@ fn differences(firm: &Firm, topics: &[impl AsRef<str>]) -> anyhow::Result<Vec<Fi
     Ok(originals.keys().map(|topic| Finding::lag("mirror differs", topic)).collect())
 }
 
+/// The status names its commands within a sentence, and leaves the topic to the reader.
 fn stops(firm: &Firm) -> anyhow::Result<Vec<String>> {
-    let status = standby(firm)?.show("ottla mirror status")?;
-    let lines: Vec<&str> = status.lines().filter(|line| !line.contains("COPYING")).collect();
-    Ok(Vec::from_iter(STOPPED.iter().any(|state| status.contains(state)).then(|| lines.join("\n"))))
+    let (status, name) = (standby(firm)?.show("ottla mirror status")?, firm.main.site.dir());
+    let stop = |row: &str| {
+        let [topic, _, state, ..] = row.split_whitespace().collect::<Vec<_>>()[..] else { return None };
+        let command = match state {
+            "DIVERGED" => format!("ottla mirror accept-cut {name}"),
+            "STALE" | "MADE_ANEW" => format!("ottla mirror copy-anew {name}"),
+            _ => return None,
+        };
+        status.contains(&command).then(|| format!("{topic} is {state}: {command} {topic} --yes"))
+    };
+    Ok(status.lines().filter_map(stop).collect())
 }
 
 fn standby(firm: &Firm) -> anyhow::Result<&Cluster> {

@@ -74,6 +74,11 @@ impl Topic {
     }
 }
 
+/// The departments whose audit can be left out. Failovers rely on that of the mirror.
+pub(crate) fn optional() -> Vec<&'static str> {
+    ALL.iter().map(|department| department.name).filter(|name| *name != mirror::NAME).collect()
+}
+
 pub(crate) fn topics() -> impl Iterator<Item = &'static Topic> {
     ALL.iter().flat_map(|department| department.topics)
 }

@@ -38,6 +38,9 @@ fn open(firm: &mut Firm) -> anyhow::Result<()> {
 /// A contract must hold from the first record on, so the audit's patience is not for it.
 fn write_orders(firm: &mut Firm, records: &[Record]) -> anyhow::Result<()> {
     firm.main.clients.write(records)?;
+    if !firm.audits(DEPARTMENT.name) {
+        return Ok(());
+    }
     match firm.main.clients.send(ORDERS.name, &[("s0".to_owned(), BAD_RECORD.to_owned())]) {
         Ok(()) => firm.findings.push(Finding::wrong("contract lost", format!("orders takes {BAD_RECORD}"))),
         Err(error) if format!("{error:#}").contains("INVALID_RECORD") => {}
