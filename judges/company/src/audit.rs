@@ -15,10 +15,13 @@ use crate::verdict::{Finding, Verdict};
 const SECONDS_BEFORE_ADVICE: u64 = 6;
 
 /// Advice that changes with each look must not keep a seed going.
-const COMMANDS_MAX: usize = 12;
+const COMMANDS_MAX: usize = 40;
 
 /// A message that has one of these says what to do: it names a command, an option, a key or a statement.
 const REMEDIES: [&str; 7] = ["ottla ", " --", "ottla.", "broker.rack", "CREATE ", "TERMINATE", "DROP "];
+
+/// What the transcript shows after an audit has failed.
+const EVIDENCE: [&str; 3] = ["ottla lag", "ottla sql -e 'SHOW QUERIES;'", "ottla connector list"];
 
 pub(crate) fn all(firm: &mut Firm) -> anyhow::Result<()> {
     of(firm, |_| true)
@@ -58,6 +61,9 @@ pub(crate) fn of(firm: &mut Firm, is_chosen: impl Fn(&str) -> bool) -> anyhow::R
     }
     firm.note(&format!("right: {}", agreed.join(", ")));
     let Some(last) = findings.pop() else { return Ok(()) };
+    for line in EVIDENCE {
+        firm.main.attempt(line)?;
+    }
     firm.findings.extend(findings);
     Err(last.into())
 }
@@ -150,10 +156,13 @@ pub(crate) fn refusal(cluster: &Cluster, line: &str) -> anyhow::Result<Option<Fi
     if output.is_ok {
         return Ok(None);
     }
-    ensure!(shape()? == before, Finding::wrong("change fails halfway", output.text));
-    let has_remedy = REMEDIES.iter().any(|remedy| output.text.contains(remedy));
-    ensure!(has_remedy, Finding::wrong("refusal without a remedy", output.text));
-    Ok(Some(Finding::with_cause(Verdict::Refused, &output.text)))
+    // A plan may come before the error, and the tool's own name is no remedy.
+    let tool = format!("ottla {}: ", line.split(' ').nth(1).unwrap_or_default());
+    let error = output.text.split_once(&tool).map_or(&*output.text, |(_, error)| error);
+    ensure!(shape()? == before, Finding::wrong("change fails halfway", error));
+    let has_remedy = REMEDIES.iter().any(|remedy| error.contains(remedy));
+    ensure!(has_remedy, Finding::wrong("refusal without a remedy", error));
+    Ok(Some(Finding::with_cause(Verdict::Refused, error)))
 }
 
 #[cfg(test)]

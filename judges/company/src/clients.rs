@@ -25,7 +25,7 @@ pub(crate) const PASSWORD: &str = "admin-secret";
 pub(crate) const AUTHORITY: &str = "/run/firm/certificates/ca.pem";
 
 /// A look that takes longer fails, and is repeated.
-pub(crate) const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const LOOK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client pauses this long between two requests for metadata, and each look makes one.
 const QUICK_METADATA: (&str, &str) = ("retry.backoff.ms", "20");

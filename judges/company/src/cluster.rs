@@ -11,16 +11,18 @@ use crate::clients::{self, AUTHORITY, Clients, PASSWORD, Port, USER};
 use crate::terminal::{HOME, Terminal, succeeded};
 use crate::verdict::Finding;
 
+/// People log in with SCRAM, and nodes with PLAIN: their many logins with SCRAM would take a sixth of a seed's CPU time.
 const SECURITY: &str = r#"listener.security.protocol.map=SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL
 inter.broker.listener.name=SASL_SSL
 controller.listener.names=CONTROLLER
 ssl.keystore.type=PEM
 ssl.keystore.location=certificates/localhost.pem
 ssl.truststore.type=PEM
-sasl.enabled.mechanisms=SCRAM-SHA-512
-sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512
-listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
-  username="node" password="node-secret";
+sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512
+sasl.mechanism.inter.broker.protocol=PLAIN
+listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+  username="node" password="node-secret" user_node="node-secret";
 sasl.mechanism.controller.protocol=PLAIN
 listener.name.controller.sasl.enabled.mechanisms=PLAIN
 listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
@@ -151,7 +153,6 @@ impl Cluster {
         fs::write(&file, self.site.node_settings(self.size()))?;
         let line = format!(
             "ottla storage format --cluster-id C{:020}A --config {file} --feature share.version=2 \
-             --add-scram 'SCRAM-SHA-512=[name=node,password=node-secret]' \
              --add-scram 'SCRAM-SHA-512=[name={USER},password={PASSWORD}]'",
             self.site.number
         );

@@ -75,6 +75,10 @@ pub(super) fn stored(firm: &Firm, topics: &[&str]) -> anyhow::Result<Vec<Finding
         let expected = firm.model.of(&topic).map(|record| (record, record.stored()));
         findings.extend(firm.model.compare(&topic, &ids(&rows), expected));
         let written: Vec<String> = firm.model.of(&topic).map(Record::json).collect();
+        // The writer of orders has told of its bad record already.
+        let has_bad = topic != ORDERS.name && rows.iter().any(|row| row.value == BAD_RECORD);
+        findings
+            .extend(has_bad.then(|| Finding::wrong("contract lost", format!("{topic} has {BAD_RECORD}"))));
         let changed = rows.iter().find(|row| row.value != BAD_RECORD && !written.contains(&row.value));
         findings.extend(changed.map(|row| Finding::wrong("record changed", format!("{topic}: {row:?}"))));
     }

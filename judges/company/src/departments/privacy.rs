@@ -1,5 +1,6 @@
 //! Forgotten people are in no topic and no file of a cluster that runs. Backups and the connectors' files keep them.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
@@ -65,9 +66,14 @@ fn check(firm: &mut Firm) -> anyhow::Result<Vec<Finding>> {
         let mut grep = Command::new("grep");
         grep.env("LC_ALL", "C").args(["-rlisF", "--exclude=*index", &dir]);
         grep.args(firm.model.forgotten.iter().map(|person| format!("--regexp={}", person.name())));
-        let files = grep.output().context("cannot start grep")?.stdout;
+        let paths = String::from_utf8(grep.output().context("cannot start grep")?.stdout)?;
+        // A partition's directory is named once for all its replicas.
+        let files: BTreeSet<&str> = paths
+            .lines()
+            .map(|path| path.strip_suffix(".log").and_then(|path| path.rsplit('/').nth(1)).unwrap_or(path))
+            .collect();
         if !files.is_empty() {
-            findings.push(Finding::wrong("forgotten person in a file", String::from_utf8_lossy(&files)));
+            findings.push(Finding::wrong("forgotten person in a file", format!("{dir}: {files:?}")));
         }
     }
     Ok(findings)
