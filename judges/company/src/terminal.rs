@@ -46,10 +46,19 @@ impl Terminal {
             .finish(Duration::from_secs(self.patience.saturating_mul(3)))
     }
 
+    /// Repeats only a command that has not reached its server: on a starved machine, a handshake of TLS can time out.
     pub(crate) fn attempt(&self, line: &str) -> anyhow::Result<Output> {
-        let output = self.run_quietly(line)?;
-        self.note(&format!("$ {line}\n{}{}", output.text, if output.is_ok { "" } else { "(failed)" }));
-        Ok(output)
+        let mut wait = Wait::default();
+        loop {
+            let output = self.run_quietly(line)?;
+            self.note(&format!("$ {line}\n{}{}", output.text, if output.is_ok { "" } else { "(failed)" }));
+            let first = output.text.lines().next().unwrap_or_default();
+            let is_unsent = !output.is_ok && first.contains(" answers at ") && first.contains("TLS with ");
+            if !is_unsent || self.is_over(&wait) {
+                return Ok(output);
+            }
+            pause(&mut wait);
+        }
     }
 
     pub(crate) fn run(&self, line: &str) -> anyhow::Result<String> {
