@@ -128,6 +128,16 @@ impl Fetcher {
             if busy || self.buffered_bytes(node, subscription) >= self.read_ahead_bytes() {
                 continue;
             }
+            // A session repeats no end offset, so a partition that was assigned again would have no known lag until its next record.
+            let lacks_end = |partition: &TopicPartition| {
+                subscription.state(partition).is_some_and(|state| state.high_watermark.is_none())
+                    && partitions.contains_key(partition)
+            };
+            if let Some(session) =
+                self.sessions.get_mut(&node).filter(|session| session.partitions().any(lacks_end))
+            {
+                session.close_and_restart();
+            }
             calls.push(self.call(node, partitions));
         }
         calls

@@ -158,7 +158,7 @@ impl Session {
     }
 
     /// The next request is a full one and replaces the session.
-    fn close_and_restart(&mut self) {
+    pub(super) fn close_and_restart(&mut self) {
         self.epoch = INITIAL_EPOCH;
     }
 }

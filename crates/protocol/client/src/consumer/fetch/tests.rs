@@ -309,3 +309,22 @@ fn failed_preferred_replica_is_replaced_by_leader() {
         assert_eq!(reader.fetch(), 1);
     }
 }
+
+#[test]
+fn partition_that_is_assigned_again_gets_a_full_fetch() {
+    let Reader { mut fetcher, mut subscription, cluster, now } = Reader::new();
+    let mut epoch_of_fetch = |subscription: &mut SubscriptionState| {
+        let calls = fetcher.calls(now, subscription, &cluster, &mut ClusterNews::default());
+        let mut response = answer(9, &[0]);
+        response.responses[0].topic = "t".into();
+        let answer = FetchAnswer { node: 1, response: Some((response, 12)) };
+        fetcher.handle(now, now, answer, subscription).1.unwrap();
+        calls[0].request.session_epoch
+    };
+    assert_eq!([epoch_of_fetch(&mut subscription), epoch_of_fetch(&mut subscription)], [0, 1]);
+    let position = subscription.state(&partition(0)).unwrap().position().unwrap();
+    subscription.assign_manually([partition(1)]).unwrap();
+    subscription.assign_manually([partition(0)]).unwrap();
+    subscription.assigned_mut(&partition(0)).unwrap().seek_validated(position);
+    assert_eq!([epoch_of_fetch(&mut subscription), epoch_of_fetch(&mut subscription)], [0, 1]);
+}
