@@ -2,14 +2,14 @@
 //!
 //! Columns only grow. Records with an older schema come again after a crash, or later from another partition, and must still fit.
 
-use ottla_connect_data::{Schema, Value};
+use ottla_connect_data::Schema;
 
 use super::capacity::{Capacity, Digits, Length, SECOND_DIGITS_MAX};
 use super::change::{Change, Field};
 use super::definition::{Alteration, NewType};
 use super::dialect::{ColumnType, Dialect};
 use super::fault::{Fault, NEW_SNAPSHOT, Note};
-use super::guess::any_number;
+use super::guess::{any_number, is_number};
 use super::settings::Settings;
 use super::table::{Column, Table};
 
@@ -67,8 +67,8 @@ impl Evolution<'_> {
         let wanted = field.schema.map(|schema| self.wanted(schema, is_key).sql);
         let is_guessed =
             self.table.is_own() && (self.settings.guesses_columns || !self.settings.vector_fields.is_empty());
-        let is_number = matches!(*field.value, Value::Int64(_) | Value::Float64(_));
-        let wanted = wanted.or_else(|| (is_guessed && is_number).then(|| any_number(dialect).sql));
+        let wanted =
+            wanted.or_else(|| (is_guessed && is_number(&field.value)).then(|| any_number(dialect).sql));
         let wider = longer(dialect, &column.capacity, is_key.then_some(length))
             .or_else(|| joined(dialect, &column.capacity, wanted.as_deref()?));
         let kind = match (wider, wanted) {
@@ -95,6 +95,33 @@ impl Evolution<'_> {
             }
         };
         Ok(Alteration { place, kind: Some(kind) })
+    }
+
+    /// Changes a guessed column to text, since its field has values of several types.
+    pub(super) fn widen_to_text(
+        &self,
+        place: usize,
+        is_key: bool,
+        notes: &mut Vec<Note>,
+    ) -> Result<Alteration, Fault> {
+        let column = &self.table.columns[place];
+        let sql = common(self.settings.dialect, &column.capacity, "text", is_key);
+        let (name, table, kind) = (&column.name, &self.table.name, &column.kind);
+        // The server spells times and JSON in its own way, so later records would miss the rows of their keys.
+        let changes_keys =
+            is_key && matches!(column.capacity, Capacity::Timestamp { .. } | Capacity::Other(_));
+        if changes_keys || !self.may_alter(column) {
+            return Err(Fault::Record(format!(
+                "the column '{name}' of {table} has the type {kind}, which would change or refuse the value: correct the \
+                 record, or give the column the type {sql}"
+            )));
+        }
+        let text = format!(
+            "the column '{name}' of {table} has the type {sql} now, since a record has a value that {kind} would change or \
+             refuse: queries may need a cast"
+        );
+        notes.push(Note::incident("type", name, text));
+        Ok(Alteration { place, kind: Some(NewType { sql, is_by_text: true }) })
     }
 
     /// Compares the schema of a change with the one before it in its partition, if the task has seen that.

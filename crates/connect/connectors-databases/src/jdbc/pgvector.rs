@@ -89,7 +89,12 @@ pub(super) fn waits_for_value(settings: &Settings, change: &Change<'_>, field: &
         Some(entry) => {
             entry.dimensions.is_none() && (is_absent(&field.value) || settings.placeholder.is(&field.value))
         }
-        None => field.schema.is_none() && infers_types(settings, change) && is_absent(&field.value),
+        None => {
+            // With `*`, only its numbers tell whether a list is a vector.
+            let may_be_vector = settings.vector_fields.iter().any(|entry| entry.name.is_none());
+            let is_open = field.value.is_null() || may_be_vector && is_absent(&field.value);
+            field.schema.is_none() && infers_types(settings, change) && is_open
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use super::definition::Alteration;
 use super::dialect::Dialect;
 use super::evolution::Evolution;
 use super::fault::{Fault, NEW_SNAPSHOT, Note};
-use super::guess::infers_types;
+use super::guess::{infers_types, needs_text};
 use super::pgvector::{self, waits_for_value};
 use super::settings::{InsertMode, Settings};
 use super::table::Table;
@@ -67,6 +67,7 @@ pub(super) fn place(
         notes.extend(pgvector::notes(settings, table, change));
     }
     let evolution = Evolution { settings, table };
+    let is_guessed = settings.guesses_columns && table.is_own() && infers_types(settings, change);
     let mut alterations = Vec::new();
     let mut cells = Vec::with_capacity(matches.len());
     for Match { place, field, is_key } in &matches {
@@ -78,6 +79,10 @@ pub(super) fn place(
             if change.is_new || settings.insert_mode == InsertMode::Insert {
                 notes.push(lost_value(table, &column.name));
             }
+            continue;
+        }
+        if is_guessed && field.schema.is_none() && needs_text(column, &field.value) {
+            alterations.push(evolution.widen_to_text(*place, *is_key, notes)?);
             continue;
         }
         match (Filling { settings, table, column, change, field }).cell(notes)? {
@@ -166,11 +171,16 @@ fn matches<'a>(
         let column = &table.columns[pair[0].place].name;
         let others = [first, second].into_iter().filter(|field| field.name != *column);
         let others: Vec<_> = others.map(|field| field.name.to_string()).collect();
+        let has_type = first.schema.is_some() || takes_guesses && infers_types(settings, change);
         match first.schema {
-            None => return Err(Fault::Record(cause)),
-            Some(_) if settings.keeps_case && settings.dialect == Dialect::Postgres && others.len() == 1 => {
+            _ if has_type
+                && settings.keeps_case
+                && settings.dialect == Dialect::Postgres
+                && others.len() == 1 =>
+            {
                 missing.extend(others);
             }
+            None => return Err(Fault::Record(cause)),
             Some(_) => return Err(Fault::Table(cause)),
         }
     }
