@@ -159,6 +159,17 @@ impl Layout {
         if field.value.is_null() && is_key {
             return Ok(());
         }
+        // The table may be the user's, and most targets cannot change a column of numbers to text.
+        if rules.settings.guesses_columns
+            && field.schema.is_none()
+            && !change.is_event
+            && field.value.as_str().is_some_and(|text| loses_start(&column.kind, text))
+        {
+            return Err(self.misfit(
+                column,
+                "the text would lose its leading 0 or +: give the column a type for text, or send a number",
+            ));
+        }
         let convert = |column: &Column| {
             let (target, is_exact, is_event) = (rules.target, rules.settings.is_exact, change.is_event);
             let mut conversion = Conversion { target, is_exact, is_event, flaw: None };
@@ -325,6 +336,24 @@ impl Rules<'_> {
     }
 }
 
+/// Whether a column would make a number of a code, such as a postcode or a telephone number.
+fn loses_start(kind: &Type, text: &str) -> bool {
+    matches!(kind, Type::Integer { .. } | Type::Decimal { .. } | Type::Float32 | Type::Float64)
+        && matches!(text.as_bytes(), [b'0' | b'+', b'0'..=b'9', ..])
+}
+
 fn folded(target: &dyn Target, name: &str) -> String {
     if target.abilities().ignores_case { name.to_lowercase() } else { name.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn codes_do_not_become_numbers() {
+        let lost = ["01234", "+4930123", "1234", "0", "0.5"].map(|text| loses_start(&Type::INT64, text));
+        assert_eq!(lost, [true, true, false, false, false]);
+        assert!(!loses_start(&Type::Text, "01234"));
+    }
 }
