@@ -97,6 +97,18 @@ impl Numbers {
         }
     }
 
+    /// Whether a column of this type holds each of them with all its digits.
+    pub const fn fit(&self, kind: NumberType) -> bool {
+        match kind {
+            NumberType::Integer => self.are_integers,
+            NumberType::Decimal { scale } => {
+                self.scale_max <= scale as usize && self.fit_scale(scale as usize)
+            }
+            NumberType::Double => self.are_doubles,
+            NumberType::Text => true,
+        }
+    }
+
     /// Whether a double holds each of them with all its digits.
     pub const fn are_doubles(&self) -> bool {
         self.are_doubles

@@ -95,6 +95,6 @@ fn record_check(all: &Settings, keys: &'static [ConfigKey], names: Names) -> Res
             return Ok(());
         }
         settings.partitioner.place(record, &settings.names.directory_delimiter, 0)?;
-        settings.encoder("", schema)?.add(schema, value)
+        settings.encoder("", schema, &format::EarlierTypes::default())?.add(schema, value)
     }))
 }

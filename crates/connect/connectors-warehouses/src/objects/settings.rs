@@ -10,7 +10,7 @@ use ottla_connect_data::json::{DecimalFormat, JsonOptions};
 use ottla_connect_data::topics::Settings;
 
 use super::compatibility::Compatibility;
-use super::format::{AvroCodec, Encoder, Format, GuessedFile, ParquetCodec};
+use super::format::{AvroCodec, EarlierTypes, Encoder, Format, GuessedFile, ParquetCodec};
 use super::keys::{Names, simple_name};
 use super::partitioner::{Clock, Partitioner};
 use super::path_format::PathFormat;
@@ -80,9 +80,12 @@ impl FileSettings {
         &self,
         name: &str,
         schema: Option<&Arc<Schema>>,
+        earlier: &EarlierTypes,
     ) -> Result<Box<dyn Encoder>, String> {
         match schema {
-            None if self.guesses_columns => Ok(Box::new(GuessedFile::new(&self.format, name))),
+            None if self.guesses_columns => {
+                Ok(Box::new(GuessedFile::new(&self.format, name, earlier.clone())))
+            }
             _ => self.format.encoder(name, schema),
         }
     }

@@ -11,6 +11,7 @@ use ottla_connect_data::SinkRecord;
 use ottla_io::now_ms;
 
 use super::compatibility::projected;
+use super::format::EarlierTypes;
 use super::rotation::{FileOf, OpenFiles};
 use super::settings::FileSettings;
 use super::store::{self, Store};
@@ -28,6 +29,8 @@ pub(super) struct ObjectSink {
     warnings: Warnings,
     store: Store,
     open: BTreeMap<Partition, Open>,
+    /// By topic.
+    earlier_types: BTreeMap<String, EarlierTypes>,
     /// Files that have all their records.
     finished: Vec<Finished>,
     /// The first offset of each partition that is in no file of the store.
@@ -74,6 +77,7 @@ impl ObjectSink {
             warnings,
             store,
             open: BTreeMap::new(),
+            earlier_types: BTreeMap::new(),
             finished: Vec::new(),
             done: BTreeMap::new(),
             is_retry: false,
@@ -129,7 +133,8 @@ impl ObjectSink {
             FileOf::New(_) => {
                 let name = names.name(&place.directory, (&partition.0, partition.1), record.offset);
                 let path = Path::parse(&name).map_err(|error| error.to_string())?;
-                let mut encoder = self.settings.encoder(&name, file_schema)?;
+                let earlier = self.earlier_types.entry(record.record.topic.to_string()).or_default();
+                let mut encoder = self.settings.encoder(&name, file_schema, earlier)?;
                 encoder.add(schema, value)?;
                 open.files.push(File::new(path, encoder));
                 0

@@ -1,5 +1,4 @@
-//! Files of Avro or Parquet for JSON without a schema. The columns are chosen when the file ends, so they hold all of its records,
-//! and the same records make the same file.
+//! Files of Avro or Parquet for JSON without a schema. The columns are chosen when the file ends, so they hold all of its records.
 
 use std::sync::Arc;
 
@@ -8,7 +7,7 @@ use ottla_connect_core::avro_name;
 use ottla_connect_data::json::read_in_order;
 use ottla_connect_data::{Bytes, Field, Kind, Schema, Struct, Value, logical};
 
-use super::{Encoder, Format};
+use super::{EarlierTypes, Encoder, Format};
 use crate::tables::json;
 
 /// The only column of a file whose records have no fields, or more than [`FIELDS_MAX`].
@@ -19,15 +18,24 @@ pub(in super::super) struct GuessedFile {
     format: Format,
     name: String,
     shape: Shape,
+    earlier: EarlierTypes,
     records: Vec<Bytes>,
     waiting_bytes: usize,
     bytes: Vec<u8>,
 }
 
 impl GuessedFile {
-    pub(in super::super) fn new(format: &Format, name: &str) -> Self {
+    pub(in super::super) fn new(format: &Format, name: &str, earlier: EarlierTypes) -> Self {
         let (shape, records, bytes) = Default::default();
-        Self { format: format.clone(), name: name.to_owned(), shape, records, waiting_bytes: 0, bytes }
+        Self {
+            format: format.clone(),
+            name: name.to_owned(),
+            shape,
+            earlier,
+            records,
+            waiting_bytes: 0,
+            bytes,
+        }
     }
 
     /// `structs` counts the structs so far, each of which needs a name in Avro.
@@ -89,6 +97,7 @@ impl Encoder for GuessedFile {
     fn finish(&mut self) -> Result<(), String> {
         // A column of nulls would have another type than in the next file.
         drop_unknown(&mut self.shape);
+        self.earlier.keep(&mut self.shape);
         let own = self.schema("", &self.shape, &mut 0).shared();
         let whole = own
             .fields()
@@ -194,14 +203,18 @@ mod tests {
     use super::super::{AvroCodec, ParquetCodec};
     use super::*;
 
-    /// The rows of Parquet. Avro must take the records, too.
     fn rows(records: &[&'static str]) -> String {
+        rows_after(&EarlierTypes::default(), records)
+    }
+
+    /// The rows of Parquet. Avro must take the records, too.
+    fn rows_after(earlier: &EarlierTypes, records: &[&'static str]) -> String {
         let formats = [
             Format::Avro { codec: AvroCodec::ALL[0], settings: Arc::default() },
             Format::Parquet { codec: ParquetCodec::None, settings: Arc::default() },
         ];
         let [_, parquet] = formats.map(|format| {
-            let mut file = GuessedFile::new(&format, "a");
+            let mut file = GuessedFile::new(&format, "a", earlier.clone());
             for record in records {
                 file.add(None, &read_in_order(&Bytes::from(*record)).unwrap()).unwrap();
             }
@@ -210,6 +223,26 @@ mod tests {
         });
         let file = SerializedFileReader::new(parquet).unwrap();
         file.get_row_iter(None).unwrap().map(|row| row.unwrap().to_string() + "\n").collect()
+    }
+
+    #[test]
+    fn later_files_keep_the_types_while_the_values_fit() {
+        let earlier = EarlierTypes::default();
+        for (record, row) in [
+            (
+                r#"{"lat":52.520008,"at":"","o":{"n":[1.5]}}"#,
+                r#"{lat: 52.520008, at: "", o: {n: [1.500000000]}}"#,
+            ),
+            (r#"{"o":{}}"#, "{o: {n: null}}"),
+            (
+                r#"{"lat":52.5,"at":"2026-03-02T05:30:00Z","o":{"n":[1.123456]}}"#,
+                r#"{lat: 52.5, at: "2026-03-02T05:30:00Z", o: {n: [1.123456000]}}"#,
+            ),
+            (r#"{"lat":"north","o":{"n":[1.0123456789]}}"#, r#"{lat: "north", o: {n: [1.0123456789]}}"#),
+            (r#"{"lat":1,"at":[1],"o":{"n":[1.5]}}"#, r#"{lat: "1", at: "[1]", o: {n: [1.5]}}"#),
+        ] {
+            assert_eq!(rows_after(&earlier, &[record]).trim_end(), row);
+        }
     }
 
     #[test]

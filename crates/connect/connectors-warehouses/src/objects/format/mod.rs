@@ -1,7 +1,8 @@
 //! The forms in which files have their records. No file tells when it was written, so that the same records always make the
-//! same bytes.
+//! same bytes. Only the types of guessed columns also depend on earlier files.
 
 pub(crate) mod avro;
+mod earlier;
 mod guessed;
 mod gzip;
 mod lines;
@@ -14,6 +15,7 @@ use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Schema, Value};
 
 pub(super) use avro::AvroCodec;
+pub(super) use earlier::EarlierTypes;
 pub(super) use guessed::GuessedFile;
 pub(super) use parquet::ParquetCodec;
 
