@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use ottla_client::schema_registry::{Part, RegistryError, SchemaId, SchemaRegistry, unframe};
-use ottla_connect_data::json::{DecimalFormat, JsonConverter, JsonOptions, LongNumbers};
+use ottla_connect_data::json::{
+    DecimalFormat, JsonConverter, JsonOptions, LongNumbers, read_exactly_in_order,
+};
 use ottla_connect_data::{
     Bytes, Converter, DataError, Kind, PlainConverter, Schema, SchemaAndValue, Value, converter,
 };
@@ -229,14 +231,21 @@ impl AutoConverter {
     }
 
     fn json(&mut self, bytes: &Bytes) -> Result<SchemaAndValue, DataError> {
-        let Some(envelopes) = &mut self.envelopes else { return self.json.read(Some(bytes)) };
+        // Columns follow the order of a value's fields. Keys keep Java's order, since their text names rows that exist.
+        let keeps_order = self.part == Part::Value && bytes.trim_ascii_start().starts_with(b"{");
+        let mut plain = || match keeps_order.then(|| read_exactly_in_order(bytes)) {
+            Some(Ok(value)) => Ok(SchemaAndValue::schemaless(value)),
+            // The converter has the setting for long numbers, and names it in its error.
+            _ => self.json.read(Some(bytes)),
+        };
+        let Some(envelopes) = &mut self.envelopes else { return plain() };
         // Converters begin so. This spares parsing their schema with each record.
         if bytes.starts_with(br#"{"schema":"#)
             && let Ok(read) = envelopes.read(Some(bytes))
         {
             return Ok(read);
         }
-        let read = self.json.read(Some(bytes))?;
+        let read = plain()?;
         let is_part = |(name, value): &(Value, Value)| {
             matches!(
                 (name.as_str(), value),
@@ -301,6 +310,14 @@ mod tests {
             (b"\xff", vec![0xff_u8].into()),
         ] {
             assert_eq!(read(Part::Key, ("", ""), bytes).await, Some(key));
+        }
+    }
+
+    #[tokio::test]
+    async fn fields_of_a_value_keep_their_order() {
+        for (part, expected) in [(Part::Value, r#"{"b":3,"a":2}"#), (Part::Key, r#"{"a":2,"b":3}"#)] {
+            let value = read(part, ("", ""), br#"{"b":1,"a":2,"b":3}"#).await.unwrap();
+            assert_eq!(as_text(&SchemaAndValue::schemaless(value)).unwrap(), expected);
         }
     }
 
