@@ -267,6 +267,9 @@ impl ConnectorConfig {
     }
 }
 
+/// Says whether a connector with these settings runs without Java.
+pub type BuiltInCheck = fn(&Settings) -> bool;
+
 /// The request that lists a worker's connectors and converters.
 pub const ALL_PLUGINS: &str = "/connector-plugins?connectorsOnly=false";
 
@@ -426,6 +429,10 @@ mod tests {
         };
         for (kind, given, key, value) in [
             ("s3", "a=", "key.converter", AUTO_CONVERTER),
+            ("file", "a=", "key.converter", AUTO_CONVERTER),
+            ("http", "a=", "http.headers.content.type", "application/json"),
+            ("http", "batching.enabled=true", "http.headers.content.type", ""),
+            ("http", "http.headers.additional=Content-Type:text/csv", "http.headers.content.type", ""),
             ("S3Sink", "a=", "value.converter", AUTO_CONVERTER),
             ("io.confluent.connect.s3.S3SinkConnector", "a=", "value.converter", ""),
             ("s3", "ottla.runtime=java", "value.converter", ""),

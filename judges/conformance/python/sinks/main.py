@@ -49,6 +49,8 @@ SINKS = QUICK + [
     ("iceberg", "iceberg", "Iceberg", TABLE, "texts", lambda: warehouse("iceberg")),
 ]
 # The fourth has Avro. The mock of Snowflake would take a table of that name for a file.
+# How the names of the checks begin whose sinks get the types of SQL.
+TYPED = ("jdbc", "s3-", "clickhouse", "snowflake", "bigquery", "redshift", "iceberg")
 TOPICS = ["keyed", "keyless", "texts", "registered", "windows"]
 HOUR = 3_600_000
 # Several sinks write the same tables.
@@ -100,11 +102,11 @@ def fill(start):
     until(lambda: len(ottla("consume", "registered", "--json").splitlines()) == 3, lambda: "the query writes no Avro")
 
 
-def expected(kind, keeps, topic, start):
+def expected(name, keeps, topic, start):
     """For each row, the texts that it must have."""
     if topic == "windows":
-        keys = [["4711", str(start)], ["4711", str(start)], ["4712", str(start)], ["4711", str(start + HOUR)]]
-        rows = [[]] * 4 if kind == "file" else keys
+        first, second = (time.strftime("%F %T", time.gmtime(ms // 1000)) if name.startswith(TYPED) else str(ms) for ms in (start, start + HOUR))
+        rows = [["4711", first], ["4711", first], ["4712", first], ["4711", second]]
     else:
         rows = [[]] * 3 if topic == "texts" else [[], ["19.99", "gift"], [] if topic == "registered" else ["ann"]]
     is_first_replaced = topic == "windows" and keeps != LOG or topic == "keyed" and keeps == POINTS
@@ -133,7 +135,7 @@ def deliver(sink, target, topic, start):
         assert "was not created" in done.stderr, done
         done = connector(*words, *remedy(done.stderr))
     assert done.returncode == 0, done
-    wanted = expected(kind, keeps, topic, start)
+    wanted = expected(sink[0], keeps, topic, start)
 
     def has_all():
         found = rows(topic)

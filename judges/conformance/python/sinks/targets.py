@@ -71,15 +71,18 @@ def store(*settings):
             files[path] = body
         return "<R><UploadId>1</UploadId></R>"
 
+    def text(row):
+        return json.dumps(row, default=str)
+
     def rows(path, body):
         if path.endswith(".parquet"):
             import pyarrow.parquet
 
-            return map(str, pyarrow.parquet.ParquetFile(io.BytesIO(body)).read().to_pylist())
+            return map(text, pyarrow.parquet.ParquetFile(io.BytesIO(body)).read().to_pylist())
         if path.endswith(".avro"):
             import fastavro
 
-            return map(str, fastavro.reader(io.BytesIO(body)))
+            return map(text, fastavro.reader(io.BytesIO(body)))
         return body.decode().splitlines()
 
     address = [f"store.url={serve(answer)}", *settings]

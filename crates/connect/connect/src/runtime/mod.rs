@@ -38,6 +38,7 @@ mod source;
 mod source_progress;
 mod source_topics;
 mod source_writer;
+mod sql_types;
 mod state;
 mod task;
 mod tolerance;

@@ -12,7 +12,7 @@ use ottla_connect_data::{
 use ottla_service::Caller;
 
 use super::null_check::NullCheck;
-use super::sink_keys::SinkKeys;
+use super::sink_keys::{Shape, SinkKeys};
 use super::worker::Worker;
 use ottla_connect_formats::{AUTO_CONVERTER, AnyConverter, ConverterError, ConverterWarnings};
 
@@ -101,7 +101,9 @@ impl Pipeline {
             );
         }
         pipeline.uses_keys = built_in.checks.uses_keys || !pipeline.transforms.is_empty();
-        pipeline.sink_keys = pipeline.key.converter.form().map(|form| SinkKeys::new(worker, caller, form));
+        let shape = |form| Shape::of(form, pipeline.value.converter.form(), settings);
+        pipeline.sink_keys =
+            pipeline.key.converter.form().map(|form| SinkKeys::new(worker, caller, shape(form)));
         Ok(pipeline)
     }
 

@@ -1,6 +1,6 @@
 //! The keys that `AutoConverter` gives to sinks. Their bytes do not show windows and names of columns, so the node's SQL server is asked.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,12 +8,17 @@ use ottla_client::Admin;
 use ottla_client::admin::{DescribeTopicsOptions, TopicSelector};
 use ottla_client::consumer::ConsumerRecord;
 use ottla_connect_core::{TABLE_KEY, TaskError, Warnings};
-use ottla_connect_data::{ByteString, DataError, Field, Kind, Schema, SchemaAndValue, Struct, Value};
+use ottla_connect_data::json::{read_exactly_in_order, read_in_order};
+use ottla_connect_data::topics::Settings;
+use ottla_connect_data::{
+    ByteString, DataError, Field, Kind, Schema, SchemaAndValue, Struct, Value, logical,
+};
 use ottla_connect_formats::{AnyConverter, ConverterError, Form, as_text};
 use ottla_service::{Caller, ServiceClient};
 use ottla_wire::ErrorCode;
 use serde_json::Value as Json;
 
+use super::sql_types::{Target, cast};
 use super::truncates::is_compacted;
 use super::worker::{Worker, kafka_error};
 use crate::sql_key::{KeyLayout, Window, describe, is_result};
@@ -23,9 +28,31 @@ const SQL_TIMEOUT: Duration = Duration::from_secs(30);
 const LOST_DELETION: &str = "its tombstones delete nothing, since the topic is not compacted and so each record has an id of its own. \
     To keep one document for each key, set key.converter.form=value, empty the target and reset the offsets";
 
+/// What a sink wants of keys and rows.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Shape {
+    form: Form,
+    /// Whether it gets rows as the text of their JSON.
+    has_lines: bool,
+    target: Option<Target>,
+}
+
+impl Shape {
+    pub(super) fn of(key: Form, value: Option<Form>, settings: &Settings) -> Self {
+        // A short name stores form=id. The user's later word counts more.
+        let wants_key =
+            settings.get("key.ignore").is_some_and(|word| word.trim().eq_ignore_ascii_case("false"));
+        Self {
+            form: if key == Form::Id && wants_key { Form::Value } else { key },
+            has_lines: value == Some(Form::Text),
+            target: Target::of(settings).filter(|_| value == Some(Form::Value)),
+        }
+    }
+}
+
 /// Reads the keys of one task.
 pub(super) struct SinkKeys {
-    form: Form,
+    shape: Shape,
     /// The worker's own: the owner may have no right to see SQL's topic, or the settings of its own.
     admin: Admin,
     /// With the topic of its statements.
@@ -44,15 +71,28 @@ struct TopicKeys {
     are_text: bool,
     /// Whether a record replaces the earlier one with its key.
     is_table: bool,
+    /// Whether the key is one fraction or truth value, which the converter leaves as text.
+    is_literal: bool,
+    has_lines: bool,
+    /// The types of all columns by their names, if the sink wants them.
+    types: HashMap<ByteString, Arc<Schema>>,
+    /// The names of the value's columns, in their order, if the sink wants types.
+    value_columns: Vec<ByteString>,
 }
 
 type Column = (Field, Value);
 
 impl SinkKeys {
-    pub(super) fn new(worker: &Worker, caller: &Caller, form: Form) -> Self {
+    pub(super) fn new(worker: &Worker, caller: &Caller, shape: Shape) -> Self {
         let sql = worker.config.sql.get();
         let sql = sql.map(|sql| (ServiceClient::of_peer(&sql.peer, caller), sql.command_topic.clone()));
-        Self { form, admin: worker.admin.clone(), sql, topics: HashMap::new(), warnings: Warnings::default() }
+        Self {
+            shape,
+            admin: worker.admin.clone(),
+            sql,
+            topics: HashMap::new(),
+            warnings: Warnings::default(),
+        }
     }
 
     /// The key of a record. Its columns are added to the value. A key that is not `is_used` is read only for these.
@@ -63,19 +103,24 @@ impl SinkKeys {
         value: &mut SchemaAndValue,
         is_used: bool,
     ) -> Result<SchemaAndValue, ConverterError> {
-        let (topic, form) = (raw.topic(), self.form);
+        let (topic, form) = (raw.topic(), self.shape.form);
         // A tombstone has no document of its own to delete.
         let needs_id = form == Form::Id && !value.value.is_null();
         let in_place_of_key = || match needs_id {
             true => SchemaAndValue::schemaless(format!("{topic}+{}+{}", raw.partition(), raw.offset().0)),
             false => SchemaAndValue::null(),
         };
-        let Some(bytes) = raw.key_bytes() else { return Ok(in_place_of_key()) };
+        let bytes = raw.key_bytes();
+        if bytes.is_none() && self.shape.target.is_none() {
+            return Ok(in_place_of_key());
+        }
         if !self.topics.contains_key(topic) {
             let keys = Box::pin(self.ask(topic)).await.map_err(ConverterError::Task)?;
             self.topics.insert(topic.to_owned(), keys);
         }
         let keys = &self.topics[topic];
+        keys.add_types(value)?;
+        let Some(bytes) = bytes else { return Ok(in_place_of_key()) };
         if keys.loses_deletion(form, value) {
             self.warnings.condition(format!("tombstones:{topic}"), format!("{topic}: {LOST_DELETION}"));
         }
@@ -96,8 +141,8 @@ impl SinkKeys {
     }
 
     async fn ask(&self, topic: &str) -> Result<TopicKeys, TaskError> {
-        let mut keys = TopicKeys::of(&self.description(topic).await?, self.form);
-        if self.form == Form::Id && !keys.is_table {
+        let mut keys = TopicKeys::of(&self.description(topic).await?, self.shape);
+        if self.shape.form == Form::Id && !keys.is_table {
             keys.is_table = is_compacted(&self.admin, topic).await?;
         }
         Ok(keys)
@@ -122,19 +167,35 @@ impl SinkKeys {
 }
 
 impl TopicKeys {
-    fn of(description: &Json, form: Form) -> Self {
+    fn of(description: &Json, Shape { form, has_lines, target }: Shape) -> Self {
         let layout = KeyLayout::of(description);
         let is_result = is_result(description);
         let is_plain = description["keyFormat"] == "KAFKA";
+        let fields = description["fields"].as_array().into_iter().flatten();
+        let keys = fields.clone().filter(|field| field["type"] == "KEY");
+        let is_readable = description["keyFormat"] != "DELIMITED";
         // A stream that is only declared over a topic must not change what the topic's sinks write.
         let has_columns = description["windowType"].is_string()
-            || is_result && (matches!(form, Form::Fields | Form::Id) || form == Form::Value && is_plain);
+            || is_result && (matches!(form, Form::Fields | Form::Id) || form == Form::Value && is_readable);
         if !has_columns {
             return Self { layout: layout.filter(|_| is_result), ..Self::default() };
         }
-        let fields = description["fields"].as_array().into_iter().flatten();
-        let keys = fields.filter(|field| field["type"] == "KEY");
+        let typed = fields.clone().filter_map(|field| target?.field(field));
+        let mut types: HashMap<_, _> = typed.map(|field| (field.name, field.schema)).collect();
+        if target.is_some() && description["windowType"].is_string() {
+            types.extend(
+                ["WINDOWSTART", "WINDOWEND"]
+                    .map(|name| (name.into(), logical::timestamp().optional().shared())),
+            );
+        }
+        let values = fields.filter(|field| is_result && target.is_some() && field["type"] != "KEY");
         Self {
+            types,
+            has_lines,
+            value_columns: values.filter_map(|field| field["name"].as_str()).map(Into::into).collect(),
+            is_literal: keys
+                .clone()
+                .all(|key| matches!(key["schema"]["type"].as_str(), Some("DECIMAL" | "DOUBLE" | "BOOLEAN"))),
             layout,
             are_text: is_plain && keys.clone().all(|key| key["schema"]["type"] == "STRING"),
             columns: keys.filter_map(|key| key["name"].as_str()).map(Into::into).collect(),
@@ -152,6 +213,48 @@ impl TopicKeys {
         if self.are_text { str::from_utf8(key).ok().map(Value::from) } else { self.layout?.value(key) }
     }
 
+    /// A column with SQL's type. A value that does not fit keeps its own, so that the sink decides and nothing is rounded here.
+    fn column(&self, name: ByteString, data: SchemaAndValue) -> Result<Column, DataError> {
+        let schema = self.types.get(&name).filter(|_| data.schema.is_none());
+        match schema.and_then(|schema| Some((schema, cast(schema, &data.value)?))) {
+            Some((schema, value)) => Ok((Field::new(name, Arc::clone(schema)), value)),
+            None => column(name, data),
+        }
+    }
+
+    /// Gives a row of JSON its schema. Columns that the query has gained since it was described come last.
+    fn add_types(&self, value: &mut SchemaAndValue) -> Result<(), DataError> {
+        let (None, Value::Map(entries), [_, ..]) = (&value.schema, &value.value, &self.value_columns[..])
+        else {
+            return Ok(());
+        };
+        let named = entries.iter().filter_map(|(name, value)| Some((name.as_str()?, value)));
+        let mut rest: BTreeMap<&str, &Value> = named.collect();
+        let mut cells: Vec<_> = self
+            .value_columns
+            .iter()
+            .filter_map(|name| Some((name.clone(), rest.remove(&**name)?)))
+            .collect();
+        // Null does not show the type of a new column.
+        cells.extend(
+            rest.into_iter().filter(|(_, cell)| !cell.is_null()).map(|(name, cell)| (name.into(), cell)),
+        );
+        let columns =
+            cells.into_iter().map(|(name, cell)| self.column(name, SchemaAndValue::schemaless(cell.clone())));
+        *value = row(None, columns.collect::<Result<_, _>>()?);
+        Ok(())
+    }
+
+    /// The key as the value of its only column.
+    fn whole(&self, key: &SchemaAndValue) -> SchemaAndValue {
+        match &key.value {
+            Value::String(text) if self.is_literal => SchemaAndValue::schemaless(
+                read_exactly_in_order(text.as_bytes()).unwrap_or_else(|_| key.value.clone()),
+            ),
+            _ => key.clone(),
+        }
+    }
+
     fn shaped(
         &self,
         form: Form,
@@ -161,8 +264,8 @@ impl TopicKeys {
     ) -> Result<SchemaAndValue, DataError> {
         let mut columns = Vec::new();
         for name in &self.columns {
-            let whole = (self.columns.len() == 1).then(|| key.clone());
-            columns.push(column(name.clone(), member(&key.value, name).or(whole).unwrap_or_default())?);
+            let whole = (self.columns.len() == 1).then(|| self.whole(&key));
+            columns.push(self.column(name.clone(), member(&key.value, name).or(whole).unwrap_or_default())?);
         }
         let times = [
             ("WINDOWSTART", window.map(|window| window.start)),
@@ -170,10 +273,14 @@ impl TopicKeys {
         ];
         let mut suffix = String::new();
         for (name, time) in times.into_iter().filter_map(|(name, time)| Some((name, time?))) {
-            columns.push(column(name.into(), SchemaAndValue::schemaless(time))?);
+            columns.push(self.column(name.into(), SchemaAndValue::schemaless(time))?);
             suffix += &format!("@{time}");
         }
-        add_columns(value, &columns);
+        if self.has_lines {
+            add_to_line(value, &columns)?;
+        } else {
+            add_columns(value, &columns);
+        }
         Ok(if form == Form::Fields && !columns.is_empty() {
             row(self.is_table.then_some(TABLE_KEY), columns)
         } else if form == Form::Id || window.is_some() {
@@ -238,11 +345,107 @@ fn add_columns(value: &mut SchemaAndValue, columns: &[Column]) {
     }
 }
 
+/// The same for the text of a JSON object, whose own numbers keep their digits.
+fn add_to_line(value: &mut SchemaAndValue, columns: &[Column]) -> Result<(), DataError> {
+    let (Value::String(line), [_, ..]) = (&value.value, columns) else { return Ok(()) };
+    let (Some(rest), Ok(own)) = (line.strip_prefix('{'), read_in_order(line.as_bytes())) else {
+        return Ok(());
+    };
+    let added: Vec<_> =
+        columns.iter().filter(|(field, _)| member(&own, &field.name).is_none()).cloned().collect();
+    if !added.is_empty() {
+        let mut start = as_text(&row(None, added))?;
+        start.pop();
+        let comma = if rest.trim() == "}" { "" } else { "," };
+        value.value = format!("{start}{comma}{rest}").into();
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    const PLAIN: Shape = Shape { form: Form::Value, has_lines: false, target: None };
+
+    fn parsed(json: &'static str) -> SchemaAndValue {
+        SchemaAndValue::schemaless(read_in_order(&json.into()).unwrap())
+    }
+
+    /// The row of a view with a key in JSON. The names of its key columns begin with K.
+    fn view_row(
+        shape: Shape,
+        columns: &[(&str, &str)],
+        start: Option<i64>,
+        [key, mut value]: [SchemaAndValue; 2],
+    ) -> SchemaAndValue {
+        let field = |(name, kind): &(&str, &str)| json!({"name": name, "type": name.starts_with('K').then_some("KEY"), "schema": {"type": kind}});
+        let fields: Json = columns.iter().map(field).collect();
+        let window = start.map(|_| "TUMBLING");
+        let keys = TopicKeys::of(
+            &json!({"keyFormat": "JSON", "writeQueries": [{}], "fields": fields, "windowType": window}),
+            shape,
+        );
+        keys.add_types(&mut value).unwrap();
+        keys.shaped(shape.form, key, start.map(|start| Window { start, end: None }), &mut value).unwrap();
+        value
+    }
+
+    #[test]
+    fn json_keys_join_the_row() {
+        let row =
+            |columns, key| as_text(&view_row(PLAIN, columns, None, [key, parsed(r#"{"S":20}"#)])).unwrap();
+        assert_eq!(
+            row(&[("K", "STRING"), ("K2", "DATE")], parsed(r#"{"K":"a","K2":3}"#)),
+            r#"{"K":"a","K2":3,"S":20}"#
+        );
+        assert_eq!(row(&[("K", "DECIMAL")], SchemaAndValue::schemaless("1.5")), r#"{"K":1.5,"S":20}"#);
+    }
+
+    #[test]
+    fn line_gets_key_and_window() {
+        for (line, expected) in [
+            (r#"{"S":1.10}"#, r#"{"K":7,"WINDOWSTART":5,"S":1.10}"#),
+            ("{}", r#"{"K":7,"WINDOWSTART":5}"#),
+            ("{a", "{a"),
+        ] {
+            let row = view_row(
+                Shape { has_lines: true, ..PLAIN },
+                &[("K", "BIGINT")],
+                Some(5),
+                [parsed("7"), SchemaAndValue::schemaless(line)],
+            );
+            assert_eq!(row.value.as_str(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn columns_have_the_types_of_the_view() {
+        let columns =
+            [("K", "DATE"), ("N", "BIGINT"), ("T", "TIMESTAMP"), ("S", "DECIMAL"), ("LONG", "DECIMAL")];
+        let types = |target| {
+            let record =
+                [parsed("20514"), parsed(r#"{"NEW":true,"T":null,"N":2,"S":1.5,"LONG":0.0123456789}"#)];
+            let schema =
+                view_row(Shape { target: Some(target), ..PLAIN }, &columns, Some(5), record).schema.unwrap();
+            let names = schema
+                .fields()
+                .iter()
+                .map(|field| field.schema.name().unwrap_or_else(|| field.schema.kind().name()));
+            names.filter_map(|name| name.rsplit('.').next()).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(types(Target::Other), "Date Timestamp INT64 Timestamp Decimal FLOAT64 BOOLEAN");
+        assert!(types(Target::Postgres).ends_with("VariableScaleDecimal VariableScaleDecimal BOOLEAN"));
+    }
+
+    #[test]
+    fn later_key_ignore_counts_more_than_form_id() {
+        let settings = Settings::from_iter([("key.ignore".to_owned(), "false".to_owned())]);
+        assert_eq!(Shape::of(Form::Id, None, &settings).form, Form::Value);
+        assert_eq!(Shape::of(Form::Id, None, &Settings::new()).form, Form::Id);
+    }
 
     /// The key and the value that a sink gets for the truck 7.
     fn read(form: Form, window: Option<&str>, writers: &Json) -> [String; 2] {
@@ -252,7 +455,7 @@ mod tests {
         });
         let mut value = SchemaAndValue::schemaless(vec![(Value::from("N"), Value::from(2_i64))]);
         let window = window.map(|name| Window { start: 5, end: (name == "SESSION").then_some(9) });
-        let key = TopicKeys::of(&description, form).shaped(
+        let key = TopicKeys::of(&description, Shape { form, ..PLAIN }).shaped(
             form,
             SchemaAndValue::schemaless(7_i64),
             window,

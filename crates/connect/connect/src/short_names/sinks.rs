@@ -48,12 +48,24 @@ pub(crate) fn defaults(kind: &str, given: &Settings) -> Vec<Setting> {
         _ if matches!(kind, "pgvector" | "qdrant") => defaults.push(KEY_TEXT),
         // Its transforms decide between text and JSON.
         "FileStreamSink" if has_transforms => return Vec::new(),
+        "FileStreamSink" if kind == "file" => defaults.push(("value.converter.form", "text")),
         "FileStreamSink" => {
             defaults = vec![("value.converter", AUTO_CONVERTER), ("value.converter.form", "text")]
         }
         "CloudPubSubSink" if !has_transforms => defaults.push(VALUE_BYTES),
         "CloudPubSubSink" | "WebhookSink" | "RedisSink" | "QdrantSink" => {}
-        "HttpSink" => defaults.push(("http.authorization.type", "none")),
+        "HttpSink" => {
+            defaults.push(("http.authorization.type", "none"));
+            // A batch is one JSON value only if the user frames it.
+            let is_json = is_auto("value.converter")
+                && ["", "value"].contains(&setting("value.converter.form"))
+                && (!setting("batching.enabled").eq_ignore_ascii_case("true")
+                    || setting("batch.separator") == "," && setting("batch.prefix").ends_with('['));
+            let has_type = setting("http.headers.additional").to_ascii_lowercase().contains("content-type");
+            if kind == "http" && is_json && !has_type {
+                defaults.push(("http.headers.content.type", "application/json"));
+            }
+        }
         "MongoSink" => defaults.push(KEY_FIELDS),
         "JdbcSink"
         | "ClickHouseSink"
