@@ -1,6 +1,6 @@
 //! The plugins of a Connect worker and their settings, from which the page makes the form for a new connector.
 
-use ottla_connect::connector_config::{ALL_PLUGINS, ConnectorConfig, reads_any_format};
+use ottla_connect::connector_config::{ALL_PLUGINS, BuiltInCheck, ConnectorConfig, reads_any_format};
 use ottla_connect::rest::{Rest, escape};
 use ottla_connect::sink_names;
 use ottla_connect::worker_variables::KnownVariables;
@@ -25,7 +25,7 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
         (Method::Post, [class]) => {
             // Some connectors validate their settings by connecting to the database.
             need_worker(context, Purpose::Change, "creating a connector").await?;
-            check(&worker, class, request).await
+            check(context, &worker, class, request).await
         }
         _ => Err(ApiError::not_found("plugins can be listed, and configurations validated")),
     }
@@ -43,7 +43,7 @@ async fn list(worker: &Rest) -> Answer {
 }
 
 /// `{"settings": {"topics": "orders"}}`: validates the settings, and returns description and errors of each, and warnings. Creates nothing.
-async fn check(worker: &Rest, class: &str, request: &Request) -> Answer {
+async fn check(context: &Context, worker: &Rest, class: &str, request: &Request) -> Answer {
     let mut settings = match request.object()?.remove("settings") {
         Some(Value::Object(settings)) => settings,
         _ => return Err(ApiError::bad_request("'settings' must be an object")),
@@ -52,7 +52,7 @@ async fn check(worker: &Rest, class: &str, request: &Request) -> Answer {
     // A missing name would be an error.
     settings.entry("name").or_insert_with(|| json!("new"));
     let given = settings.clone();
-    let settings = completed(settings);
+    let settings = completed(settings, context.services.is_built_in);
     let class = settings["connector.class"].as_str().unwrap_or(class);
     let target = format!("/connector-plugins/{}/config/validate", escape(class));
     let found = worker.exchange("PUT", &target, Some(&json!(settings)), TIMEOUT).await;
@@ -66,13 +66,13 @@ async fn check(worker: &Rest, class: &str, request: &Request) -> Answer {
 }
 
 /// The settings with the class and the defaults of a sink's short name, if they have one in place of the class.
-pub(super) fn completed(mut settings: Map<String, Value>) -> Map<String, Value> {
+pub(super) fn completed(mut settings: Map<String, Value>, is_built_in: BuiltInCheck) -> Map<String, Value> {
     let is_chosen = |name: &&str| settings.get("connector.class").is_some_and(|class| class == name);
     let Some(kind) = sink_names().find(is_chosen) else { return settings };
     settings.remove("connector.class");
     let mut config = ConnectorConfig::of_kind("", kind);
     config.settings.extend(settings);
-    config.add_sink_defaults(|all| all.get("ottla.runtime").is_none_or(|runtime| runtime != "java"));
+    config.add_sink_defaults(is_built_in);
     config.complete(KnownVariables { servers: true, decimal_format: true }, "");
     config.settings
 }
@@ -103,6 +103,13 @@ fn setting(config: &Value, defaults: &Map<String, Value>) -> Option<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sink_that_needs_java_keeps_the_converters_of_its_worker() {
+        let settings = Map::from_iter([("connector.class".to_owned(), json!("s3"))]);
+        assert!(completed(settings.clone(), |_| true).contains_key("value.converter"));
+        assert!(!completed(settings, |_| false).contains_key("value.converter"));
+    }
 
     #[test]
     fn setting_has_its_description_and_errors() {

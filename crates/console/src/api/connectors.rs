@@ -39,7 +39,7 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
     }
     let (method, target) = match (request.method, path) {
         (Method::Get, []) => return list(context, &worker).await,
-        (Method::Post, []) => return create(&worker, request).await,
+        (Method::Post, []) => return create(context, &worker, request).await,
         (Method::Post, [name, action @ ("pause" | "resume" | "stop")]) => {
             ("PUT", format!("/connectors/{}/{action}", escape(name)))
         }
@@ -61,10 +61,11 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
 }
 
 /// `{"name": "lines", "settings": {"connector.class": "FileStreamSink", "topics": "hello", "file": "/tmp/hello.txt"}}`
-async fn create(worker: &Rest, request: &Request) -> Answer {
+async fn create(context: &Context, worker: &Rest, request: &Request) -> Answer {
     let body = request.object()?;
+    let settings = body.get("settings").and_then(Value::as_object).cloned();
     let settings =
-        body.get("settings").and_then(Value::as_object).cloned().map(super::connector_plugins::completed);
+        settings.map(|given| super::connector_plugins::completed(given, context.services.is_built_in));
     let config = json!({"name": text(&body, "name")?, "config": settings});
     worker.exchange("POST", "/connectors", Some(&config), TIMEOUT).await.map_err(refused)?;
     Ok(reply(&json!({})))

@@ -44,6 +44,7 @@ use std::sync::Arc;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
+use ottla_connect::connector_config::BuiltInCheck;
 use ottla_gateway::shared::secret_topics::is_secret_topic;
 use ottla_registry::api::{Method, Request};
 use serde_json::{Map, Value};
@@ -116,6 +117,8 @@ pub(crate) struct Services {
     pub(crate) bootstrap_servers: String,
     /// The hidden fields of messages.
     pub(crate) masks: Masks,
+    /// Whether a connector runs without Java.
+    pub(crate) is_built_in: BuiltInCheck,
     /// Limits searches and live views.
     pub(crate) readers: Arc<Semaphore>,
     /// Limits open boards.

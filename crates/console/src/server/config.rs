@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_client::TopicPartition;
+use ottla_connect::connector_config::BuiltInCheck;
 use ottla_service::{Peer, ServiceClient, ServiceContext};
 use tokio_rustls::rustls;
 
@@ -104,6 +105,8 @@ pub struct ServerConfig {
     pub map_tiles: Option<MapTiles>,
     /// Whether the MCP server has the tools that change something.
     pub allows_mcp_changes: bool,
+    /// Whether a connector runs without Java.
+    pub is_built_in: BuiltInCheck,
     /// The surrounding node, unless the console is standalone.
     pub node: Option<Arc<dyn HostNode>>,
     /// The logins of that node, and its clients that act for users. With them, `cluster` only has the address for commands that the
@@ -163,6 +166,7 @@ impl ServerConfig {
             masks: Masks::default(),
             map_tiles: None,
             allows_mcp_changes: false,
+            is_built_in: |_| true,
             node: None,
             context: None,
             services: Vec::new(),

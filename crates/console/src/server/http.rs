@@ -80,6 +80,7 @@ impl Console {
             masks,
             map_tiles,
             allows_mcp_changes,
+            is_built_in,
             node,
             context,
             services: node_services,
@@ -94,6 +95,7 @@ impl Console {
         let services = Services {
             bootstrap_servers: cluster.bootstrap_servers,
             masks,
+            is_built_in,
             readers: Arc::new(Semaphore::new(READERS_MAX)),
             viewers: Arc::new(Semaphore::new(VIEWERS_MAX)),
             board_changes: tokio::sync::Mutex::default(),

@@ -97,6 +97,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         roles: Roles::default(),
         masks: Masks::default(),
         map_tiles: None,
+        is_built_in: crate::tools::platform::connect::IS_BUILT_IN,
         allows_mcp_changes: false,
         node: None,
         context: None,

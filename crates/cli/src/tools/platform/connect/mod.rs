@@ -8,6 +8,7 @@ mod worker;
 use std::path::{Path, absolute};
 
 use anyhow::{Context, anyhow};
+use ottla_connect::connector_config::BuiltInCheck;
 use ottla_connect::java::command::Program;
 use ottla_connect::java::home::Home;
 use ottla_connect::java::install::Source;
@@ -33,6 +34,9 @@ pub(crate) const PLUGINS: Plugins = Plugins {
     transforms: TRANSFORM_NAMES,
     predicates: PREDICATE_NAMES,
 };
+
+pub(crate) const IS_BUILT_IN: BuiltInCheck =
+    |settings| PLUGINS.runtime(settings) == ottla_connect_core::Runtime::Ottla;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "connect",

@@ -9,13 +9,12 @@ use ottla_connect::cause::refusal;
 use ottla_connect::connector_config::{ALL_PLUGINS, ConfigError, ConnectorConfig, reads_any_format};
 use ottla_connect::rest::{RestError, escape};
 use ottla_connect::worker_variables::{KnownVariables, PROBE};
-use ottla_connect_core::Runtime;
 use serde_json::{Value, json};
 
 use super::advice::{first_problem, has_failed, misspelt, unreadable_decimals};
 use super::file::read;
 use super::{WITH_SCHEMAS, Worker, failed, show};
-use crate::tools::platform::connect::{PLUGINS, similar_connector};
+use crate::tools::platform::connect::{IS_BUILT_IN, similar_connector};
 
 /// Part of the worker's error if a connector has checked only some of its settings, in place of the actual errors.
 /// Debezium's connectors for MySQL and `MariaDB` do this.
@@ -142,7 +141,7 @@ async fn complete(
     let is_ours = worker.ask("GET", "/", None).await?["commit"] == "ottla";
     if is_ours {
         if reads_any_format(&worker.ask("GET", ALL_PLUGINS, None).await?) {
-            config.add_sink_defaults(|all| PLUGINS.runtime(all) == Runtime::Ottla);
+            config.add_sink_defaults(IS_BUILT_IN);
         }
         config.complete(KnownVariables { servers: true, decimal_format: true }, "");
         add_dead_letters(&mut config);

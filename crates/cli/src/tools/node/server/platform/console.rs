@@ -88,6 +88,7 @@ pub(super) fn open(
         roles,
         masks,
         map_tiles,
+        is_built_in: crate::tools::platform::connect::IS_BUILT_IN,
         allows_mcp_changes: keys.mcp_allow_changes,
         node: Some(Arc::new(node)),
         context: Some(context),

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use ottla_config::{ServerConfig, Written};
 use ottla_connect::connector_config::ConnectorConfig;
 use ottla_connect::worker_variables::KnownVariables;
-use ottla_connect_core::Runtime;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
 use ottla_sql_server::server::{ServerConfig as SqlConfig, SqlServer};
@@ -15,7 +14,7 @@ use serde_json::{Map, Value};
 
 use super::{Need, Site};
 use crate::tools::node::start::sql_state_of;
-use crate::tools::platform::connect::PLUGINS;
+use crate::tools::platform::connect::IS_BUILT_IN;
 
 pub(super) fn open(
     site: &Site<'_>,
@@ -47,7 +46,7 @@ fn complete_connector(name: &str, mut settings: Map<String, Value>) -> Result<Ma
     let Some(Value::String(kind)) = settings.remove("connector.class") else { return Ok(settings) };
     let mut config = ConnectorConfig::of_kind(name, &kind);
     config.settings.extend(settings);
-    config.add_sink_defaults(|all| PLUGINS.runtime(all) == Runtime::Ottla);
+    config.add_sink_defaults(IS_BUILT_IN);
     config.complete(KnownVariables { servers: true, decimal_format: true }, "");
     config.check().map_err(|error| error.to_string())?;
     Ok(config.settings)
