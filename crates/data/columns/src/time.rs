@@ -6,6 +6,7 @@ use jiff::tz::Offset;
 
 const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
 const SECOND: i64 = 1_000_000;
+const DAY: i64 = 86_400 * SECOND;
 
 /// A date, with its time of day and offset if the text has them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,16 +47,23 @@ impl IsoTime {
         self.micros().div_euclid(1000)
     }
 
-    /// Days from 1970 to the date as it is written.
-    pub const fn days(self) -> i32 {
-        self.local.div_euclid(86_400 * SECOND) as i32
+    /// Days from 1970 to the date in UTC.
+    pub fn days(self) -> i32 {
+        self.micros().div_euclid(DAY) as i32
     }
 }
 
-/// Microseconds since midnight of `10:05` or `10:05:30.123Z`, as it is written: a date and an offset do not count.
+/// Microseconds since midnight in UTC of `10:05` or `10:05:30.123+01:00`, with or without a date before it.
 pub fn time_of_day(text: &str) -> Option<i64> {
     let time: Time = text.strip_suffix(['Z', 'z']).unwrap_or(text).parse().ok()?;
-    time.duration_since(Time::MIN).as_micros().try_into().ok()
+    let written = i64::try_from(time.duration_since(Time::MIN).as_micros()).ok()?;
+    if !text.contains(['+', '-']) {
+        return Some(written);
+    }
+    // jiff tells the offset only of a text with a date.
+    let dated = IsoTime::parse_any(text)
+        .or_else(|| IsoTime::parse_any(&format!("1970-01-01T{}", text.trim_start_matches(['T', 't']))))?;
+    Some(dated.micros().rem_euclid(DAY))
 }
 
 #[cfg(test)]
