@@ -12,6 +12,7 @@ use ottla_sql::parser::StatementError;
 use ottla_sql::parser::ast::{ColumnRole, CreateSource, IfTaken, SourceKind};
 use ottla_sql::plan::With;
 use ottla_sql::topics::{list_offsets, partitions_of};
+use ottla_sql::types::SqlType;
 
 use super::commands::Command;
 use super::engine::Engine;
@@ -79,10 +80,12 @@ pub(super) async fn add_columns(
         ));
     }
     let replaced = engine.catalogue.lock().sources.get(&create.name.text).cloned();
+    let mut left_out = Vec::new();
     for column in &mut value {
         let mut known = replaced.iter().flat_map(|source| &source.value.columns);
         // A replacement only adds columns.
         if let Some(known) = known.find(|known| known.name == column.name) {
+            left_out.extend(new_fields(&column.name, &known.sql_type, &column.sql_type));
             column.sql_type = known.sql_type.clone();
         }
     }
@@ -91,7 +94,35 @@ pub(super) async fn add_columns(
         keys.chain(value.iter().map(|column| column_text(&column.name, &column.sql_type, ""))).collect();
     command.columns = Some(columns.join(", ")).filter(|text| !text.is_empty());
     command.spelling = Some(guess.spelling());
-    Ok(Some(format!(", with columns guessed from {} records:\n  {}", guess.records, columns.join(",\n  "))))
+    let mut text =
+        format!(", with columns guessed from {} records:\n  {}", guess.records, columns.join(",\n  "));
+    if !left_out.is_empty() {
+        text += &format!(
+            "\nLeft out, since a column keeps its type: {}. To get all fields, run DROP {} `{}` and create it again, or create one with another name.",
+            left_out.join(", "),
+            create.kind.name(),
+            create.name.text
+        );
+    }
+    Ok(Some(text))
+}
+
+/// The paths of the fields that only the guessed type has.
+fn new_fields(path: &str, known: &SqlType, guessed: &SqlType) -> Vec<String> {
+    match (known, guessed) {
+        (SqlType::Array(known), SqlType::Array(guessed)) => new_fields(&format!("{path}[…]"), known, guessed),
+        (SqlType::Struct(known), SqlType::Struct(guessed)) => {
+            let of_field = |(name, guessed): &(String, SqlType)| {
+                let path = format!("{path}->{name}");
+                match known.iter().find(|(other, _)| other == name) {
+                    Some((_, known)) => new_fields(&path, known, guessed),
+                    None => vec![path],
+                }
+            };
+            guessed.iter().flat_map(of_field).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 async fn read_sample(
@@ -124,4 +155,24 @@ async fn read_sample(
         scan.close().await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_fields_are_named_at_each_depth() {
+        let [known, guessed] = [
+            r#"{"addr":{"city":"a","doors":[{"n":1}]}}"#,
+            r#"{"addr":{"city":1,"doors":[{"n":1,"bell":2}],"zip":"b"}}"#,
+        ]
+        .map(|record| {
+            let mut guess = Guess::new(Format::Kafka, Format::Json);
+            guess.add(None, record.as_bytes());
+            guess.columns(false).value.remove(0).sql_type
+        });
+        assert_eq!(new_fields("ADDR", &known, &guessed), ["ADDR->DOORS[…]->BELL", "ADDR->ZIP"]);
+        assert_eq!(new_fields("ADDR", &guessed, &known), [""; 0]);
+    }
 }
