@@ -539,3 +539,17 @@ async fn like_takes_any_escape() {
         r"select 'a_' like 'a/_' escape '/', 'ab' like 'a/_' escape '/', '/x\y' like '//_\_' escape '/'";
     assert_eq!(Shop::with(&[]).await.answer(query).await.unwrap()[1], "t | f | t");
 }
+
+#[tokio::test]
+async fn dot_after_a_column_names_the_arrow() {
+    let shop = Shop::with(&[(0, 1, "", r#"{"addr":{"city":"Prague","geo":{"lat":50}}}"#)]).await;
+    for (item, remedy) in [
+        ("addr.city", "addr ->> 'city'"),
+        ("addr.geo.lat", "addr -> 'geo' ->> 'lat'"),
+        ("s.addr.city", "addr ->> 'city'"),
+    ] {
+        let error = shop.answer(&format!("select {item} from shop.stock s")).await.unwrap_err();
+        assert!(error.message.ends_with(remedy), "{error}");
+        shop.answer(&format!("select {remedy} from shop.stock s")).await.unwrap();
+    }
+}

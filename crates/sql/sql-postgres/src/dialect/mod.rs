@@ -5,6 +5,7 @@
 
 mod calculations;
 mod dependencies;
+mod dots;
 mod format;
 mod from;
 mod functions;

@@ -49,7 +49,16 @@ struct Fields {
 
 impl Pattern {
     pub(crate) fn parse(text: &str) -> Result<Self, PatternError> {
-        Ok(Self { pieces: SYNTAX.parse(text)? })
+        let with_remedy = |PatternError(mut message)| {
+            if message.starts_with("the letter T ") {
+                message +=
+                    "; quote it, as in 'yyyy-MM-dd''T''HH:mm:ss', or read ISO 8601 with CAST(… AS TIMESTAMP)";
+            } else if message.starts_with("the letter ") {
+                message += "; quote letters that are plain text, as in 'HH''h''mm'";
+            }
+            PatternError(message)
+        };
+        Ok(Self { pieces: SYNTAX.parse(text).map_err(with_remedy)? })
     }
 
     /// Formats a timestamp in a time zone.
@@ -369,5 +378,13 @@ mod tests {
         let pattern = Pattern::parse("yyyy-MM-dd HH:mm zzz").unwrap();
         assert_eq!(pattern.read("1970-07-01 00:00 PST", &TimeZone::UTC), Ok((181 * 24 + 7) * 3_600_000));
         assert!(Pattern::parse("yyyy-ww").is_err());
+    }
+
+    #[test]
+    fn unquoted_letter_has_a_remedy() {
+        for (pattern, remedy) in [("yyyy-MM-ddTHH", "CAST(… AS TIMESTAMP)"), ("dd of MMM", "quote letters")]
+        {
+            assert!(Pattern::parse(pattern).unwrap_err().0.contains(remedy), "{pattern}");
+        }
     }
 }
