@@ -62,7 +62,7 @@ impl Endpoint {
         let valid = |secret: &&Secret| secret.until_ms.is_none_or(|until| now_ms < until);
         let read = self.settings.secrets.iter().filter(valid).map(|secret| read(&secret.place));
         let (found, problems): (Vec<_>, Vec<_>) = read.partition(Result::is_ok);
-        let found: Vec<String> = found.into_iter().flatten().collect();
+        let found: Vec<String> = found.into_iter().flatten().flatten().collect();
         if !found.is_empty() || self.settings.proof == Proof::Unsigned {
             return Ok(found);
         }
@@ -86,19 +86,25 @@ impl Default for Memory {
 }
 
 /// Reads a secret where it is, so that a changed file counts at once.
-fn read(place: &Place) -> Result<String, String> {
-    let secret = match place {
-        Place::Here(secret) => secret.clone(),
+fn read(place: &Place) -> Result<Vec<String>, String> {
+    let mut forms = match place {
+        Place::Here(secret) => vec![secret.clone()],
         Place::Variable(name) => {
-            std::env::var(name).map_err(|_| format!("the environment of the node has no variable {name}"))?
+            vec![
+                std::env::var(name)
+                    .map_err(|_| format!("the environment of the node has no variable {name}"))?,
+            ]
         }
         Place::File(path) => read_file(path).map_err(|error| format!("{path} cannot be read: {error}"))?,
     };
-    let secret = secret.trim_end_matches(['\r', '\n']);
-    if secret.is_empty() { Err("it is empty".to_owned()) } else { Ok(secret.to_owned()) }
+    for form in &mut forms {
+        form.truncate(form.trim_end_matches(['\r', '\n']).len());
+    }
+    forms.dedup();
+    if forms.iter().any(String::is_empty) { Err("it is empty".to_owned()) } else { Ok(forms) }
 }
 
-fn read_file(path: &str) -> std::io::Result<String> {
+fn read_file(path: &str) -> std::io::Result<Vec<String>> {
     // Opening a pipe would wait for its other end.
     if !fs::metadata(path)?.is_file() {
         return Err(std::io::Error::other("it is no file"));
@@ -108,11 +114,11 @@ fn read_file(path: &str) -> std::io::Result<String> {
     secret_in(&bytes)
 }
 
-/// The secret in a file as an editor has saved it. Blanks around it do not count, as for a secret that is typed.
-fn secret_in(file: &[u8]) -> std::io::Result<String> {
+/// The secret in a file as an editor has saved it: without the blanks around it, and with them, since the sender may have either.
+fn secret_in(file: &[u8]) -> std::io::Result<Vec<String>> {
     // The decoder's error would show a byte of the secret.
     let text = ottla_java::text::decode(file).map_err(|_| std::io::Error::other("save it as UTF-8"))?;
-    Ok(text.trim().to_owned())
+    Ok(vec![text.trim().to_owned(), text.into_owned()])
 }
 
 #[cfg(test)]
@@ -158,7 +164,12 @@ mod tests {
     #[test]
     fn secret_file_is_read_as_an_editor_saves_it() {
         for file in [&b"a b\n"[..], b"\xef\xbb\xbfa b\r\n", b"a b \n", b"\xff\xfea\0 \0b\0\r\0\n\0"] {
-            assert_eq!(secret_in(file).unwrap(), "a b");
+            assert_eq!(secret_in(file).unwrap()[0], "a b");
         }
+    }
+
+    #[test]
+    fn secret_file_counts_with_and_without_blanks() {
+        assert_eq!(secret_in(b" a ").unwrap(), ["a", " a "]);
     }
 }
