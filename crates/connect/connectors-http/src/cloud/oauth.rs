@@ -69,7 +69,8 @@ pub(crate) fn read_key_file(key: &str, path: &str) -> Result<String, TaskError> 
         }
         let mut bytes = Vec::new();
         File::open(path)?.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-        Ok(ottla_java::text::decode(&bytes).map_err(io::Error::other)?.into_owned())
+        // The decoder's error would show a byte of the key.
+        Ok(ottla_java::text::decode(&bytes).map_err(|_| io::Error::other("save it as UTF-8"))?.into_owned())
     };
     // Users mix up the settings for a key and for its file.
     if path.starts_with('{') || path.contains("PRIVATE KEY") {

@@ -83,7 +83,9 @@ impl Secret {
         let value = match self.value {
             Value::Path => fs::metadata(&path).map(|_| path.display().to_string()),
             Value::Password => fs::read(&path).and_then(|bytes| {
-                let text = ottla_java::text::decode(&bytes).map_err(std::io::Error::other)?;
+                // The decoder's error would show a byte of the password.
+                let text = ottla_java::text::decode(&bytes)
+                    .map_err(|_| std::io::Error::other("save it as UTF-8"))?;
                 Ok(text.trim_end_matches(['\r', '\n']).to_owned())
             }),
         };
@@ -145,5 +147,16 @@ mod tests {
         let mut read_variables = plain.clone();
         read(&mut read_variables, Path::new("/no/such/folder")).unwrap();
         assert_eq!(read_variables, plain);
+    }
+
+    #[test]
+    fn error_shows_no_byte_of_a_password() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("password"), b"gr\xfcn").unwrap();
+        let mut found = variables(&[("KAFKA_SSL_KEY_CREDENTIALS", "password")]);
+        let Err(SettingError::Unreadable { cause, .. }) = KEY_STORE[1].read(&mut found, folder.path()) else {
+            panic!("the password was read")
+        };
+        assert_eq!(cause.to_string(), "save it as UTF-8");
     }
 }
