@@ -50,7 +50,7 @@ export class FlowPage extends Part {
       this.folded,
       h("p", { class: "hint" }, "Rates are messages per second. Arrow keys go from box to box, Space shows details, and Enter opens a page."),
     );
-    this.onkeydown = ({ key }) => void (key === "Escape" && this.choose(""));
+    this.onkeydown = (/** @type {KeyboardEvent} */ { key }) => void (key === "Escape" && this.choose(""));
     this.poll();
   }
 
