@@ -113,6 +113,7 @@ pub(super) fn join(
     check_windows(join, &left, &right, &left_on, &right_on)?;
     let mut key_type = SqlType::Varchar;
     let mut is_cast = false;
+    let is_lookup = (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table);
     for (left_on, right_on) in &mut pairs {
         key_type = compile(left_on, &left.scope)?.type_or_text();
         let right_type = compile(right_on, &right.scope)?.type_or_text();
@@ -127,8 +128,8 @@ pub(super) fn join(
             );
             return Err(StatementError::new(join.on.at(), message));
         }
-        // Guessed numbers meet declared ones. The table of a foreign key is not repartitioned, so its type counts.
-        if is_foreign || right_type == SqlType::Numeric {
+        // Guessed numbers meet declared ones. A table keeps its type, since a stream could overtake its rows in a repartition.
+        if is_foreign || is_lookup || right_type == SqlType::Numeric {
             *left_on = equal_value(left_on, &right_type);
             key_type = right_type;
         } else {
@@ -155,7 +156,24 @@ pub(super) fn join(
     let is_written = catalogue.maker(&from.name).is_some() && from.key.format == from.key.format.internal();
     let written = (pairs.len() > 1 && is_written && !is_cast && as_of.is_none()).then(|| from.key.clone());
     let key = JoinKey { sides: pairs.into_iter().unzip::<_, _, Vec<_>, Vec<_>>().into(), written, as_of };
-    Ok((join_by_key(plan, join, (left, left_tail), (right, right_tail), &key, condition, settings)?, from))
+    let mut rows =
+        join_by_key(plan, join, (left, left_tail), (right, right_tail), &key, condition, settings)?;
+    let is_narrowed = key_type != SqlType::Numeric && matches!(&key.sides[0][..], [on] if *on != left_on);
+    if is_narrowed && matches!(left_on.kind, ExprKind::Column { .. }) {
+        restore_key(&mut rows, left_on)?;
+    }
+    Ok((rows, from))
+}
+
+/// Makes the stream's own number the key again: the table's type may not hold it.
+fn restore_key(rows: &mut Rows, number: Expr) -> Result<()> {
+    let mut plan = std::mem::take(&mut rows.plan);
+    rows.keys = Side::rekeyed(&mut plan, rows, &[number], 0)?.keys;
+    (rows.plan, rows.same_keys, rows.key_format) = (plan, Vec::new(), Format::None);
+    if rows.topic_format == Format::Kafka {
+        rows.topic_format = Format::Json;
+    }
+    Ok(())
 }
 
 /// The same number in another type, or null if that has none.

@@ -317,3 +317,16 @@ fn vectors_of_two_models_are_not_compared() {
     });
     assert_eq!(is_allowed, [true, false, true]);
 }
+
+#[test]
+fn join_by_a_guessed_number_does_not_repartition_the_table() {
+    let catalogue = catalogue(&[
+        "CREATE STREAM orders (shop DECIMAL) WITH (KAFKA_TOPIC='o', VALUE_FORMAT='JSON');",
+        "CREATE TABLE shops (id BIGINT PRIMARY KEY, city VARCHAR) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON');",
+    ]);
+    let text = "CREATE STREAM named AS SELECT shop, city FROM orders JOIN shops ON shop = id;";
+    let Some(Statement::CreateAs(create)) = parse(text).unwrap().pop() else { panic!("{text}") };
+    let (planned, sink) = plan_create_as(&catalogue, &create, text, Settings::DEFAULT).unwrap();
+    assert_eq!(planned.plan.describe().matches("REPARTITION").count(), 1);
+    assert_eq!(sink.source.columns_text(), "`SHOP` DECIMAL KEY, `CITY` STRING");
+}
