@@ -6,7 +6,9 @@ use jiff::tz::Offset;
 
 const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
 const SECOND: i64 = 1_000_000;
-const DAY: i64 = 86_400 * SECOND;
+
+/// The offsets of real time zones, in seconds.
+const OFFSETS: std::ops::RangeInclusive<i32> = -12 * 3600..=14 * 3600;
 
 /// A date, with its time of day and offset if the text has them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +26,14 @@ impl IsoTime {
     /// `20261222` may be a number or a code.
     pub fn parse(text: &str) -> Option<Self> {
         matches!(text.as_bytes(), [_, _, _, _, b'-', _, _, b'-', _, _, ..]).then(|| Self::parse_any(text))?
+    }
+
+    /// Like [`Self::parse`], for a text that may be no time: `2026-12-22 14:00-16:00` is a slot, and has no offset.
+    pub fn guess(text: &str) -> Option<Self> {
+        let is_slot =
+            matches!(text.as_bytes().get(10..), Some([b' ', _, _, b':', _, _, b'-', _, _, b':', _, _]));
+        Self::parse(text)
+            .filter(|time| !is_slot && time.offset.is_none_or(|offset| OFFSETS.contains(&offset)))
     }
 
     /// Also reads `20261222T100000Z`, for a text that is known to be a time.
@@ -47,23 +57,16 @@ impl IsoTime {
         self.micros().div_euclid(1000)
     }
 
-    /// Days from 1970 to the date in UTC.
-    pub fn days(self) -> i32 {
-        self.micros().div_euclid(DAY) as i32
+    /// Days from 1970 to the date as it is written.
+    pub const fn days(self) -> i32 {
+        self.local.div_euclid(86_400 * SECOND) as i32
     }
 }
 
-/// Microseconds since midnight in UTC of `10:05` or `10:05:30.123+01:00`, with or without a date before it.
+/// Microseconds since midnight of `10:05` or `10:05:30.123Z`, as it is written: a date and an offset do not count.
 pub fn time_of_day(text: &str) -> Option<i64> {
     let time: Time = text.strip_suffix(['Z', 'z']).unwrap_or(text).parse().ok()?;
-    let written = i64::try_from(time.duration_since(Time::MIN).as_micros()).ok()?;
-    if !text.contains(['+', '-']) {
-        return Some(written);
-    }
-    // jiff tells the offset only of a text with a date.
-    let dated = IsoTime::parse_any(text)
-        .or_else(|| IsoTime::parse_any(&format!("1970-01-01T{}", text.trim_start_matches(['T', 't']))))?;
-    Some(dated.micros().rem_euclid(DAY))
+    time.duration_since(Time::MIN).as_micros().try_into().ok()
 }
 
 #[cfg(test)]

@@ -99,13 +99,12 @@ mod tests {
         assert_eq!(parse_date("2020-13"), None);
     }
 
+    /// As in PostgreSQL and in earlier releases, whose stored queries group by such days.
     #[test]
-    fn date_and_time_of_a_text_with_an_offset_are_in_utc() {
-        for text in
-            ["2026-03-03T00:30:00+01:00", "2026-03-02 18:30-05", "2026-03-02T23:30Z", "2026-03-02 23:30"]
-        {
-            assert_eq!(parse_date(text), parse_date("2026-03-02"), "{text}");
-            assert_eq!([text, &text[10..], &text[11..]].map(parse_time), [Some(84_600_000); 3], "{text}");
+    fn date_and_time_of_a_text_ignore_its_offset() {
+        for text in ["2026-03-03T00:30:00+01:00", "2026-03-03 00:30-05", "2026-03-03T00:30Z"] {
+            assert_eq!(parse_date(text), parse_date("2026-03-03"), "{text}");
+            assert_eq!([text, &text[11..]].map(parse_time), [Some(1_800_000); 2], "{text}");
         }
         assert_eq!(parse_time("2026-03-02"), None);
     }
