@@ -58,7 +58,7 @@ impl Shape {
             Some(b'[') => Self::Array(Box::default()),
             Some(b'{') => Self::Object(IndexMap::new()),
             Some(b'"') if *self == Self::Text => return,
-            Some(b'"') => match text_of(json).and_then(|text| IsoTime::parse(&text)) {
+            Some(b'"') => match text_of(json).and_then(|text| IsoTime::guess(&text)) {
                 Some(IsoTime { offset: Some(_), .. }) => Self::Instant,
                 Some(IsoTime { has_time: true, .. }) => Self::DateTime,
                 Some(_) => Self::Date,
@@ -127,6 +127,8 @@ mod tests {
             (r#""2026-12-22T10:00Z""#, r#""2026-12-22 10:00+01""#, Shape::Instant),
             (r#""2026-12-22T10:00Z""#, r#""2026-12-22 10:00""#, Shape::Text),
             (r#""2026-12-22""#, r#""soon""#, Shape::Text),
+            (r#""2026-12-22 14:00-16:00""#, r#""2026-12-22 09:00-10:00""#, Shape::Text),
+            (r#""2026-12-22 14:00:00-05:00""#, r#""2026-12-22T09:00-10:00""#, Shape::Instant),
             (r#"{"a":[1],"b":null}"#, r#" {"a":[ 2.5 ],"b":{}}"#, Shape::of(r#"{"a":[1,2.5],"b":{}}"#)),
         ] {
             for (first, second) in [(one, other), (other, one)] {

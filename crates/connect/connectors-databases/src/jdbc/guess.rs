@@ -20,7 +20,7 @@ pub(super) fn infers_types(settings: &Settings, change: &Change<'_>) -> bool {
 pub(super) fn column_type(settings: &Settings, value: &Value, is_key: bool) -> ColumnType {
     let is_postgres = settings.dialect == Dialect::Postgres;
     let is_exact = is_postgres && settings.guesses_columns;
-    let is_instant = |text: &str| IsoTime::parse(text).is_some_and(|time| time.offset.is_some());
+    let is_instant = |text: &str| IsoTime::guess(text).is_some_and(|time| time.offset.is_some());
     let schema = match value {
         Value::Array(_) | Value::Map(_) => {
             return ColumnType::new(if is_postgres { "jsonb" } else { "json" }, Form::Json);
@@ -55,7 +55,7 @@ pub(super) fn needs_text(column: &Column, value: &Value) -> bool {
         | (Capacity::Timestamp { .. }, Value::Int64(_)) => false,
         (Capacity::Boolean, _) => !matches!(value.as_str(), Some("true" | "false")),
         (Capacity::Date, _) => !value.as_str().is_some_and(is_date),
-        (Capacity::Timestamp { is_zoned: true, .. }, _) => value.as_str().and_then(IsoTime::parse).is_none(),
+        (Capacity::Timestamp { is_zoned: true, .. }, _) => value.as_str().and_then(IsoTime::guess).is_none(),
         (Capacity::Other(_), Value::String(text)) if column.form == Form::Json => {
             !text.starts_with(['{', '[']) || read_in_order(text.as_bytes()).is_err()
         }
