@@ -217,13 +217,16 @@ impl AutoConverter {
                 "its bytes are no text, and name no schema of the registry: set value.converter to their format, or to ByteArrayConverter",
             ));
         };
-        let is_object = line.trim_start_matches('\u{feff}').trim_start().starts_with('{');
+        let start = line.trim_start_matches('\u{feff}').trim_start();
+        let is_object = start.strip_prefix('[').map_or(start, str::trim_start).starts_with('{');
         let is_padded =
             matches!(line.trim_start().trim_start_matches('-').as_bytes(), [b'0', b'0'..=b'9', ..]);
+        let in_field = |field: &Value| SchemaAndValue::schemaless(vec![(field.clone(), Value::from(line))]);
         match (self.json(bytes), &self.text_field) {
-            // A broken object is a bad record, and no line of text.
+            (_, Some(field)) if start.starts_with('[') => Ok(in_field(field)),
+            // A broken object, or list of objects, is a bad record, and no line of text.
             (read, _) if is_object || line.is_empty() || line == "null" => read,
-            (_, Some(field)) => Ok(SchemaAndValue::schemaless(vec![(field.clone(), Value::from(line))])),
+            (_, Some(field)) => Ok(in_field(field)),
             // Connect's JSON would make 1067 of the postcode 01067.
             (_, None) if is_padded => Ok(text(line)),
             (read, None) => Ok(read.unwrap_or_else(|_| text(line))),
@@ -351,6 +354,8 @@ mod tests {
                 Some(object("a", "1.000000000000000001")),
             ),
             (("", ""), br#"{"a":"#, None),
+            (("", ""), br#"[{"a":1.000000000000000001}]"#, None),
+            (("", ""), br#"[ {"a":1},{"a":"#, None),
             (("", ""), b"01067", Some("01067".into())),
             (("", ""), b"-007", Some("-007".into())),
             (("", ""), b"0.5", Some(0.5.into())),

@@ -43,7 +43,10 @@ pub(super) fn mapping(schema: &Schema) -> Json {
 /// The mapping of plain JSON that begins with this document. After 20, the server would index 19.99 as 19. So numbers are doubles,
 /// except for ids and large integers, whose last digits a double may lose.
 pub(super) fn open_mapping(first: &Value) -> Json {
-    let mut whole = BTreeSet::from(["id", "*_id", "*-id", "*Id", "*ID"]);
+    // `userID`, but not SQL's `PAID`.
+    let camel_case: Vec<String> = ('a'..='z').map(|letter| format!("*{letter}ID")).collect();
+    let mut whole = BTreeSet::from(["id", "*_id", "*-id", "*Id", "ID", "*_ID", "*-ID"]);
+    whole.extend(camel_case.iter().map(String::as_str));
     add_large_integers("", first, &mut whole);
     let rules = whole.into_iter().map(|name| (name, "long", "long"));
     let rules = rules.chain([("*", "long", "double"), ("*", "double", "double")]).enumerate();
@@ -131,5 +134,12 @@ mod tests {
         ]);
         expect![[r#"{"properties":{"id":{"type":"long"},"name":{"type":"text","fields":{"keyword":{"type":"keyword","ignore_above":256}}},"tags":{"type":"short","null_value":3},"counts":{"properties":{"key":{"type":"byte"},"value":{"type":"float"}}},"price":{"type":"double","null_value":12.5},"day":{"type":"date","null_value":172800000},"raw":{"type":"binary"}}}"#]]
             .assert_eq(&mapping(&schema).to_string());
+    }
+
+    #[test]
+    fn paid_in_capitals_is_no_id() {
+        let mapping = open_mapping(&Value::Map(vec![("userID".into(), 7_i64.into())])).to_string();
+        assert!(!mapping.contains(r#""*ID""#), "{mapping}");
+        assert!([r#""ID""#, r#""*_ID""#, r#""*rID""#].iter().all(|rule| mapping.contains(rule)), "{mapping}");
     }
 }
