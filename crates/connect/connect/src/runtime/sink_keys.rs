@@ -262,6 +262,11 @@ impl TopicKeys {
         window: Option<Window>,
         value: &mut SchemaAndValue,
     ) -> Result<SchemaAndValue, DataError> {
+        if self.columns.len() > 1 && !matches!(key.value, Value::Map(_) | Value::Struct(_)) {
+            return Err(DataError::new(
+                "its key has several columns, and does not name them: let the query write its result with KEY_FORMAT='JSON'",
+            ));
+        }
         let mut columns = Vec::new();
         for name in &self.columns {
             let whole = (self.columns.len() == 1).then(|| self.whole(&key));
@@ -490,5 +495,15 @@ mod tests {
     fn declared_table_changes_nothing() {
         assert_eq!(read(Form::Fields, None, &json!([])), ["7", r#"{"N":2}"#]);
         assert_eq!(read(Form::Value, None, &json!([{}])), ["7", r#"{"TRUCK":7,"N":2}"#]);
+    }
+
+    #[test]
+    fn delimited_key_of_two_columns_is_refused() {
+        let key = |name| json!({"name": name, "type": "KEY", "schema": {"type": "STRING"}});
+        let description =
+            json!({"keyFormat": "DELIMITED", "writeQueries": [{}], "fields": [key("A"), key("B")]});
+        let keys = TopicKeys::of(&description, Shape { form: Form::Fields, ..PLAIN });
+        let shaped = keys.shaped(Form::Fields, SchemaAndValue::schemaless("x,y"), None, &mut parsed("{}"));
+        assert!(shaped.unwrap_err().to_string().contains("KEY_FORMAT='JSON'"));
     }
 }
