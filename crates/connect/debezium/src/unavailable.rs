@@ -6,13 +6,16 @@ use ottla_connect_core::{ConfigKey, ConfigType, Importance, KeyValues};
 use ottla_connect_data::name_uuid;
 use ottla_connect_data::{Record, Value};
 
+/// The default of [`PLACEHOLDER`].
+pub const DEFAULT_TEXT: &str = "__debezium_unavailable_value";
+
 /// The setting of sinks. Debezium's sources have it, too.
 pub const PLACEHOLDER: ConfigKey = ConfigKey::new(
     "unavailable.value.placeholder",
     ConfigType::String,
     "The text by which the source marks a large value that has not changed. The target keeps the value that it has.",
 )
-.with_default("__debezium_unavailable_value")
+.with_default(DEFAULT_TEXT)
 .importance(Importance::Low);
 
 /// What makes PostgreSQL send all values.

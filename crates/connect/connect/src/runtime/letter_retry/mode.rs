@@ -1,6 +1,11 @@
 //! Whether a sink can take a record that is older than others which it has written.
 
+use std::collections::BTreeSet;
+
+use ottla_connect_data::Value;
 use ottla_connect_data::topics::Settings;
+use ottla_debezium::envelope::{member, operation};
+use ottla_debezium::unavailable::{DEFAULT_TEXT, PLACEHOLDER, Placeholder};
 
 use super::setting;
 use crate::letters::TOPIC;
@@ -16,6 +21,8 @@ pub(super) enum Mode {
     Files,
     /// It replaces the whole row of its key.
     ByKey,
+    /// It replaces the columns that it has in the row of its key.
+    ByColumns,
 }
 
 /// The mode of a built-in sink, or why it cannot retry and what helps.
@@ -45,7 +52,8 @@ pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode,
                 || is("key.converter.form", &["text"]);
             by_key(
                 is_whole_key && (is("primary.key.mode", &["record_key"]) || is("pk.mode", &["record_key"])),
-            )?
+            )?;
+            Mode::ByColumns
         }
         "Elasticsearch" | "Opensearch" | "OpenSearch" => {
             let merges = is("write.method", &["upsert"]) || is("index.write.method", &["upsert"]);
@@ -87,4 +95,18 @@ fn changes_keys(settings: &Settings) -> bool {
         let class = setting(settings, &format!("transforms.{}.type", name.trim()));
         class.ends_with("Key") || class.ends_with("Router") && !class.ends_with("RegexRouter")
     })
+}
+
+/// The columns that a record sets in [`Mode::ByColumns`]. `None` if it deletes the row, and so all of them.
+pub(super) fn columns_of(value: &Value, settings: &Settings) -> Option<BTreeSet<String>> {
+    let row = operation(None, value).and_then(|_| member(value, "after")).unwrap_or(value);
+    let names: Vec<&str> = match row {
+        Value::Null if setting(settings, "delete.enabled").eq_ignore_ascii_case("true") => return None,
+        Value::Struct(row) => row.schema().fields().iter().map(|field| &*field.name).collect(),
+        Value::Map(entries) => entries.iter().filter_map(|(name, _)| name.as_str()).collect(),
+        _ => Vec::new(),
+    };
+    let placeholder = settings.get(PLACEHOLDER.name).map_or(DEFAULT_TEXT, String::as_str);
+    let unchanged = Placeholder::new(placeholder).fields(row);
+    Some(names.into_iter().filter(|name| !unchanged.contains(name)).map(str::to_owned).collect())
 }

@@ -1,6 +1,6 @@
 //! One retry: partition by partition, and in the order of the records' offsets.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::slice::from_ref;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use ottla_connect_data::topics::LetterState;
 use ottla_wire::{ErrorCode, KafkaString};
 use tokio::time::{Instant, sleep};
 
-use super::mode::{Mode, mode};
+use super::mode::{Mode, columns_of, mode};
 use super::reader::{Letters, Reader, content};
 use super::{PAUSE, end_warnings, setting, state_of, store};
 use crate::letters::TopicOffsets;
@@ -37,6 +37,8 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 const GONE: &str = "its topic no longer has this record; unless a newer one has replaced it, copy the letter to that topic, whose other readers get it too";
 const TRUNCATED: &str = "its table was emptied by TRUNCATE after this record";
+const PARTLY_NEWER: &str = "the sink has written a newer record of this key with other columns, so this one would mix old and new values; \
+     have the sink write all records again with stop, reset-offsets, dismiss and resume";
 const UNREADABLE: &str =
     "the sink has written a newer record of this key, which its present settings cannot read";
 
@@ -56,9 +58,17 @@ struct Written {
     /// The committed offset.
     end: i64,
     has_offset: bool,
-    /// For each key of a letter, the last offset with the key as the sink gets it, if that record can still be read.
-    keys: HashMap<Vec<u8>, Option<(i64, Option<Value>)>>,
+    /// For each key of a letter, the last offset, and its record if that can still be read.
+    keys: HashMap<Vec<u8>, Option<(i64, Option<NewerRecord>)>>,
     truncate: Option<i64>,
+}
+
+/// A record that the sink has written after a letter with the same bytes as its key.
+struct NewerRecord {
+    /// As the sink gets it.
+    key: Value,
+    /// The columns that it has set; `None` for the whole row.
+    columns: Option<BTreeSet<String>>,
 }
 
 /// Runs the stored retry to its end.
@@ -164,7 +174,7 @@ impl Retry<'_> {
         let mut range = letters.keys().next().copied().unwrap_or(end)..end;
         // Of all records without a key, a table with keys takes only the event of a truncate.
         let truncates = setting(&self.task.settings, "truncate.enabled").eq_ignore_ascii_case("true");
-        while self.mode == Mode::ByKey && !range.is_empty() {
+        while matches!(self.mode, Mode::ByKey | Mode::ByColumns) && !range.is_empty() {
             check_order(self.task)?;
             let records = self.reader.next(partition, &mut range, |_| true).await?;
             let records: Vec<_> = records.iter().flat_map(PartitionRecords::iter).collect();
@@ -180,7 +190,10 @@ impl Retry<'_> {
                         (Ok(None), _) => {}
                         (_, None) => written.truncate = Some(offset),
                         (read, Some(key)) => {
-                            let read = read.ok().flatten().map(|read| read.record.key.value);
+                            let read = read.ok().flatten().map(|read| NewerRecord {
+                                columns: self.columns(&read.record.value.value),
+                                key: read.record.key.value,
+                            });
                             written.keys.insert(key.to_vec(), Some((offset, read)));
                         }
                     }
@@ -271,8 +284,14 @@ impl Retry<'_> {
                     Ok(Some(record)) => match newer {
                         Some((_, None)) => self.fail(&raw, self.refusal(UNREADABLE)).await?,
                         // A converter may give each record of a key an id of its own.
-                        Some((_, Some(key))) if !key.is_null() && *key == record.record.key.value => {
-                            self.state.counts.superseded += 1
+                        Some((_, Some(newer)))
+                            if !newer.key.is_null() && newer.key == record.record.key.value =>
+                        {
+                            let own = self.columns(&record.record.value.value).unwrap_or_default();
+                            match newer.columns.as_ref().is_none_or(|columns| columns.is_superset(&own)) {
+                                true => self.state.counts.superseded += 1,
+                                false => self.fail(&raw, self.refusal(PARTLY_NEWER)).await?,
+                            }
                         }
                         _ => {
                             read.push(record);
@@ -356,6 +375,10 @@ impl Retry<'_> {
             gone = gone.split_off(&(index, range.start));
         }
         Ok(())
+    }
+
+    fn columns(&self, value: &Value) -> Option<BTreeSet<String>> {
+        (self.mode == Mode::ByColumns).then(|| columns_of(value, &self.task.settings))?
     }
 
     fn refusal(&self, cause: &str) -> Failure {

@@ -97,8 +97,11 @@ impl Scene {
         let worker = start(config, java, State::default(), mpsc::unbounded_channel().0, &ended).unwrap();
         worker.configs.catch_up().await.unwrap();
         worker.statuses.catch_up().await.unwrap();
+        // A retry waits until its task has all stored settings, and a case may choose the converter.
+        let mut stored = settings("");
+        stored.remove("value.converter");
         let connector =
-            ConfigRecord::Connector { connector: name.to_owned(), settings: Some(settings("")), owner: None };
+            ConfigRecord::Connector { connector: name.to_owned(), settings: Some(stored), owner: None };
         worker.configs.write(&configs(&[connector])).await.unwrap();
         let mut sent = Vec::new();
         for (offset, (key, value, connectors)) in records.iter().enumerate() {
@@ -180,6 +183,24 @@ async fn letter_does_not_overwrite_a_newer_row() {
     assert_eq!((written, state.counts.superseded, state.counts.failed), (vec![2, 5], 1, 2));
     let counts = scene.retry(UPSERT).await.1.counts;
     assert_eq!((counts.superseded, counts.failed), (1, 1), "the first retry has written a newer m");
+}
+
+#[tokio::test]
+async fn letter_stays_if_the_newer_record_lacks_its_columns() {
+    let event = |note| format!(r#"{{"op":"u","source":{{}},"after":{{"name":"Ann","note":"{note}"}}}}"#);
+    let (long, unchanged) = (event("long"), event("__debezium_unavailable_value"));
+    let records = [
+        ("k", r#"{"name":"Ann","note":"long"}"#, "columns"),
+        ("k", r#"{"status":"paid"}"#, ""),
+        ("l", &long, "columns"),
+        ("l", &unchanged, ""),
+        ("m", r#"{"name":"Ann"}"#, "columns"),
+        ("m", r#"{"name":"Bob","status":"paid"}"#, ""),
+    ];
+    let scene = Scene::new("columns", &records, 6).await;
+    let json = "value.converter=JsonConverter value.converter.schemas.enable=false";
+    let (written, state) = scene.retry(&format!("{UPSERT} {json}")).await;
+    assert_eq!((written.len(), state.counts.superseded, state.counts.failed), (0, 1, 2));
 }
 
 #[tokio::test]
