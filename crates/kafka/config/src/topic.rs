@@ -201,6 +201,12 @@ section! {
         /// The racks that may hold the topic, separated by commas; a `*` at the end of one stands for any text. Empty for all brokers.
         placement: String = Key::string("ottla.placement", "").internal(),
 
+        /// Set by `ottla restore`: the id of the topic that first had these records, and the restored end offsets. Queries and sinks keep their positions by it.
+        origin: String = Key::string("ottla.origin", "").internal(),
+
+        /// Set by SQL on an internal topic of a query: the topics by whose partitions the query keeps its state. They cannot get more partitions.
+        partitioned_like: String = Key::string("ottla.partitioned.like", "").internal(),
+
         /// Overrides `segment.bytes` without its lower bound. For tests only.
         internal_segment_bytes: Option<i32> = Key::optional(Type::Int, "internal.segment.bytes").internal(),
     }

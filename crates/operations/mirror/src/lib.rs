@@ -10,6 +10,7 @@
 //! - [`messages`] has the requests of `ottla mirror`, and [`Overview`] merges the brokers' answers and says what keeps a
 //!   promotion waiting.
 //! - [`restore`] has the batches of `ottla restore`, whose mirror has no source.
+//! - [`origin`] tells a reader whether a topic with a new id has the records that it knows.
 //!
 //! The crate does no IO and reads no clock. The controller writes the metadata, and `ottla_broker` talks to the source.
 
@@ -18,6 +19,7 @@ mod copy;
 mod link;
 pub mod messages;
 pub mod offsets;
+pub mod origin;
 mod overview;
 pub mod restore;
 mod settings;

@@ -20,6 +20,7 @@ mod regions;
 mod service_client;
 pub mod testing;
 mod tickets;
+mod topic_identity;
 
 pub use cluster::{Cluster, Denied};
 pub use context::ServiceContext;
@@ -30,10 +31,12 @@ pub use host_node::HostNode;
 pub use kafka_login::KafkaLogin;
 pub use logins::{LoginError, LoginRules, Logins};
 pub use metrics::{Metrics, Sample};
+pub use ottla_mirror::origin::{Resume, TopicIdentity, TopicMark};
 pub use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceType, ServiceResource};
 pub use peer::Peer;
 pub use regions::{Regions, ResidencyError, nodes_with_sql};
 pub use service_client::ServiceClient;
+pub use topic_identity::topic_identity;
 
 /// So many random bytes as hexadecimal digits.
 pub fn random_text<const N: usize>() -> String {

@@ -134,7 +134,7 @@ pub async fn nodes_with_sql(admin: &Admin) -> Result<Vec<ClusterNode>, ClientErr
     Ok(found)
 }
 
-async fn value(
+pub(crate) async fn value(
     admin: &Admin,
     resource: ConfigResource,
     key: &'static str,

@@ -16,6 +16,9 @@ use crate::image::TopicImage;
 use crate::outcome::{Outcome, VersionedRecord};
 use crate::state_topics::StateTopic;
 
+/// The key by which an SQL query names the topics that must keep their number of partitions.
+const PARTITIONED_LIKE: &str = "ottla.partitioned.like";
+
 impl Controller {
     /// Adds partitions to each valid topic. The response has an error for each of the others.
     pub fn handle_create_partitions(
@@ -64,6 +67,7 @@ impl Controller {
             );
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
+        self.check_no_keyed_state(&topic.name)?;
         if additional > max {
             let message = "Excessively large number of partitions per request.";
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
@@ -86,6 +90,23 @@ impl Controller {
         };
         let is_manual = requested.assignments.is_some();
         self.new_partition_records(version, &topic, placements, is_manual)
+    }
+
+    /// With more partitions, producers would send a key to another partition than the one whose task has its state.
+    fn check_no_keyed_state(&self, topic: &str) -> Result<(), ApiError> {
+        let holder = self.image.configs().resources().find(|(_, values)| {
+            values.get(PARTITIONED_LIKE).is_some_and(|topics| topics.split(',').any(|name| name == topic))
+        });
+        let Some((holder, _)) = holder else { return Ok(()) };
+        let name = holder.name.as_str();
+        let query =
+            name.split_once("query_").and_then(|(_, rest)| rest.strip_suffix("-positions")).unwrap_or(name);
+        let message = format!(
+            "The query {query} keeps state by the partitions of {topic}, and with more of them its results would be wrong. \
+             TERMINATE the query and DROP its result, add the partitions, and create it again after SET 'auto.offset.reset'='earliest'. \
+             If the query no longer exists, delete its topic {name}."
+        );
+        Err(ApiError::new(ErrorCode::PolicyViolation, message))
     }
 
     fn new_partition_records(

@@ -250,3 +250,27 @@ fn internal_topics_refuse_changes_that_destroy_them() {
         assert_code(outcome.response.results[0].error_code, expected);
     }
 }
+
+#[test]
+fn topic_under_keyed_state_refuses_more_partitions() {
+    use ottla_wire::api::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+    let positions = "_confluent-ksql-default_query_CTAS_SUMS_1-positions";
+    let mut cluster = Cluster::with_brokers(1);
+    for name in [positions, "orders", "order"] {
+        cluster.create_assigned(name, &[&[1]]);
+    }
+    let change = ("ottla.partitioned.like", 0, Some("shops,orders"));
+    assert_eq!(alter(&mut cluster, TOPIC, positions, &[change]), ErrorCode::None);
+    let topic = |name: &str| CreatePartitionsTopic {
+        name: name.into(),
+        count: 2,
+        assignments: None,
+        ..Default::default()
+    };
+    let request =
+        CreatePartitionsRequest { topics: ["orders", "order"].map(topic).into(), ..Default::default() };
+    let results = cluster.controller.handle_create_partitions(cluster.now, &request).response.results;
+    assert_code(results[0].error_code, ErrorCode::PolicyViolation);
+    assert!(results[0].error_message.as_ref().unwrap().starts_with("The query CTAS_SUMS_1 keeps"));
+    assert_code(results[1].error_code, ErrorCode::None);
+}
