@@ -124,6 +124,10 @@ impl Numbers {
         self.are_doubles && (self.has_exponents || self.scale_max > AMOUNT_SCALE_MAX)
     }
 
+    pub(crate) const fn differ_in_length(&self) -> bool {
+        self.has_exponents || self.whole_digits_min != self.whole_digits_max
+    }
+
     const fn fit_scale(&self, scale: usize) -> bool {
         !self.has_exponents && self.whole_digits_max + scale <= PRECISION_MAX as usize
     }

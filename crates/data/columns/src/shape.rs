@@ -4,7 +4,7 @@ use indexmap::IndexMap;
 use ottla_json::members::{self, text_of};
 use ottla_json::{Dialect, Tokenizer};
 
-use crate::{IsoTime, Numbers};
+use crate::{Mixture, Numbers};
 
 /// Objects with more names than this are [`Shape::Mixed`]. Their names are probably data.
 pub const FIELDS_MAX: usize = 1000;
@@ -22,7 +22,7 @@ pub enum Shape {
     /// Numbers.
     Number(Numbers),
     /// Texts.
-    Text,
+    Text(Mixture),
     /// Texts such as `2026-12-22`.
     Date,
     /// Texts such as `2026-12-22 10:00`, and dates among them.
@@ -34,7 +34,7 @@ pub enum Shape {
     /// Objects, with their fields in the order in which they first came.
     Object(IndexMap<String, Self>),
     /// Values of several of JSON's types, or that are too wide or deep for columns.
-    Mixed,
+    Mixed(Mixture),
 }
 
 impl Shape {
@@ -57,22 +57,23 @@ impl Shape {
             Some(b't' | b'f') => Self::Boolean,
             Some(b'[') => Self::Array(Box::default()),
             Some(b'{') => Self::Object(IndexMap::new()),
-            Some(b'"') if *self == Self::Text => return,
-            Some(b'"') => match text_of(json).and_then(|text| IsoTime::guess(&text)) {
-                Some(IsoTime { offset: Some(_), .. }) => Self::Instant,
-                Some(IsoTime { has_time: true, .. }) => Self::DateTime,
-                Some(_) => Self::Date,
-                None => Self::Text,
+            Some(b'"') => match json.as_bytes().get(1) {
+                Some(b'0'..=b'9' | b'-' | b'"') => {
+                    text_of(json).map_or(Self::Text(Mixture::OTHERS), |text| Self::of_text(&text))
+                }
+                _ => Self::Text(Mixture::OTHERS),
             },
             Some(_) => Self::Number(Numbers::of(json)),
         };
+        let mixture = |known: &Self, own: &Self| Mixture::of(known).widened(Mixture::of(own));
         *self = match (std::mem::take(self), own) {
             (Self::Unknown, own) => own,
             (Self::Number(known), Self::Number(own)) => Self::Number(known.widened(own)),
+            (known @ Self::Text(_), own @ Self::Text(_)) => Self::Text(mixture(&known, &own)),
             (known, own) if std::mem::discriminant(&known) == std::mem::discriminant(&own) => known,
             (Self::Date | Self::DateTime, Self::Date | Self::DateTime) => Self::DateTime,
-            (known, own) if known.is_text() && own.is_text() => Self::Text,
-            _ => Self::Mixed,
+            (known, own) if known.is_text() && own.is_text() => Self::Text(mixture(&known, &own)),
+            (known, own) => Self::Mixed(mixture(&known, &own)),
         };
     }
 
@@ -94,7 +95,7 @@ impl Shape {
             _ => true,
         };
         if !fits {
-            *self = Self::Mixed;
+            *self = Self::Mixed(Mixture::OTHERS);
         }
     }
 
@@ -109,7 +110,7 @@ impl Shape {
     }
 
     const fn is_text(&self) -> bool {
-        matches!(self, Self::Text | Self::Date | Self::DateTime | Self::Instant)
+        matches!(self, Self::Text(_) | Self::Date | Self::DateTime | Self::Instant)
     }
 }
 
@@ -119,21 +120,25 @@ mod tests {
 
     #[test]
     fn values_widen_in_either_order() {
+        let (text, mixed) = (Shape::Text(Mixture::OTHERS), Shape::Mixed(Mixture::OTHERS));
         for (one, other, expected) in [
             ("null", "true", Shape::Boolean),
-            ("1", r#""1""#, Shape::Mixed),
-            ("[]", "{}", Shape::Mixed),
+            ("1", r#""1""#, mixed.clone()),
+            ("[]", "{}", mixed),
             (r#""2026-12-22""#, r#""2026-12-22 10:00""#, Shape::DateTime),
             (r#""2026-12-22T10:00Z""#, r#""2026-12-22 10:00+01""#, Shape::Instant),
-            (r#""2026-12-22T10:00Z""#, r#""2026-12-22 10:00""#, Shape::Text),
-            (r#""2026-12-22""#, r#""soon""#, Shape::Text),
-            (r#""2026-12-22 14:00-16:00""#, r#""2026-12-22 09:00-10:00""#, Shape::Text),
+            (r#""2026-12-22T10:00Z""#, r#""2026-12-22 10:00""#, text.clone()),
+            (r#""2026-12-22""#, r#""soon""#, text.clone()),
+            (r#""2026-12-22 14:00-16:00""#, r#""2026-12-22 09:00-10:00""#, text),
             (r#""2026-12-22 14:00:00-05:00""#, r#""2026-12-22T09:00-10:00""#, Shape::Instant),
             (r#"{"a":[1],"b":null}"#, r#" {"a":[ 2.5 ],"b":{}}"#, Shape::of(r#"{"a":[1,2.5],"b":{}}"#)),
         ] {
             for (first, second) in [(one, other), (other, one)] {
                 let mut shape = Shape::of(first);
                 shape.add(second);
+                if let Shape::Text(mixture) | Shape::Mixed(mixture) = &mut shape {
+                    *mixture = Mixture::OTHERS;
+                }
                 assert_eq!(shape, expected, "{first} {second}");
             }
         }
@@ -143,8 +148,9 @@ mod tests {
     fn width_and_depth_are_bounded() {
         let mut wide = Shape::Unknown;
         (0..=FIELDS_MAX).for_each(|name| wide.add(&format!(r#"{{"{name}":1}}"#)));
-        assert_eq!(wide, Shape::Mixed);
+        let mixed = Shape::Mixed(Mixture::OTHERS);
+        assert_eq!(wide, mixed);
         let deep = Shape::of(&("[".repeat(10_000) + &"]".repeat(10_000)));
-        assert_eq!(deep, (0..DEPTH_MAX).fold(Shape::Mixed, |item, _| Shape::Array(Box::new(item))));
+        assert_eq!(deep, (0..DEPTH_MAX).fold(mixed, |item, _| Shape::Array(Box::new(item))));
     }
 }

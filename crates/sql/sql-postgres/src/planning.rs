@@ -192,6 +192,7 @@ impl Planner {
 
         let empty = question.is_about_keys().then(|| dialect::without_rows(&statement)).flatten();
         let logical = logical_plan(&state, empty.unwrap_or(statement)).await?;
+        self.moment.warn_of_text_order(|column| dialect::orders_column(&logical, column));
         Ok((
             Plan {
                 state,

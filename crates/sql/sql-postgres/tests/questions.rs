@@ -553,3 +553,41 @@ async fn dot_after_a_column_names_the_arrow() {
         shop.answer(&format!("select {remedy} from shop.stock s")).await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn mixed_spellings_go_by_value_or_have_a_warning() {
+    let shop = Shop::with(&[
+        (0, 1, "a", r#"{"n":1,"at":"2026-03-04T00:30:00+01:00","price":9,"size":9}"#),
+        (0, 2, "b", r#"{"n":2,"at":"2026-03-03 23:45","price":100,"size":100}"#),
+        (0, 3, "c", r#"{"n":4,"at":"2026-03-01","price":"20.50","size":"n/a"}"#),
+        (0, 4, "d", r#"{"n":8,"at":""}"#),
+    ])
+    .await;
+    shop.check(
+        "select sum(n) as n, max(at) as at from shop.stock where at < '2026-03-04T00:00:00Z'
+        select max(price) as price, count(size) as sizes from shop.stock
+        select min(s) as s from (select size as s from latest('shop.stock')) renamed
+        select n from shop.stock order by size limit 1
+        select max(CASE WHEN \"size\" ~ '^-?[0-9.]+$' THEN \"size\"::numeric END)::int as s from shop.stock",
+        expect![[r#"
+            n numeric | at timestamptz
+            7 | 2026-03-03 23:45:00+00
+            values of shop.stock.at are no timestamptz and count as null; _value ->> 'at' has their text: 1 record, "" in partition 0 at offset 3
+
+            price float8 | sizes int8
+            100 | 3
+
+            s text
+            100
+            shop.stock.size has numbers among other values, so it is ordered as text; for its values, write CASE WHEN "size" ~ '^-?[0-9.]+$' THEN "size"::numeric END
+
+            n int8
+            2
+            shop.stock.size has numbers among other values, so it is ordered as text; for its values, write CASE WHEN "size" ~ '^-?[0-9.]+$' THEN "size"::numeric END
+
+            s int4
+            100
+        "#]],
+    )
+    .await;
+}

@@ -68,7 +68,7 @@ impl ObjectTable {
     }
 
     fn becomes_text(&self, seen: &Shape) -> bool {
-        self.format == Format::Csv && *seen == Shape::Mixed
+        self.format == Format::Csv && matches!(seen, Shape::Mixed(_))
     }
 
     /// The rows, with a cell for each of the [columns](Self::columns). A missing field is null.
@@ -106,7 +106,7 @@ const fn column_type(shape: &Shape) -> ColumnType {
             NumberType::Double => ColumnType::Double,
             NumberType::Text => ColumnType::Json,
         },
-        Shape::Unknown | Shape::Text | Shape::Date | Shape::DateTime | Shape::Instant => ColumnType::Text,
-        Shape::Array(_) | Shape::Object(_) | Shape::Mixed => ColumnType::Json,
+        Shape::Unknown | Shape::Text(_) | Shape::Date | Shape::DateTime | Shape::Instant => ColumnType::Text,
+        Shape::Array(_) | Shape::Object(_) | Shape::Mixed(_) => ColumnType::Json,
     }
 }

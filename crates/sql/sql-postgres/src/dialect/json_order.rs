@@ -1,9 +1,10 @@
 //! The order of the results of `->`. They are texts with JSON, in which 145 would come before 45.
 //!
 //! `ORDER BY` sorts their numbers by value, as for PostgreSQL's `jsonb`. Other uses of an order are refused, as for its `json`.
+//! [`orders_column`] finds the same uses of a topic's column.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, Operator, SortExpr, try_cast};
 
 use super::json::MEMBER;
@@ -34,6 +35,26 @@ pub(crate) fn order_json(plan: LogicalPlan) -> Result<LogicalPlan> {
         Ok(Transformed::yes(LogicalPlan::Sort(by_value)))
     })?;
     Ok(ordered.data)
+}
+
+/// Whether the result of a plan depends on the order of a table's column with this name.
+pub(crate) fn orders_column(plan: &LogicalPlan, name: &str) -> bool {
+    let is_column = |expr: &Expr, node: &LogicalPlan| matches!((expr, node), (Expr::Column(column), LogicalPlan::TableScan(_)) if column.name == name);
+    let found = plan.apply_with_subqueries(|node| {
+        let has_column = |operand: &Expr| comes_from(operand, node, &is_column);
+        let mut is_ordered = match node {
+            LogicalPlan::Sort(sort) => sort.expr.iter().any(|key| has_column(&key.expr)),
+            LogicalPlan::Distinct(Distinct::On(on)) => {
+                on.sort_expr.iter().flatten().skip(on.on_expr.len()).any(|key| has_column(&key.expr))
+            }
+            _ => false,
+        };
+        for expr in node.expressions() {
+            is_ordered |= expr.exists(|expr| Ok(ordered_operands(expr).into_iter().any(has_column)))?;
+        }
+        Ok(if is_ordered { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    });
+    matches!(found, Ok(TreeNodeRecursion::Stop))
 }
 
 /// The operands whose order decides the value of an expression.
@@ -68,35 +89,47 @@ pub(super) fn is_member(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call) if call.name() == MEMBER)
 }
 
-/// Whether an expression of this node is a result of `->`, also by way of subqueries and groups.
+/// Whether an expression of this node is a result of `->`.
 fn is_json(expr: &Expr, node: &LogicalPlan) -> bool {
+    comes_from(expr, node, &|expr, _| is_member(expr))
+}
+
+/// Tells the wanted expressions, given the node that has them.
+type IsOrigin<'a> = &'a dyn Fn(&Expr, &LogicalPlan) -> bool;
+
+/// Whether an expression of this node has the values of an origin, also by way of subqueries and groups.
+fn comes_from(expr: &Expr, node: &LogicalPlan, is_origin: IsOrigin<'_>) -> bool {
     match expr {
-        Expr::Alias(alias) => is_json(&alias.expr, node),
+        _ if is_origin(expr, node) => true,
+        Expr::Alias(alias) => comes_from(&alias.expr, node, is_origin),
         // A cast to text has a function within, so this is one to `json` or `jsonb`.
-        Expr::Cast(cast) => cast.field.data_type() == &DataType::Utf8 && is_json(&cast.expr, node),
+        Expr::Cast(cast) => {
+            cast.field.data_type() == &DataType::Utf8 && comes_from(&cast.expr, node, is_origin)
+        }
         Expr::ScalarFunction(call) if ["coalesce", "nullif"].contains(&call.name()) => {
-            call.args.first().is_some_and(|first| is_json(first, node))
+            call.args.first().is_some_and(|first| comes_from(first, node, is_origin))
         }
         Expr::Column(column) => {
             let found = node
                 .inputs()
                 .into_iter()
                 .find_map(|input| Some((input, input.schema().maybe_index_of_column(column)?)));
-            found.is_some_and(|(input, index)| is_json_column(input, index))
+            found.is_some_and(|(input, index)| column_comes_from(input, index, is_origin))
         }
-        _ => is_member(expr),
+        _ => false,
     }
 }
 
-fn is_json_column(node: &LogicalPlan, index: usize) -> bool {
-    let is_among = |columns: &[Expr]| columns.get(index).is_some_and(|expr| is_json(expr, node));
+fn column_comes_from(node: &LogicalPlan, index: usize, is_origin: IsOrigin<'_>) -> bool {
+    let is_among =
+        |columns: &[Expr]| columns.get(index).is_some_and(|expr| comes_from(expr, node, is_origin));
     match node {
         LogicalPlan::Projection(projection) => is_among(&projection.expr),
         LogicalPlan::Aggregate(aggregate) => is_among(&aggregate.group_expr),
         LogicalPlan::Distinct(Distinct::On(on)) => is_among(&on.select_expr),
         LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
-            node.inputs().into_iter().any(|input| is_json_column(input, index))
+            node.inputs().into_iter().any(|input| column_comes_from(input, index, is_origin))
         }
-        _ => is_json(&Expr::Column(node.schema().qualified_field(index).into()), node),
+        _ => comes_from(&Expr::Column(node.schema().qualified_field(index).into()), node, is_origin),
     }
 }

@@ -28,7 +28,7 @@ use datafusion::sql::sqlparser::ast::{Expr, Statement};
 
 pub(crate) use self::dependencies::optimizer_rules;
 pub(crate) use self::functions::functions;
-pub(crate) use self::json_order::order_json;
+pub(crate) use self::json_order::{order_json, orders_column};
 pub(crate) use self::names::{
     TableCall, is_table_function, match_case, name_columns, name_tables, shown_name, without_rows,
 };

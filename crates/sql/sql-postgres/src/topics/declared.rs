@@ -100,12 +100,17 @@ impl Declaration {
                         (None, _) => {
                             of_any_case(&sample.changed_fields.as_ref().unwrap_or(&sample.fields).seen, name)
                         }
+                        (Some(_), _) if description["keyFormat"] == "KAFKA" => Some(&sample.plain_key),
                         (Some(_), Shape::Object(members)) => of_any_case(members, name),
                         (Some(_), key) => Some(key),
                     };
+                    let seen = seen.map(Shape::lenient);
+                    let seen = seen.as_deref();
                     let kind = match (kind(&field["schema"], seen), seen) {
                         (Kind::Text, Some(time @ (Shape::Date | Shape::DateTime | Shape::Instant)))
-                            if role.is_none() && description["guessedTimes"] == true =>
+                            if description["guessedTimes"]
+                                .as_array()
+                                .is_some_and(|names| names.contains(&field["name"])) =>
                         {
                             time.into()
                         }
@@ -135,7 +140,7 @@ impl Declaration {
     }
 }
 
-fn of_any_case<'a>(fields: &'a IndexMap<String, Shape>, name: &str) -> Option<&'a Shape> {
+pub(super) fn of_any_case<'a>(fields: &'a IndexMap<String, Shape>, name: &str) -> Option<&'a Shape> {
     fields.iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, shape)| shape)
 }
 

@@ -2,7 +2,7 @@
 
 use ottla_columns::FIELDS_MAX;
 
-use super::declared::{DeclaredColumns, Window};
+use super::declared::{DeclaredColumns, Window, of_any_case};
 use super::sample::{Fields, Sample};
 use super::values::Kind;
 
@@ -77,6 +77,8 @@ pub(super) struct Layout {
     pub(super) record_bytes: usize,
     /// Why columns may be missing.
     pub(super) problems: Vec<String>,
+    /// The columns of texts whose order is not that of their values, each with what it holds.
+    pub(super) misordered: Vec<(String, &'static str)>,
 }
 
 impl Extras {
@@ -105,6 +107,7 @@ impl Layout {
             lacks_keys: sample.lacks_keys,
             record_bytes: sample.record_bytes,
             problems: sample.problem.iter().cloned().collect(),
+            misordered: Vec::new(),
         };
         let fields = changed.unwrap_or(&sample.fields);
         if let Some(declared) = declared {
@@ -138,6 +141,14 @@ impl Layout {
             layout
                 .problems
                 .push(format!("only {FIELDS_MAX} fields are columns; _value ->> 'name' reads the others"));
+        }
+        for column in layout.fields.iter().filter(|column| column.kind == Kind::Text) {
+            if let Origin::Field(name) = &column.origin
+                && !fields.stated.contains_key(name)
+                && let Some(shape) = fields.seen.get(name).or_else(|| of_any_case(&fields.seen, name))
+            {
+                layout.misordered.extend(shape.misordered().map(|content| (column.name.clone(), content)));
+            }
         }
         layout
     }

@@ -94,6 +94,27 @@ impl Moment {
         self.topics.lock().values().map(|(_, layout, _)| layout.record_bytes).max().unwrap_or(0)
     }
 
+    /// Warns of each column that a question orders as text, although it has numbers or times.
+    pub(crate) fn warn_of_text_order(&self, is_ordered: impl Fn(&str) -> bool) {
+        let mut warnings = BTreeSet::new();
+        for (topic, records, state) in self.topics.lock().values() {
+            let columns = records.misordered.iter().chain(&state.misordered);
+            warnings.extend(columns.filter(|(column, _)| is_ordered(column)).map(|(column, content)| {
+                let (pattern, to) = if content.starts_with("times") {
+                    ("^[0-9]{4}-", "timestamptz")
+                } else {
+                    ("^-?[0-9.]+$", "numeric")
+                };
+                format!(
+                    "{}.{column} has {content}, so it is ordered as text; for its values, write \
+                     CASE WHEN \"{column}\" ~ '{pattern}' THEN \"{column}\"::{to} END",
+                    topic.name
+                )
+            }));
+        }
+        warnings.into_iter().for_each(|warning| self.notices.add(warning));
+    }
+
     pub(crate) async fn table(
         &self,
         name: &str,

@@ -39,6 +39,8 @@ pub(super) struct Sample {
     pub(super) fields: Fields,
     /// The keys that are JSON, without their windows.
     pub(super) key: Shape,
+    /// The keys as texts, without their windows.
+    pub(super) plain_key: Shape,
     /// The fields of the rows in Debezium's change events, if all values are such events.
     pub(super) changed_fields: Option<Fields>,
     /// Whether values are in Kafka Connect's envelope of `schema` and `payload`.
@@ -166,6 +168,10 @@ impl Sampler {
         self.keys += usize::from(record.key().is_some());
         self.keys_with_schema += usize::from(key_schemas.json(record, Part::Key).is_some());
         let key = record.key().and_then(|key| key.utf8_chunks().next());
+        // A window begins with a zero byte.
+        if let Some(text) = key.as_ref().and_then(|key| key.valid().split('\0').next()) {
+            self.sample.plain_key.add_flat(&Value::from(text).to_string());
+        }
         if let Some(Ok(json)) = key.map(|key| Tokenizer::new(key.valid(), Dialect::Strict).skip_value()) {
             self.sample.key.add(json);
         }

@@ -49,7 +49,7 @@ pub(super) enum Kind {
     },
     /// A timestamp with time zone.
     Instant,
-    /// A `TIMESTAMP` of streaming SQL: an instant, in UTC if its text has no offset.
+    /// A `TIMESTAMP` of streaming SQL, or a guessed time: an instant, in UTC if its text has no offset.
     UtcInstant,
 }
 
@@ -101,7 +101,7 @@ impl Kind {
 
 impl From<&Shape> for Kind {
     fn from(shape: &Shape) -> Self {
-        match shape {
+        match &*shape.lenient() {
             Shape::Boolean => Self::Bool,
             Shape::Number(numbers) => match numbers.exact() {
                 NumberType::Integer => Self::Long,
@@ -115,9 +115,9 @@ impl From<&Shape> for Kind {
             },
             Shape::Date => Self::Date,
             Shape::DateTime => Self::Timestamp { unit: MILLIS },
-            Shape::Instant => Self::Instant,
+            Shape::Instant => Self::UtcInstant,
             Shape::Array(_) | Shape::Object(_) => Self::Json,
-            Shape::Unknown | Shape::Text | Shape::Mixed => Self::Text,
+            Shape::Unknown | Shape::Text(_) | Shape::Mixed(_) => Self::Text,
         }
     }
 }

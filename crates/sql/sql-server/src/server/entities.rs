@@ -315,7 +315,7 @@ fn source_description(
         "clusterStatistics": [], "clusterErrorStats": [],
         "owner": origin.map(|origin| origin.owner.principal.as_str()),
         "historyMs": source.history, "vectors": vectors, "guessed": source.is_guessed(),
-        "guessedTimes": source.value.spelling.as_ref().is_some_and(|spelling| spelling.has_times),
+        "guessedTimes": source.value.spelling.iter().flat_map(|spelling| spelling.fields_by_value()).collect::<Vec<_>>(),
     })
 }
 

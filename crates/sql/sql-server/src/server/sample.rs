@@ -7,7 +7,7 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::OffsetSpec;
 use ottla_record::Offset;
 use ottla_service::Caller;
-use ottla_sql::formats::{Format, Guess, Guessed};
+use ottla_sql::formats::{Format, Guess, Guessed, Spelling};
 use ottla_sql::parser::StatementError;
 use ottla_sql::parser::ast::{ColumnRole, CreateSource, IfTaken, SourceKind};
 use ottla_sql::plan::With;
@@ -93,9 +93,12 @@ pub(super) async fn add_columns(
     let columns: Vec<String> =
         keys.chain(value.iter().map(|column| column_text(&column.name, &column.sql_type, ""))).collect();
     command.columns = Some(columns.join(", ")).filter(|text| !text.is_empty());
-    command.spelling = Some(guess.spelling());
+    // A column that stays a text keeps its order, too.
+    let known = replaced.and_then(|source| source.value.spelling.as_deref().cloned());
+    command.spelling = Some(Spelling::merged([guess.spelling()].into_iter().chain(known)));
     let mut text =
         format!(", with columns guessed from {} records:\n  {}", guess.records, columns.join(",\n  "));
+    text.extend(guess.doubts().map(|doubts| format!("\n{doubts}")));
     if !left_out.is_empty() {
         text += &format!(
             "\nLeft out, since a column keeps its type: {}. To get all fields, run DROP {} `{}` and create it again, or create one with another name.",

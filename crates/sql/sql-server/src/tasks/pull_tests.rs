@@ -161,6 +161,7 @@ fn guessed_times_go_by_their_instants() {
         ("SELECT shop FROM moves GROUP BY shop ORDER BY shop LIMIT 4;", &sorted),
         ("SELECT MAX(shop) AS m FROM moves GROUP BY sku ORDER BY m LIMIT 4;", &sorted),
         ("SELECT MIN(shop), MAX(shop) FROM moves;", &json!([[first, last]])),
+        ("SELECT TOPK(shop, 2) FROM moves;", &json!([[[last, third]]])),
         ("SELECT MAX(shop) > '2026-03-02T09:00:00Z' FROM moves;", &json!([[true]])),
         ("SELECT shop FROM moves WHERE shop IN ('2026-03-02T07:00:00Z', 'x') ORDER BY 1;", &json!([[first]])),
     ] {

@@ -8,6 +8,7 @@ use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 
+use super::by_value::{ORDERING_FUNCTIONS, compared, is_by_value};
 use super::scope::{Cells, Scope, ScopeColumn, Slot};
 use super::{arithmetic, coercion, lambdas};
 use crate::functions::{self, Call, Fault};
@@ -16,8 +17,8 @@ use crate::parser::{Result, StatementError};
 use crate::predictions;
 use crate::size::{bytes_inside, bytes_of, check_json, check_row, check_text, field_bytes};
 use crate::types::{
-    Decimal, SqlType, Value, cast, exact_whole, is_castable, parse_date, parse_time, parse_timestamp,
-    sortable_time, trimmed,
+    Decimal, SqlType, Value, cast, exact_whole, is_castable, parse_date, parse_time, parse_timestamp, ranked,
+    sortable_time, trimmed, unranked,
 };
 
 /// Computes the value of an expression for a row.
@@ -165,12 +166,17 @@ impl Compiled {
     /// Compiles an expression where a time is wanted: a guessed text is ISO 8601, and a number is milliseconds.
     pub(crate) fn time(expression: &Expr, scope: &Scope) -> Result<Self> {
         let time = compile(expression, scope)?;
-        let is_text = time.sql_type == Some(SqlType::Varchar) && has_times(expression, scope);
+        let is_text = time.sql_type == Some(SqlType::Varchar) && is_by_value(expression, scope);
         Ok(if is_text { time.cast_to(&SqlType::Timestamp) } else { time.whole_if_numeric() })
     }
 
-    /// Texts of ISO 8601 in a form that compares as their times do.
-    pub(crate) fn sortable_times(self) -> Self {
+    /// Texts in a form that sorts by their [values](ranked).
+    pub(crate) fn ranked(self) -> Self {
+        Self::new(self.type_or_text(), move |cells| Ok(ranked(&self.eval(cells)?)))
+    }
+
+    /// Texts of ISO 8601 in a form that is equal if their times are.
+    fn sortable_times(self) -> Self {
         match &self.work {
             _ if self.sql_type != Some(SqlType::Varchar) => self,
             Work::Constant(value) => Self::constant(Some(SqlType::Varchar), sortable_time(value)),
@@ -327,7 +333,7 @@ fn hashed_constant(item: &Compiled) -> Option<Hashed> {
 fn in_list(of: &Expr, list: &[Expr], negated: bool, scope: &Scope, at: usize) -> Result<Compiled> {
     let all: Vec<Expr> = std::iter::once(of).chain(list).cloned().collect();
     let mut items = coercion::unified(&all, scope, at)?;
-    if all.iter().any(|item| has_times(item, scope)) {
+    if all.iter().any(|item| is_by_value(item, scope)) {
         items = items.into_iter().map(Compiled::sortable_times).collect();
     }
     let of = items.remove(0);
@@ -555,6 +561,11 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
     };
     compiled =
         compiled.into_iter().zip(&found.parameters).map(|(argument, to)| argument.passed_as(to)).collect();
+    let is_ranked =
+        ORDERING_FUNCTIONS.contains(&name) && arguments.iter().any(|argument| is_by_value(argument, scope));
+    if is_ranked {
+        compiled = compiled.into_iter().map(Compiled::ranked).collect();
+    }
     let parameters = found.parameters;
     let parses_json = name.contains("JSON") && name != "TO_JSON_STRING";
     Ok(Compiled::new(found.result, move |cells| {
@@ -563,11 +574,12 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
         if parses_json {
             check_json(&values)?;
         }
-        match function.call {
+        let result = match function.call {
             Call::Strict(_) if values.iter().any(Value::is_null) => Ok(Value::Null),
             Call::Strict(work) | Call::Lenient(work) => work(&values),
             Call::Typed(work) => work(&values, &parameters),
-        }
+        };
+        if is_ranked { result.map(unranked) } else { result }
     }))
 }
 
@@ -619,7 +631,7 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
     let refused = |why: String| {
         StatementError::new(at, format!("{left} {} {right} is not possible: {why}", operator.symbol()))
     };
-    let has_times = has_times(left, scope) || has_times(right, scope);
+    let by_value = [left, right].map(|side| is_by_value(side, scope));
     let (mut left, mut right) = (compile(left, scope)?, compile(right, scope)?);
     if let Some(compare) = arithmetic::comparison(operator) {
         left = as_time(left, &right);
@@ -632,29 +644,14 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
         }
         return Ok(Compiled::new(SqlType::Boolean, move |cells| {
             let (left, right) = (left.eval(cells)?, right.eval(cells)?);
-            if has_times && let (Some(left), Some(right)) = (instant(&left), instant(&right)) {
+            if by_value.contains(&true) {
+                let [left, right] = compared(operator, [(left, by_value[0]), (right, by_value[1])]);
                 return Ok(Value::Boolean(compare(&left, &right)));
             }
             Ok(Value::Boolean(compare(&left, &right)))
         }));
     }
     arithmetic::arithmetic(operator, left, right).map_err(refused)
-}
-
-/// Whether the expression is a guessed column with times, or a part of one.
-pub(crate) fn has_times(expression: &Expr, scope: &Scope) -> bool {
-    match &expression.kind {
-        ExprKind::Column { source, name } => {
-            scope.column(source.as_deref(), name, 0).is_ok_and(|column| column.has_times)
-        }
-        ExprKind::Field(of, _) | ExprKind::Index(of, _) | ExprKind::Distinct(of) => has_times(of, scope),
-        _ => false,
-    }
-}
-
-/// The microseconds of a text in ISO 8601.
-fn instant(text: &Value) -> Option<Value> {
-    Some(Value::Bigint(ottla_columns::IsoTime::parse(text.as_text()?)?.micros()))
 }
 
 /// Parses a text that is compared with a time, and converts a time that is compared with `ROWTIME`.

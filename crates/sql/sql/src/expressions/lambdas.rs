@@ -3,9 +3,10 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
+use super::by_value::spelling_of;
 use super::compile::{Compiled, compile, condition};
 use super::scope::{Cells, Scope, ScopeColumn, Slot};
-use crate::formats::json_text;
+use crate::formats::{Spelling, json_text};
 use crate::functions::Fault;
 use crate::parser::expression::{Expr, ExprKind};
 use crate::parser::{Result, StatementError};
@@ -27,22 +28,23 @@ pub(super) fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> 
         Some(SqlType::Map(key, value)) => vec![(**key).clone(), (**value).clone()],
         _ => return error(format!("{name} takes an array or a map, not {first}")),
     };
+    let items = spelling_of(first, scope);
     let is_map = item_types.len() == 2;
     match (name, rest) {
         ("TRANSFORM", [lambda]) if !is_map => {
-            Ok(transform_array(collection, body(lambda, &item_types, scope, compile)?))
+            Ok(transform_array(collection, body(lambda, &item_types, &items, scope, compile)?))
         }
         ("TRANSFORM", [keys, values]) if is_map => {
-            let key = body(keys, &item_types, scope, compile)?;
-            let value = body(values, &item_types, scope, compile)?;
+            let key = body(keys, &item_types, &items, scope, compile)?;
+            let value = body(values, &item_types, &items, scope, compile)?;
             Ok(transform_map(collection, key, value))
         }
-        ("FILTER", [lambda]) => Ok(filter(collection, body(lambda, &item_types, scope, condition)?)),
+        ("FILTER", [lambda]) => Ok(filter(collection, body(lambda, &item_types, &items, scope, condition)?)),
         ("REDUCE", [start, lambda]) => {
             let start = compile(start, scope)?;
             let result = start.type_or_text();
             item_types.insert(0, result.clone());
-            let step = body(lambda, &item_types, scope, compile)?.cast_to(&result);
+            let step = body(lambda, &item_types, &items, scope, compile)?.cast_to(&result);
             Ok(reduce(collection, start, step))
         }
         _ => error(format!("{name} does not take these arguments")),
@@ -131,6 +133,7 @@ fn kept<T>(
 fn body(
     lambda: &Expr,
     types: &[SqlType],
+    items: &Spelling,
     scope: &Scope,
     compile: fn(&Expr, &Scope) -> Result<Compiled>,
 ) -> Result<Compiled> {
@@ -149,7 +152,7 @@ fn body(
             source: None,
             name: name.clone(),
             sql_type: sql_type.clone(),
-            has_times: false,
+            spelling: items.clone(),
             slot,
         };
         inner.columns.push(column);

@@ -1,6 +1,7 @@
 //! Expressions: compiled once against the columns of a query, then evaluated for each row.
 
 mod arithmetic;
+mod by_value;
 mod coercion;
 mod compile;
 mod lambdas;
@@ -10,9 +11,10 @@ mod scope;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use self::by_value::{is_by_value, spelling_of};
 pub(crate) use self::coercion::fitted;
 pub use self::compile::constant;
-pub(crate) use self::compile::{Compiled, compile, condition, has_times, no_signature, slot_of};
+pub(crate) use self::compile::{Compiled, compile, condition, no_signature, slot_of};
 pub(crate) use self::lambdas::NAMES as LAMBDA_FUNCTIONS;
 pub(crate) use self::models::model_request;
 pub use self::models::{ModelCall, ModelTask};

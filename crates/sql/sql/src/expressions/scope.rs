@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use crate::formats::Column;
+use crate::formats::{Column, Spelling};
 use crate::parser::{Result, StatementError};
 use crate::types::{SqlType, Value};
 
@@ -27,8 +27,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) source: Option<String>,
     pub(crate) name: String,
     pub(crate) sql_type: SqlType,
-    /// Whether it was guessed to be or hold texts of ISO 8601.
-    pub(crate) has_times: bool,
+    /// Tells which of its texts compare by their values.
+    pub(crate) spelling: Spelling,
     pub(crate) slot: Slot,
 }
 
@@ -64,7 +64,7 @@ impl Scope {
                 source,
                 name,
                 sql_type: sql_type.clone(),
-                has_times: false,
+                spelling: Spelling::default(),
                 slot,
             });
         };

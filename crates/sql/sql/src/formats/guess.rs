@@ -1,6 +1,7 @@
 //! Turns the shapes of a topic's records into key and value columns of SQL.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use ottla_columns::{NumberType, Shape};
 use ottla_json::members::{self, text_of};
@@ -22,7 +23,8 @@ enum Place {
 /// The type for a member with this name. Text holds every value. Times stay texts, since a `TIMESTAMP` has neither
 /// their offset nor their microseconds.
 fn sql_type(shape: &Shape, name: &str, place: Place) -> SqlType {
-    match shape {
+    let read = if place == Place::Key { Cow::Borrowed(shape) } else { shape.lenient() };
+    match &*read {
         Shape::Boolean => SqlType::Boolean,
         Shape::Number(numbers) => {
             match if place == Place::Key { numbers.exact() } else { numbers.open(name) } {
@@ -75,15 +77,22 @@ fn spelling(shape: &Shape, name: Option<&str>) -> Spelling {
     if let Shape::Array(item) = shape {
         return spelling(item, name);
     }
-    let fields: BTreeMap<String, Spelling> = named_members(shape)
-        .into_iter()
-        .map(|(own, name, field)| (own, spelling(field, Some(name))))
-        .collect();
-    Spelling {
-        name: name.map(str::to_owned),
-        has_times: matches!(shape, Shape::Date | Shape::DateTime | Shape::Instant)
-            || fields.values().any(|field| field.has_times),
-        fields,
+    let fields =
+        named_members(shape).into_iter().map(|(own, name, field)| (own, spelling(field, Some(name))));
+    let mut spelling = Spelling { name: name.map(str::to_owned), ..Spelling::of_fields(fields) };
+    spelling.is_by_value |= matches!(*shape.lenient(), Shape::Date | Shape::DateTime | Shape::Instant)
+        || shape.is_blank()
+        || shape.misordered().is_some();
+    spelling
+}
+
+/// Adds a sentence for each member that is a text for want of a better type. `prefix` is the path of the object.
+fn add_doubts(shape: &Shape, prefix: &str, doubts: &mut Vec<String>) {
+    for (name, _, field) in named_members(shape) {
+        let path = format!("{prefix}{name}");
+        let content = if field.is_blank() { Some("no values so far") } else { field.misordered() };
+        doubts.extend(content.map(|content| format!("{path} has {content}")));
+        add_doubts(field, &format!("{path}->"), doubts);
     }
 }
 
@@ -153,6 +162,18 @@ impl Guess {
     /// How the values write their names and times.
     pub fn spelling(&self) -> Spelling {
         spelling(&self.value, None)
+    }
+
+    /// What the user must know of the columns that are texts although they may hold numbers or times.
+    pub fn doubts(&self) -> Option<String> {
+        let mut doubts = Vec::new();
+        add_doubts(&self.value, "", &mut doubts);
+        (!doubts.is_empty()).then(|| {
+            format!(
+                "{}. Such a column is a STRING whose numbers and times are ordered by value; to compute with it, cast it or declare the columns.",
+                doubts.join("; ")
+            )
+        })
     }
 
     /// The columns. Without `needs_key`, there is no key column for a key that the value has, too.
@@ -278,5 +299,24 @@ mod tests {
     #[test]
     fn doubles_that_are_printed_with_many_digits_are_numbers() {
         assert_eq!(guessed(JSON, false, &[("", r#"{"n":1.000000000000000056e-01}"#)]), "`N` DOUBLE");
+    }
+
+    #[test]
+    fn number_in_quotes_among_numbers_is_one() {
+        let records = [("", r#"{"n":9}"#), ("", r#"{"n":100}"#), ("", r#"{"n":"20.50"}"#)];
+        assert_eq!(guessed(JSON, false, &records), "`N` DECIMAL");
+    }
+
+    #[test]
+    fn texts_for_want_of_a_type_are_named() {
+        let mut guess = Guess::new(Format::Kafka, Format::Json);
+        guess.add(None, br#"{"name":"a","tip":null,"in":{"n":1}}"#);
+        guess.add(None, br#"{"in":{"n":"n/a"}}"#);
+        assert!(
+            guess
+                .doubts()
+                .unwrap()
+                .starts_with("TIP has no values so far; IN->N has numbers among other values. ")
+        );
     }
 }

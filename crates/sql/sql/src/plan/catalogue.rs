@@ -56,9 +56,8 @@ impl Source {
     pub(crate) fn scope(&self, alias: &str) -> Scope {
         let mut scope = Scope::of(alias, &self.key.columns, &self.value_columns(), self.window.is_some());
         if let Some(spelling) = &self.value.spelling {
-            // Keys are looked up by their bytes.
-            for column in scope.columns.iter_mut().skip(self.key.columns.len()) {
-                column.has_times = spelling.field(&column.name).has_times;
+            for column in &mut scope.columns {
+                column.spelling = spelling.field(&column.name).clone();
             }
         }
         scope

@@ -149,10 +149,7 @@ pub fn plan_create_as(
         inherit_message_name(&mut with.key_schema, planned.key.format, &planned.from.key);
         inherit_message_name(&mut with.value_schema, value_format, &planned.from.value);
     }
-    // Guessed times are compared as times in the result, too.
-    let spelling =
-        planned.plan.inputs.iter().find_map(|input| input.source.value.spelling.as_ref()?.of_result());
-    let spelling = spelling.filter(|_| settings.rules >= Rules::Third).map(Arc::new);
+    let spelling = planned.spelling.of_result().filter(|_| settings.rules >= Rules::Third).map(Arc::new);
     let source = Source {
         name: create.name.text.clone(),
         kind: planned.kind,

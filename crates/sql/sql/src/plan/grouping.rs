@@ -3,9 +3,10 @@
 use super::Settings;
 use super::projection::{Item, qualified};
 use crate::expressions::{
-    Compiled, LAMBDA_FUNCTIONS, PSEUDO_COLUMNS, Scope, ScopeColumn, Slot, WINDOW_COLUMNS, compile, has_times,
-    no_signature,
+    Compiled, LAMBDA_FUNCTIONS, PSEUDO_COLUMNS, Scope, ScopeColumn, Slot, WINDOW_COLUMNS, compile,
+    is_by_value, no_signature, spelling_of,
 };
+use crate::formats::Spelling;
 use crate::functions;
 use crate::operators::AggregateColumn;
 use crate::parser::ast::{Query, SelectItem};
@@ -144,9 +145,10 @@ impl<'a> Grouping<'a> {
         if let Some(limit) = self.settings.limit_of(function.name) {
             self.arguments.push(compile(&Expr::new(ExprKind::Integer(limit.into()), call.at()), self.scope)?);
         }
+        let is_by_value = arguments.first().is_some_and(|first| is_by_value(first, self.scope));
         let arguments = first..self.arguments.len();
         self.aggregates.push(AggregateColumn {
-            function: if self.takes_times(call) { function.of_times() } else { function },
+            function: if is_by_value { function.by_value() } else { function },
             arguments,
             is_distinct,
             result: found.result,
@@ -156,22 +158,16 @@ impl<'a> Grouping<'a> {
         Ok(self.calls.len() - 1)
     }
 
-    /// Whether the first argument of a call has guessed times.
-    fn takes_times(&self, call: &Expr) -> bool {
-        let ExprKind::Call { arguments, .. } = &call.kind else { return false };
-        arguments.first().is_some_and(|first| has_times(first, self.scope))
-    }
-
     /// The columns after the aggregation.
     pub(super) fn scope_after(&self) -> Scope {
         let column = |name: String, sql_type: &SqlType, slot| ScopeColumn {
             source: None,
             name,
             sql_type: sql_type.clone(),
-            has_times: match slot {
-                Slot::Key(index) => has_times(&self.keys[index], self.scope),
-                Slot::Value(index) => self.takes_times(&self.calls[index]),
-                _ => false,
+            spelling: match slot {
+                Slot::Key(index) => spelling_of(&self.keys[index], self.scope),
+                Slot::Value(index) => spelling_of(&self.calls[index], self.scope),
+                _ => Spelling::default(),
             },
             slot,
         };

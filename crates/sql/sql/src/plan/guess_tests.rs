@@ -2,27 +2,95 @@
 
 use std::sync::Arc;
 
-use super::{Settings, plan_insert};
+use super::{Catalogue, Settings, Source, plan_create_as, plan_insert};
 use crate::expressions::{Cells, compile};
 use crate::formats::{Format, Guess, json_text};
 use crate::parser::ast::{Name, Statement};
 use crate::parser::{parse, parse_expression};
 use crate::testing::catalogue;
-use crate::types::SqlType;
+use crate::types::{SqlType, Value};
 
 fn stream(name: &str, columns: &str) -> String {
     format!("CREATE STREAM {name} ({columns}) WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='JSON');")
+}
+
+/// The stream S with the columns of these records.
+fn guessed(records: &[&[u8]]) -> Source {
+    let mut guess = Guess::new(Format::Kafka, Format::Json);
+    records.iter().for_each(|record| guess.add(None, record));
+    let mut source = (*catalogue(&[&stream("s", "a INT, b INT")]).sources["S"]).clone();
+    source.value.columns = guess.columns(false).value;
+    source.value.spelling = Some(Arc::new(guess.spelling()));
+    source
+}
+
+/// The value of an expression as JSON, in a row of the source whose columns all have this text.
+fn value_with(source: &Source, cell: &str, text: &str) -> String {
+    let row = vec![Value::text(cell); source.value.columns.len()];
+    let compiled = compile(&parse_expression(text).unwrap(), &source.scope("S")).unwrap();
+    json_text(
+        &compiled.eval(&Cells { key: &row, value: &row, ..Cells::EMPTY }).unwrap(),
+        &compiled.type_or_text(),
+    )
+}
+
+const BEFORE_MIDNIGHT: &str = "2026-03-04T00:30:00+01:00";
+
+#[test]
+fn one_other_form_leaves_times_times() {
+    for other in ["2026-03-01", "2026-03-01T10:00", "", "soon"] {
+        let source =
+            guessed(&[br#"{"ts":"2026-03-02T08:00:00Z"}"#, format!(r#"{{"ts":"{other}"}}"#).as_bytes()]);
+        let value = |cell, text| value_with(&source, cell, text);
+        assert_eq!(value(BEFORE_MIDNIGHT, "ts < '2026-03-04T00:00:00Z'"), "true", "{other}");
+        assert_eq!(value(BEFORE_MIDNIGHT, "GREATEST(ts, '2026-03-04')"), r#""2026-03-04""#);
+        assert_eq!(value(BEFORE_MIDNIGHT, "FILTER(ARRAY[ts], t => t > '2026-03-04')"), "[]");
+        assert_eq!(value("", "ARRAY[ts < '2026-03-04', ts = '']"), "[false,true]");
+    }
+}
+
+#[test]
+fn column_of_nulls_orders_later_numbers_by_value() {
+    let source = guessed(&[br#"{"tip":null,"name":"a"}"#]);
+    assert_eq!(
+        value_with(&source, "100", "ARRAY[tip > '9', name > '9', tip = '100.0']"),
+        "[true,false,false]"
+    );
+}
+
+#[test]
+fn time_stays_one_in_a_result() {
+    let mut catalogue = Catalogue::default();
+    let source =
+        guessed(&[br#"{"id":"a","ts":"2026-03-02T08:00:00Z","o":{"ts":"2026-03-02","all":["2026-03-02"]}}"#]);
+    catalogue.sources.insert("S".to_owned(), Arc::new(source));
+    for (select, is_time) in [
+        ("ts AS t FROM s", true),
+        ("o->ts AS t FROM s", true),
+        ("EXPLODE(o->`ALL`) AS t FROM s", true),
+        ("CASE WHEN id = 'a' THEN COALESCE(ts, '2026-01-01') END AS t FROM s", true),
+        ("id, MAX(ts) AS t FROM s GROUP BY id", true),
+        ("id, LATEST_BY_OFFSET(ts) AS t FROM s GROUP BY id", true),
+        ("ts AS t, COUNT(*) AS n FROM s GROUP BY ts", true),
+        ("ts, id AS t FROM s", false),
+        ("ts::TEXT AS t FROM s", false),
+    ] {
+        let text = format!("CREATE MATERIALIZED VIEW v AS SELECT {select};");
+        let Some(Statement::CreateAs(create)) = parse(&text).unwrap().pop() else { panic!("{text}") };
+        let (_, sink) = plan_create_as(&catalogue, &create, &text, Settings::DEFAULT).unwrap();
+        assert_eq!(
+            value_with(&sink.source, BEFORE_MIDNIGHT, "t < '2026-03-04T00:00:00Z'"),
+            is_time.to_string(),
+            "{text}"
+        );
+    }
 }
 
 #[test]
 fn guessed_columns_serve_as_texts_times_and_numbers() {
     let record =
         br#"{"ts":"1970-01-01T01:00:01+01:00","d":"1970-01-02","secs":1772429401,"n":20,"lat":52.52}"#;
-    let mut guess = Guess::new(Format::Kafka, Format::Json);
-    guess.add(None, record);
-    let mut source = (*catalogue(&[&stream("s", "a INT, b INT")]).sources["S"]).clone();
-    source.value.columns = guess.columns(false).value;
-    source.value.spelling = Some(Arc::new(guess.spelling()));
+    let source = guessed(&[record]);
     let value = source.value.decode(Some(record), None).unwrap().unwrap();
     let scope = source.scope("S");
     for (text, expected) in [

@@ -464,7 +464,7 @@ fn joined(
                 source: None,
                 name: name.clone(),
                 sql_type,
-                has_times: false,
+                spelling: crate::formats::Spelling::default(),
                 slot: Slot::Key(index),
             });
             keys.push(Expr::column(name, 0));

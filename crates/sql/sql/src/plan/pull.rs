@@ -10,7 +10,7 @@ use super::select::{refuse_without_group, skip_unused_columns, where_condition};
 use super::table_functions::has_table_function;
 use super::time_range::constant_time;
 use super::{Catalogue, Source, TimeRange};
-use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, has_times, slot_of};
+use crate::expressions::{Cells, Compiled, Scope, Slot, compile, condition, is_by_value, slot_of};
 use crate::formats::Column;
 use crate::functions::Fault;
 use crate::operators::{AggregateColumn, Row, Windows};
@@ -285,17 +285,17 @@ fn add_sort_keys(query: &Query, scope: &Scope, items: &mut Vec<Item>) -> Result<
 
 type Header = Vec<(Column, bool)>;
 
-/// A guessed time in `order` gets another column to be sorted by, since the result keeps its text.
+/// A guessed time or number in `order` gets another column to be sorted by, since the result keeps its text.
 fn compile_items(
     items: Vec<Item>,
     scope: &Scope,
     order: &mut [(usize, Direction)],
 ) -> Result<(Vec<Compiled>, Header)> {
     let (mut columns, mut header) = (Vec::new(), Vec::new());
-    let mut times = Vec::new();
-    for (index, _) in order.iter_mut().filter(|(index, _)| has_times(&items[*index].expression, scope)) {
-        times.push(compile(&items[*index].expression, scope)?.sortable_times());
-        *index = items.len() + times.len() - 1;
+    let mut ranks = Vec::new();
+    for (index, _) in order.iter_mut().filter(|(index, _)| is_by_value(&items[*index].expression, scope)) {
+        ranks.push(compile(&items[*index].expression, scope)?.ranked());
+        *index = items.len() + ranks.len() - 1;
     }
     for item in items {
         let compiled = compile(&item.expression, scope)?;
@@ -306,8 +306,8 @@ fn compile_items(
         header.push((Column::new(item.name, compiled.type_or_text()), is_key));
         columns.push(compiled);
     }
-    header.extend(times.iter().map(|time| (Column::new(String::new(), time.type_or_text()), false)));
-    columns.extend(times);
+    header.extend(ranks.iter().map(|rank| (Column::new(String::new(), rank.type_or_text()), false)));
+    columns.extend(ranks);
     Ok((columns, header))
 }
 

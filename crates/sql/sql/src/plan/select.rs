@@ -9,8 +9,8 @@ use super::joins::join;
 use super::projection::{Item, Projection, qualified, with_resolved_groups};
 use super::table_functions::{explode, has_table_function};
 use super::{Catalogue, Input, KeyWindow, Plan, Port, Rules, Settings, Source};
-use crate::expressions::{Compiled, Scope, Slot, compile, condition, model_request, slot_of};
-use crate::formats::{Column, Format, Layout};
+use crate::expressions::{Compiled, Scope, Slot, compile, condition, model_request, slot_of, spelling_of};
+use crate::formats::{Column, Format, Layout, Spelling};
 use crate::operators::{
     Aggregate, Filter, Once, Project, Rekey, Suppress, TableAggregate, TableSource, TimeOrder, Windows,
 };
@@ -34,6 +34,8 @@ pub struct Planned {
     pub(crate) key: Layout,
     /// The value columns of a persistent query's result, or all columns of another query.
     pub value: Vec<Column>,
+    /// Tells which texts in its columns compare by their values.
+    pub(crate) spelling: Spelling,
     /// For each of `value`, the index of the key column that it is: a tombstone still has its value.
     pub key_columns: Vec<Option<usize>>,
     pub window: Option<KeyWindow>,
@@ -80,6 +82,7 @@ pub fn plan_source_table(table: &Arc<Source>) -> Planned {
         kind: table.kind,
         key: table.key.clone(),
         value: table.value_columns(),
+        spelling: Spelling::default(),
         key_columns: Vec::new(),
         window: table.window,
         from: Arc::clone(table),
@@ -515,6 +518,8 @@ fn finish(
     };
     super::with::check(format, &key_columns, "key", query.at)?;
     let tombstone_keys = values.iter().map(|item| rows.key_index(&item.expression)).collect();
+    let spellings = items.iter().map(|item| (item.name.clone(), spelling_of(&item.expression, &rows.scope)));
+    let spelling = Spelling::of_fields(spellings);
     let compiled = compile_values(&mut rows, &values)?;
     let columns: Vec<Column> =
         compiled.iter().map(|(name, column)| Column::new(name, column.type_or_text())).collect();
@@ -541,6 +546,7 @@ fn finish(
         kind: rows.kind,
         key: Layout::key(format, key_columns),
         value: columns,
+        spelling,
         key_columns: tombstone_keys,
         window: rows.window,
         reads: Vec::new(),

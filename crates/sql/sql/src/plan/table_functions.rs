@@ -2,7 +2,7 @@
 
 use super::projection::Item;
 use super::select::Rows;
-use crate::expressions::{ScopeColumn, Slot, compile, no_signature};
+use crate::expressions::{ScopeColumn, Slot, compile, no_signature, spelling_of};
 use crate::functions;
 use crate::operators::{FlatMap, TableCall};
 use crate::parser::ast::SourceKind;
@@ -42,7 +42,7 @@ pub(super) fn explode(rows: &mut Rows, items: Vec<Item>) -> Result<Vec<Item>> {
                         source: None,
                         name: name.clone(),
                         sql_type,
-                        has_times: false,
+                        spelling: spelling_of(part, &rows.scope),
                         slot,
                     });
                     Some(Expr::column(name, part.at()))

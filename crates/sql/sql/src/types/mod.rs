@@ -4,6 +4,7 @@ mod cast;
 mod numeric;
 mod pattern;
 mod text;
+mod text_order;
 mod time;
 mod value;
 
@@ -16,6 +17,7 @@ pub(crate) use self::numeric::{exact_whole, parse_numeric, rounded_to_fit, trimm
 pub(crate) use self::pattern::{Pattern, time_zone};
 pub(crate) use self::text::double_text;
 pub use self::text::{base64, from_base64};
+pub(crate) use self::text_order::{meaning, ranked, unranked};
 pub use self::time::timestamp_text;
 pub(crate) use self::time::{date_text, parse_date, parse_time, parse_timestamp, sortable_time, time_text};
 pub use self::value::Value;

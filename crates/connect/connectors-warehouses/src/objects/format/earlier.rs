@@ -44,7 +44,7 @@ fn keep(name: &str, shape: &mut Shape, earlier: &mut Shape, count: &mut usize) {
         (Shape::Number(numbers), Shape::Number(known)) if numbers.fit(known.open(name)) => *numbers = *known,
         (Shape::Unknown, _)
         | (Shape::Object(_), Shape::Object(_))
-        | (_, Shape::Text | Shape::DateTime | Shape::Mixed) => shape.clone_from(earlier),
+        | (_, Shape::Text(_) | Shape::DateTime | Shape::Mixed(_)) => shape.clone_from(earlier),
         (nested @ (Shape::Object(_) | Shape::Array(_)), _) => {
             *earlier = Shape::of(if matches!(nested, Shape::Array(_)) { "[]" } else { "{}" });
             keep(name, nested, earlier, count);

@@ -72,7 +72,7 @@ impl GuessedFile {
                 }
                 Schema::of_fields(columns).named(own)
             }
-            Shape::Unknown | Shape::Text | Shape::DateTime | Shape::Object(_) | Shape::Mixed => {
+            Shape::Unknown | Shape::Text(_) | Shape::DateTime | Shape::Object(_) | Shape::Mixed(_) => {
                 Schema::new(Kind::String)
             }
         }
@@ -138,7 +138,7 @@ fn keep_fine_times(shape: &mut Shape, value: &Value) {
         (Shape::Instant, Value::String(text)) => {
             let fraction = text.split_once(['.', ',']).map_or("", |(_, fraction)| fraction);
             if fraction.bytes().take_while(u8::is_ascii_digit).count() > 3 {
-                *shape = Shape::Text;
+                *shape = Shape::Text(ottla_columns::Mixture::default());
             }
         }
         (Shape::Array(item), Value::Array(values)) => {

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use super::super::{Aggregate, Fault};
-use crate::types::{Value, sortable_time};
+use crate::types::{Value, meaning, ranked};
 
 pub(super) const MIN: Aggregate = Aggregate {
     name: "MIN",
@@ -29,23 +29,25 @@ pub(super) const MAX: Aggregate = Aggregate {
     finish: Value::clone,
 };
 
-pub(super) const MIN_OF_TIMES: Aggregate = Aggregate {
-    add: |state, arguments| keep_time(state, &arguments[0], Ordering::Less),
-    merge: |left, right| keep_time(left, &right, Ordering::Less),
+pub(super) const MIN_BY_VALUE: Aggregate = Aggregate {
+    add: |state, arguments| keep_by_value(state, &arguments[0], Ordering::Less),
+    merge: |left, right| keep_by_value(left, &right, Ordering::Less),
     ..MIN
 };
 
-pub(super) const MAX_OF_TIMES: Aggregate = Aggregate {
-    add: |state, arguments| keep_time(state, &arguments[0], Ordering::Greater),
-    merge: |left, right| keep_time(left, &right, Ordering::Greater),
+pub(super) const MAX_BY_VALUE: Aggregate = Aggregate {
+    add: |state, arguments| keep_by_value(state, &arguments[0], Ordering::Greater),
+    merge: |left, right| keep_by_value(left, &right, Ordering::Greater),
     ..MAX
 };
 
-/// Between two texts of the same time the text decides, so that the order of the rows does not.
-fn keep_time(state: Value, value: &Value, better: Ordering) -> Result<Value, Fault> {
-    match sortable_time(value).compare(&sortable_time(&state)) {
-        Some(order) if order.is_ne() => Ok(if order == better { value.clone() } else { state }),
-        _ => keep(state, value, better),
+/// A time or number wins against a text such as `n/a`. Between equal ones the text decides, so that the order of the rows does not.
+fn keep_by_value(state: Value, value: &Value, better: Ordering) -> Result<Value, Fault> {
+    match (meaning(value), meaning(&state)) {
+        (None, None) => keep(state, value, better),
+        (Some(_), Some(_)) if ranked(value).compare(&ranked(&state)) != Some(better) => Ok(state),
+        (Some(_), _) => Ok(value.clone()),
+        (None, Some(_)) => Ok(state),
     }
 }
 

@@ -39,11 +39,13 @@ pub(super) const ALL: &[&Aggregate] = &[
 ];
 
 impl Aggregate {
-    /// The function for texts of ISO 8601.
-    pub(crate) fn of_times(&'static self) -> &'static Self {
+    /// The function for texts that may be times or numbers.
+    pub(crate) fn by_value(&'static self) -> &'static Self {
         match self.name {
-            "MIN" => &extremes::MIN_OF_TIMES,
-            "MAX" => &extremes::MAX_OF_TIMES,
+            "MIN" => &extremes::MIN_BY_VALUE,
+            "MAX" => &extremes::MAX_BY_VALUE,
+            "TOPK" => &top::TOPK_BY_VALUE,
+            "TOPKDISTINCT" => &top::TOPKDISTINCT_BY_VALUE,
             _ => self,
         }
     }
