@@ -99,7 +99,7 @@ impl Scene {
         worker.statuses.catch_up().await.unwrap();
         // A retry waits until its task has all stored settings, and a case may choose the converter.
         let mut stored = settings("");
-        stored.remove("value.converter");
+        stored.shift_remove("value.converter");
         let connector =
             ConfigRecord::Connector { connector: name.to_owned(), settings: Some(stored), owner: None };
         worker.configs.write(&configs(&[connector])).await.unwrap();
