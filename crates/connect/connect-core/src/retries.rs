@@ -5,7 +5,7 @@ use std::time::Duration;
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 const LONGEST_DELAY: Duration = Duration::from_secs(60);
 
-/// For so long a task may fail before users see it.
+/// For so long a single failure is not shown, if the next attempt neither fails nor makes progress.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Why a task cannot go on.
@@ -80,11 +80,12 @@ impl Retries {
 
     /// The cause of the last failure, if users are to see it. The state of the task is then `RESTARTING`.
     ///
-    /// That is so once it has failed for a minute. A task that has never worked most likely has a wrong setting, which
-    /// users look for at once.
+    /// That is so from the second failure in a row: one alone is often a connection that the other side has closed. A task that has
+    /// never worked most likely has a wrong setting, which users look for at once.
     pub fn restarting(&self, now: Duration) -> Option<&str> {
         let failing = self.failing.as_ref()?;
-        let is_shown = !self.has_worked || now.saturating_sub(failing.since) >= PATIENCE;
+        let is_repeated = failing.delay > FIRST_DELAY;
+        let is_shown = !self.has_worked || is_repeated || now.saturating_sub(failing.since) >= PATIENCE;
         is_shown.then_some(&*failing.cause)
     }
 }
@@ -132,7 +133,7 @@ mod tests {
         assert_eq!(retries.restarting(now), None);
         let asked = Duration::from_secs(90);
         assert_eq!(retries.handle_failure(String::new(), asked, now), now + asked);
-        assert_eq!(retries.restarting(now), None, "the first minute");
+        assert_eq!(retries.restarting(now), None, "a single failure");
     }
 
     #[test]
@@ -142,5 +143,17 @@ mod tests {
         assert_eq!(retries.restarting(Duration::ZERO), Some("no registry"));
         retries.handle_progress();
         assert_eq!(retries.restarting(Duration::ZERO), None);
+    }
+
+    #[test]
+    fn second_failure_in_a_row_is_shown() {
+        let mut retries = Retries::default();
+        retries.handle_progress();
+        let shown = [0, 1].map(|seconds| {
+            let now = Duration::from_secs(seconds);
+            retries.handle_failure("refused".to_owned(), Duration::ZERO, now);
+            retries.restarting(now).is_some()
+        });
+        assert_eq!(shown, [false, true]);
     }
 }

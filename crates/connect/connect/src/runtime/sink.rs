@@ -227,11 +227,11 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
         let has_sealed = writing.sink.batches().is_some_and(|batches| batches.has_sealed());
         // After a crash, dead letters without committed offsets would come once more.
         let has_letters = writing.letters.as_ref().is_some_and(DeadLetters::has_open);
-        has_caught_up = has_caught_up
-            || consumer
-                .assignment()
-                .iter()
-                .all(|partition| consumer.current_lag(partition).is_some_and(|lag| lag <= 0));
+        let has_read_all = consumer
+            .assignment()
+            .iter()
+            .all(|partition| consumer.current_lag(partition).is_some_and(|lag| lag <= 0));
+        has_caught_up |= has_read_all;
         if is_full || has_sealed || has_letters || Instant::now() >= next_flush {
             let start = Instant::now();
             writing.pass_markers(consumer);
@@ -247,7 +247,8 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
             let is_at_end = polled.is_empty() && has_partitions;
             match writing.positions.progress() {
                 SinkProgress::Moved => task.works().await,
-                SinkProgress::Idle if is_at_end => task.works().await,
+                // A poll also ends empty if the time to flush comes before the first fetch.
+                SinkProgress::Idle if is_at_end && has_read_all => task.works().await,
                 SinkProgress::Holding if is_at_end => task.holds().await,
                 SinkProgress::Idle | SinkProgress::Holding => {}
             }

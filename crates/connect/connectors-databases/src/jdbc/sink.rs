@@ -123,7 +123,7 @@ impl JdbcSink {
                     Err(Fault::Record(cause)) => refused.push(Refused { index, cause }),
                     Err(Fault::Table(cause)) => {
                         let cause = format!("{}: {cause}", source_name(record));
-                        // With this, the task is RESTARTING at once and not after a minute.
+                        // With this, the task is RESTARTING at its first failure.
                         self.warnings.condition("waits", &cause);
                         return Err(TaskError::retriable(cause));
                     }

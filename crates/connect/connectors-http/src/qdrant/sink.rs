@@ -225,7 +225,7 @@ impl QdrantSink {
     }
 
     fn waits(&self, cause: String) -> TaskError {
-        // With this, the task is RESTARTING at once and not after a minute.
+        // With this, the task is RESTARTING at its first failure.
         self.warnings.condition("waits", &cause);
         TaskError::retriable(cause)
     }

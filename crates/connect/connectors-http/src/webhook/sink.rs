@@ -127,7 +127,7 @@ impl Shared {
                 }
                 count.saturating_add(1)
             }
-            // With this, the task is RESTARTING at once and not after a minute.
+            // With this, the task is RESTARTING at its first failure.
             Outcome::Halted(cause) => {
                 self.warnings.condition("halted", format!("no record arrives, and all are kept: {cause}"));
                 count
