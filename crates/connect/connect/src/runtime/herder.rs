@@ -174,6 +174,8 @@ impl Herder {
             }
         }
         self.ending.retain(|_, task| !task.is_finished());
+        let known = self.worker.state.read();
+        self.worker.config.metrics.retain(|connector| known.connectors.get(connector).is_some());
     }
 
     fn start(

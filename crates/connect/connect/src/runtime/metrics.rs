@@ -23,6 +23,8 @@ pub struct ConnectMetrics(Arc<Mutex<Known>>);
 #[derive(Debug, Default)]
 struct Known {
     tasks: BTreeMap<TaskId, Meter>,
+    /// Tasks that have ended. If one starts here again it counts on, since alerts look for counts that grow.
+    ended: BTreeMap<TaskId, Meter>,
     retained_logs: BTreeMap<String, u64>,
 }
 
@@ -40,17 +42,29 @@ pub(super) struct Meter {
 impl ConnectMetrics {
     /// Begins to measure a task.
     pub(super) fn add(&self, id: &TaskId, class: &ConnectorClass, settings: &Settings) -> Meter {
-        let metrics = Arc::new(Mutex::new(TaskMetrics::new(class.kind, Duration::ZERO)));
+        let mut known = self.0.lock();
         let waiting = (class.kind == ConnectorKind::Sink).then(Arc::default);
-        let meter =
-            Meter { metrics, waiting, start: Instant::now(), database: database(class.class, settings) };
-        self.0.lock().tasks.insert(id.clone(), meter.clone());
+        let (metrics, start) = match known.ended.remove(id) {
+            Some(ended) if ended.waiting.is_some() == waiting.is_some() => (ended.metrics, ended.start),
+            _ => (Arc::new(Mutex::new(TaskMetrics::new(class.kind, Duration::ZERO))), Instant::now()),
+        };
+        let meter = Meter { metrics, waiting, start, database: database(class.class, settings) };
+        known.tasks.insert(id.clone(), meter.clone());
         meter
     }
 
-    /// Forgets a task that this worker no longer has.
+    /// Ends the samples of a task that this worker no longer has.
     pub(super) fn remove(&self, id: &TaskId) {
-        self.0.lock().tasks.remove(id);
+        let mut known = self.0.lock();
+        if let Some(meter) = known.tasks.remove(id) {
+            meter.note(|metrics, now| metrics.handle_state(State::Unassigned, now));
+            known.ended.insert(id.clone(), meter);
+        }
+    }
+
+    /// Forgets the counts of connectors that are deleted.
+    pub(super) fn retain(&self, exists: impl Fn(&str) -> bool) {
+        self.0.lock().ended.retain(|id, _| exists(&id.connector));
     }
 
     /// Sets the bytes of log that databases keep for connectors.
@@ -167,5 +181,19 @@ mod tests {
         assert_eq!(behind[..2], [("plugin", "postgres".to_owned()), ("name", "p".to_owned())]);
         metrics.remove(&id);
         assert_eq!(metrics.samples().len(), 1, "the log of the database remains");
+    }
+
+    #[test]
+    fn counts_outlast_a_restart_but_not_the_connector() {
+        let (metrics, id) = (ConnectMetrics::default(), TaskId { connector: "shop".to_owned(), task: 0 });
+        let skipped = [true, true, false].map(|exists| {
+            metrics.remove(&id);
+            metrics.retain(|_| exists);
+            metrics
+                .add(&id, &POSTGRES, &Settings::new())
+                .note(|metrics, _| metrics.handle_error(true, true, 0));
+            metrics.samples().iter().find(|sample| sample.0.ends_with("records_skipped")).unwrap().2
+        });
+        assert_eq!(skipped, [1.0, 2.0, 1.0]);
     }
 }

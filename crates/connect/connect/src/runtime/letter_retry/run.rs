@@ -370,7 +370,7 @@ impl Retry<'_> {
             for letter in letters {
                 let place = (source.topic.as_str(), source.partition, gone[&(index, letter.offset().0)]);
                 self.dead_letters.send_as(self.task, &letter, place, &failure).await?;
-                self.state.counts.failed += 1;
+                self.count_failure();
             }
             gone = gone.split_off(&(index, range.start));
         }
@@ -386,8 +386,13 @@ impl Retry<'_> {
         Failure { stage: Stage::TaskPut, class, exception: CONNECT_EXCEPTION, cause: cause.to_owned() }
     }
 
-    async fn fail(&mut self, raw: &ConsumerRecord<'_>, failure: Failure) -> Result<(), TaskError> {
+    fn count_failure(&mut self) {
         self.state.counts.failed += 1;
+        self.task.meter.note(|metrics, _| metrics.handle_error(true, true, ottla_io::now_ms()));
+    }
+
+    async fn fail(&mut self, raw: &ConsumerRecord<'_>, failure: Failure) -> Result<(), TaskError> {
+        self.count_failure();
         let failure = Failure { cause: self.task.variables.hide(&failure.cause), ..failure };
         self.dead_letters.send(self.task, raw, &failure).await
     }

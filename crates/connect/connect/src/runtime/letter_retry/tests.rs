@@ -162,6 +162,8 @@ async fn own_letters_are_written_once_and_bad_ones_wait_for_the_next_retry() {
     let (written, state) = scene.retry("").await;
     assert_eq!(state.counts, RetryCounts { written: 2, failed: 1, uncommitted: 1, ..RetryCounts::default() });
     assert_eq!((written, state.handled), (vec![0, 3], vec![7]));
+    let samples = scene.worker.config.metrics.samples();
+    assert_eq!(samples.iter().find(|sample| sample.0.ends_with("records_skipped")).unwrap().2, 1.0);
     let (written, state) = scene.retry("").await;
     assert_eq!((written.len(), state.counts.failed), (0, 1));
     requests::dismiss(&scene.worker, "a").await.unwrap();
