@@ -35,6 +35,8 @@ pub(super) struct Meter {
     start: Instant,
     /// For a sink, the records that wait for the end of their file or batch.
     waiting: Option<Arc<AtomicI64>>,
+    /// For the first task of a sink, the topics that the sink reads from their start where it has no offset.
+    topics: Arc<Mutex<Vec<String>>>,
     /// For the connector of a database, Debezium's names of the database and of the connector.
     database: Option<[String; 2]>,
 }
@@ -48,7 +50,8 @@ impl ConnectMetrics {
             Some(ended) if ended.waiting.is_some() == waiting.is_some() => (ended.metrics, ended.start),
             _ => (Arc::new(Mutex::new(TaskMetrics::new(class.kind, Duration::ZERO))), Instant::now()),
         };
-        let meter = Meter { metrics, waiting, start, database: database(class.class, settings) };
+        let database = database(class.class, settings);
+        let meter = Meter { metrics, waiting, topics: Arc::default(), start, database };
         known.tasks.insert(id.clone(), meter.clone());
         meter
     }
@@ -72,6 +75,14 @@ impl ConnectMetrics {
         self.0.lock().retained_logs = logs;
     }
 
+    /// The group and the topics of each sink whose first task is here. Kafka knows nothing of a sink that has never reached its target.
+    pub fn sinks(&self) -> Vec<(String, Vec<String>)> {
+        let known = self.0.lock();
+        let all =
+            known.tasks.iter().map(|(id, meter)| (group_of(&id.connector), meter.topics.lock().clone()));
+        all.filter(|(_, topics)| !topics.is_empty()).collect()
+    }
+
     /// All values.
     pub fn samples(&self) -> Vec<Sample> {
         let known = self.0.lock();
@@ -87,6 +98,10 @@ impl Meter {
     /// Notes what the task does. The function also gets the time since its start.
     pub(super) fn note(&self, note: impl FnOnce(&mut TaskMetrics, Duration)) {
         note(&mut self.metrics.lock(), self.start.elapsed());
+    }
+
+    pub(super) fn set_topics(&self, topics: Vec<String>) {
+        *self.topics.lock() = topics;
     }
 
     pub(super) fn set_waiting(&self, records: i64) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use fancy_regex::Regex;
 use ottla_client::consumer::{
     Consumer, ConsumerError, ConsumerRecord, Listening, Offsets, RebalanceListener,
 };
@@ -64,6 +65,9 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     let tolerance = Tolerance::new(&settings);
     context.leaves_out = tolerance.leaves_out();
     let clients = Clients::new(&task.worker, &task.owner.with_group(&task.id.connector), &settings);
+    if task.id.task == 0 {
+        tell_topics(task, &clients, &settings).await?;
+    }
     let writing = Writing {
         pipeline: task.pipeline(&settings)?,
         tolerance,
@@ -128,18 +132,59 @@ fn consumer(
         ("enable.auto.commit", "false".to_owned()),
     ];
     let mut defaults = DEFAULTS.to_vec();
-    if settings.get("topics.regex").is_some_and(|pattern| !pattern.trim().is_empty()) {
+    if !pattern(settings).is_empty() {
         defaults.push(NEW_TOPICS);
     }
     clients.consumer(&defaults, fixed)
 }
 
+/// Tells the metrics what the sink has to read, before its target can hold it up.
+async fn tell_topics(task: &Task, clients: &Clients, settings: &Settings) -> Result<(), TaskError> {
+    let consumer = task.worker.config.client_of("consumer", DEFAULTS, settings, Vec::new());
+    let starts_late = |(key, value): &(String, String)| {
+        key == "auto.offset.reset" && !value.trim().eq_ignore_ascii_case("earliest")
+    };
+    let may_be_elsewhere = settings.contains_key("consumer.override.bootstrap.servers");
+    if !may_be_elsewhere && !consumer.iter().any(starts_late) {
+        let mut topics: Vec<String> = named_topics(settings).map(str::to_owned).collect();
+        if topics.is_empty() {
+            topics = existing_topics(clients, settings).await?;
+        }
+        task.meter.set_topics(topics);
+    }
+    Ok(())
+}
+
+fn named_topics(settings: &Settings) -> impl Iterator<Item = &str> {
+    let list = settings.get("topics").map_or("", String::as_str);
+    list.split(',').map(str::trim).filter(|topic| !topic.is_empty())
+}
+
+fn pattern(settings: &Settings) -> &str {
+    settings.get("topics.regex").map_or("", |pattern| pattern.trim())
+}
+
+/// The topics of a sink that exist, in the order of the alphabet.
+pub(super) async fn existing_topics(
+    clients: &Clients,
+    settings: &Settings,
+) -> Result<Vec<String>, TaskError> {
+    let pattern = Regex::new(&format!("^(?:{})$", pattern(settings))).ok();
+    let is_read = |topic: &String| {
+        named_topics(settings).any(|named| named == topic)
+            || !topic.starts_with("__")
+                && pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic.as_str()).unwrap_or(false))
+    };
+    let all = clients.admin()?.list_topics().await.map_err(|error| kafka_error(error.code(), &error))?;
+    let mut topics: Vec<String> = all.iter().map(|topic| topic.name.to_string()).filter(is_read).collect();
+    topics.sort_unstable();
+    Ok(topics)
+}
+
 async fn subscribe(consumer: &mut Consumer, settings: &Settings) -> Result<(), TaskError> {
-    let setting = |key: &str| settings.get(key).map_or("", |value| value.trim());
-    let topics = setting("topics").split(',').map(str::trim).filter(|topic| !topic.is_empty());
-    let topics: Vec<&str> = topics.collect();
+    let topics: Vec<&str> = named_topics(settings).collect();
     let subscribed = match topics.is_empty() {
-        true => consumer.subscribe_pattern(setting("topics.regex")),
+        true => consumer.subscribe_pattern(pattern(settings)),
         false => consumer.subscribe(topics).await,
     };
     subscribed.map_err(|error| TaskError::Stop(error.to_string()))

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use fancy_regex::Regex;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords};
 use ottla_connect_core::{BuiltIn, GUESS_COLUMNS, TRY_RECORDS, TaskContext, TaskError};
@@ -12,8 +11,8 @@ use ottla_service::Caller;
 
 use super::clients::Clients;
 use super::pipeline::{Pipeline, Refusal};
-use super::sink::consumer_error;
-use super::worker::{Worker, kafka_error};
+use super::sink::{consumer_error, existing_topics};
+use super::worker::Worker;
 
 /// Of a sink with more topics, only the first are tried.
 const TOPICS_MAX: usize = 10;
@@ -67,7 +66,7 @@ impl Trial<'_> {
         }
         let fixed = vec![("enable.auto.commit", "false".to_owned()), ("max.poll.records", count.to_string())];
         let mut consumer = self.clients.consumer(CONSUMER, fixed)?;
-        for topic in self.topics(settings).await? {
+        for topic in existing_topics(&self.clients, settings).await?.into_iter().take(TOPICS_MAX) {
             let records =
                 first_records(&mut consumer, &topic, count).await.map_err(|error| consumer_error(&error))?;
             let Outcome { tried, failed, cause } = self.outcome(settings, &records).await?;
@@ -86,26 +85,6 @@ impl Trial<'_> {
             }));
         }
         Ok(())
-    }
-
-    /// The sink's topics that exist.
-    async fn topics(&self, settings: &Settings) -> Result<Vec<String>, TaskError> {
-        let setting = |key: &str| settings.get(key).map_or("", |value| value.trim());
-        let pattern = Regex::new(&format!("^(?:{})$", setting("topics.regex"))).ok();
-        let is_read = |topic: &String| {
-            setting("topics").split(',').any(|listed| listed.trim() == topic)
-                || !topic.starts_with("__")
-                    && pattern
-                        .as_ref()
-                        .is_some_and(|pattern| pattern.is_match(topic.as_str()).unwrap_or(false))
-        };
-        let all =
-            self.clients.admin()?.list_topics().await.map_err(|error| kafka_error(error.code(), &error))?;
-        let mut topics: Vec<String> =
-            all.iter().map(|topic| topic.name.to_string()).filter(is_read).collect();
-        topics.sort_unstable();
-        topics.truncate(TOPICS_MAX);
-        Ok(topics)
     }
 
     async fn outcome(&self, settings: &Settings, records: &[ConsumerRecords]) -> Result<Outcome, TaskError> {

@@ -15,7 +15,7 @@ pub struct Metric {
     pub(crate) advice: &'static str,
     /// How the dashboard draws it, if it does.
     pub(crate) graph: Option<Graph>,
-    pub(crate) alert: Option<Alert>,
+    pub(crate) alerts: [Option<Alert>; 2],
 }
 
 /// The type of a metric.
@@ -107,7 +107,7 @@ impl Metric {
     }
 
     const fn new(name: &'static str, kind: Kind, unit: Unit, help: &'static str) -> Self {
-        Self { name, kind, unit, labels: &[], help, advice: "", graph: None, alert: None }
+        Self { name, kind, unit, labels: &[], help, advice: "", graph: None, alerts: [None; 2] }
     }
 
     /// Sets the labels that its values may have.
@@ -123,8 +123,10 @@ impl Metric {
         Self { graph: Some(graph), ..self }
     }
 
+    /// Adds an alert.
     pub(super) const fn alert(self, alert: Alert) -> Self {
-        Self { alert: Some(alert), ..self }
+        assert!(self.alerts[0].is_none(), "a metric has at most two alerts");
+        Self { alerts: [self.alerts[1], Some(alert)], ..self }
     }
 
     /// The name of its values; the count of a summary has another one.

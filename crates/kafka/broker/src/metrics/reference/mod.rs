@@ -14,7 +14,7 @@ use super::table::FAMILIES;
 /// All alerts, each with its metric.
 fn alerts() -> impl Iterator<Item = (&'static Metric, Alert)> {
     let metrics = FAMILIES.iter().flat_map(|family| family.metrics.iter().copied());
-    metrics.filter_map(|metric| Some((metric, metric.alert?)))
+    metrics.flat_map(|metric| metric.alerts.into_iter().flatten().map(move |alert| (metric, alert)))
 }
 
 impl Limit {

@@ -20,6 +20,15 @@ family! { "Connectors":
         severity: Severity::Warning,
         summary: "Task {{ $labels.task }} of the connector {{ $labels.connector }} on {{ $labels.instance }} has failed.",
         remedy: "ottla connector status shows the cause. Then run ottla connector restart.",
+    })
+    .alert(Alert {
+        name: "OttlaConnectorKeepsRestarting",
+        expression: "kafka_connect_connector_status{status=\"restarting\"}",
+        limit: Limit::Above(0.0),
+        minutes: 5,
+        severity: Severity::Warning,
+        summary: "Task {{ $labels.task }} of the connector {{ $labels.connector }} on {{ $labels.instance }} keeps trying again.",
+        remedy: "ottla connector status shows the cause. The task goes on by itself once that is mended.",
     });
     RUNNING_RATIO = Metric::gauge(
         "kafka_connect_connector_task_metrics_running_ratio",

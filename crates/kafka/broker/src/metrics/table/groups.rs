@@ -5,7 +5,7 @@ use crate::metrics::metric::{Alert, Family, Graph, Limit, Metric, Severity, Unit
 family! { "Groups":
     LAG_RECORDS = Metric::gauge("ottla_group_lag_records", Unit::Number, "Records behind the committed offsets of a group")
     .by(&["group", "topic"])
-    .advice("The group's coordinator measures it every ten seconds, from the first scrape on. It is 0 if only markers of transactions are left.")
+    .advice("The group's coordinator measures it every ten seconds, from the first scrape on. It is 0 if only markers of transactions are left. Where a sink has no offset yet, the node of its first task counts from the start.")
     .graph(Graph::Largest("group"));
     LAG_SECONDS = Metric::gauge("ottla_group_lag_seconds", Unit::Seconds, "Time for which the oldest unread record of a group has waited")
     .by(&["group", "topic"])

@@ -42,7 +42,8 @@ pub(super) fn open(
     worker.java.clone_from(&site.java);
     worker.sql.clone_from(&site.sql);
     worker.retained_logs = RETAINED_LOGS;
-    let metrics = worker.metrics.clone();
+    worker.metrics = site.connect.clone();
+    let metrics = site.connect.clone();
     context.metrics.add(move || metrics.samples());
     worker.context = context;
     Ok((listener.stand_by(worker), need))

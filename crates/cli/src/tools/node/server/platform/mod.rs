@@ -27,7 +27,7 @@ use futures_util::future::join_all;
 use ottla_broker_server::Node;
 use ottla_config::{PlatformConfig, ServerConfig, Written};
 use ottla_connect::java::setup::JavaSetup;
-use ottla_connect::runtime::{ProtectedFiles, SqlPeer};
+use ottla_connect::runtime::{ConnectMetrics, ProtectedFiles, SqlPeer};
 use ottla_console::Questions;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::{Cluster, Peer, ServiceContext};
@@ -160,6 +160,7 @@ struct Site<'a> {
     sql: Arc<OnceLock<SqlPeer>>,
     /// Answers the console's questions, once their service is open.
     questions: OnceCell<Arc<dyn Questions>>,
+    connect: ConnectMetrics,
 }
 
 struct OpenService {
@@ -169,7 +170,11 @@ struct OpenService {
 }
 
 /// The services that have a port.
-pub(super) struct Platform(Vec<OpenService>);
+pub(super) struct Platform {
+    services: Vec<OpenService>,
+    /// Names the sinks for the lag of groups.
+    connect: ConnectMetrics,
+}
 
 impl Site<'_> {
     /// The service with this name, if it is open.
@@ -240,8 +245,9 @@ impl Platform {
             local_peers: Vec::new(),
             sql: Arc::default(),
             questions: OnceCell::new(),
+            connect: ConnectMetrics::default(),
         };
-        let mut platform = Self(Vec::new());
+        let mut platform = Self { services: Vec::new(), connect: site.connect.clone() };
         let cluster = host_node::cluster(node, config);
         if let Ok(cluster) = &cluster {
             node.check_contracts_by(Arc::new(ottla_registry::SchemaCopy::new(cluster.own().clone())));
@@ -258,14 +264,14 @@ impl Platform {
                 continue;
             }
             match cluster.clone().and_then(|cluster| site.open(service, address, cluster)) {
-                Ok(open) => platform.0.push(open),
+                Ok(open) => platform.services.push(open),
                 Err(reason) if *name == "registry" && !is_without_file => {
                     bail!("no {title} at {address} (ottla.registry.listener): {reason}")
                 }
                 Err(reason) => tracing::warn!("no {title} at {address}: {reason}"),
             }
         }
-        platform.0.reverse();
+        platform.services.reverse();
         Ok(platform)
     }
 
@@ -275,15 +281,15 @@ impl Platform {
             let [encrypted, plain] = service.schemes;
             (service.name, server.url().replace(HTTP[0], encrypted).replace(HTTP[1], plain))
         };
-        self.0.iter().map(url).collect()
+        self.services.iter().map(url).collect()
     }
 
     /// Starts each service when it is needed, measures the lag of groups, and balances the cluster if it asks for that.
     pub(super) async fn serve(&mut self, node: &Node) -> Infallible {
-        let services = join_all(self.0.iter_mut().map(|open| open.start_when_needed(node)));
+        let services = join_all(self.services.iter_mut().map(|open| open.start_when_needed(node)));
         let admin =
             || host_node::cluster(node, &node.config())?.own().admin(&[]).map_err(|error| error.to_string());
-        let lag = Box::pin(group_lag::keep_measuring(node, admin));
+        let lag = Box::pin(group_lag::keep_measuring(node, admin, &self.connect));
         tokio::join!(services, lag, Box::pin(balance::keep_balanced(node, admin))).1
     }
 }

@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_broker_server::Node;
-use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::admin::{DescribeTopicsOptions, IsolationLevel, OffsetSpec, TopicSelector};
 use ottla_client::{Admin, ClientError, Target, TopicPartition};
+use ottla_connect::runtime::ConnectMetrics;
 use ottla_console::EmptyTails;
 use ottla_service::Sample;
 use ottla_wire::KafkaString;
@@ -40,7 +41,11 @@ struct Position {
 }
 
 /// Measures from the first scrape on, so that a node without monitoring has no cost.
-pub(super) async fn keep_measuring(node: &Node, connect: impl Fn() -> Result<Admin, String>) -> Infallible {
+pub(super) async fn keep_measuring(
+    node: &Node,
+    connect: impl Fn() -> Result<Admin, String>,
+    worker: &ConnectMetrics,
+) -> Infallible {
     if !node.config().process_roles.broker {
         return pending().await;
     }
@@ -56,7 +61,7 @@ pub(super) async fn keep_measuring(node: &Node, connect: impl Fn() -> Result<Adm
     loop {
         let measuring = async {
             let admin = admin.insert(admin.clone().map_or_else(&connect, Ok)?);
-            let measured = measure(admin, node.config().node_id, &mut arrivals, start).await;
+            let measured = measure(admin, node.config().node_id, worker, &mut arrivals, start).await;
             measured.map_err(|error| error.to_string())
         };
         let measured = measuring.await;
@@ -73,12 +78,14 @@ pub(super) async fn keep_measuring(node: &Node, connect: impl Fn() -> Result<Adm
 async fn measure(
     admin: &Admin,
     broker: i32,
+    worker: &ConnectMetrics,
     arrivals: &mut Arrivals,
     start: Instant,
 ) -> Result<Vec<Sample>, ClientError> {
     let admin = &admin.survey(PATIENCE).await?;
     // The ends come second: no offset is then beyond its end.
     let mut positions = positions(admin, broker).await?;
+    positions.extend(uncommitted(admin, &worker.sinks()).await?);
     let partitions: BTreeSet<_> = positions.iter().map(|position| position.partition.clone()).collect();
     let (starts, ends) = tokio::join!(
         offsets(admin, &partitions, OffsetSpec::Earliest),
@@ -130,6 +137,36 @@ async fn positions(admin: &Admin, broker: i32) -> Result<Vec<Position>, ClientEr
                 unsettled: state.lag,
             })
         }));
+    }
+    Ok(positions)
+}
+
+/// The starts of the partitions in which sinks have no offset. The coordinator of a sink's group measures the others.
+async fn uncommitted(admin: &Admin, sinks: &[(String, Vec<String>)]) -> Result<Vec<Position>, ClientError> {
+    if sinks.is_empty() {
+        return Ok(Vec::new());
+    }
+    let selector = |topic: &String| TopicSelector::Name(topic.as_str().into());
+    let topics: BTreeSet<&String> = sinks.iter().flat_map(|(_, topics)| topics).collect();
+    let topics: Vec<_> = topics.into_iter().map(selector).collect();
+    let described = admin.describe_topics(&topics, DescribeTopicsOptions::default()).await?;
+    let groups: Vec<KafkaString> = sinks.iter().map(|(group, _)| group.as_str().into()).collect();
+    let committed = admin.list_offsets_of_groups(&groups).await;
+    let mut positions = Vec::new();
+    for (group, (_, topics)) in groups.iter().zip(sinks) {
+        let Some(Ok(offsets)) = committed.get(group) else { continue };
+        for topic in topics {
+            let Some(Ok(found)) = described.get(&selector(topic)) else { continue };
+            let all =
+                (0..).take(found.partitions.len()).map(|index| TopicPartition::new(topic.as_str(), index));
+            let unread = all.filter(|partition| matches!(offsets.get(partition), None | Some(Ok(None))));
+            positions.extend(unread.map(|partition| Position {
+                group: group.clone(),
+                partition,
+                offset: 0,
+                unsettled: None,
+            }));
+        }
     }
     Ok(positions)
 }
@@ -190,5 +227,18 @@ mod tests {
         assert_eq!(lag([5, 5], None), [4.0, 10.0]);
         assert_eq!(lag([9, 6], None), [0.0, 0.0]);
         assert_eq!(lag([5, 2], Some(0)), [0.0, 0.0]);
+    }
+
+    #[tokio::test]
+    async fn sink_stands_at_the_start_of_partitions_without_an_offset() {
+        let server = ottla_testing::TestServer::builder().topic("orders", 2).start().unwrap();
+        let admin = Admin::from_properties([("bootstrap.servers", server.bootstrap_servers())]).unwrap();
+        let offset = ottla_client::OffsetAndMetadata::new(ottla_record::Offset(0));
+        let offsets = [(TopicPartition::new("orders", 0), offset)].into();
+        admin.alter_group_offsets(&"connect-half".into(), &offsets).await.unwrap();
+        let sink = |group: &str| (group.to_owned(), vec!["orders".to_owned(), "missing".to_owned()]);
+        let found = uncommitted(&admin, &[sink("connect-down"), sink("connect-half")]).await.unwrap();
+        let found: Vec<_> = found.iter().map(|at| format!("{} {}", at.group, at.partition)).collect();
+        assert_eq!(found, ["connect-down orders-0", "connect-down orders-1", "connect-half orders-1"]);
     }
 }
