@@ -106,6 +106,10 @@ pub(crate) fn defaults(kind: &str, given: &Settings) -> Vec<Setting> {
         }
         _ => return Vec::new(),
     }
+    // Neither a request nor a file can take back an earlier record, as SQL asks when it merges sessions.
+    if matches!(kind, "http" | "s3" | "gcs" | "azure-blob") {
+        defaults.push(("behavior.on.null.values", "ignore"));
+    }
     defaults.retain(|(key, _)| {
         !given.contains_key(*key)
             && ["key.converter", "value.converter"]

@@ -35,6 +35,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("oauth2.request.client.secret.property", ConfigType::String, "The name of the secret in requests for tokens.").with_default("client_secret").valid_if(Validator::NonEmpty).importance(Importance::Low),
     ConfigKey::new("oauth2.response.token.property", ConfigType::String, "The name of the token in the answer.").with_default("access_token").valid_if(Validator::NonEmpty).importance(Importance::Low),
     ConfigKey::new("oauth2.token.renew.on.status.codes", ConfigType::List, "Statuses of answers after which a new token is fetched.").with_default("401").importance(Importance::Low),
+    ConfigKey::new("behavior.on.null.values", ConfigType::String, "What happens to records without a value, which make no request: ignore or fail. Aiven's connector lacks this key.").with_default("fail").valid_if(Validator::OneOfAnyCase(&["ignore", "fail"])).importance(Importance::Low),
     ConfigKey::new("batching.enabled", ConfigType::Boolean, "Whether a request may have several records.").with_default("false").importance(Importance::High),
     ConfigKey::new("batch.max.size", ConfigType::Int, "How many records a request has at most.").with_default("500").valid_if(Validator::AtLeast(1)),
     ConfigKey::new("batch.prefix", ConfigType::String, "What stands before the first record of a batch, such as [.").with_default("").importance(Importance::High),

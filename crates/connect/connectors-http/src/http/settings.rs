@@ -23,6 +23,8 @@ pub(super) struct HttpSettings {
     /// The most records of a request, and what stands between them; none if each record has its own request.
     pub(super) batches: Option<(usize, Framing)>,
     pub(super) attempts: Attempts,
+    /// Whether records without a value are left out, and not refused.
+    pub(super) ignores_nulls: bool,
     pub(super) converter: JsonConverter,
 }
 
@@ -70,6 +72,7 @@ impl HttpSettings {
                 left: values.number("max.retries"),
                 pause: Duration::from_millis(values.number("retry.backoff.ms")),
             },
+            ignores_nulls: values.text("behavior.on.null.values").eq_ignore_ascii_case("ignore"),
             converter: JsonConverter::new(json).map_err(|error| stop(error.to_string()))?,
         })
     }

@@ -33,6 +33,9 @@ impl HttpSink {
         let mut refused = Vec::new();
         let mut open: Vec<(usize, Bytes)> = Vec::with_capacity(records.len());
         for (index, record) in records.iter().enumerate() {
+            if self.settings.ignores_nulls && record.record.value.value.is_null() {
+                continue;
+            }
             match content(&mut self.settings.converter, record) {
                 Ok(content) => open.push((index, content)),
                 Err(cause) => refused.push(Refused { index, cause }),
@@ -112,5 +115,31 @@ impl Sink for HttpSink {
 
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {
         self.progress.forget(partitions);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_data::{Record, TimestampType};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn tombstone_is_left_out_or_refused_with_that_remedy() {
+        for (behavior, refusals) in [("ignore", 0), ("fail", 1)] {
+            let settings = [
+                ("http.url", "http://localhost:1"),
+                ("http.authorization.type", "none"),
+                ("behavior.on.null.values", behavior),
+            ];
+            let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+            let mut sink = HttpSink::new(&TaskContext { settings, ..TaskContext::default() }).unwrap();
+            let (timestamp_type, original) = (TimestampType::CreateTime, ("a".into(), 0));
+            let tombstone = SinkRecord { record: Record::default(), offset: 0, timestamp_type, original };
+            let refused = sink.put(vec![tombstone]).await.unwrap();
+            assert_eq!(refused.len(), refusals);
+            assert!(refused.iter().all(|refused| refused.cause.contains("behavior.on.null.values=ignore")));
+            assert_eq!(sink.flush().await.unwrap(), [(("a".into(), 0), 1)]);
+        }
     }
 }
