@@ -1,5 +1,6 @@
 //! Settings of a connector that are accepted, and have no effect.
 
+use ottla_connect_data::json::LongNumbers;
 use ottla_connect_data::topics::Settings;
 
 use crate::plugins::names;
@@ -31,7 +32,7 @@ pub fn settings_without_effect(built_in: &BuiltIn, connector: &Settings, worker:
 /// Why the runtime does not read a setting of a converter, a transform or a predicate.
 fn cause(key: &str, connector: &Settings) -> Option<String> {
     for prefix in ["key.converter", "value.converter", "header.converter"] {
-        if below(key, prefix).is_some() && !connector.contains_key(prefix) {
+        if below(key, prefix).is_some_and(|key| key != LongNumbers::KEY) && !connector.contains_key(prefix) {
             return Some(format!(
                 "{prefix} is not set: the worker's converter counts, with its own settings"
             ));

@@ -11,8 +11,7 @@ const DIGITS_KEPT: usize = 15;
 const DIGITS_PRINTED: usize = 17;
 
 /// What follows the cause in an error of a converter.
-pub(super) const REMEDY: &str = "; write the topic with schemas, or name JsonConverter in the connector with its settings \
-    schemas.enable=false and ottla.long.numbers=text, which keeps all digits as text";
+pub(super) const REMEDY: &str = "; ottla.long.numbers=text keeps all its digits as text";
 
 /// What becomes of a number without a schema that 64 bits cannot hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

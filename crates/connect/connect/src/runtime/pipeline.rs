@@ -125,7 +125,10 @@ impl Pipeline {
             let uses_own_registry = url.zip(own_registry).is_some_and(|(url, own)| is_same_url(url, own));
             // The node's registry needs no trust store, which an address with https would ask for.
             let setting = |key: &str| {
-                converter_setting(settings, worker, prefix, key)
+                // Errors name this setting, so it must help without the class.
+                let own = connector.get(&format!("{prefix}.{key}")).filter(|_| key == LongNumbers::KEY);
+                own.map(String::as_str)
+                    .or_else(|| converter_setting(settings, worker, prefix, key))
                     .filter(|_| !uses_own_registry || key != REGISTRY)
             };
             let (class, converter) =
@@ -277,6 +280,11 @@ fn is_same_url(one: &str, other: &str) -> bool {
 
 impl Part {
     fn refusal(&self, error: ConverterError) -> Refusal {
+        // A converter does not know the prefix of its settings.
+        let cause = |part: &str, error: &DataError| {
+            let setting = format!("{part}.converter.{}", LongNumbers::KEY);
+            format!("the {part}: {}", error.to_string().replace(LongNumbers::KEY, &setting))
+        };
         match error {
             ConverterError::Task(error) => Refusal::Task(error),
             ConverterError::Data(error) => Refusal::Record(Failure {
@@ -284,8 +292,8 @@ impl Part {
                 class: self.class,
                 exception: DataError::JAVA_CLASS,
                 cause: match self.stage {
-                    Stage::KeyConverter => format!("the key: {error}"),
-                    Stage::ValueConverter => format!("the value: {error}"),
+                    Stage::KeyConverter => cause("key", &error),
+                    Stage::ValueConverter => cause("value", &error),
                     _ => format!("a header: {error}"),
                 },
             }),
@@ -407,5 +415,22 @@ mod tests {
         let wrong = [("value.converter", "JsonConverter"), ("value.converter.schemas.enable", "maybe")];
         assert!(value(&wrong, 7).await.unwrap_err().starts_with("value.converter: Invalid value maybe"));
         assert!(value(&[("value.converter", "ShortConverter")], 7).await.unwrap_err().contains("short"));
+    }
+
+    #[tokio::test]
+    async fn one_setting_lets_a_long_number_pass() {
+        let worker =
+            settings(&[("value.converter", "JsonConverter"), ("value.converter.schemas.enable", "false")]);
+        let read = async |connector: &[(&str, &str)]| {
+            let mut part = Pipeline::new(&settings(connector), &worker, None).unwrap().value;
+            let read =
+                part.converter.read("t", |_| None, Some(&r#"{"wei":18446744073709551615}"#.into())).await;
+            read.map(drop).map_err(|error| format!("{:?}", part.refusal(error)))
+        };
+        for class in [("value.converter", AUTO_CONVERTER), ("", "")] {
+            let said = read(&[class]).await.unwrap_err();
+            assert!(said.contains("64 bits; value.converter.ottla.long.numbers=text keeps"), "{said}");
+            assert_eq!(read(&[class, ("value.converter.ottla.long.numbers", "text")]).await, Ok(()));
+        }
     }
 }

@@ -34,6 +34,7 @@ const REMEDIES: &[(&str, &str)] = &[
     ("key.converter", AUTO_CONVERTER),
     ("value.converter", AUTO_CONVERTER),
     ("key.ignore", "true"),
+    ("quote.identifiers", "true"),
     (GUESS_COLUMNS.name, "true"),
 ];
 

@@ -263,10 +263,13 @@ fn key<'a>(
                         return Ok(vec![Field { name, schema: schema.as_deref(), value }]);
                     }
                     _ => {
-                        return Err(
-                            "the record's key has no fields: name one column for it in the key's fields"
-                                .to_owned(),
-                        );
+                        let setting = match settings.product {
+                            Product::Debezium => "primary.key.fields",
+                            Product::Confluent => "pk.fields",
+                        };
+                        return Err(format!(
+                            "the record's key has no fields: name a column for it, as in {setting}=k"
+                        ));
                     }
                 },
             }
@@ -456,7 +459,7 @@ mod tests {
         let row = record(json("5"), json("{\"name\":\"a\"}"));
         assert_eq!(
             shown(&KEYED, &row),
-            "the record's key has no fields: name one column for it in the key's fields"
+            "the record's key has no fields: name a column for it, as in primary.key.fields=k"
         );
         let named = [KEYED[0], ("primary.key.fields", "id")];
         assert_eq!(shown(&named, &row), "Write shop_public_orders [id=5] name=a");

@@ -130,7 +130,7 @@ fn is_zero(default: &str) -> bool {
 }
 
 /// Refuses fields whose columns would have the same name.
-fn check_names(settings: &Settings, change: &Change<'_>) -> Result<(), String> {
+pub(super) fn check_names(settings: &Settings, change: &Change<'_>) -> Result<(), String> {
     let mut names = std::collections::HashMap::new();
     for (field, _) in change.fields() {
         let name = column_name(settings, field);

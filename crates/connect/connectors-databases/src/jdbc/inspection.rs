@@ -4,13 +4,13 @@ use std::collections::HashMap;
 
 use ottla_connect_core::{RecordCheck, TaskContext, TaskError, is_table_row};
 
-use super::change;
 use super::database::limited;
 use super::fault::Fault;
 use super::feeds::{check_names, check_owner};
 use super::pgvector::Extension;
 use super::settings::{InsertMode, Settings};
 use super::sink::{connect, pgvector};
+use super::{change, creation};
 
 /// Logs in, and looks at the tables of the topics that the settings name. Transforms may choose other tables.
 pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Result<(), TaskError> {
@@ -58,6 +58,27 @@ pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Re
 pub(super) fn record_check(settings: Settings) -> RecordCheck {
     Box::new(move |record| match settings.unchosen_mode() {
         Some(problem) if is_table_row(record) => Err(problem.to_owned()),
-        _ => change::read(&settings, record).map(drop),
+        _ => match change::read(&settings, record)? {
+            Some(change) if settings.creates_tables => creation::check_names(&settings, &change),
+            _ => Ok(()),
+        },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_data::vector::test_record;
+
+    use super::*;
+    use crate::jdbc::settings::test_settings;
+
+    #[test]
+    fn fields_that_would_share_a_column_are_refused() {
+        let check = |quotes| {
+            let settings = test_settings(&[("schema.evolution", "basic"), ("quote.identifiers", quotes)]);
+            record_check(settings)(&test_record("1", r#"{"e":"trade","E":123}"#))
+        };
+        assert!(check("false").unwrap_err().contains("quote.identifiers=true"));
+        assert_eq!(check("true"), Ok(()));
+    }
 }
