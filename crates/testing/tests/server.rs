@@ -7,7 +7,7 @@ use ottla_client::Admin;
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::producer::{Producer, ProducerRecord};
 use ottla_testing::TestServer;
-use ottla_wire::KafkaString;
+use ottla_wire::{ErrorCode, KafkaString};
 use tokio::runtime::{Builder, Runtime};
 
 /// Far longer than any answer takes.
@@ -67,6 +67,62 @@ async fn topics_exist_from_the_start() {
     let server = builder.start().unwrap();
     let topic = producer(&server, &[]).topic("orders").await.unwrap();
     assert_eq!(topic.partitions.len(), 3);
+}
+
+#[tokio::test]
+async fn producer_without_auto_creation_creates_no_topic() {
+    let server = TestServer::start();
+    let producer = producer(&server, &[("allow.auto.create.topics", "false")]);
+    let metadata = producer.client().metadata();
+    metadata.want(&"orders".into());
+    metadata.refresh(tokio::time::Instant::now() + LONG).await.unwrap();
+    assert_eq!(metadata.cluster().topic("orders").unwrap().error, ErrorCode::UnknownTopicOrPartition);
+    assert_eq!(admin(&server).list_topics().await.unwrap(), []);
+}
+
+#[tokio::test]
+async fn transaction_skips_invalid_records() {
+    // A compacted topic refuses records without a key by name, as a contract does.
+    let server =
+        TestServer::builder().config("log.cleanup.policy", "compact").topic("orders", 1).start().unwrap();
+    let mut expected = Vec::new();
+    for batch_size in ["200", "1000000"] {
+        let skip = ("ottla.transaction.skip.invalid.records", "true");
+        let settings =
+            [skip, ("transactional.id", "shop"), ("batch.size", batch_size), ("linger.ms", "60000")];
+        let producer = producer(&server, &settings);
+        producer.init_transactions().await.unwrap();
+        let many = if batch_size == "200" { 40 } else { 2500 };
+        // The count of records, and how many of them have one good record among them.
+        for (count, period) in [(3, 4), (60, 2), (many, many / 2), (1, 2), (5, 1)] {
+            producer.begin_transaction().unwrap();
+            let mut deliveries = Vec::new();
+            for number in 1..=count {
+                let value = format!("{batch_size} {count} {number}");
+                let key = (number % period == 0).then_some(value.as_bytes());
+                let record = ProducerRecord { key, ..ProducerRecord::value("orders", value.as_bytes()) };
+                deliveries.push((producer.send(&record).await.unwrap(), key.is_some()));
+                expected.extend(key.map(<[u8]>::to_vec));
+            }
+            producer.commit_transaction().await.unwrap();
+            for (delivery, is_good) in deliveries {
+                let error = delivery.done().await.err();
+                assert_eq!(error.is_none(), is_good);
+                assert!(error.is_none_or(
+                    |error| error.code() == ErrorCode::InvalidRecord && error.to_string().contains("key")
+                ));
+            }
+        }
+    }
+    let mut consumer = consumer(&server);
+    consumer.subscribe(["orders"]).await.unwrap();
+    let mut values = Vec::new();
+    while values.last() != expected.last() {
+        let records = consumer.poll(LONG).await.unwrap();
+        assert!(!records.is_empty());
+        values.extend(records.iter().map(|record| record.value().unwrap().to_vec()));
+    }
+    assert_eq!(values, expected);
 }
 
 #[test]

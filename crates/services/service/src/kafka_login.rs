@@ -117,7 +117,9 @@ impl KafkaLogin {
     ///
     /// A setting is wrong.
     pub fn producer(&self, settings: &[(&str, &str)]) -> Result<Producer, ConfigError> {
-        self.producer_config(settings).map(Producer::new)
+        let (config, options) =
+            self.configure(settings, ProducerConfig::with_options, |(config, _)| &mut config.client)?;
+        Ok(Producer::with_options(config, options))
     }
 
     /// A consumer.

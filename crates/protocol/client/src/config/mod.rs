@@ -7,7 +7,7 @@ use ottla_link::Security;
 
 mod address;
 mod admin;
-mod common;
+pub(crate) mod common;
 mod error;
 mod key;
 pub(crate) mod producer;

@@ -31,3 +31,9 @@ pub(crate) const KEYS: &[Key] = &[
     Key::classes("key.serializer", ClassRole::OnRecords),
     Key::classes("value.serializer", ClassRole::OnRecords),
 ];
+
+/// The keys of [`ProducerOptions`](crate::producer::ProducerOptions).
+pub(crate) const OPTION_KEYS: &[Key] = &[
+    Key::boolean("allow.auto.create.topics", "true"),
+    Key::boolean("ottla.transaction.skip.invalid.records", "false"),
+];

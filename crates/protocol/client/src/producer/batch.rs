@@ -8,8 +8,8 @@ use ottla_record::{BatchBuilder, BatchMut, ProducerId, increment_sequence};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::delivery::BatchResult;
-use crate::error::ApiError;
+use super::delivery::{BatchFailure, BatchResult};
+use crate::error::{ApiError, ClientError};
 
 /// A producer id with its epoch (KIP-98).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +56,10 @@ pub(super) struct Batch {
     pub(super) attempts: u32,
     /// The last error of the broker, if there was one.
     pub(super) refusal: Option<ApiError>,
+    /// The refusal of records that its transaction skips. The batch waits until it is the oldest and none is on the wire.
+    pub(super) invalid: Option<Box<BatchFailure>>,
+    /// Why an attempt got no response, if one did not. That request may still reach a broker.
+    pub(super) lost: Option<Box<ClientError>>,
     pub(super) retry_at: Option<Instant>,
     pub(super) sequence: Option<Sequence>,
     pub(super) is_on_wire: bool,

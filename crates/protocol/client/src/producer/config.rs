@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ottla_record::{Codec, Compression};
 
-use crate::config::producer::KEYS;
-use crate::config::{ClientConfig, ConfigError, Values};
+use crate::config::producer::{KEYS, OPTION_KEYS};
+use crate::config::{ClientConfig, ConfigError, Values, common};
 use crate::partitioner::{Partitioner, RoundRobin};
 
 /// Which acknowledgements a record needs to count as sent.
@@ -65,6 +65,23 @@ pub struct ProducerConfig {
     pub metadata_max_idle: Duration,
 }
 
+/// Settings that Kafka's Java producer does not have. Programs may name all fields of [`ProducerConfig`], so new settings go here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProducerOptions {
+    /// Whether a metadata request may create the topic: `allow.auto.create.topics`, as in librdkafka.
+    pub allow_auto_create_topics: bool,
+    /// Whether a transaction goes on without the records that the broker names with `INVALID_RECORD`:
+    /// `ottla.transaction.skip.invalid.records`. Only their [`Delivery`](super::Delivery) shows that they are missing.
+    pub skip_invalid_records: bool,
+}
+
+impl Default for ProducerOptions {
+    fn default() -> Self {
+        Self { allow_auto_create_topics: true, skip_invalid_records: false }
+    }
+}
+
 impl ProducerConfig {
     /// Reads the configuration from Kafka's configuration keys.
     ///
@@ -74,15 +91,34 @@ impl ProducerConfig {
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         entries: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self, ConfigError> {
-        let values = ClientConfig::read(KEYS, entries)?;
+        Self::from_values(&ClientConfig::read(KEYS, entries)?)
+    }
+
+    /// Reads the keys of [`ProducerOptions`], too.
+    ///
+    /// # Errors
+    ///
+    /// As [`from_properties`](Self::from_properties).
+    pub fn with_options<K: AsRef<str>, V: AsRef<str>>(
+        entries: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<(Self, ProducerOptions), ConfigError> {
+        let values = Values::read(&[common::KEYS, KEYS, OPTION_KEYS], entries)?;
+        let options = ProducerOptions {
+            allow_auto_create_topics: values.boolean("allow.auto.create.topics"),
+            skip_invalid_records: values.boolean("ottla.transaction.skip.invalid.records"),
+        };
+        Ok((Self::from_values(&values)?, options))
+    }
+
+    fn from_values(values: &Values) -> Result<Self, ConfigError> {
         let acks = match values.text("acks").map(str::trim) {
             Some("0") => Acks::None,
             Some("1") => Acks::Leader,
             _ => Acks::All,
         };
-        let transactional_id = transactional_id(&values)?;
+        let transactional_id = transactional_id(values)?;
         let default_id = transactional_id.as_ref().map(|id| format!("producer-{id}"));
-        let mut client = ClientConfig::from_values(&values, default_id.as_deref().unwrap_or("producer"))?;
+        let mut client = ClientConfig::from_values(values, default_id.as_deref().unwrap_or("producer"))?;
         if let (Some(default_id), None | Some("")) = (default_id, values.text("client.id")) {
             client.client_id = default_id;
         }
@@ -96,19 +132,19 @@ impl ProducerConfig {
             linger,
             buffer_memory: values.size("buffer.memory"),
             max_block: values.duration("max.block.ms"),
-            compression: compression(&values)?,
-            delivery_timeout: delivery_timeout(&values, linger, client.request_timeout)?,
+            compression: compression(values)?,
+            delivery_timeout: delivery_timeout(values, linger, client.request_timeout)?,
             max_request_size: values.size("max.request.size"),
             max_in_flight,
             retries: u32::try_from(values.number("retries")).unwrap_or(0),
-            enable_idempotence: idempotence(&values, acks, transactional_id.as_deref())?,
+            enable_idempotence: idempotence(values, acks, transactional_id.as_deref())?,
             transactional_id,
             transaction_timeout: values.duration("transaction.timeout.ms"),
             adaptive_partitioning: values.boolean("partitioner.adaptive.partitioning.enable"),
             availability_timeout: Some(values.duration("partitioner.availability.timeout.ms"))
                 .filter(|timeout| !timeout.is_zero()),
             ignore_keys: values.boolean("partitioner.ignore.keys"),
-            partitioner: partitioner(&values)?,
+            partitioner: partitioner(values)?,
             metadata_max_idle: values.duration("metadata.max.idle.ms"),
             client,
         })

@@ -32,7 +32,7 @@ use ottla_wire::KafkaString;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-pub use config::{Acks, ProducerConfig};
+pub use config::{Acks, ProducerConfig, ProducerOptions};
 pub use delivery::{Delivery, RecordMetadata};
 pub use error::ProduceError;
 pub use metrics::{Counter, ProducerMetrics};
@@ -98,7 +98,12 @@ impl From<ProduceError> for Obstacle {
 impl Producer {
     /// Creates a producer, which connects when first used. Must be called within a tokio runtime.
     pub fn new(config: ProducerConfig) -> Self {
-        Self::with_connector(config, Box::new(Tcp))
+        Self::with_options(config, ProducerOptions::default())
+    }
+
+    /// The same with further settings.
+    pub fn with_options(config: ProducerConfig, options: ProducerOptions) -> Self {
+        Self::with_connector(config, options, Box::new(Tcp))
     }
 
     /// Creates a producer with its own thread for compressing and sending batches.
@@ -124,7 +129,7 @@ impl Producer {
         Ok(producer)
     }
 
-    /// Creates a producer from Kafka's configuration keys.
+    /// Creates a producer from Kafka's configuration keys, and those of [`ProducerOptions`].
     ///
     /// # Errors
     ///
@@ -132,12 +137,20 @@ impl Producer {
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         entries: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self, ConfigError> {
-        Ok(Self::new(ProducerConfig::from_properties(entries)?))
+        let (config, options) = ProducerConfig::with_options(entries)?;
+        Ok(Self::with_options(config, options))
     }
 
-    pub(crate) fn with_connector(config: ProducerConfig, connector: Box<dyn Connector>) -> Self {
-        let options = MetadataOptions { allow_auto_create: true, topic_idle: Some(config.metadata_max_idle) };
-        let client = Client::with_connector(config.client.clone(), options, connector);
+    pub(crate) fn with_connector(
+        config: ProducerConfig,
+        options: ProducerOptions,
+        connector: Box<dyn Connector>,
+    ) -> Self {
+        let metadata = MetadataOptions {
+            allow_auto_create: options.allow_auto_create_topics,
+            topic_idle: Some(config.metadata_max_idle),
+        };
+        let client = Client::with_connector(config.client.clone(), metadata, connector);
         let rules = Rules {
             linger: config.linger,
             delivery_timeout: config.delivery_timeout,
@@ -147,6 +160,7 @@ impl Producer {
             backoff: Backoff::new(config.client.retry_backoff, config.client.retry_backoff_max),
             is_idempotent: config.enable_idempotence,
             is_transactional: config.transactional_id.is_some(),
+            skips_invalid: options.skip_invalid_records && config.transactional_id.is_some(),
             is_one_at_a_time: !config.enable_idempotence && config.max_in_flight == 1,
         };
         let shared = Arc::new(Shared::new(config, rules, client));

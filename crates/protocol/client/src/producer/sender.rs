@@ -129,11 +129,12 @@ impl Sender {
             let mut state = partition.state.lock();
             let expired = state.batches.expire(now, rules);
             let aborted = fatal.as_ref().map_or(0, |error| state.batches.abort(error));
+            let skipped = state.batches.skip_invalid(rules);
             shared.report_failure(&mut state);
             // Read with the partition locked: otherwise the next transaction could begin meanwhile and append records.
             let failure = shared.transactions.as_ref().and_then(Transactions::unsent_failure);
             let unsent = failure.map_or(0, |failure| state.batches.fail_unsent(&failure));
-            shared.metrics.records_failed.add(expired + aborted + unsent);
+            shared.metrics.records_failed.add(expired + aborted + skipped + unsent);
             if let Some(stale) = state.batches.stale_identity() {
                 shared.identities.retire(stale);
                 if let Some(identity) = shared.identities.current() {

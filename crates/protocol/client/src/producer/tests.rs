@@ -25,7 +25,7 @@ use crate::testing::{Answer, Nodes};
 fn producer(nodes: &Nodes, entries: &[(&str, &str)]) -> Producer {
     let common = [("bootstrap.servers", "memory:9001"), ("client.id", "test")];
     let config = ProducerConfig::from_properties(common.iter().chain(entries).copied()).unwrap();
-    Producer::with_connector(config, Box::new(nodes.clone()))
+    Producer::with_connector(config, ProducerOptions::default(), Box::new(nodes.clone()))
 }
 
 fn to(partition: i32, value: &str) -> ProducerRecord<'_> {
@@ -453,7 +453,8 @@ async fn records_sent_one_by_one_reach_other_partitions() {
 async fn missing_partition_is_refused() {
     let mut config = ProducerConfig::from_properties([("bootstrap.servers", "memory:9001")]).unwrap();
     config.partitioner = Some(Arc::new(Beyond));
-    let producer = Producer::with_connector(config, Box::new(nodes(&Brokers::new(&[1, 2]))));
+    let producer =
+        Producer::with_connector(config, ProducerOptions::default(), Box::new(nodes(&Brokers::new(&[1, 2]))));
     let error = producer.send(&ProducerRecord::value("t", b"x")).await.unwrap_err();
     assert_eq!(error.to_string(), "topic t has 2 partitions, and no partition 2");
 }

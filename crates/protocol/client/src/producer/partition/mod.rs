@@ -34,6 +34,8 @@ pub(in crate::producer) struct Rules {
     pub(in crate::producer) backoff: Backoff,
     pub(in crate::producer) is_idempotent: bool,
     pub(in crate::producer) is_transactional: bool,
+    /// Whether a transaction goes on without the records that the broker names as invalid.
+    pub(in crate::producer) skips_invalid: bool,
     /// Whether a batch is only sent after the response to the one before. Without idempotence and with one request in flight,
     /// only that keeps the order.
     pub(in crate::producer) is_one_at_a_time: bool,
@@ -152,6 +154,7 @@ pub(in crate::producer) enum Verdict {
 pub(in crate::producer) enum Settled {
     Acknowledged,
     Failed,
+    /// It is sent again, or waits for [`Batches::skip_invalid`].
     Retried,
     Split,
     /// So many of its records have failed, and the others are sent again.
@@ -261,6 +264,8 @@ impl Batches {
             is_split: false,
             attempts: 0,
             refusal: None,
+            invalid: None,
+            lost: None,
             retry_at: None,
             sequence: None,
             is_on_wire: false,
@@ -296,7 +301,7 @@ impl Batches {
         if let Some(position) = self.in_flight.iter().position(|batch| !batch.is_on_wire) {
             // With sequence numbers, a retry is sent alone, so that no later batch can overtake it.
             let may_go = !rules.is_idempotent || position == 0;
-            return self.in_flight.get(position).filter(|_| may_go);
+            return self.in_flight.get(position).filter(|batch| may_go && batch.invalid.is_none());
         }
         if rules.is_idempotent {
             let identity = identity?;
@@ -393,13 +398,29 @@ impl Batches {
         if code == ErrorCode::MessageTooLarge && self.in_flight[position].records > 1 {
             return self.split(position, rules);
         }
+        if code == ErrorCode::OutOfOrderSequenceNumber
+            && self.in_flight.iter().take(position).any(|before| before.invalid.is_some())
+        {
+            // It gets a new sequence number, so this does not count as an attempt.
+            self.in_flight[position].retry_at = Some(now);
+            return Settled::Retried;
+        }
         if self.may_retry(position, &verdict, code, now, rules) {
             let batch = &mut self.in_flight[position];
             batch.attempts += 1;
             batch.retry_at = Some(now + rules.backoff.jittered(batch.attempts));
-            if let Verdict::Refused { error, .. } = verdict {
-                self.note_refusal(position, error);
+            match verdict {
+                Verdict::Refused { error, .. } => self.note_refusal(position, error),
+                Verdict::Lost(error) => batch.lost = Some(Box::new(error)),
+                Verdict::Acknowledged { .. } => {}
             }
+            return Settled::Retried;
+        }
+        let count = self.in_flight[position].records;
+        let names_records = matches!(&verdict, Verdict::Refused { records, .. }
+            if !records.is_empty() && records.iter().all(|(index, _)| (0..count).contains(index)));
+        if rules.skips_invalid && code == ErrorCode::InvalidRecord && names_records {
+            self.in_flight[position].invalid = Some(Box::new(failure(verdict)));
             return Settled::Retried;
         }
         if rules.is_transactional {
@@ -407,9 +428,7 @@ impl Batches {
         }
         let (mut failure, batch) = (failure(verdict), &self.in_flight[position]);
         failure.records.dedup_by_key(|(index, _)| *index);
-        let named = |(index, _): &(i32, ProduceError)| (0..batch.records).contains(index);
-        let has_good_records =
-            (1..batch.records as usize).contains(&failure.records.len()) && failure.records.iter().all(named);
+        let has_good_records = names_records && failure.records.len() < count as usize;
         // A transaction fails as a whole.
         if has_good_records && !rules.is_transactional && !batch.is_written {
             return self.sort_out(position, failure, rules);
@@ -488,10 +507,14 @@ impl Batches {
 
     /// Restarts the sequence at 0 with a new identity, beginning with the retries.
     pub(in crate::producer) fn reset(&mut self, identity: Identity) {
-        assert!(self.on_wire == 0, "sequences are reset while batches are on the wire");
         self.identity = Some(identity);
         (self.needs_reset, self.has_gap) = (false, false);
-        let mut first = 0;
+        self.renumber(Sequence { identity, first: 0 });
+    }
+
+    /// Numbers the retries without a gap, and lets the next batch follow them.
+    fn renumber(&mut self, Sequence { identity, mut first }: Sequence) {
+        assert!(self.on_wire == 0, "sequences are changed while batches are on the wire");
         for batch in &mut self.in_flight {
             batch.set_sequence(Sequence { identity, first });
             first = batch.next_sequence().unwrap_or(0);

@@ -27,8 +27,36 @@ impl Batches {
         let refused: BTreeMap<_, _> = failure.records.into_iter().collect();
         // Behind a batch with an unknown fate, the broker's refusal of the gap asks for the new epoch later.
         self.needs_reset |= rules.is_idempotent && position == 0;
+        self.has_gap |= rules.is_idempotent;
         self.replace(position, batch, usize::MAX, &refused, rules)
             .unwrap_or(Settled::SortedOut(refused.len()))
+    }
+
+    /// Takes the invalid records out of a transaction's oldest batches, and returns how many records have failed. A transaction keeps its
+    /// epoch, so the later records take over the sequence numbers. That is safe only once brokers have refused all requests with the old ones.
+    pub(in crate::producer) fn skip_invalid(&mut self, rules: &Rules) -> usize {
+        let mut failed = 0;
+        while self.on_wire == 0
+            && let Some(failure) = self.in_flight.front_mut().and_then(|batch| batch.invalid.take())
+        {
+            let Batch { records, is_written, sequence, .. } = self.in_flight[0];
+            let lost = self.in_flight.iter().find_map(|batch| batch.lost.as_deref().cloned());
+            if is_written || lost.is_some() {
+                // A late request could be written in place of other records. The abort brings a new epoch, which fences it.
+                self.fail(0, lost.map_or(*failure, |error| ProduceError::Lost(error).into()), rules);
+                failed += records as usize;
+                continue;
+            }
+            let Some(batch) = self.in_flight.pop_front() else { break };
+            let refused: BTreeMap<_, _> = failure.records.into_iter().collect();
+            if self.replace(0, batch, usize::MAX, &refused, rules).is_some() {
+                failed += records as usize;
+            } else if let Some(sequence) = sequence {
+                failed += refused.len();
+                self.renumber(sequence);
+            }
+        }
+        failed
     }
 
     /// Puts the parts of a batch in its place, and fails the refused records. Returns what has happened if there are no parts.
@@ -49,7 +77,6 @@ impl Batches {
                 return Some(Settled::Failed);
             }
         };
-        refused.values().for_each(|error| self.note_failure(error, true, rules));
         let mut memory = batch.memory;
         for mut part in parts {
             part.memory = memory.take();
@@ -91,6 +118,7 @@ impl Batches {
                 part.is_full = true;
                 part.attempts = batch.attempts;
                 part.is_written = batch.is_written;
+                part.lost.clone_from(&batch.lost);
                 // The parts count as in flight, but are due at once.
                 part.retry_at = Some(batch.created);
                 parts.push(part);

@@ -13,7 +13,8 @@ use ottla_wire::api::end_txn::{EndTxnRequest, EndTxnResponse};
 use ottla_wire::api::find_coordinator::{Coordinator, FindCoordinatorResponse};
 use ottla_wire::api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use ottla_wire::api::produce::{
-    PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceRequest, ProduceResponse,
+    TopicProduceResponse,
 };
 use ottla_wire::api::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
@@ -233,8 +234,10 @@ impl Cluster {
         let mut topic = TopicProduceResponse { name: "t".into(), ..Default::default() };
         for data in request.topic_data.iter().flat_map(|topic| &topic.partition_data) {
             assert_eq!(data.index % 2 + 9001, i32::from(asked.port));
+            let record_errors = bad_records(data.records.as_ref().unwrap());
             let result = match (code, refused) {
                 (_, Some(code)) => Err(code),
+                (ErrorCode::None, None) if !record_errors.is_empty() => Err(ErrorCode::InvalidRecord),
                 (ErrorCode::None, None) => {
                     self.append(data.index, data.records.as_ref().unwrap(), asked.version)
                 }
@@ -243,6 +246,7 @@ impl Cluster {
             topic.partition_responses.push(PartitionProduceResponse {
                 index: data.index,
                 base_offset: result.unwrap_or(-1),
+                record_errors,
                 error_code: result.err().unwrap_or(ErrorCode::None).number(),
                 ..Default::default()
             });
@@ -281,6 +285,24 @@ impl Cluster {
         }
         Ok(offset)
     }
+}
+
+/// Names the records that begin with "bad", with their value as the cause.
+fn bad_records(bytes: &[u8]) -> Vec<BatchIndexAndErrorMessage> {
+    let (batch, mut decompressor) = (Batch::parse(bytes).unwrap(), Decompressor::with_limit(1 << 24));
+    let mut errors = Vec::new();
+    for (batch_index, record) in (0..).zip(batch.records(&mut decompressor).unwrap()) {
+        let value = String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap();
+        if value.starts_with("bad") {
+            let batch_index_error_message = Some(value.into());
+            errors.push(BatchIndexAndErrorMessage {
+                batch_index,
+                batch_index_error_message,
+                ..Default::default()
+            });
+        }
+    }
+    errors
 }
 
 /// The possible errors of finding a coordinator.

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::cluster::{Cluster, Fault};
 use super::*;
 use crate::offset_and_metadata::OffsetAndMetadata;
-use crate::producer::{Producer, ProducerConfig, ProducerRecord};
+use crate::producer::{Producer, ProducerConfig, ProducerOptions, ProducerRecord};
 use crate::testing::Nodes;
 
 fn nodes(cluster: &Arc<Mutex<Cluster>>, transaction_version: i16) -> Nodes {
@@ -25,9 +25,9 @@ fn producer(nodes: &Nodes, entries: &[(&str, &str)]) -> Producer {
         ("request.timeout.ms", "2000"),
         ("batch.size", "100"),
     ];
-    let config = ProducerConfig::from_properties(common.iter().chain(entries).copied()).unwrap();
+    let (config, options) = ProducerConfig::with_options(common.iter().chain(entries).copied()).unwrap();
     assert_eq!(config.client.client_id, "producer-id");
-    Producer::with_connector(config, Box::new(nodes.clone()))
+    Producer::with_connector(config, options, Box::new(nodes.clone()))
 }
 
 fn to(partition: i32, value: &str) -> ProducerRecord<'_> {
@@ -116,6 +116,41 @@ async fn committed_records_are_written_exactly_once() {
         let epochs = if version == 2 { 10 } else { 0 };
         assert_eq!(cluster.epoch - first_epoch, epochs, "seed {seed}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn invalid_records_are_skipped_in_spite_of_faults() {
+    let mut aborted = 0;
+    for seed in 0..60_u64 {
+        let cluster = if seed < 2 { Arc::default() } else { unreliable(seed) };
+        let options = [("ottla.transaction.skip.invalid.records", "true")];
+        let producer = producer(&nodes(&cluster, 1 + (seed % 2) as i16), &options);
+        producer.init_transactions().await.unwrap();
+        let mut committed = Vec::new();
+        for number in 0..8 {
+            producer.begin_transaction().unwrap();
+            let mut sent = Vec::new();
+            for n in 0..12 {
+                let value = format!("{} {number}.{n}", if n % 8 < number { "bad" } else { "good" });
+                sent.push((producer.send(&to(0, &value)).await.unwrap(), value));
+            }
+            if let Err(error) = producer.commit_transaction().await {
+                assert!(seed >= 2 && error.is_abortable(), "seed {seed}: {error}");
+                assert_ne!(error.code(), ErrorCode::InvalidRecord, "seed {seed}");
+                producer.abort_transaction().await.unwrap();
+                aborted += 1;
+                continue;
+            }
+            for (delivery, value) in sent {
+                match delivery.done().await {
+                    Ok(_) => committed.push(value),
+                    Err(error) => assert!(error.to_string().ends_with(&value), "seed {seed}: {error}"),
+                }
+            }
+        }
+        assert_eq!(cluster.lock().logs[&0].committed, committed, "seed {seed}");
+    }
+    assert!((1..120).contains(&aborted), "{aborted}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -343,7 +378,7 @@ async fn close_aborts_open_transaction() {
 async fn without_an_id_there_are_no_transactions() {
     let cluster = Arc::new(Mutex::new(Cluster::default()));
     let config = ProducerConfig::from_properties([("bootstrap.servers", "memory:9001")]).unwrap();
-    let producer = Producer::with_connector(config, Box::new(nodes(&cluster, 2)));
+    let producer = Producer::with_connector(config, ProducerOptions::default(), Box::new(nodes(&cluster, 2)));
     assert!(matches!(producer.begin_transaction(), Err(TransactionError::NotTransactional)));
     assert!(matches!(producer.init_transactions().await, Err(TransactionError::NotTransactional)));
 }
