@@ -13,6 +13,8 @@ pub enum Stage {
     HeaderConverter,
     /// The target of a sink.
     TaskPut,
+    /// The topic of a source.
+    KafkaProduce,
 }
 
 /// A record that a sink could not write.
@@ -47,6 +49,7 @@ impl Stage {
             Self::ValueConverter => "VALUE_CONVERTER",
             Self::HeaderConverter => "HEADER_CONVERTER",
             Self::TaskPut => "TASK_PUT",
+            Self::KafkaProduce => "KAFKA_PRODUCE",
         }
     }
 }

@@ -13,7 +13,6 @@ use super::source_progress::SourceProgress;
 use super::source_topics::ClusterTopics;
 use super::source_writer::SourceWriter;
 use super::task::{Order, Task};
-use super::tolerance::Tolerance;
 use super::truncates::{self, Obstacle, truncated_table};
 
 /// So many bytes of its log a source returns at a time, unless a single record has more. Records of small rows need some
@@ -25,7 +24,6 @@ type Start = fn(TaskContext) -> Work<'static, Box<dyn Source>>;
 /// Runs the task until it is told to stop.
 pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start) -> Result<(), TaskError> {
     let pipeline = task.pipeline(&context.settings)?;
-    let tolerance = Tolerance::new(&context.settings);
     // The positions are read after the last transaction of this task was decided, which opening the writer does.
     let clients = Clients::new(&task.worker, &task.owner.caller, &context.settings);
     let writer = SourceWriter::open(task, clients.admin()?, &context.settings).await?;
@@ -41,14 +39,13 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     };
     task.show().await;
     let partition = source.idle_partition().map(Arc::new);
-    let reading = Reading { writer, pipeline, tolerance, partition, progress, warnings };
+    let reading = Reading { writer, pipeline, partition, progress, warnings };
     reading.run(task, source).await
 }
 
 struct Reading {
     writer: SourceWriter,
     pipeline: Pipeline,
-    tolerance: Tolerance,
     /// Where positions belong that come without a record.
     partition: Option<Arc<SourceOffset>>,
     progress: SourceProgress,
@@ -60,7 +57,7 @@ impl Reading {
         let ended = self.copy(task, &mut *source).await;
         if ended.is_ok() {
             // Records that are read but not committed would only be read again.
-            if let Err(error) = self.writer.commit().await {
+            if let Err(error) = self.writer.commit(task).await {
                 tracing::debug!(
                     ?error,
                     connector = task.id.connector,
@@ -102,7 +99,7 @@ impl Reading {
             }
             // Users see a warning before the offset that passes its cause is stored.
             task.show().await;
-            self.writer.commit_if_due().await?;
+            self.writer.commit_if_due(task).await?;
             let mut works = is_idle && SourceProgress::is_idle(took, begin.elapsed());
             if let Some(offset) = self.writer.take_committed() {
                 source.committed(&offset);
@@ -129,7 +126,7 @@ impl Reading {
                 // Records that are there go into the open transaction.
                 biased;
                 batch = &mut next => break batch?,
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.writer.commit().await?,
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.writer.commit(task).await?,
                 changed = orders.changed() => {
                     if changed.is_err() || task.is_stopped() {
                         return Ok(None);
@@ -142,7 +139,7 @@ impl Reading {
         // A paused task holds the records that had been on their way.
         while *task.orders.borrow() == Order::Pause {
             source.pause();
-            self.writer.commit().await?;
+            self.writer.commit(task).await?;
             task.show().await;
             let _ = task.orders.changed().await;
         }
@@ -162,13 +159,7 @@ impl Reading {
             (Ok(Some(written)), None) => self.writer.send(&written, task).await?,
             (Ok(None), None) => {}
             (Err(Refusal::Record(failure)), None) => {
-                let place = format!("a record for the topic {topic}");
-                let left_out = self.tolerance.leave_out(&task.id, &place, &failure);
-                task.meter
-                    .note(|metrics, _| metrics.handle_error(left_out.is_ok(), false, ottla_io::now_ms()));
-                left_out?;
-                task.note_left_out(&topic, &failure, None);
-                Box::pin(task.store_incidents()).await;
+                Box::pin(self.writer.leave_out(task, &topic, &failure)).await?;
             }
         }
         self.writer.advance(&source_partition, &source_offset)?;

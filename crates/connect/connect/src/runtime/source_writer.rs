@@ -1,5 +1,8 @@
 //! Writes the records of a source's task, and with them how far it has read.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +11,9 @@ use fancy_regex::Regex;
 use ottla_client::Admin;
 use ottla_client::admin::NewTopic;
 use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord, TransactionError};
-use ottla_connect_core::{TaskError, TopicCreation, TransactionBoundary};
+use ottla_connect_core::{Stage, TaskError, TopicCreation, TransactionBoundary};
 use ottla_connect_data::topics::{OffsetKey, Settings, offset_value};
-use ottla_connect_data::{Bytes, SourceOffset};
+use ottla_connect_data::{ByteString, Bytes, SourceOffset};
 use ottla_record::{Header, Timestamp};
 use ottla_wire::ErrorCode;
 use tokio::time::Instant;
@@ -18,8 +21,9 @@ use tokio::time::Instant;
 use super::clients::{Clients, create_topic, is_denial, not_created};
 use super::memory::Memory;
 use super::metrics::Meter;
-use super::pipeline::Written;
+use super::pipeline::{Failure, Written};
 use super::task::Task;
+use super::tolerance::Tolerance;
 use super::worker::{Worker, kafka_error};
 
 /// The least timeout of a transaction. For so long the open one of a dead task hides what follows it.
@@ -41,6 +45,7 @@ pub(super) struct SourceWriter {
     offsets_topic: String,
     creation: TopicCreation,
     boundary: TransactionBoundary,
+    tolerance: Tolerance,
     memory: Memory,
     meter: Meter,
     /// Topics that exist.
@@ -55,9 +60,9 @@ pub(super) struct SourceWriter {
 /// Records that are not committed yet.
 struct Open {
     since: Instant,
-    records: usize,
     bytes: usize,
-    deliveries: Vec<Delivery>,
+    /// By topic. Neighbours of the same topic share an entry.
+    deliveries: Vec<(ByteString, Vec<Delivery>)>,
     /// The newest offset of each partition of the source, by the key in the topic of offsets.
     offsets: BTreeMap<Bytes, Arc<SourceOffset>>,
     last_partition: Option<(Arc<SourceOffset>, Bytes)>,
@@ -75,6 +80,8 @@ impl SourceWriter {
         let granted = task.owner.with_offsets(&worker.config, &transactional_id);
         if is_transactional {
             fixed.push(("transactional.id", transactional_id));
+            // The commit looks at each delivery, and decides by `errors.tolerance`.
+            fixed.push(("ottla.transaction.skip.invalid.records", "true".to_owned()));
         }
         let boundary = TransactionBoundary::read(settings).map_err(TaskError::Stop)?;
         let timeout = TRANSACTION_TIMEOUT.max(boundary.after * 2).as_millis().to_string();
@@ -88,6 +95,7 @@ impl SourceWriter {
             offsets_topic: offsets_topic(&worker, settings),
             creation: TopicCreation::read(settings).map_err(TaskError::Stop)?,
             boundary,
+            tolerance: Tolerance::new(settings),
             memory: Memory::new(&worker.memory),
             meter: task.meter.clone(),
             topics: BTreeSet::new(),
@@ -131,11 +139,27 @@ impl SourceWriter {
             self.producer.send(&sent).await.map_err(|error| record_error(&record.topic, &error))?;
         if let Some(open) = &mut self.open {
             open.bytes += bytes;
-            open.records += 1;
-            if !self.is_transactional {
-                open.deliveries.push(delivery);
+            match open.deliveries.last_mut() {
+                Some((topic, deliveries)) if *topic == record.topic => deliveries.push(delivery),
+                _ => open.deliveries.push((record.topic.clone(), vec![delivery])),
             }
         }
+        Ok(())
+    }
+
+    /// Leaves a record out with a lasting warning, if `errors.tolerance` allows that.
+    pub(super) async fn leave_out(
+        &mut self,
+        task: &Task,
+        topic: &str,
+        failure: &Failure,
+    ) -> Result<(), TaskError> {
+        let left_out =
+            self.tolerance.leave_out(&task.id, &format!("a record for the topic {topic}"), failure);
+        self.meter.note(|metrics, _| metrics.handle_error(left_out.is_ok(), false, ottla_io::now_ms()));
+        left_out?;
+        task.note_left_out(topic, failure, None);
+        task.store_incidents().await;
         Ok(())
     }
 
@@ -174,7 +198,6 @@ impl SourceWriter {
             }
             self.open = Some(Open {
                 since: Instant::now(),
-                records: 0,
                 bytes: 0,
                 deliveries: Vec::new(),
                 offsets: BTreeMap::new(),
@@ -193,19 +216,51 @@ impl SourceWriter {
     }
 
     /// Commits if it is time to.
-    pub(super) async fn commit_if_due(&mut self) -> Result<(), TaskError> {
+    pub(super) async fn commit_if_due(&mut self, task: &Task) -> Result<(), TaskError> {
         let is_due =
             self.open.as_ref().is_some_and(|open| self.boundary.is_reached(open.since.elapsed(), open.bytes));
-        if is_due { self.commit().await } else { Ok(()) }
+        if is_due { self.commit(task).await } else { Ok(()) }
     }
 
     /// Commits all records with their offsets.
-    pub(super) async fn commit(&mut self) -> Result<(), TaskError> {
+    pub(super) async fn commit(&mut self, task: &Task) -> Result<(), TaskError> {
         let Some(open) = self.open.take() else { return Ok(()) };
         let start = Instant::now();
-        for delivery in open.deliveries {
-            delivery.done().await.map_err(|error| produce_error(&error))?;
-        }
+        // The warning about a record is stored before an offset that passes it counts.
+        let records = if self.is_transactional {
+            let offsets = self.send_offsets(&open).await?;
+            self.producer.flush().await;
+            let records = self.count_written(&open, task).await?;
+            for delivery in offsets {
+                if let Some(error) = delivery.done().await.err().filter(is_invalid) {
+                    return Err(produce_error(&error));
+                }
+            }
+            // After a timeout the same call goes on waiting.
+            while let Err(error) = self.producer.commit_transaction().await {
+                if !matches!(error, TransactionError::TimedOut { .. }) {
+                    return Err(transaction_error(&error));
+                }
+            }
+            records
+        } else {
+            let records = self.count_written(&open, task).await?;
+            for delivery in self.send_offsets(&open).await? {
+                delivery.done().await.map_err(|error| produce_error(&error))?;
+            }
+            records
+        };
+        self.memory.clear();
+        self.last_end = Some(Instant::now());
+        self.meter.note(|metrics, now| {
+            metrics.handle_written(records);
+            metrics.handle_commit(records, start.elapsed(), now);
+        });
+        self.committed = open.last.or_else(|| self.committed.take());
+        Ok(())
+    }
+
+    async fn send_offsets(&self, open: &Open) -> Result<Vec<Delivery>, TaskError> {
         let mut deliveries = Vec::new();
         for (key, offset) in &open.offsets {
             let value = offset_value(Some(offset));
@@ -217,26 +272,26 @@ impl SourceWriter {
             };
             deliveries.push(self.producer.send(&record).await.map_err(|error| produce_error(&error))?);
         }
-        if self.is_transactional {
-            // After a timeout the same call goes on waiting.
-            while let Err(error) = self.producer.commit_transaction().await {
-                if !matches!(error, TransactionError::TimedOut { .. }) {
-                    return Err(transaction_error(&error));
+        Ok(deliveries)
+    }
+
+    /// Waits for the records, and leaves out those that their topic refuses. Returns the number of the others.
+    async fn count_written(&mut self, open: &Open, task: &Task) -> Result<usize, TaskError> {
+        let mut written = 0;
+        for (topic, deliveries) in &open.deliveries {
+            for delivery in deliveries {
+                match delivery.done().await {
+                    Ok(_) => written += 1,
+                    Err(error) if is_invalid(&error) => {
+                        Box::pin(self.leave_out(task, topic, &refusal(&error))).await.map_err(with_remedy)?;
+                    }
+                    // The commit fails, and names the first cause.
+                    Err(_) if self.is_transactional => {}
+                    Err(error) => return Err(produce_error(&error)),
                 }
             }
-        } else {
-            for delivery in deliveries {
-                delivery.done().await.map_err(|error| produce_error(&error))?;
-            }
         }
-        self.memory.clear();
-        self.last_end = Some(Instant::now());
-        self.meter.note(|metrics, now| {
-            metrics.handle_written(open.records);
-            metrics.handle_commit(open.records, start.elapsed(), now);
-        });
-        self.committed = open.last.or_else(|| self.committed.take());
-        Ok(())
+        Ok(written)
     }
 
     /// The newest committed offset, once.
@@ -301,6 +356,29 @@ fn record_error(topic: &str, error: &ProduceError) -> TaskError {
              producer.override.max.request.size and producer.override.buffer.memory of the connector must all be above {size}"
         )),
         _ => produce_error(error),
+    }
+}
+
+/// Whether the topic refuses the record for what is in it, as by a contract.
+fn is_invalid(error: &ProduceError) -> bool {
+    matches!(error, ProduceError::Rejected(error) if error.code == ErrorCode::InvalidRecord)
+}
+
+fn refusal(error: &ProduceError) -> Failure {
+    Failure {
+        stage: Stage::KafkaProduce,
+        class: "org.apache.kafka.clients.producer.KafkaProducer",
+        exception: "org.apache.kafka.common.InvalidRecordException",
+        cause: error.to_string(),
+    }
+}
+
+fn with_remedy(error: TaskError) -> TaskError {
+    match error {
+        TaskError::Stop(cause) => TaskError::Stop(format!(
+            "{cause}; to keep them, change the topic's schema or settings, or the connector's converters or transforms"
+        )),
+        other @ TaskError::Again { .. } => other,
     }
 }
 
