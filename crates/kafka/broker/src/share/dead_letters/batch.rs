@@ -18,7 +18,8 @@ const DECOMPRESSED_BYTES_MAX: usize = 128 << 20;
 /// Ottla's header that says why a letter lacks the copy of its record. Kafka leaves key and value out without a word.
 const OMITTED_HEADER: &str = "__dlq.errors.ottla.copy.omitted";
 const GONE: &str = "The log has no readable record at this offset.";
-const TOO_LARGE: &str = "The record exceeds max.message.bytes of the dead-letter topic.";
+pub(super) const TOO_LARGE: &str = "The record exceeds max.message.bytes of the dead-letter topic.";
+pub(super) const BREAKS_CONTRACT: &str = "The record breaks the contract of the dead-letter topic.";
 
 /// Key and value of a record.
 #[derive(Debug)]
@@ -99,8 +100,8 @@ impl Copies {
     }
 
     /// No copy for the letter of this offset, because the topic refuses it.
-    pub(super) fn too_large(offset: Offset) -> Self {
-        Self { contents: BTreeMap::new(), last: offset, omission: TOO_LARGE }
+    pub(super) fn omitted(offset: Offset, omission: &'static str) -> Self {
+        Self { contents: BTreeMap::new(), last: offset, omission }
     }
 }
 

@@ -24,10 +24,11 @@ use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, TopicProduc
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use parking_lot::Mutex;
 
-use self::batch::{Copies, LetterBatch};
+use self::batch::{BREAKS_CONTRACT, Copies, LetterBatch, TOO_LARGE};
 use super::ShareStates;
 use super::settings::group_config;
 use crate::auto_create::topic_config;
+use crate::contracts::TopicContract;
 use crate::internode::{DEAD_LETTERS_CHANNEL, Peer};
 use crate::partitions::{Append, Partition, Partitions};
 
@@ -81,6 +82,7 @@ struct Target {
     leader: i32,
     /// `max.message.bytes`
     bytes_max: usize,
+    has_contract: bool,
 }
 
 impl Target {
@@ -171,7 +173,7 @@ impl DeadLetterWriter {
         written.map(|(_, last)| last)
     }
 
-    /// Sends a batch, and smaller ones if the topic refuses it as too large. Returns the number of letters and the last offset.
+    /// Sends a batch, and smaller ones if the topic refuses it as too large or by its contract. Returns the number of letters and the last offset.
     async fn send(
         &self,
         source: &Source<'_>,
@@ -185,21 +187,28 @@ impl DeadLetterWriter {
             let batch =
                 LetterBatch::of(source, letters, copies.as_ref(), Timestamp(self.clock.now_ms()), bytes_max);
             let LetterBatch { bytes, count, last } = batch.map_err(|error| target.refused(error, None))?;
-            match self.produce(target, bytes).await {
+            let (omission, reason) = match self.produce(target, bytes).await {
                 Err(DeadLetterError::Produce {
                     error: ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge,
+                    reason,
                     ..
-                }) if count > 1 || may_omit_copy => {}
+                }) if count > 1 || may_omit_copy => (TOO_LARGE, reason),
+                // A record may have been rejected just because it is malformed, and must not stop its group.
+                Err(DeadLetterError::Produce { error: ErrorCode::InvalidRecord, reason, .. })
+                    if target.has_contract && may_omit_copy =>
+                {
+                    (BREAKS_CONTRACT, reason)
+                }
                 result => return result.map(|()| (count, last)),
-            }
+            };
             bytes_max = 0;
             if count == 1 {
                 tracing::warn!(
                     group = %source.key.group_id, topic = %source.partition.topic().name, partition = source.key.partition,
-                    offset = %last, dead_letter_topic = %target.topic,
-                    "a dead letter goes without its record, which exceeds max.message.bytes of the dead-letter topic"
+                    offset = %last, dead_letter_topic = %target.topic, omission, reason,
+                    "a dead letter goes without its record"
                 );
-                (copies, may_omit_copy) = (Some(Copies::too_large(last)), false);
+                (copies, may_omit_copy) = (Some(Copies::omitted(last, omission)), false);
             }
         }
     }
@@ -248,6 +257,7 @@ impl DeadLetterWriter {
             partition,
             leader: topic.partitions.get(&partition).map_or(-1, |partition| partition.leader),
             bytes_max: usize::try_from(config.max_message_bytes).unwrap_or(0),
+            has_contract: TopicContract::new(name, &config).is_some(),
         }))
     }
 
@@ -283,7 +293,10 @@ impl DeadLetterWriter {
         match target.leader {
             _ if batch.len() > target.bytes_max => Err(target.refused(ErrorCode::MessageTooLarge, None)),
             ..0 => Err(target.refused(ErrorCode::LeaderNotAvailable, None)),
-            leader if leader == self.cluster.node_id => self.append(target, batch).await,
+            // Only a produce request is checked against a contract.
+            leader if leader == self.cluster.node_id && !target.has_contract => {
+                self.append(target, batch).await
+            }
             _ => self.forward(target, batch).await,
         }
     }
