@@ -24,8 +24,9 @@ pub type CatchUp = Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
 
 /// A copy of the schema registry.
 pub trait SchemaSource: Send + Sync {
-    /// A schema, if the copy has it. It never waits, and has none before it has read the registry once.
-    fn find(&self, wanted: &Wanted) -> Option<Arc<Registered>>;
+    /// The schemas that the copy has for a name, never an empty list. Each context of the registry has its own ids; the default one comes
+    /// first. It never waits, and has none before it has read the registry once.
+    fn find(&self, wanted: &Wanted) -> Option<Arc<[Registered]>>;
 
     /// Reads the registry to its end.
     fn catch_up(&self) -> CatchUp;
@@ -36,7 +37,7 @@ pub trait SchemaSource: Send + Sync {
 pub struct Registered {
     /// Its id.
     pub id: i32,
-    /// The subjects that have it in a version that is not deleted.
+    /// The subjects that lead to it, by the names that serializers give them: without a context, and also aliases.
     pub subjects: BTreeSet<String>,
     /// Its language.
     pub schema_type: SchemaType,

@@ -33,7 +33,7 @@ struct Schemas {
     revision: u64,
     /// Those that records have named, each with the revision at which it was last found. Every batch looks here, and to hash an id
     /// costs more than to compare some.
-    found: BTreeMap<Wanted, (u64, Arc<Registered>)>,
+    found: BTreeMap<Wanted, (u64, Arc<[Registered]>)>,
 }
 
 impl Schemas {
@@ -44,10 +44,10 @@ impl Schemas {
     }
 
     /// Finds a schema in the state. If it is as before, it keeps its checker, which an IO thread would have to compile again.
-    fn refresh(&mut self, wanted: &Wanted) -> Option<Arc<Registered>> {
+    fn refresh(&mut self, wanted: &Wanted) -> Option<Arc<[Registered]>> {
         let before = self.found.remove(wanted).map(|(_, schema)| schema);
-        let now = self.state.registered(wanted).filter(|_| self.is_loaded)?;
-        let schema = before.filter(|before| **before == now).unwrap_or_else(|| Arc::new(now));
+        let now = Some(self.state.registered(wanted)).filter(|now| self.is_loaded && !now.is_empty())?;
+        let schema = before.filter(|before| **before == *now).unwrap_or_else(|| now.into());
         self.found.insert(wanted.clone(), (self.revision, Arc::clone(&schema)));
         Some(schema)
     }
@@ -109,21 +109,21 @@ async fn follow(topic: FollowedTopic, schemas: Arc<RwLock<Schemas>>) {
     }
 }
 
-fn find(schemas: &RwLock<Schemas>, wanted: &Wanted) -> Option<Arc<Registered>> {
+fn find(schemas: &RwLock<Schemas>, wanted: &Wanted) -> Option<Arc<[Registered]>> {
     {
         let schemas = schemas.read();
         match schemas.found.get(wanted) {
             Some((revision, schema)) if *revision == schemas.revision => return Some(Arc::clone(schema)),
-            Some(_) => {}
             // A flood of unknown ids must not take the lock from other topics.
-            None => drop(schemas.state.registered(wanted)?),
+            None if schemas.state.registered(wanted).is_empty() => return None,
+            _ => {}
         }
     }
     schemas.write().refresh(wanted)
 }
 
 impl SchemaSource for SchemaCopy {
-    fn find(&self, wanted: &Wanted) -> Option<Arc<Registered>> {
+    fn find(&self, wanted: &Wanted) -> Option<Arc<[Registered]>> {
         find(&self.schemas, wanted)
     }
 
@@ -160,6 +160,56 @@ mod tests {
         schemas.write().replay(Some(key.to_string().as_bytes()), value.as_deref().map(str::as_bytes));
     }
 
+    fn replay(schemas: &RwLock<Schemas>, kind: &str, subject: &str, value: &serde_json::Value) {
+        let key = json!({"keytype": kind, "subject": subject, "magic": 0});
+        schemas.write().replay(Some(key.to_string().as_bytes()), Some(value.to_string().as_bytes()));
+    }
+
+    /// For each schema with this id, the subjects that lead to it.
+    fn subjects(schemas: &RwLock<Schemas>, id: i32) -> Vec<String> {
+        let joined = |schema: &Registered| schema.subjects.iter().cloned().collect::<Vec<_>>().join(" ");
+        find(schemas, &Wanted::Id(id)).unwrap().iter().map(joined).collect()
+    }
+
+    fn latest(schemas: &RwLock<Schemas>, subject: &str) -> Option<i32> {
+        find(schemas, &Wanted::Latest(subject.into())).map(|found| found[0].id)
+    }
+
+    #[test]
+    fn alias_leads_to_its_target() {
+        let schemas = loaded();
+        write(&schemas, "orders", 1, Some(1));
+        write(&schemas, "shop.Order", 1, Some(2));
+        replay(&schemas, "CONFIG", "orders", &json!({"alias": "shop.Order"}));
+        assert_eq!(subjects(&schemas, 1), ["orders"]);
+        assert_eq!(subjects(&schemas, 2), ["orders shop.Order"]);
+        assert_eq!(latest(&schemas, "orders"), Some(2));
+        write(&schemas, ":.team:Order", 1, Some(1));
+        replay(&schemas, "CONFIG", "orders", &json!({"alias": ":.team:Order"}));
+        assert_eq!(subjects(&schemas, 1), ["", "Order orders"]);
+    }
+
+    #[test]
+    fn other_context_counts_unless_the_default_one_has_the_subject() {
+        let schemas = loaded();
+        write(&schemas, "payments", 1, Some(1));
+        write(&schemas, ":.team:orders", 1, Some(1));
+        assert_eq!(subjects(&schemas, 1), ["payments", "orders"]);
+        assert_eq!(latest(&schemas, "orders"), Some(1));
+        write(&schemas, "orders", 1, Some(2));
+        assert_eq!(subjects(&schemas, 1), ["payments", ""]);
+        assert_eq!(latest(&schemas, "orders"), Some(2));
+    }
+
+    #[test]
+    fn soft_deleted_version_counts_by_its_id_but_not_as_the_latest() {
+        let schemas = loaded();
+        write(&schemas, "orders", 1, Some(1));
+        replay(&schemas, "DELETE_SUBJECT", "orders", &json!({"subject": "orders", "version": 1}));
+        assert_eq!(latest(&schemas, "orders"), None);
+        assert_eq!(subjects(&schemas, 1), ["orders"]);
+    }
+
     #[test]
     fn checker_outlives_other_registrations() {
         let schemas = loaded();
@@ -172,8 +222,8 @@ mod tests {
     #[test]
     fn found_schema_follows_changes() {
         let schemas = loaded();
-        let latest = || find(&schemas, &Wanted::Latest("orders".into())).map(|schema| schema.id);
-        let subjects = || find(&schemas, &Wanted::Id(1)).map_or(0, |schema| schema.subjects.len());
+        let latest = || find(&schemas, &Wanted::Latest("orders".into())).map(|found| found[0].id);
+        let subjects = || find(&schemas, &Wanted::Id(1)).map_or(0, |found| found[0].subjects.len());
         write(&schemas, "orders", 1, Some(1));
         assert_eq!((latest(), subjects()), (Some(1), 1));
         write(&schemas, "orders", 2, Some(2));

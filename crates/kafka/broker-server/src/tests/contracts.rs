@@ -19,7 +19,8 @@ const SCHEMA: &str = r#"{"type": "object", "properties": {"n": {"type": "integer
 const GOOD: &[u8] = b"\0\0\0\0\x01{\"n\": 1}";
 const BAD: &[u8] = b"\0\0\0\0\x01{\"n\": true}";
 
-/// Has the schema 1 of the topic's values and the schema 2 of another subject, once it has caught up.
+/// Has the schema 1 of the topic's values and the schema 2 of another subject, once it has caught up. An earlier context has an
+/// id 1, too.
 #[derive(Default)]
 struct Registry {
     is_down: AtomicBool,
@@ -27,20 +28,23 @@ struct Registry {
 }
 
 impl SchemaSource for Registry {
-    fn find(&self, wanted: &Wanted) -> Option<Arc<Registered>> {
-        let (id, subject) = match wanted {
-            _ if self.catch_ups.load(Ordering::Relaxed) == 0 => return None,
-            Wanted::Id(1) | Wanted::Latest(_) => (1, format!("{TOPIC}-value")),
-            Wanted::Id(2) => (2, "other-value".to_owned()),
-            _ => return None,
+    fn find(&self, wanted: &Wanted) -> Option<Arc<[Registered]>> {
+        let schema = |id, subject: &str, text: &str| {
+            Registered::new(
+                id,
+                [format!("{subject}-value")].into(),
+                SchemaType::Json,
+                text.to_owned(),
+                Ok(Vec::new()),
+            )
         };
-        Some(Arc::new(Registered::new(
-            id,
-            [subject].into(),
-            SchemaType::Json,
-            SCHEMA.to_owned(),
-            Ok(Vec::new()),
-        )))
+        match wanted {
+            _ if self.catch_ups.load(Ordering::Relaxed) == 0 => None,
+            Wanted::Id(1) => Some([schema(1, "other", "false"), schema(1, TOPIC, SCHEMA)].into()),
+            Wanted::Latest(_) => Some([schema(1, TOPIC, SCHEMA)].into()),
+            Wanted::Id(2) => Some([schema(2, "other", SCHEMA)].into()),
+            _ => None,
+        }
     }
 
     fn catch_up(&self) -> CatchUp {

@@ -51,15 +51,19 @@ impl Failure {
     const fn of_id(cause: String, may_be_stale: bool) -> Self {
         Self { cause, is_of_id: true, may_be_stale }
     }
+
+    fn of_subject(Registered { id, .. }: &Registered, subject: &str) -> Self {
+        Self::of_id(format!("has the schema {id}, which is no version of the subject {subject}"), true)
+    }
 }
 
 /// The checks of the keys, or of the values.
 struct Part<'a> {
     rules: &'a PartRules,
-    /// The schema of the last record. Most batches have only one.
-    last: Option<(Wanted, Option<Arc<Registered>>)>,
-    /// Whether that schema has the subject that is named after the topic.
-    has_subject: bool,
+    /// The schemas that the last record may mean. Most batches name only one id.
+    last: Option<(Wanted, Option<Arc<[Registered]>>)>,
+    /// The position of the one with the subject that is named after the topic.
+    of_topic: Option<usize>,
     /// What needs no further check, unless a header names another schema.
     passing: Passing,
 }
@@ -82,7 +86,7 @@ pub struct Inspection<'a> {
 
 impl<'a> Inspection<'a> {
     pub fn new(contracts: &'a Contracts, contract: &'a TopicContract, freshness: &'a Freshness) -> Self {
-        let part = |rules| Part { rules, last: None, has_subject: false, passing: Passing::Nothing };
+        let part = |rules| Part { rules, last: None, of_topic: None, passing: Passing::Nothing };
         Self {
             contracts,
             topic: &contract.topic,
@@ -192,33 +196,23 @@ impl Part<'_> {
             ),
         };
         self.look_up(contracts, wanted);
-        let Some((_, Some(schema))) = &self.last else {
+        let Some((_, Some(schemas))) = &self.last else {
             let named = match framed.schema {
                 SchemaId::Id(id) => format!("the schema id {id}"),
                 SchemaId::Guid(guid) => format!("the schema GUID {:032x}", u128::from_be_bytes(guid)),
             };
             return Err(Failure::of_id(format!("has {named}, which the registry does not know"), true));
         };
-        let id = schema.id;
-        let lacks = |subject: &str| {
-            Failure::of_id(format!("has the schema {id}, which is no version of the subject {subject}"), true)
-        };
-        if rules.strategy == Strategy::Topic {
-            if !self.has_subject {
-                return Err(lacks(&rules.subject));
-            }
+        let schema = if rules.strategy == Strategy::Topic {
+            &schemas[self.of_topic.ok_or_else(|| Failure::of_subject(&schemas[0], &rules.subject))?]
         } else {
-            let name =
-                contract_of(schema, true)?.record_name(if index.is_empty() { framed.payload } else { index });
-            let name = name.ok_or_else(|| {
-                Failure::of_id(format!("has the schema {id}, which gives no name for a subject"), false)
-            })?;
-            let subject =
-                if rules.strategy == Strategy::Record { name.to_owned() } else { format!("{topic}-{name}") };
-            if !schema.subjects.contains(&subject) {
-                return Err(lacks(&subject));
-            }
-        }
+            let indexed = if index.is_empty() { framed.payload } else { index };
+            let mut named =
+                schemas.iter().map(|schema| by_record_name(schema, rules.strategy, topic, indexed));
+            let first = named.next().expect("a source finds no empty list");
+            first.or_else(|failure| named.find_map(Result::ok).ok_or(failure))?
+        };
+        let id = schema.id;
         if rules.contract.is_some() {
             let checked = contract_of(schema, false)?.check_with_index(index, framed.payload);
             let cause = |violation| format!("breaks the schema {id}: {violation}");
@@ -246,17 +240,17 @@ impl Part<'_> {
             self.look_up(contracts, Wanted::Latest(Arc::clone(&rules.subject)));
         }
         let subject = &rules.subject;
-        let cause = match &self.last {
-            Some((_, Some(schema))) if schema.schema_type == SchemaType::Json => {
+        let cause = match self.last.as_ref().and_then(|(_, schemas)| schemas.as_deref()?.first()) {
+            Some(schema) if schema.schema_type == SchemaType::Json => {
                 let contract = contract_of(schema, false)
                     .map_err(|failure| Failure { may_be_stale: true, ..failure })?;
                 let Err(violation) = contract.check(bytes) else { return Ok(()) };
                 format!("breaks the latest schema of {subject}: {violation}")
             }
-            Some((_, Some(schema))) => {
+            Some(schema) => {
                 format!("has no schema id, and {subject} is in {}: {remedy}", schema.schema_type.name())
             }
-            _ => format!(
+            None => format!(
                 "has no schema id, and the subject {subject} has no schema: register one, as ottla schema infer proposes it"
             ),
         };
@@ -265,12 +259,26 @@ impl Part<'_> {
 
     fn look_up(&mut self, contracts: &Contracts, wanted: Wanted) {
         if self.last.as_ref().is_none_or(|(last, _)| *last != wanted) {
-            let schema = contracts.source.get().and_then(|source| source.find(&wanted));
-            self.has_subject =
-                schema.as_ref().is_some_and(|schema| schema.subjects.contains(&*self.rules.subject));
-            self.last = Some((wanted, schema));
+            let schemas = contracts.source.get().and_then(|source| source.find(&wanted));
+            let has_subject = |schema: &Registered| schema.subjects.contains(&*self.rules.subject);
+            self.of_topic = schemas.as_deref().and_then(|schemas| schemas.iter().position(has_subject));
+            self.last = Some((wanted, schemas));
         }
     }
+}
+
+/// The schema, if it is a version of the subject that is named after its record.
+fn by_record_name<'a>(
+    schema: &'a Registered,
+    strategy: Strategy,
+    topic: &str,
+    indexed: &[u8],
+) -> Result<&'a Registered, Failure> {
+    let name = contract_of(schema, true)?.record_name(indexed).ok_or_else(|| {
+        Failure::of_id(format!("has the schema {}, which gives no name for a subject", schema.id), false)
+    })?;
+    let subject = if strategy == Strategy::Record { name.to_owned() } else { format!("{topic}-{name}") };
+    if schema.subjects.contains(&subject) { Ok(schema) } else { Err(Failure::of_subject(schema, &subject)) }
 }
 
 fn contract_of(schema: &Registered, is_of_id: bool) -> Result<&Contract, Failure> {
