@@ -1,6 +1,8 @@
 //! Walks Avro's binary encoding without building values.
 
-use ottla_schema::avro::{Avro, Kind};
+use ottla_decimal::{BigDecimal, twos_complement};
+use ottla_schema::Json;
+use ottla_schema::avro::{self, Avro, Kind};
 
 use crate::violation::{Violation, shortened};
 use crate::{NESTING_MAX, is_utf8};
@@ -10,6 +12,8 @@ const EMPTY_ITEMS_MAX: u64 = 10_000_000;
 
 /// The keys of maps are data, so a path shows only their start.
 const KEY_SHOWN: usize = 8;
+
+const DAY_MILLIS: i64 = 86_400_000;
 
 #[derive(Debug)]
 pub(crate) struct Checker {
@@ -35,6 +39,7 @@ enum Type {
     Long,
     Bytes,
     String,
+    Logical(Logical),
     Enum(usize),
     Union(usize),
     Record(usize),
@@ -42,10 +47,43 @@ enum Type {
     Map(usize),
 }
 
+/// The logical types that allow fewer values than the type below them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Logical {
+    Uuid,
+    TimeMillis,
+    TimeMicros,
+    /// In `bytes` if it has no size.
+    Decimal {
+        precision: u32,
+        size: Option<u32>,
+    },
+}
+
+impl Logical {
+    /// Avro's specification ignores a logical type that is invalid, or on another type.
+    fn of(ty: &avro::Type) -> Option<Self> {
+        let decimal = |size| {
+            let number =
+                |key: &str| ty.own.get(key).map_or(Some(0), |json| json.to_string().parse::<u32>().ok());
+            let precision = number("precision")?;
+            (precision >= number("scale")?.max(1)).then_some(Self::Decimal { precision, size })
+        };
+        match (ty.own.get("logicalType").and_then(Json::as_str)?, &ty.kind) {
+            ("uuid", Kind::String) => Some(Self::Uuid),
+            ("time-millis", Kind::Int) => Some(Self::TimeMillis),
+            ("time-micros", Kind::Long) => Some(Self::TimeMicros),
+            ("decimal", Kind::Bytes) => decimal(None),
+            ("decimal", Kind::Fixed { size: size @ 1.., .. }) => decimal(Some(u32::try_from(*size).ok()?)),
+            _ => None,
+        }
+    }
+}
+
 impl Checker {
     pub(crate) fn new(schema: &Avro) -> Self {
         let is_empty = empty_types(schema);
-        let type_of = |id: usize| match &schema.types[id].kind {
+        let plain_type_of = |id: usize| match &schema.types[id].kind {
             Kind::Null => Type::Fixed(0),
             Kind::Record { .. } if is_empty[id] => Type::Fixed(0),
             Kind::Boolean => Type::Boolean,
@@ -62,6 +100,8 @@ impl Checker {
             Kind::Array(_) => Type::Array(id),
             Kind::Map(_) => Type::Map(id),
         };
+        let type_of =
+            |id: usize| Logical::of(&schema.types[id]).map_or_else(|| plain_type_of(id), Type::Logical);
         let part = |id: usize, name: &str| Part { ty: type_of(id), name: name.to_owned() };
         let parts = schema.types.iter().map(|ty| match &ty.kind {
             // Without the empty fields each step reads a byte, so the time is linear in the bytes.
@@ -73,11 +113,19 @@ impl Checker {
             Kind::Array(id) | Kind::Map(id) => vec![part(*id, "")],
             _ => Vec::new(),
         });
-        let name = schema.types[schema.root].kind.named().map(|named| named.name.full());
+        let name = match &schema.types[schema.root].kind {
+            Kind::Union(_) => None,
+            // Python's serializer takes the word of a type without a name.
+            kind => Some(kind.named().map_or_else(|| kind.word().to_owned(), |named| named.name.full())),
+        };
         Self { root: type_of(schema.root), parts: parts.collect(), name }
     }
 
     pub(crate) fn check(&self, payload: &[u8]) -> Result<(), Violation> {
+        // Confluent's serializers write such a value as it is, without a length.
+        if matches!(self.root, Type::Bytes | Type::Logical(Logical::Decimal { size: None, .. })) {
+            return Ok(());
+        }
         let mut walk = Walk { parts: &self.parts, bytes: payload, empty_items: 0 };
         walk.value(self.root, 0)?;
         match walk.bytes.len() {
@@ -108,6 +156,25 @@ fn empty_types(schema: &Avro) -> Vec<bool> {
     }
 }
 
+/// Takes the spellings that Python's reader takes: also without hyphens, in braces, or as a URN.
+fn is_uuid(text: &[u8]) -> bool {
+    let text = text.strip_prefix(b"urn:uuid:").unwrap_or(text);
+    let digits = || text.iter().filter(|byte| !matches!(byte, b'-' | b'{' | b'}'));
+    digits().count() == 32 && digits().all(u8::is_ascii_hexdigit)
+}
+
+fn has_precision(bytes: &[u8], precision: u32) -> bool {
+    if let Some(integer) = twos_complement::decode(bytes) {
+        return integer.unsigned_abs().checked_ilog10().unwrap_or(0) < precision;
+    }
+    let sign = if bytes.first() >= Some(&0x80) { 0xff } else { 0 };
+    let (length, precision) = (bytes.iter().skip_while(|byte| **byte == sign).count(), precision as usize);
+    // A byte holds 2.40 to 2.41 digits. Only a number near the limit is converted, since that takes quadratic time.
+    length * 241 <= precision * 100
+        || (length - 1) * 240 < precision * 100
+            && BigDecimal::from_unscaled(bytes, 0).is_ok_and(|big| big.digits().len() <= precision)
+}
+
 struct Walk<'a> {
     parts: &'a [Vec<Part>],
     bytes: &'a [u8],
@@ -133,6 +200,7 @@ impl<'a> Walk<'a> {
                 Type::Long => _ = self.long()?,
                 Type::Bytes => _ = self.sized()?,
                 Type::String => _ = self.text()?,
+                Type::Logical(logical) => self.logical(logical)?,
                 Type::Enum(symbols) => _ = self.index(symbols, "symbols of the enum")?,
                 Type::Union(id) => {
                     let branches = &self.parts[id];
@@ -147,6 +215,30 @@ impl<'a> Walk<'a> {
             }
             return Ok(());
         }
+    }
+
+    #[inline(never)]
+    fn logical(&mut self, logical: Logical) -> Result<(), Violation> {
+        match logical {
+            Logical::Uuid if !is_uuid(self.text()?) => Err(Violation::new("the string is no UUID")),
+            Logical::Uuid => Ok(()),
+            Logical::TimeMillis => self.time(DAY_MILLIS),
+            Logical::TimeMicros => self.time(DAY_MILLIS * 1000),
+            Logical::Decimal { precision, size } => {
+                let bytes = match size {
+                    Some(size) => self.take(size as usize)?,
+                    None => self.sized()?,
+                };
+                let cause = || format!("the decimal has more digits than its precision of {precision}");
+                has_precision(bytes, precision).then_some(()).ok_or_else(|| Violation::new(cause()))
+            }
+        }
+    }
+
+    /// The end of the day passes, since Kafka Connect writes it for the 24:00 of databases.
+    fn time(&mut self, day: i64) -> Result<(), Violation> {
+        let is_in_day = (0..=day).contains(&self.long()?);
+        is_in_day.then_some(()).ok_or_else(|| Violation::new("the time is not within a day"))
     }
 
     #[inline(never)]

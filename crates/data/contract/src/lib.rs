@@ -19,9 +19,10 @@
 //! | JSON | a key that is twice in an object | readers disagree about which counts |
 //! | JSON | `NaN`, `Infinity`, a byte order mark, UTF-16 | they are not JSON |
 //!
-//! Protobuf's unknown fields pass, as do unknown numbers of enums: programs that forward a message keep them. Avro's logical types are
-//! not checked. JSON's numbers are compared as decimals, without rounding. `format` is checked in drafts 4, 6 and 7 and is only a note
-//! in later ones, as in Confluent's serializer. A schema without `$schema` is of draft 7.
+//! Protobuf's unknown fields pass, as do unknown numbers of enums: programs that forward a message keep them. Avro's `uuid`, `decimal`
+//! and times of day are checked; the other logical types allow every value. If Avro's whole schema is `bytes`, all payloads pass.
+//! JSON's numbers are compared as decimals, without rounding. `format` is checked in drafts 4, 6 and 7 and is only a note in later ones,
+//! as in Confluent's serializer for Java. A schema without `$schema` has the keywords of drafts 7 and 2020-12, and its times need no zone.
 //!
 //! # Limits
 //!
@@ -31,7 +32,8 @@
 //! - An Avro record has at most 10 million items that take no bytes.
 //! - A JSON record may take 256 steps for each of its bytes, and 16 for each subschema; a step is one subschema applied to one value.
 //!   At most 600 subschemas are applied within each other.
-//! - Patterns match in linear time. So back-references and look-arounds are refused, except look-aheads right after the first `^`.
+//! - Patterns with back-references or look-arounds take steps, too, which usually suffice for strings of 2 kB. Look-arounds within each
+//!   other and look-behinds of variable length are refused.
 //! - Protobuf's groups are refused, and so is their form in editions, `DELIMITED`.
 
 mod avro;
@@ -121,7 +123,7 @@ impl Contract {
         }
     }
 
-    /// The name that `RecordNameStrategy` makes a subject of: the full name of Avro's record, the `title` of a JSON Schema, or the full
+    /// The name that `RecordNameStrategy` makes a subject of: the name of Avro's type, the `title` of a JSON Schema, or the full
     /// name of the Protobuf message whose index `indexed` begins with.
     pub fn record_name(&self, indexed: &[u8]) -> Option<&str> {
         match &self.0 {

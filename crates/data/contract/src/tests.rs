@@ -81,6 +81,65 @@ fn avro_violations_name_the_field() {
 }
 
 #[test]
+fn avro_bytes_as_the_whole_value_have_no_length() {
+    for schema in [r#""bytes""#, r#"{"type": "bytes", "logicalType": "decimal", "precision": 4}"#] {
+        let contract = compiled(SchemaType::Avro, schema);
+        for payload in [&b"hello world"[..], b"", b"\x02a"] {
+            check(&contract, payload, "");
+        }
+        assert_eq!(contract.record_name(&[]), Some("bytes"));
+    }
+    check(
+        &compiled(SchemaType::Avro, r#"["bytes"]"#),
+        b"\0hello",
+        "the bytes end in the middle of the value",
+    );
+}
+
+#[test]
+fn avro_logical_types_limit_their_values() {
+    let long = |number: i64| {
+        let mut bytes = Vec::new();
+        put_avro_long(number, &mut bytes);
+        bytes
+    };
+    let sized = |bytes: &[u8]| [&long(bytes.len() as i64), bytes].concat();
+    let (uuid, time) = (r#""string", "logicalType": "uuid""#, r#""int", "logicalType": "time-millis""#);
+    let decimal =
+        |precision| format!(r#""bytes", "logicalType": "decimal", "precision": {precision}, "scale": 2"#);
+    let fixed = r#""fixed", "name": "F", "size": 2, "logicalType": "decimal", "precision": 4"#;
+    // 2^136 has 41 digits.
+    let large = sized(&[&[1][..], &[0; 17]].concat());
+    for (ty, value, expected) in [
+        (uuid, sized(b"123e4567-E89b-12d3-a456-426614174000"), ""),
+        (uuid, sized(b"123e4567e89b12d3a456426614174000"), ""),
+        (uuid, sized(b"123e4567-e89b-12d3-a456-42661417400g"), "the string is no UUID"),
+        (time, long(86_400_000), ""),
+        (time, long(86_400_001), "the time is not within a day"),
+        (r#""long", "logicalType": "time-micros""#, long(86_400_001), ""),
+        (r#""long", "logicalType": "time-micros""#, long(-1), "the time is not within a day"),
+        (r#""long", "logicalType": "time-millis""#, long(-1), ""),
+        (&decimal(4), sized(&(-9999_i32).to_be_bytes()), ""),
+        (
+            &decimal(4),
+            sized(&10_000_i32.to_be_bytes()),
+            "the decimal has more digits than its precision of 4",
+        ),
+        (&decimal(1), sized(&10_000_i32.to_be_bytes()), ""),
+        (&decimal(41), large.clone(), ""),
+        (&decimal(40), large, "the decimal has more digits than its precision of 40"),
+        (fixed, 9999_i16.to_be_bytes().to_vec(), ""),
+        (fixed, i16::MIN.to_be_bytes().to_vec(), "the decimal has more digits than its precision of 4"),
+    ] {
+        check(
+            &compiled(SchemaType::Avro, &format!(r#"[{{"type": {ty}}}]"#)),
+            [vec![0], value].concat(),
+            expected,
+        );
+    }
+}
+
+#[test]
 fn avro_map_keys_are_shortened() {
     let contract = compiled(SchemaType::Avro, r#"{"type": "map", "values": "double"}"#);
     check(
@@ -281,9 +340,57 @@ fn json_patterns_are_those_of_ecma() {
 }
 
 #[test]
+fn json_patterns_may_look_around_and_refer_back() {
+    check_json(r#"{"pattern": "^(?!a)b|c"}"#, &[r#""b""#, r#""ac""#], &[r#""ab""#]);
+    check_json(r#"{"pattern": "^[a-z-]+(?<!-)\\b$"}"#, &[r#""a-b""#], &[r#""a-""#]);
+    check_json(r#"{"pattern": "^(?=(.))(?<n>\\d)\\1\\k<n>$"}"#, &[r#""777""#], &[r#""778""#]);
+    check_json(r#"{"pattern": "\\\\1\\(?="}"#, &[r#""\\1=""#], &[r#""1=""#]);
+    let long = "a.".repeat(1000);
+    check_json(r#"{"pattern": "^((?!\\.\\.).)*$"}"#, &[&format!(r#""{long}""#)], &[r#""a..b""#]);
+}
+
+#[test]
+fn json_backtracking_ends_at_the_limit() {
+    // `not` must not turn the limit into a pass.
+    let exponential = compiled(SchemaType::Json, r#"{"not": {"pattern": "^((?=a)a+)+\\1b$"}}"#);
+    check_limit(&exponential, format!(r#""{}cb""#, "a".repeat(100)), "limit of 256 steps");
+    let quadratic = compiled(SchemaType::Json, r#"{"pattern": "^((?=.*b).)*$"}"#);
+    check_limit(&quadratic, format!(r#""{}b""#, "a".repeat(1_000_000)), "limit of 256 steps");
+}
+
+#[test]
+fn json_without_a_draft_has_the_keywords_of_7_and_2020() {
+    check_json(r#"{"prefixItems": [{"type": "number"}], "items": false}"#, &["[1]"], &[r#"["a"]"#, "[1, 2]"]);
+    check_json(
+        r#"{"items": [{"type": "number"}], "additionalItems": false}"#,
+        &["[1]"],
+        &[r#"["a"]"#, "[1, 2]"],
+    );
+    for keyword in ["dependencies", "dependentRequired"] {
+        check_json(
+            &format!(r#"{{"{keyword}": {{"a": ["b"]}}}}"#),
+            &[r#"{"a": 1, "b": 1}"#],
+            &[r#"{"a": 1}"#],
+        );
+    }
+    let closed = r##"{"$ref": "#/definitions/a", "unevaluatedProperties": false, "definitions": {"a": {"properties": {"a": true}}}}"##;
+    check_json(closed, &[r#"{"a": 1}"#], &[r#"{"b": 1}"#]);
+    let beside = r##"{"$ref": "#/$defs/a", "maximum": 5, "$defs": {"a": {"type": "integer"}}}"##;
+    check_json(beside, &["5"], &["6"]);
+    check_json(&beside.replace("$defs", "definitions"), &["6"], &["true"]);
+}
+
+#[test]
+fn json_without_a_draft_takes_local_times() {
+    check_json(r#"{"format": "date-time"}"#, &[r#""2026-01-02T03:04:00.5""#], &[r#""2026-02-30T03:04:00""#]);
+    check_json(r#"{"format": "time"}"#, &[r#""03:04:00""#, r#""03:04:00Z""#], &[r#""03:04""#]);
+}
+
+#[test]
 fn json_formats_are_checked_up_to_draft_7() {
     let (valid, invalid) = (r#""2024-02-29T23:59:60.5Z""#, r#""2023-02-29T10:00:00+01:00""#);
-    check_json(r#"{"format": "date-time"}"#, &[valid, "1"], &[invalid, r#""2024-02-29T10:00:00""#]);
+    let draft_7 = r#"{"$schema": "http://json-schema.org/draft-07/schema#", "format": "date-time"}"#;
+    check_json(draft_7, &[valid, "1"], &[invalid, r#""2024-02-29T10:00:00""#]);
     check_json(&format!(r#"{{{DRAFT_2020}, "format": "date-time"}}"#), &[invalid], &[]);
 }
 
@@ -318,8 +425,12 @@ fn json_failed_alternative_evaluates_nothing() {
 #[test]
 fn unusable_parts_of_schemas_are_named() {
     for (schema, expected) in [
-        (r#"{"pattern": "(a)\\1"}"#, r"the pattern '(a)\1' cannot be checked: back-references"),
-        (r#"{"pattern": "^(?!a)b|c"}"#, "look-around"),
+        (
+            r#"{"pattern": "a(?=b(?!c))"}"#,
+            "the pattern 'a(?=b(?!c))' cannot be checked: a look-around within",
+        ),
+        (r#"{"pattern": "a(((?=b)){100}){100}"}"#, "more than 1000 parts"),
+        (r#"{"pattern": "a(?=b)(?>b*)"}"#, "ECMA 262 does not have"),
         (r#"{"pattern": "(a{1000}){1000}"}"#, "size limit"),
         (
             r#"{"$ref": "https://example.com/a.json"}"#,

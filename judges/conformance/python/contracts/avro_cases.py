@@ -162,7 +162,10 @@ def case(random):
     for _ in range(8):
         valid = types.write(root)
         for payload in [valid, *(damaged(random, valid) for _ in range(4))]:
-            if sample := judged(whole, named, prefix + payload):
+            if root == "bytes":
+                # Confluent's serializers do not call the library for this schema, and write the value as it is.
+                found.samples.append(Sample(payload, True))
+            elif sample := judged(whole, named, prefix + payload):
                 assert sample.is_valid or payload is not valid, (root, valid)
                 found.samples.append(Sample(payload, sample.library_accepts, sample.difference))
     return found

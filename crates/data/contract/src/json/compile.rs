@@ -21,6 +21,15 @@ const NODES_MAX: usize = 100_000;
 /// Different patterns in one schema; each may take megabytes.
 const PATTERNS_MAX: usize = 1000;
 
+const SINCE_2019: [&str; 6] = [
+    "dependentRequired",
+    "dependentSchemas",
+    "maxContains",
+    "minContains",
+    "unevaluatedItems",
+    "unevaluatedProperties",
+];
+
 /// For each dynamic anchor, the outermost resource on the way that has it.
 type Scope<'a> = BTreeMap<&'a str, usize>;
 
@@ -71,7 +80,7 @@ impl<'a> Compiler<'a> {
         if let Json::Bool(accepts) = self.current.json {
             return Ok(Node { kinds: if *accepts { ANY_KIND } else { 0 }, ..Node::default() });
         }
-        if self.draft() <= Draft::V7 && self.get("$ref").is_some() {
+        if self.get("$ref").is_some() && self.ignores_siblings() {
             self.references()?;
             return Ok(Node { kinds: ANY_KIND, rules: std::mem::take(&mut self.rules), ..Node::default() });
         }
@@ -96,6 +105,15 @@ impl<'a> Compiler<'a> {
             has_unevaluated: self.rules.len() > evaluating,
             rules: std::mem::take(&mut self.rules),
         })
+    }
+
+    /// Whether the keywords beside a `$ref` are ignored, as up to draft 7. Without `$schema`, keywords of later drafts show what is meant.
+    fn ignores_siblings(&self) -> bool {
+        let is_later = || {
+            self.resources.all[self.current.resource].root.get("$defs").is_some()
+                || SINCE_2019.iter().chain(&["prefixItems"]).any(|keyword| self.get(keyword).is_some())
+        };
+        self.draft() <= Draft::V7 || self.draft() == Draft::Unnamed && !is_later()
     }
 
     fn kinds(&self) -> Result<u8> {
@@ -179,7 +197,7 @@ impl<'a> Compiler<'a> {
     }
 
     fn arrays(&mut self) -> Result<()> {
-        let is_tuple = self.draft() < Draft::V2020 && matches!(self.get("items"), Some(Json::Array(_)));
+        let is_tuple = self.draft() != Draft::V2020 && matches!(self.get("items"), Some(Json::Array(_)));
         let (first, rest) = if is_tuple { ("items", "additionalItems") } else { ("prefixItems", "items") };
         let (first, rest) = (self.subschemas(first)?.unwrap_or_default(), self.subschema(rest)?);
         if !first.is_empty() || rest.is_some() {
@@ -188,7 +206,7 @@ impl<'a> Compiler<'a> {
         if let Some(node) = self.subschema("contains")? {
             let min = self.count("minContains")?.unwrap_or(1);
             let max = self.count("maxContains")?.unwrap_or(usize::MAX);
-            self.rules.push(Rule::Contains { node, min, max, marks_items: self.draft() == Draft::V2020 });
+            self.rules.push(Rule::Contains { node, min, max, marks_items: self.draft() >= Draft::V2020 });
         }
         match self.get("uniqueItems") {
             Some(Json::Bool(true)) => self.rules.push(Rule::UniqueItems),
@@ -303,17 +321,16 @@ impl<'a> Compiler<'a> {
             "const" | "contains" | "propertyNames" => Draft::V6..=Draft::V2020,
             "if" => Draft::V7..=Draft::V2020,
             "dependencies" => Draft::V4..=Draft::V7,
-            "dependentRequired"
-            | "dependentSchemas"
-            | "maxContains"
-            | "minContains"
-            | "unevaluatedItems"
-            | "unevaluatedProperties" => Draft::V2019..=Draft::V2020,
+            _ if SINCE_2019.contains(&keyword) => Draft::V2019..=Draft::V2020,
             "$recursiveRef" => Draft::V2019..=Draft::V2019,
             "$dynamicRef" | "prefixItems" => Draft::V2020..=Draft::V2020,
             _ => Draft::V4..=Draft::V2020,
         };
-        self.current.json.get(keyword).filter(|_| drafts.contains(&self.draft()))
+        let is_known = match self.draft() {
+            Draft::Unnamed => drafts.contains(&Draft::V7) || drafts.contains(&Draft::V2020),
+            draft => drafts.contains(&draft),
+        };
+        self.current.json.get(keyword).filter(|_| is_known)
     }
 
     fn typed<T>(

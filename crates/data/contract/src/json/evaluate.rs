@@ -4,6 +4,7 @@ use ottla_decimal::Number;
 
 use super::failure::{Cause, Failure};
 use super::node::{Members, Node, NodeId, Rule, Values};
+use super::pattern::Pattern;
 use super::tape::{Kind, Tape};
 
 pub(super) const STEPS_PER_BYTE: usize = 256;
@@ -172,11 +173,16 @@ impl<'a> Run<'a> {
                     || (*min..=*max).contains(&self.read(at)?.chars().count())
             }
             (Rule::Size { kind, min, max }, found) if *kind == found => (*min..=*max).contains(&length),
-            (Rule::Pattern(pattern), Kind::String) => pattern.is_match(self.read(at)?),
+            (Rule::Pattern(pattern), Kind::String) => self.is_match(pattern, at)?,
             (Rule::Format(format), Kind::String) => format.accepts(self.read(at)?),
             (Rule::UniqueItems, Kind::Array) => length < 2 || self.is_unique(at)?,
             _ => true,
         })
+    }
+
+    fn is_match(&mut self, pattern: &Pattern, at: usize) -> Result<bool, Failure<'a>> {
+        let text = self.read(at)?;
+        pattern.is_match(text, &mut self.steps).ok_or(Failure { at, cause: Cause::Steps })
     }
 
     fn is_among(&mut self, values: &Values, at: usize) -> Result<bool, Failure<'a>> {
@@ -222,7 +228,7 @@ impl<'a> Run<'a> {
                 self.value(node, key + 1)?;
             }
             for (pattern, node) in &members.patterns {
-                if pattern.is_match(self.read(key)?) {
+                if self.is_match(pattern, key)? {
                     is_known = true;
                     self.value(*node, key + 1)?;
                 }

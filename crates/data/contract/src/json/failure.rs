@@ -53,7 +53,7 @@ impl Failure<'_> {
             Cause::Name => Violation::new("'propertyNames' does not allow this name"),
             Cause::Ambiguous => Violation::new("it matches more than one alternative of 'oneOf'"),
             Cause::Steps => Violation::new(format_args!(
-                "the check takes more than the limit of {STEPS_PER_BYTE} steps for each byte: simplify the schema's alternatives"
+                "the check takes more than the limit of {STEPS_PER_BYTE} steps for each byte: simplify the schema's alternatives or patterns"
             )),
             Cause::Depth => Violation::new(format_args!(
                 "the check nests more subschemas than the limit of {DEPTH_MAX}: see whether a '$ref' leads in a circle"

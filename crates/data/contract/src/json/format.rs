@@ -13,7 +13,7 @@ pub(super) struct Format {
 }
 
 const FORMATS: [Format; 13] = [
-    Format { name: "date-time", since: Draft::V4, test: is_date_time },
+    Format { name: "date-time", since: Draft::V4, test: |text| is_date_time(text, Zone::Required) },
     Format { name: "email", since: Draft::V4, test: is_email },
     Format { name: "hostname", since: Draft::V4, test: is_hostname },
     Format { name: "ipv4", since: Draft::V4, test: |text| text.parse::<Ipv4Addr>().is_ok() },
@@ -29,12 +29,30 @@ const FORMATS: [Format; 13] = [
     Format { name: "date", since: Draft::V7, test: |text| is_date(text.as_bytes()) },
     Format { name: "regex", since: Draft::V7, test: is_balanced },
     Format { name: "relative-json-pointer", since: Draft::V7, test: is_relative_pointer },
-    Format { name: "time", since: Draft::V7, test: |text| is_time(text.as_bytes()) },
+    Format { name: "time", since: Draft::V7, test: |text| is_time(text.as_bytes(), Zone::Required) },
 ];
+
+/// Whether a time needs its offset from UTC.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Zone {
+    Required,
+    Optional,
+}
 
 impl Format {
     pub(super) fn of(name: &str, draft: Draft) -> Option<Self> {
-        FORMATS.into_iter().find(|format| format.name == name && (format.since..=Draft::V7).contains(&draft))
+        let format = FORMATS.into_iter().find(|format| format.name == name)?;
+        match (draft, name) {
+            // pydantic names no draft, and gives these formats to local times, too.
+            (Draft::Unnamed, "date-time") => {
+                Some(Self { test: |text| is_date_time(text, Zone::Optional), ..format })
+            }
+            (Draft::Unnamed, "time") => {
+                Some(Self { test: |text| is_time(text.as_bytes(), Zone::Optional), ..format })
+            }
+            (Draft::Unnamed, _) => Some(format),
+            _ => (format.since..=Draft::V7).contains(&draft).then_some(format),
+        }
     }
 
     pub(super) fn accepts(&self, text: &str) -> bool {
@@ -50,8 +68,8 @@ fn number(digits: &[u8], max: i32) -> Option<i32> {
     value.filter(|value| *value <= max)
 }
 
-fn is_date_time(text: &str) -> bool {
-    matches!(text.as_bytes().split_at_checked(10), Some((date, [b'T' | b't', time @ ..])) if is_date(date) && is_time(time))
+fn is_date_time(text: &str, zone: Zone) -> bool {
+    matches!(text.as_bytes().split_at_checked(10), Some((date, [b'T' | b't', time @ ..])) if is_date(date) && is_time(time, zone))
 }
 
 fn is_date(text: &[u8]) -> bool {
@@ -67,19 +85,20 @@ fn is_date(text: &[u8]) -> bool {
     number(&text[8..], days).is_some_and(|day| day > 0)
 }
 
-fn is_time(text: &[u8]) -> bool {
+fn is_time(text: &[u8], zone: Zone) -> bool {
     let minutes = |text: &[u8]| match text {
         [_, _, b':', _, _] => Some(number(&text[..2], 23)? * 60 + number(&text[3..], 59)?),
         _ => None,
     };
     let [_, _, _, _, _, b':', _, _, rest @ ..] = text else { return false };
-    let zone = match rest {
+    let suffix = match rest {
         [b'.', fraction @ ..] if fraction.first().is_some_and(u8::is_ascii_digit) => {
             &fraction[fraction.iter().take_while(|digit| digit.is_ascii_digit()).count()..]
         }
         _ => rest,
     };
-    let offset = match zone {
+    let offset = match suffix {
+        [] if zone == Zone::Optional => Some(0),
         [b'Z' | b'z'] => Some(0),
         [b'+', offset @ ..] => minutes(offset),
         [b'-', offset @ ..] => minutes(offset).map(|minutes| -minutes),

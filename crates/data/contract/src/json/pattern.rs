@@ -1,7 +1,9 @@
-//! The regular expressions of ECMA 262, translated for an engine that matches in linear time.
+//! The regular expressions of ECMA 262, translated for an engine that matches in linear time. Back-references and most look-arounds need
+//! one that backtracks, and its work is paid from the record's budget of steps.
 
 use std::sync::Arc;
 
+use fancy_regex::Expr;
 use ottla_json::{HalfPairs, escape};
 use regex::{Regex, RegexBuilder};
 
@@ -9,6 +11,12 @@ use regex::{Regex, RegexBuilder};
 const COMPILED_BYTES_MAX: usize = 4 << 20;
 
 const LOOK_AHEADS_MAX: usize = 8;
+
+/// The backtracks that successive attempts may take. The engine does not tell how many it took, so each attempt is paid in full.
+const BACKTRACKS: [usize; 4] = [64, 512, 4096, 32_768];
+
+/// The size of an expression that backtracks, with its counted repetitions written out. These take time without a backtrack.
+const EXPANDED_MAX: usize = 1000;
 
 const SPACES: &str = r"\t-\r \x{a0}\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}";
 
@@ -19,14 +27,24 @@ pub(super) struct Pattern(Arc<Compiled>);
 struct Compiled {
     text: String,
     /// Expressions, and whether each must match or must not. A look-ahead at the start is one of its own.
-    parts: Vec<(Regex, bool)>,
+    parts: Vec<(Engine, bool)>,
+}
+
+#[derive(Debug)]
+enum Engine {
+    Linear(Regex),
+    /// The expression with each limit of [`BACKTRACKS`], and its expanded size.
+    Backtracking(Vec<fancy_regex::Regex>, usize),
 }
 
 impl Pattern {
     pub(super) fn new(text: &str) -> Result<Self, String> {
         let mut parts = Vec::new();
         let mut rest = text.to_owned();
-        while parts.len() < LOOK_AHEADS_MAX
+        // A split would change the numbers of groups.
+        let may_split = !has_back_reference(&translate(text)?);
+        while may_split
+            && parts.len() < LOOK_AHEADS_MAX
             && let Some((ahead, after)) = split_look_ahead(&rest)
         {
             parts.push((build(&format!("^(?:{ahead})"))?, rest.starts_with("^(?=")));
@@ -36,14 +54,38 @@ impl Pattern {
         Ok(Self(Arc::new(Compiled { text: text.to_owned(), parts })))
     }
 
-    pub(super) fn is_match(&self, text: &str) -> bool {
-        self.0.parts.iter().all(|(regex, must_match)| regex.is_match(text) == *must_match)
+    /// Takes the cost of backtracking from `steps`. `None` if they do not suffice.
+    pub(super) fn is_match(&self, text: &str, steps: &mut usize) -> Option<bool> {
+        for (engine, must_match) in &self.0.parts {
+            if engine.is_match(text, steps)? != *must_match {
+                return Some(false);
+            }
+        }
+        Some(true)
     }
 
     /// The start of the pattern, for messages.
     pub(super) fn shown(&self) -> String {
         let text = &self.0.text;
         text.chars().take(100).chain(text.chars().nth(100).map(|_| '…')).collect()
+    }
+}
+
+impl Engine {
+    fn is_match(&self, text: &str, steps: &mut usize) -> Option<bool> {
+        let (attempts, size) = match self {
+            Self::Linear(regex) => return Some(regex.is_match(text)),
+            Self::Backtracking(attempts, size) => (attempts, *size),
+        };
+        for (regex, backtracks) in attempts.iter().zip(BACKTRACKS) {
+            // At each character and each backtrack, a look-around may scan the whole text.
+            *steps =
+                steps.checked_sub((size + backtracks + text.len()).saturating_mul(1 + text.len() / 64))?;
+            if let Ok(is_match) = regex.is_match(text) {
+                return Some(is_match);
+            }
+        }
+        None
     }
 }
 
@@ -91,11 +133,64 @@ fn split_look_ahead(pattern: &str) -> Option<(&str, &str)> {
     (!after.starts_with(['*', '+', '?', '{'])).then_some((ahead, after))
 }
 
-fn build(pattern: &str) -> Result<Regex, String> {
-    RegexBuilder::new(&translate(pattern)?).size_limit(COMPILED_BYTES_MAX).build().map_err(|error| {
-        // The lines before the last one quote the translation, which the user did not write.
-        error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
-    })
+fn build(pattern: &str) -> Result<Engine, String> {
+    let translated = translate(pattern)?;
+    let looks_around = ["(?=", "(?!", "(?<=", "(?<!"].iter().any(|start| translated.contains(start));
+    if looks_around || has_back_reference(&translated) {
+        // This engine has only Unicode's word boundaries.
+        return backtracking(&translated.replace(r"(?-u:\b)", r"\b").replace(r"(?-u:\B)", r"\B"));
+    }
+    RegexBuilder::new(&translated).size_limit(COMPILED_BYTES_MAX).build().map(Engine::Linear).map_err(
+        |error| {
+            // The lines before the last one quote the translation, which the user did not write.
+            error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
+        },
+    )
+}
+
+/// A translation has no escaped backslash, so each one begins an escape.
+fn has_back_reference(translated: &str) -> bool {
+    translated.split('\\').skip(1).any(|escape| escape.starts_with(|first| matches!(first, '1'..='9' | 'k')))
+}
+
+fn backtracking(translated: &str) -> Result<Engine, String> {
+    let size = expanded_size(&Expr::parse_tree(translated).map_err(|error| error.to_string())?.expr)?;
+    if size > EXPANDED_MAX {
+        return Err(format!("with its repetitions it has more than {EXPANDED_MAX} parts"));
+    }
+    let attempts = BACKTRACKS.into_iter().map(|limit| {
+        let mut builder = fancy_regex::RegexBuilder::new(translated);
+        let regex = builder.backtrack_limit(limit).delegate_size_limit(COMPILED_BYTES_MAX).build();
+        regex.map_err(|error| error.to_string())
+    });
+    Ok(Engine::Backtracking(attempts.collect::<Result<_, _>>()?, size))
+}
+
+/// Refuses the parts whose time the limit of backtracks does not bound.
+fn expanded_size(expr: &Expr) -> Result<usize, String> {
+    let times = match expr {
+        Expr::LookAround(inner, _) if has_look_around(inner) => {
+            return Err("a look-around within another is not supported".to_owned());
+        }
+        Expr::Repeat { lo, .. } => (*lo).max(1),
+        Expr::Empty
+        | Expr::Any { .. }
+        | Expr::Assertion(_)
+        | Expr::Literal { .. }
+        | Expr::Delegate { .. }
+        | Expr::Backref { .. }
+        | Expr::Concat(_)
+        | Expr::Alt(_)
+        | Expr::Group(_)
+        | Expr::LookAround(..) => 1,
+        _ => return Err("it has a group or repetition that ECMA 262 does not have".to_owned()),
+    };
+    let add = |sum: usize, child: &Expr| expanded_size(child).map(|size| sum.saturating_add(size));
+    Ok(expr.children_iter().try_fold(0, add)?.max(1).saturating_mul(times))
+}
+
+fn has_look_around(expr: &Expr) -> bool {
+    matches!(expr, Expr::LookAround(..)) || expr.children_iter().any(has_look_around)
 }
 
 fn translate(mut rest: &str) -> Result<String, String> {
@@ -106,6 +201,10 @@ fn translate(mut rest: &str) -> Result<String, String> {
             '\\' if rest.starts_with(r"\b") || rest.starts_with(r"\B") => {
                 length = 2;
                 out.push_str(&format!("(?-u:{})", &rest[..2]));
+            }
+            '\\' if rest[1..].starts_with(|next| matches!(next, '1'..='9' | 'k')) => {
+                length = 2;
+                out.push_str(&rest[..2]);
             }
             '\\' => {
                 out.push_str(&Atom::take(&mut rest)?.written());
@@ -213,7 +312,6 @@ impl Atom {
                 let control = after.bytes().next().filter(u8::is_ascii_alphabetic).ok_or_else(invalid)?;
                 (Self::Character(char::from(control % 32)), 1)
             }
-            '1'..='9' | 'k' => return Err("back-references are not supported".to_owned()),
             // Java gives meanings to other letters, such as `\Z`, and ECMA 262 gives them none.
             _ if letter.is_ascii_alphanumeric() => return Err(invalid()),
             _ => (Self::Character(letter), 0),

@@ -37,6 +37,8 @@ pub(super) enum Draft {
     V7,
     V2019,
     V2020,
+    /// Without `$schema`. Confluent's serializer for Java reads that as draft 7 and the one for Python as 2020-12, so the keywords of both count.
+    Unnamed,
 }
 
 /// A subschema with the position of its resource.
@@ -62,7 +64,7 @@ pub(super) struct Resources<'a> {
 impl<'a> Resources<'a> {
     pub(super) fn new(root: &'a Json, references: &'a [(&str, Json)]) -> Result<Self, String> {
         let mut resources = Self { all: Vec::new(), by_uri: HashMap::new(), by_root: HashMap::new() };
-        resources.add_document("", root, Draft::V7)?;
+        resources.add_document("", root, Draft::Unnamed)?;
         for (name, json) in references {
             let added = resources.add_document(name, json, resources.all[0].draft);
             added.map_err(|error| format!("in the reference '{name}': {error}"))?;
@@ -174,7 +176,7 @@ impl<'a> Resource<'a> {
 
 /// The URI and the fragment of a subschema's `$id`; each may be empty.
 fn identifier(json: &Json, draft: Draft) -> (&str, &str) {
-    let is_ignored = draft <= Draft::V7 && json.get("$ref").is_some();
+    let is_ignored = !matches!(draft, Draft::V2019 | Draft::V2020) && json.get("$ref").is_some();
     let id = json.get(if draft == Draft::V4 { "id" } else { "$id" }).and_then(Json::as_str);
     let id = id.filter(|_| !is_ignored).unwrap_or_default();
     id.split_once('#').unwrap_or((id, ""))
