@@ -36,6 +36,18 @@ impl Origin {
     }
 }
 
+/// The id for a copy of a topic. It has the first half of its origin's id, so that an id alone tells whose records a topic had, also
+/// after its deletion. An order of `ottla forget` has no more than the id.
+pub fn id_of_copy(origin: Uuid, mut random: Uuid) -> Uuid {
+    random.0[..8].copy_from_slice(&origin.0[..8]);
+    random
+}
+
+/// Whether two ids are those of one topic or of its [copies](id_of_copy). The first half of an id has 60 random bits.
+pub fn have_same_origin(one: Uuid, other: Uuid) -> bool {
+    !one.is_zero() && one.0[..8] == other.0[..8]
+}
+
 /// What a reader stores with its offsets to know their topic again. As text it is `ID`, or `ID~ORIGIN` for a copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TopicMark {

@@ -84,11 +84,13 @@ pub fn raised_epoch(own: LeaderEpoch, source: &SourceTopic) -> Option<LeaderEpoc
     (own.0 < source.saturating_add(EPOCH_LEAD / 2)).then(|| LeaderEpoch(source.saturating_add(EPOCH_LEAD)))
 }
 
-/// Whether a key of topics belongs to one cluster, so that it is neither copied nor protected: it names brokers, or a tiered store.
+/// Whether a key of topics belongs to one cluster, so that it is neither copied nor protected: it names brokers or a tiered store, or
+/// is for tests.
 pub fn is_local_key(key: &str) -> bool {
     key.ends_with(".replication.throttled.replicas")
         || key.starts_with("remote.")
         || key.starts_with("local.retention.")
+        || key.starts_with("internal.")
 }
 
 /// A configuration value of a topic at the source.
@@ -115,7 +117,8 @@ pub struct Configuration {
     pub hidden: Vec<&'static str>,
 }
 
-/// The configuration that a topic must have here. `defaults` has all keys of topics with the values that they inherit here.
+/// The configuration that a topic must have here. `defaults` has all keys of topics with the values that they inherit here. That
+/// includes the keys which a description shows only where they are set, such as those of contracts.
 pub fn configuration<'a>(
     source: impl IntoIterator<Item = SourceValue<'a>>,
     defaults: &BTreeMap<String, String>,
@@ -125,10 +128,7 @@ pub fn configuration<'a>(
     let hidden = INHERITED_KEYS.into_iter().filter(is_hidden).collect();
     let mut configuration = Configuration { hidden, ..Configuration::default() };
     for SourceValue { key, value, is_own } in source {
-        // Descriptions have this key only where it is set, so it is not among the defaults.
-        let default =
-            if key == ottla_residency::PLACEMENT { Some("") } else { defaults.get(key).map(String::as_str) };
-        match default.filter(|_| !is_local_key(key)) {
+        match defaults.get(key).filter(|_| !is_local_key(key)) {
             Some(default) if is_own || replaces_default(key, value, default) => {
                 configuration.values.insert(key.to_owned(), value.to_owned());
                 configuration.inherited.extend((!is_own).then(|| key.to_owned()));

@@ -5,9 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ottla_config::Written;
+use ottla_config::{Definition, Written};
 use ottla_controller::image::{ConfigResource, MetadataImage};
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse, Pair, SourceTopic};
+use ottla_mirror::origin::ORIGIN;
 use ottla_mirror::topics::{Relation, is_local_key, name_clash, raised_epoch, relation};
 use ottla_mirror::{Link, Part, listed};
 use ottla_residency::{PLACEMENT, PREFIXES, Region};
@@ -63,7 +64,9 @@ pub(super) async fn run(task: &LinkTask, source: &Source) {
 pub(super) fn topic_defaults(broker: &Broker) -> BTreeMap<String, String> {
     let entries =
         broker.dynamic_config.layers().describe_topic(&broker.dynamic_config.current(), &Written::default());
-    entries.into_iter().map(|entry| (entry.name, entry.value.unwrap_or_default())).collect()
+    // A description leaves out the internal keys, which no topic inherits.
+    let all = Definition::TOPIC.keys().map(|key| (key.name.to_owned(), String::new()));
+    all.chain(entries.into_iter().map(|entry| (entry.name, entry.value.unwrap_or_default()))).collect()
 }
 
 /// The replication factor that a new topic gets at least. Services that keep their copies elsewhere report one replica, or none.
@@ -110,7 +113,8 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
     let mut warnings = Vec::new();
     if !task.settings.copies(Part::Configs) {
         // This cluster's rules for prefixes are then all that keeps a topic in its region.
-        for (name, configuration) in source.configurations(&topics, &BTreeMap::new()).await {
+        let keys = [PLACEMENT, ORIGIN].map(|key| (key.to_owned(), String::new())).into();
+        for (name, configuration) in source.configurations(&topics, &keys).await {
             let is_following = following.contains(&name);
             let values = match configuration {
                 Ok(configuration) => configuration.values,
@@ -197,5 +201,22 @@ async fn ask_controller(task: &LinkTask, request: &MirrorRequest) -> Result<Mirr
         Some(response) if response.error_code == 0 => Ok(response),
         Some(response) => Err(response.error_message.to_string()),
         None => Err("the active controller does not know mirrors".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_mirror::topics::{SourceValue, configuration};
+
+    use super::*;
+    use crate::testing::Rig;
+
+    #[test]
+    fn internal_keys_are_copied() {
+        let internal = Definition::TOPIC.keys().filter(|key| key.internal);
+        let values = internal.map(|key| SourceValue { key: key.name, value: "set", is_own: true });
+        let copied = configuration(values, &topic_defaults(&Rig::new().broker));
+        assert_eq!(copied.left_out, ["internal.segment.bytes"]);
+        assert!(copied.values.contains_key("ottla.value.contract"));
     }
 }

@@ -16,9 +16,10 @@ use std::sync::Arc;
 use futures_util::TryStreamExt as _;
 use ottla_forget::{Offsets, PartitionId};
 use ottla_mirror::messages::Transaction;
+use ottla_mirror::origin::{ORIGIN, Origin};
 use ottla_mirror::{Filter, listed};
 use ottla_record::Batches;
-use ottla_wire::KafkaString;
+use ottla_wire::{KafkaString, Uuid};
 
 use crate::manifest::{Config, Group, Manifest, Partition, Piece, Topic, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
@@ -64,6 +65,8 @@ pub struct Plan {
 pub struct PlannedTopic {
     /// Its name in the backup.
     pub name: KafkaString,
+    /// Its id in the backup.
+    pub id: Uuid,
     /// The name that it gets. A caller may change it.
     pub new_name: KafkaString,
     /// The number of its replicas.
@@ -78,6 +81,20 @@ pub struct PlannedTopic {
     pub retention_ms: Option<i64>,
     /// Its partitions in order.
     pub partitions: Vec<Span>,
+}
+
+impl PlannedTopic {
+    /// The value of a key.
+    pub fn config(&self, key: &str) -> Option<&str> {
+        self.configs.iter().find(|config| config.key == key).map(|config| config.value.as_str())
+    }
+
+    /// What tells its readers that it has the old records, and up to where. `None` for a topic that had no id.
+    pub fn origin(&self) -> Option<Origin> {
+        let id = self.config(ORIGIN).and_then(Origin::parse).map_or(self.id, |earlier| earlier.id);
+        (!id.is_zero())
+            .then(|| Origin { id, ends: self.partitions.iter().map(|span| span.cut_offset).collect() })
+    }
 }
 
 /// The records of a partition that are restored.
@@ -452,6 +469,7 @@ fn topics(
     };
     let planned = |topic: &Topic| PlannedTopic {
         name: topic.name.clone(),
+        id: topic.id,
         new_name: topic.name.clone(),
         replication_factor: topic.replication_factor,
         leader_epoch: topic

@@ -361,3 +361,21 @@ async fn open_transaction_is_continued_only_under_the_same_producer_id() {
         assert_eq!(Sender::new(&recorder.backup, &plan, [taken].into()).can_continue(&topic), expected);
     }
 }
+
+#[tokio::test]
+async fn restore_of_a_restored_topic_keeps_the_first_id() {
+    let (first, second) = (Uuid::from_halves(1, 1), Uuid::from_halves(1, 2));
+    let mut recorder = Recorder::new(&["a"]);
+    recorder.manifest.topics[0].id = first;
+    for end in [1, 2] {
+        recorder.append("a", plain(end));
+        recorder.end_run(10 * end).await;
+        let plan =
+            Plan::new(&recorder.backup, Moment::Latest, &Filter::new(None, None).unwrap()).await.unwrap();
+        let origin = plan.topics[0].origin().unwrap();
+        assert_eq!(origin, Origin { id: first, ends: vec![end] });
+        let topic = &mut recorder.manifest.topics[0];
+        topic.configs = vec![Config { key: ORIGIN.into(), value: origin.value().into(), is_own: true }];
+        topic.id = second;
+    }
+}

@@ -55,10 +55,6 @@ impl PlannedTopic {
     fn number(&self, key: &str) -> Option<i64> {
         self.tiering.get(key).map(String::as_str).or_else(|| self.config(key))?.parse().ok()
     }
-
-    fn config(&self, key: &str) -> Option<&str> {
-        self.configs.iter().find(|config| config.key == key).map(|config| config.value.as_str())
-    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,8 @@ use ottla_client::admin::{
 };
 use ottla_client::{ClientError, TopicPartition};
 use ottla_mirror::messages::{Action, MirrorRequest, Pair, SourceTopic};
-use ottla_mirror::topics::{SourceValue, configuration};
+use ottla_mirror::origin::ORIGIN;
+use ottla_mirror::topics::{Configuration, SourceValue, configuration};
 use ottla_mirror::{Overview, Part, Phase, Settings, listed};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::Instant;
@@ -130,6 +131,7 @@ impl<'a> Target<'a> {
             .map(|topic| (topic.name.clone(), topic.id))
             .collect();
         target.try_names(names.iter()).await?;
+        target.try_keys(plan).await?;
         Ok(target)
     }
 
@@ -206,6 +208,47 @@ impl<'a> Target<'a> {
             bail!("nothing is restored: the user needs DESCRIBE_CONFIGS on all topics");
         }
         Ok(())
+    }
+
+    /// Adds the plan's keys to the defaults if the cluster knows them. It shows an internal key only where that is set, and it may run
+    /// another release than this command.
+    async fn try_keys(&mut self, plan: &Plan) -> anyhow::Result<()> {
+        let own = plan.topics.iter().flat_map(|topic| &topic.configs).filter(|config| config.is_own);
+        let mut keys: BTreeSet<&str> = own.map(|config| config.key.as_str()).chain([ORIGIN]).collect();
+        keys.retain(|key| !self.defaults.contains_key(*key));
+        for key in keys {
+            let mut probe = NewTopic::new(self.mirror.name, Some(1), Some(1));
+            probe.configs.insert(key.into(), KafkaString::EMPTY);
+            let tried = self
+                .mirror
+                .admin
+                .create_topics(&[probe], CreateTopicsOptions { validate_only: true })
+                .await?;
+            if !tried.values().any(|tried| tried.as_ref().is_err_and(is_unknown_key)) {
+                self.defaults.insert(key.to_owned(), String::new());
+            }
+        }
+        Ok(())
+    }
+
+    /// The configuration that a topic gets.
+    pub(super) fn configuration(&self, topic: &PlannedTopic) -> Configuration {
+        let values = topic.configs.iter().filter(|config| config.key != ORIGIN);
+        let values = values.map(|config| SourceValue {
+            key: &config.key,
+            value: &config.value,
+            is_own: config.is_own,
+        });
+        let mut configuration = configuration(values, &self.defaults);
+        configuration.left_out.retain(|key| !topic.tiering.contains_key(key));
+        configuration.values.extend(topic.tiering.clone());
+        if self.keeps_all_records && topic.retention_ms.is_some() {
+            configuration.values.insert("retention.ms".to_owned(), "-1".to_owned());
+        }
+        if let Some(origin) = topic.origin().filter(|_| self.defaults.contains_key(ORIGIN)) {
+            configuration.values.insert(ORIGIN.to_owned(), origin.value());
+        }
+        configuration
     }
 
     /// The ids of the producers that have written here, unless this is the cluster of the backup.
@@ -362,18 +405,8 @@ impl<'a> Target<'a> {
         }
         let mut left_out = Vec::new();
         let wanted = topics.iter().map(|topic| {
-            let values = topic.configs.iter().map(|config| SourceValue {
-                key: &config.key,
-                value: &config.value,
-                is_own: config.is_own,
-            });
-            let mut configuration = configuration(values, &self.defaults);
-            configuration.left_out.retain(|key| !topic.tiering.contains_key(key));
-            configuration.values.extend(topic.tiering.clone());
+            let configuration = self.configuration(topic);
             left_out.extend(configuration.left_out.iter().map(|key| format!("{key} of {}", topic.new_name)));
-            if self.keeps_all_records && topic.retention_ms.is_some() {
-                configuration.values.insert("retention.ms".to_owned(), "-1".to_owned());
-            }
             let pair = |(key, value): (String, String)| Pair { key: key.into(), value: value.into() };
             SourceTopic {
                 name: topic.new_name.clone(),
@@ -423,6 +456,12 @@ impl<'a> Target<'a> {
         // The failure is what the user must hear of.
         let _ = self.mirror.send(&MirrorRequest::new(Action::Open, self.mirror.name)).await;
     }
+}
+
+/// Kafka's protocol has one code for an unknown key and for a wrong value.
+pub(super) fn is_unknown_key(error: &ClientError) -> bool {
+    let text = error.to_string();
+    text.contains("Unknown topic config name") || text.contains("Unknown group config name")
 }
 
 fn partitions_of<'a>(topics: impl Iterator<Item = &'a TopicDescription>) -> Vec<TopicPartition> {

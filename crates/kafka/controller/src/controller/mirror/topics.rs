@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use ottla_config::{Change as ConfigChange, Operation};
 use ottla_mirror::messages::{Pair, SourceTopic};
+use ottla_mirror::origin::{ORIGIN, Origin, id_of_copy};
 use ottla_mirror::topics::{Relation, is_local_key, raised_epoch, relation};
 use ottla_mirror::{Entry, MirroredTopic, Phase};
 use ottla_record::LeaderEpoch;
@@ -84,7 +85,7 @@ impl Controller {
         };
         // A new topic gets the key of a rule for its prefix also if no configurations are copied.
         if let Some(configs) = source.configs.as_deref().or_else(|| here.is_none().then_some(&[])) {
-            self.sync_configs(change, source, configs, inherited);
+            self.sync_configs(change, source, &with_origin(configs, source, id), inherited);
         }
         self.add_partitions(change, source, id, here.as_deref(), &region)
     }
@@ -103,7 +104,12 @@ impl Controller {
         let is_free = relation == Relation::New
             && !is_reserved(source.id)
             && self.image.topics().topic(source.id).is_none();
-        let topic_id = if is_free { source.id } else { self.new_topic_id() };
+        let mut topic_id = source.id;
+        if !is_free {
+            topic_id = self.new_topic_id();
+            let of_copy = first_id(source).map(|origin| id_of_copy(origin, topic_id));
+            topic_id = of_copy.filter(|id| self.image.topics().topic(*id).is_none()).unwrap_or(topic_id);
+        }
         let record = TopicRecord { name: source.name.clone(), topic_id, ..TopicRecord::default() };
         change.records.push(VersionedRecord::new(record, 0));
         Ok(topic_id)
@@ -212,4 +218,23 @@ impl Controller {
         let cleared = self.clear_elr_records(&records);
         change.records.extend(records.into_iter().chain(cleared));
     }
+}
+
+/// The id of the topic that first had the source's records, if that is known.
+fn first_id(source: &SourceTopic) -> Option<Uuid> {
+    let own = source.configs.iter().flatten().rfind(|pair| pair.key == ORIGIN);
+    let origin = own.and_then(|pair| Origin::parse(&pair.value));
+    Some(origin.map_or(source.id, |origin| origin.id)).filter(|id| !id.is_zero())
+}
+
+/// The configuration of a topic with the id `id` here. If the source has another id, readers that move must learn that the records
+/// are the same. The ends of a restore at the source would set them back.
+fn with_origin(configs: &[Pair], source: &SourceTopic, id: Uuid) -> Vec<Pair> {
+    let mut configs = configs.to_vec();
+    if let Some(first) = first_id(source).filter(|_| !source.id.is_zero() && source.id != id) {
+        configs.retain(|pair| pair.key != ORIGIN);
+        configs
+            .push(Pair { key: ORIGIN.into(), value: Origin { id: first, ends: Vec::new() }.value().into() });
+    }
+    configs
 }

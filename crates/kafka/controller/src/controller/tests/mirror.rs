@@ -1,4 +1,5 @@
 use ottla_mirror::messages::{Action, MirrorRequest, MirrorResponse, Pair, SourceTopic};
+use ottla_mirror::origin::{ORIGIN, have_same_origin};
 use ottla_mirror::{FEATURE, Phase, Settings};
 use ottla_security::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
 use ottla_wire::api::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -131,6 +132,26 @@ fn new_copy_has_another_id() {
     cluster.with_topics(Action::SyncTopics, &[orders()]);
     assert_eq!(cluster.phase("orders"), Some(Phase::Following));
     assert_ne!(cluster.image().topics().topic_id("orders"), Some(ID));
+}
+
+#[test]
+fn copy_with_another_id_names_its_origin() {
+    let first = Uuid::from_halves(5, 5);
+    let restored = || Some(vec![Pair { key: ORIGIN.into(), value: format!("{first}:3/4").into() }]);
+    for (id, configs, origin, value) in [
+        (ID, None, ID, ID.to_string()),
+        (ID, restored(), first, first.to_string()),
+        (Uuid::ZERO, restored(), first, format!("{first}:3/4")),
+    ] {
+        let mut cluster = following();
+        cluster.with_topics(Action::CopyAnew, &[orders()]);
+        for _ in 0..2 {
+            cluster
+                .with_topics(Action::SyncTopics, &[SourceTopic { id, configs: configs.clone(), ..orders() }]);
+            assert_eq!(cluster.image().configs().texts(&ConfigResource::topic("orders"))[ORIGIN], value);
+        }
+        assert!(have_same_origin(cluster.image().topics().topic_id("orders").unwrap(), origin));
+    }
 }
 
 #[test]
