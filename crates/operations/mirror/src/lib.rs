@@ -6,7 +6,7 @@
 //! Where to start:
 //! - [`Links`] is what the metadata store: for each mirror its [`Settings`], and the [`Phase`] of each topic.
 //! - [`PartitionCopy`] decides what a leader asks the source, and when it stops for an operator.
-//! - [`topics`] and [`offsets`] decide what is copied beside the records.
+//! - [`topics`], [`offsets`] and [`rules`] decide what is copied beside the records.
 //! - [`messages`] has the requests of `ottla mirror`, and [`Overview`] merges the brokers' answers and says what keeps a
 //!   promotion waiting.
 //! - [`restore`] has the batches of `ottla restore`, whose mirror has no source.
@@ -22,6 +22,7 @@ pub mod offsets;
 pub mod origin;
 mod overview;
 pub mod restore;
+pub mod rules;
 mod settings;
 mod text;
 pub mod topics;

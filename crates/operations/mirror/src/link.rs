@@ -10,6 +10,7 @@
 //! | `cut/NAME/PARTITION` | first offset to remove, end offset, leader epoch of the last record |
 //! | `commit/PRODUCER/EPOCH` | empty |
 //! | `revocation/CHANGE` | empty |
+//! | `rule/RULE` | the value of a [`Rule`] at the source, when it was last copied |
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -20,6 +21,7 @@ use ottla_wire::Uuid;
 
 use crate::Settings;
 use crate::messages::{Transaction, numbered};
+use crate::rules::{Rule, Rules};
 use crate::settings::BACKUP;
 
 /// The resource type of mirrors in a `ConfigRecord`. Apache Kafka and earlier releases ignore such records, and no request
@@ -33,6 +35,7 @@ const ACL_MARK: &str = "acl-mark";
 const ACLS_COPIED: &str = "acls-copied";
 const REVOCATION_PREFIX: &str = "revocation/";
 const EARLY_PRODUCERS: &str = "early-producers";
+const RULE_PREFIX: &str = "rule/";
 const TOPIC_PREFIX: &str = "topic/";
 
 numbered! {
@@ -136,6 +139,11 @@ impl Entry {
         Self::new(format!("{REVOCATION_PREFIX}{change}"), "")
     }
 
+    /// Sets one of [`Link::rules`], or removes it.
+    pub fn rule(rule: &Rule, value: Option<&String>) -> Self {
+        Self { key: format!("{RULE_PREFIX}{rule}"), value: value.cloned() }
+    }
+
     /// The entry that removes the same key.
     #[must_use]
     pub fn removed(self) -> Self {
@@ -234,6 +242,11 @@ impl Link {
     /// The changes of ACLs by which it has taken a right to write away, in words. Producers that move here would be refused.
     pub fn revocations(&self) -> impl Iterator<Item = &str> {
         self.below(REVOCATION_PREFIX).map(|(change, _)| change)
+    }
+
+    /// The source's rules at their last copy. Only what changes there is copied again, so a change here stays.
+    pub fn rules(&self) -> Rules {
+        Rules::of_texts(self.below(RULE_PREFIX))
     }
 
     /// Producer ids below this one were given out here before the mirror started, so the source may use them, too.

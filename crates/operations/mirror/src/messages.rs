@@ -47,7 +47,7 @@ numbered! {
     Action {
         /// The state of all mirrors at this broker.
         Status = 0,
-        /// What a mirror with these `settings` would copy.
+        /// What a mirror with these `settings` would copy. `topics` may have `_schemas`, with a checksum for each id of the registry here.
         Survey = 1,
         /// Which of these `transactions` have a commit marker in a partition that this broker leads.
         FindCommits = 2,
@@ -79,6 +79,8 @@ numbered! {
         Open = 15,
         /// Creates these `topics` for a restore.
         RestoreTopics = 16,
+        /// Takes over what has changed in the source's [rules](crate::rules), which are in `settings`.
+        SyncRules = 17,
     }
 }
 
@@ -244,7 +246,7 @@ pub struct LinkStatus {
     pub bytes: i64,
     /// The [generation](crate::Link::generation) that the broker's partitions have.
     pub generation: i64,
-    /// The generation in which this broker last began a complete copy of topics and ACLs; -1 for none.
+    /// The generation in which this broker last began a complete copy of topics, ACLs and orders to erase; -1 for none.
     #[field(default = -1)]
     pub topics_generation: i64,
     /// The copy of committed offsets; null if the mirror leaves them out.

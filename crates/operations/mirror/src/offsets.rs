@@ -10,6 +10,11 @@ pub fn replaces(source: Offset, here: Option<Offset>, seen: Option<Offset>) -> b
     here.is_none_or(|here| source > here || (source < here && seen.is_some_and(|seen| seen != source)))
 }
 
+/// The topic in which an SQL query with this group keeps its positions. If it exists, the group's offsets do not matter.
+pub fn positions_topic(group: &str) -> Option<String> {
+    group.starts_with("_confluent-ksql-").then(|| format!("{group}-positions"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -43,9 +43,9 @@ pub fn id_of_copy(origin: Uuid, mut random: Uuid) -> Uuid {
     random
 }
 
-/// Whether two ids are those of one topic or of its [copies](id_of_copy). The first half of an id has 60 random bits.
-pub fn have_same_origin(one: Uuid, other: Uuid) -> bool {
-    !one.is_zero() && one.0[..8] == other.0[..8]
+/// The same for the ids of a topic and of all its [copies](id_of_copy). It has 60 random bits.
+pub fn lineage(id: Uuid) -> u64 {
+    (u128::from_be_bytes(id.0) >> 64) as u64
 }
 
 /// What a reader stores with its offsets to know their topic again. As text it is `ID`, or `ID~ORIGIN` for a copy.

@@ -213,7 +213,7 @@ impl Overview {
             .or_else(|| following("transactions are open", |partition| !partition.transactions.is_empty()))
     }
 
-    /// Why topics, configurations and ACLs are not known to have been copied since a generation began.
+    /// Why topics, configurations, ACLs and orders to erase are not known to have been copied since a generation began.
     pub fn before_topics_of(&self, generation: i64) -> Option<String> {
         (self.topics_generation < generation)
             .then(|| self.with_problems("topics, configurations and ACLs are being copied"))

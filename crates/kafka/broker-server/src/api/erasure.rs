@@ -31,7 +31,10 @@ pub(super) async fn handle(
     let is_of_broker = context.via() == Via::Controller
         && !request.order.principal.is_empty()
         && access.as_ref().is_none_or(|access| access.cluster(AclOperation::ClusterAction));
-    if !is_of_broker {
+    // The user of a restore supplies all records of these topics, too.
+    let is_of_restore = image.is_restored_order(&request.order)
+        && access.as_ref().is_none_or(|access| access.cluster(AclOperation::Alter));
+    if !is_of_broker && !is_of_restore {
         if let Some(refusal) = access.and_then(|access| refusal(&image, &access, &request)) {
             return refusal;
         }
@@ -76,26 +79,27 @@ fn refusal(image: &MetadataImage, access: &Access, request: &ErasureRequest) -> 
 fn status(broker: &Broker, image: &MetadataImage, access: Option<&Access>, id: Uuid) -> ErasureResponse {
     let mut response = ErasureResponse::default();
     for order in image.erasures().iter().filter(|order| id.is_zero() || order.id == id) {
-        if access.is_some_and(|access| !may_describe(image, access, order)) {
+        let mut shown = Order::clone(order);
+        shown.partitions.retain(|id, _| access.is_none_or(|access| may_describe(image, access, id.topic_id)));
+        // A mirror or a backup asks for all orders, and needs the part in its topics. The receipt of one order is whole or absent.
+        if shown.partitions.is_empty() || (!id.is_zero() && shown.partitions.len() < order.partitions.len()) {
             continue;
         }
-        response.orders.push((&**order).into());
+        response.orders.push((&shown).into());
         let reports =
-            order.partitions.iter().filter_map(|(id, offsets)| report(broker, image, order, *id, offsets));
+            shown.partitions.iter().filter_map(|(id, offsets)| report(broker, image, order, *id, offsets));
         response.replicas.extend(reports);
     }
     response
 }
 
 /// A topic that was deleted has no name for ACLs, so it needs the right on the cluster.
-fn may_describe(image: &MetadataImage, access: &Access, order: &Order) -> bool {
-    order.partitions.keys().all(|id| {
-        let (resource, name) = match image.topics().topic(id.topic_id) {
-            Some(topic) => (ResourceType::Topic, topic.name.as_str()),
-            None => (ResourceType::Cluster, ResourceType::CLUSTER_NAME),
-        };
-        access.hides_nothing(AclOperation::Describe, resource, name)
-    })
+fn may_describe(image: &MetadataImage, access: &Access, topic_id: Uuid) -> bool {
+    let (resource, name) = match image.topics().topic(topic_id) {
+        Some(topic) => (ResourceType::Topic, topic.name.as_str()),
+        None => (ResourceType::Cluster, ResourceType::CLUSTER_NAME),
+    };
+    access.hides_nothing(AclOperation::Describe, resource, name)
 }
 
 /// `None` if this broker has nothing of the partition.
@@ -116,12 +120,51 @@ mod tests {
     use ottla_broker::security::AUTHORIZER_CLASS;
     use ottla_broker::testing::{Rig, TOPIC, TOPIC_ID};
     use ottla_controller::image::Provenance;
-    use ottla_forget::messages::{OrderData, PartitionData};
+    use ottla_forget::messages::{OrderData, PartitionData, RunData};
     use ottla_security::{AccessRule, AccessRules, PatternType, Permission};
     use ottla_wire::api::ApiKey;
+    use ottla_wire::metadata::config::ConfigRecord;
     use ottla_wire::metadata::topic::TopicRecord;
 
     use super::*;
+
+    fn allow(rig: &Rig, operation: AclOperation) -> Access {
+        rig.broker.access.as_ref().unwrap().set_rules(AccessRules::new([AccessRule {
+            resource_type: ResourceType::Topic,
+            resource_name: TOPIC.into(),
+            pattern_type: PatternType::Literal,
+            principal: "User:*".into(),
+            host: "*".into(),
+            operation,
+            permission: Permission::Allow,
+        }]));
+        rig.context(ApiKey::IncrementalAlterConfigs, 1).access(&rig.broker).unwrap()
+    }
+
+    #[test]
+    fn list_has_the_part_of_an_order_that_the_user_may_describe() {
+        let rig = Rig::with_config(&format!("authorizer.class.name={AUTHORIZER_CLASS}\n"));
+        let (id, runs) = (Uuid::from_halves(9, 9), vec![RunData::default()]);
+        let partitions =
+            [TOPIC_ID, id].map(|topic_id| PartitionData { topic_id, partition: 0, runs: runs.clone() });
+        let order = Order::from(&OrderData { id, partitions: partitions.to_vec(), ..OrderData::default() });
+        let mut records =
+            vec![TopicRecord { name: TOPIC.into(), topic_id: TOPIC_ID, ..Default::default() }.into()];
+        for entry in order.entries() {
+            let record = ConfigRecord {
+                resource_type: ottla_forget::RESOURCE_TYPE,
+                resource_name: id.to_string().into(),
+                name: entry.key.into(),
+                value: Some(entry.value.into()),
+                ..ConfigRecord::default()
+            };
+            records.push(record.into());
+        }
+        let image = MetadataImage::of_snapshot(Provenance::NONE, &records).unwrap();
+        let orders = |id| status(&rig.broker, &image, Some(&allow(&rig, AclOperation::Read)), id).orders;
+        assert_eq!(orders(Uuid::ZERO)[0].partitions, partitions[..1]);
+        assert_eq!(orders(id), []);
+    }
 
     #[test]
     fn order_needs_delete_on_each_topic() {
@@ -129,16 +172,7 @@ mod tests {
         let topic = TopicRecord { name: TOPIC.into(), topic_id: TOPIC_ID, ..TopicRecord::default() };
         let image = MetadataImage::of_snapshot(Provenance::NONE, [&topic.into()]).unwrap();
         let code = |operation, topic_id| {
-            rig.broker.access.as_ref().unwrap().set_rules(AccessRules::new([AccessRule {
-                resource_type: ResourceType::Topic,
-                resource_name: TOPIC.into(),
-                pattern_type: PatternType::Literal,
-                principal: "User:*".into(),
-                host: "*".into(),
-                operation,
-                permission: Permission::Allow,
-            }]));
-            let access = rig.context(ApiKey::IncrementalAlterConfigs, 1).access(&rig.broker).unwrap();
+            let access = allow(&rig, operation);
             let partitions = vec![PartitionData { topic_id, ..PartitionData::default() }];
             let order = OrderData { partitions, ..OrderData::default() };
             let refusal = refusal(&image, &access, &ErasureRequest { action: ErasureRequest::STORE, order });

@@ -28,7 +28,9 @@ pub(super) async fn handle(
     };
     let (operation, name) = match Action::from_id(request.action) {
         Some(Action::Status) => (AclOperation::Describe, "DESCRIBE"),
-        Some(Action::SyncTopics | Action::SyncAcls) => (AclOperation::ClusterAction, "CLUSTER_ACTION"),
+        Some(Action::SyncTopics | Action::SyncAcls | Action::SyncRules) => {
+            (AclOperation::ClusterAction, "CLUSTER_ACTION")
+        }
         // A mirror creates topics, ACLs and users, as only an administrator may.
         _ => (AclOperation::Alter, "ALTER"),
     };

@@ -33,7 +33,9 @@ impl Controller {
                 "the controller does not know this command",
             ));
         }
-        let order = Order { time: now, ..Order::from(&request.order) };
+        let time =
+            if self.image.is_restored_order(&request.order) { Timestamp(request.order.time_ms) } else { now };
+        let order = Order { time, ..Order::from(&request.order) };
         let response =
             |order: &Order| ErasureResponse { orders: vec![order.into()], ..ErasureResponse::default() };
         let refused = |message| ApiError::new(ErrorCode::InvalidRequest, message);

@@ -1,10 +1,23 @@
 //! The records of mirrors.
 
+use ottla_forget::messages::OrderData;
 use ottla_mirror::{Entry, Links, RESOURCE_TYPE};
 use ottla_wire::KafkaString;
 use ottla_wire::metadata::config::ConfigRecord;
 
+use super::MetadataImage;
 use crate::outcome::VersionedRecord;
+
+impl MetadataImage {
+    /// Whether a restore holds all topics of an order. Such an order is from the backup, and keeps its principal and its time.
+    pub fn is_restored_order(&self, order: &OrderData) -> bool {
+        let is_held = |id| {
+            let mirror = self.topics().topic(id).and_then(|topic| self.mirrors().of_topic(&topic.name, id));
+            mirror.is_some_and(|(_, link, _)| link.is_restore())
+        };
+        order.time_ms > 0 && order.partitions.iter().all(|partition| is_held(partition.topic_id))
+    }
+}
 
 /// The record that sets or removes a key of a mirror.
 pub(crate) fn mirror_record(name: &str, entry: Entry) -> VersionedRecord {

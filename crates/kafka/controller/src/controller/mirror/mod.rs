@@ -2,9 +2,11 @@
 
 mod access;
 mod phases;
+mod rules;
 mod topics;
 
 use ottla_mirror::messages::{Action, MirrorRequest, MirrorResponse};
+use ottla_mirror::rules::Rules;
 use ottla_mirror::{Entry, FEATURE, Link, Part, Phase, Settings, check_name};
 use ottla_wire::metadata::producer_ids::ProducerIdsRecord;
 use ottla_wire::{ErrorCode, KafkaString};
@@ -65,7 +67,7 @@ impl Controller {
             }
         };
         let mut change = Change { name, link: &link, version, records: Vec::new(), warnings: Vec::new() };
-        if !matches!(action, Action::SyncTopics | Action::SyncAcls) {
+        if !matches!(action, Action::SyncTopics | Action::SyncAcls | Action::SyncRules) {
             change.set(link.next_generation());
         }
         if request.bytes_per_second >= 0 {
@@ -84,6 +86,7 @@ impl Controller {
             Action::RestoreTopics if link.is_restore() => self.sync_topics(&mut change, &request.topics),
             Action::RestoreTopics => return Err(refused(format!("the mirror {name} is no restore"))),
             Action::SyncAcls => self.sync_acls(&mut change, &request.acls)?,
+            Action::SyncRules => self.sync_rules(&mut change, &Rules::of_pairs(&request.settings)),
             Action::AddUsers => self.add_users(&mut change, &request.users)?,
             Action::Cut => self.accept_cuts(&mut change, &request.cuts)?,
             Action::CopyAnew => self.copy_anew(&mut change, &request.topics)?,

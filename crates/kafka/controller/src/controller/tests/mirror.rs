@@ -1,5 +1,5 @@
 use ottla_mirror::messages::{Action, MirrorRequest, MirrorResponse, Pair, SourceTopic};
-use ottla_mirror::origin::{ORIGIN, have_same_origin};
+use ottla_mirror::origin::{ORIGIN, lineage};
 use ottla_mirror::{FEATURE, Phase, Settings};
 use ottla_security::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
 use ottla_wire::api::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -9,7 +9,7 @@ use ottla_wire::api::incremental_alter_configs::{
 use ottla_wire::metadata::access_control_entry::AccessControlEntryRecord;
 
 use super::*;
-use crate::image::ConfigResource;
+use crate::image::{ConfigResource, ConfigResourceType};
 
 const ID: Uuid = Uuid::from_halves(7, 7);
 
@@ -150,7 +150,7 @@ fn copy_with_another_id_names_its_origin() {
                 .with_topics(Action::SyncTopics, &[SourceTopic { id, configs: configs.clone(), ..orders() }]);
             assert_eq!(cluster.image().configs().texts(&ConfigResource::topic("orders"))[ORIGIN], value);
         }
-        assert!(have_same_origin(cluster.image().topics().topic_id("orders").unwrap(), origin));
+        assert_eq!(cluster.image().topics().topic_id("orders").map(lineage), Some(lineage(origin)));
     }
 }
 
@@ -171,6 +171,58 @@ fn refused_value_keeps_other_configs() {
         (1, "cleanup.policy".to_owned())
     );
     assert_eq!(sync(&[("min.insync.replicas", "2")]), (0, "min.insync.replicas".to_owned()));
+}
+
+impl Cluster {
+    /// Returns the warnings, the keys of the group `g` and the rules for prefixes.
+    fn sync_rules(&mut self, rules: &[(&str, &str)]) -> String {
+        let settings =
+            rules.iter().map(|&(key, value)| Pair { key: key.into(), value: value.into() }).collect();
+        let response =
+            self.mirror(&MirrorRequest { settings, ..MirrorRequest::new(Action::SyncRules, "old") });
+        let configs = self.image().configs();
+        let keys = configs.texts(&ConfigResource::new(ConfigResourceType::Group, "g"));
+        let prefixes = configs.texts(&ConfigResource::ALL_BROKERS).remove(ottla_residency::PREFIXES);
+        let warnings = response.warnings.iter().map(ToString::to_string);
+        warnings.chain(keys.into_values()).chain(prefixes).collect::<Vec<_>>().join(" ")
+    }
+}
+
+#[test]
+fn keys_of_groups_follow_the_source() {
+    let (mut cluster, reset) = (following(), "group/share.auto.offset.reset/g");
+    assert_eq!(cluster.sync_rules(&[(reset, "earliest")]), "earliest");
+    cluster.sync_rules(&[(reset, "earliest")]);
+    assert_eq!(cluster.last, []);
+    let refused = cluster.sync_rules(&[(reset, "never")]);
+    assert!(
+        refused.starts_with("the keys of group g are not copied") && refused.ends_with(" earliest"),
+        "{refused}"
+    );
+    assert_eq!(cluster.sync_rules(&[]), "");
+}
+
+#[test]
+fn rule_for_a_prefix_is_copied_and_never_lifted() {
+    let mut cluster = following();
+    assert_eq!(cluster.sync_rules(&[("prefix/eu.", "eu-*")]), "eu.:eu-*");
+    assert_eq!(cluster.sync_rules(&[("prefix/eu.", "eu-1")]), "eu.:eu-1");
+    assert_eq!(cluster.sync_rules(&[]), "eu.:eu-1");
+    assert_eq!(cluster.sync_rules(&[("prefix/eu.", "us-1")]), "eu.:eu-1", "it is this cluster's rule by now");
+}
+
+#[test]
+fn order_for_a_restore_keeps_its_time() {
+    use ottla_forget::messages::{ErasureRequest, ErasureResponse, OrderData, PartitionData, RunData};
+    let mut cluster = Cluster::with_elr(2);
+    let settings = Settings { backup: Some("folder".to_owned()), ..Settings::default() };
+    cluster.mirror(&MirrorRequest::with_settings(Action::Start, "old", &settings));
+    cluster.with_topics(Action::RestoreTopics, &[orders()]);
+    let partitions = vec![PartitionData { topic_id: ID, partition: 0, runs: vec![RunData::default()] }];
+    let order = OrderData { id: ID, principal: "User:ann".into(), time_ms: 7, partitions };
+    let carrier = ErasureRequest { action: ErasureRequest::STORE, order: order.clone() }.wrap().unwrap();
+    let outcome = cluster.controller.handle_incremental_alter_configs(cluster.now, &carrier, Via::Broker);
+    assert_eq!(ErasureResponse::within(&cluster.apply(outcome)).unwrap().orders, [order]);
 }
 
 #[test]
