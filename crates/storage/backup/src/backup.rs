@@ -148,8 +148,8 @@ impl Backup {
         };
         let bytes = self.get(&self.manifest_key(run)).await?.ok_or_else(|| damaged("missing"))?;
         match from_object::<Manifest>(&bytes) {
-            Ok(manifest) if manifest.run == run => Ok(manifest),
-            Ok(manifest) => Err(damaged(&format!("that of run {}", manifest.run))),
+            Ok((manifest, rules)) if manifest.run == run => Ok(Manifest { rules, ..manifest }),
+            Ok((manifest, _)) => Err(damaged(&format!("that of run {}", manifest.run))),
             Err(Unreadable::Damaged(cause)) => Err(damaged(&format!("damaged: {cause}"))),
             Err(Unreadable::Newer(version)) => Err(BackupError::Refused(format!(
                 "run {run} of {self} has version {version} of the format: use a later release of ottla"
@@ -240,7 +240,7 @@ impl Backup {
     /// Makes a run count. Fails if another process has made a run with this number.
     pub(crate) async fn commit(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let key = self.manifest_key(manifest.run);
-        let bytes = to_object(manifest)
+        let bytes = to_object(manifest, &manifest.rules)
             .map_err(|error| BackupError::Refused(format!("cannot write the manifest: {error}")))?;
         // Some stores ignore the condition of a write, and the answer to a write may be lost. So only reading decides.
         if self.is_still_there(manifest).await? && self.get(&key).await?.is_none() {

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use ottla_client::{Admin, CallOptions, Target};
+use ottla_forget::Order;
 use ottla_forget::messages::{CARRIER_VERSION, ErasureRequest, ErasureResponse};
-use ottla_forget::{Order, Orders};
 use ottla_record::crc32c;
 use ottla_wire::{ErrorCode, Message as _, Versions};
 use tokio::time::Instant;
@@ -16,16 +16,37 @@ use crate::run::REQUEST_TIMEOUT;
 use crate::{Backup, BackupError};
 
 /// The orders that a cluster shows to this user. Apache Kafka has none.
-pub(crate) async fn orders_of(admin: &Admin) -> Result<Vec<Order>, String> {
-    let carrier = ErasureRequest::status(None).wrap().map_err(|error| error.to_string())?;
+///
+/// # Errors
+///
+/// The cluster does not answer.
+pub async fn orders_of(admin: &Admin) -> Result<Vec<Order>, String> {
+    ask(admin, &ErasureRequest::status(None)).await?.unwrap_or_default().into_orders()
+}
+
+/// Gives a cluster an order of a restore.
+///
+/// # Errors
+///
+/// The cluster does not answer, or refuses it.
+pub async fn store_order(admin: &Admin, order: &Order) -> Result<(), String> {
+    let response = ask(admin, &ErasureRequest { action: ErasureRequest::STORE, order: order.into() }).await?;
+    response.ok_or("the cluster does not know ottla forget")?.into_orders().map(drop)
+}
+
+async fn ask(admin: &Admin, request: &ErasureRequest) -> Result<Option<ErasureResponse>, String> {
+    let carrier = request.wrap().map_err(|error| error.to_string())?;
     let options = CallOptions {
         versions: Versions::new(CARRIER_VERSION, CARRIER_VERSION),
         deadline: Some(Instant::now() + REQUEST_TIMEOUT),
         ..CallOptions::default()
     };
-    match admin.client().call(&Target::Any, options, |_| carrier.clone(), |_| ErrorCode::None).await {
-        Ok(response) => ErasureResponse::within(&response).unwrap_or_default().into_orders(),
-        Err(error) if error.code() == ErrorCode::UnsupportedVersion => Ok(Vec::new()),
+    let code = |carrier: &_| {
+        ErasureResponse::within(carrier).map_or(ErrorCode::None, |response| response.error_code.into())
+    };
+    match admin.client().call(&Target::Any, options, |_| carrier.clone(), code).await {
+        Ok(response) => Ok(ErasureResponse::within(&response)),
+        Err(error) if error.code() == ErrorCode::UnsupportedVersion => Ok(None),
         Err(error) => Err(error.to_string()),
     }
 }
@@ -56,8 +77,8 @@ impl Backup {
     }
 
     /// All orders that runs have stored.
-    pub(crate) async fn orders(&self) -> Result<Orders, BackupError> {
-        let mut orders = Orders::default();
+    pub(crate) async fn orders(&self) -> Result<Vec<Order>, BackupError> {
+        let mut orders = Vec::new();
         for key in self.order_keys().await? {
             let is_whole = |bytes: &Bytes| key.ends_with(&format!("-{:08x}", crc32c(bytes)));
             let bytes = Some(self.store.get(&key).await?).filter(is_whole);
@@ -68,7 +89,7 @@ impl Backup {
                     &key[self.prefix.len()..]
                 )));
             };
-            orders.insert(Order::from(&request.order));
+            orders.push(Order::from(&request.order));
         }
         Ok(orders)
     }

@@ -17,6 +17,7 @@
 //! - [`verify`] reads everything, and names what is damaged.
 //! - [`restore::Plan`] decides where each partition ends and which transactions count, and sends the batches. The cluster takes them
 //!   as those of a mirror, which `ottla restore` starts and promotes.
+//! - [`rules_of`] and [`schemas`] read what must agree between two clusters beside the topics. Mirrors use them, too.
 //!
 //! No object is ever changed, except `latest`. Memory does not grow with the records or with the number of runs.
 
@@ -26,14 +27,18 @@ mod error;
 pub mod manifest;
 mod marker;
 pub mod restore;
+mod rules;
 mod run;
+pub mod schemas;
 #[cfg(test)]
 mod testing;
 mod verify;
 
 pub use backup::Backup;
+pub use erasures::{orders_of, store_order};
 pub use error::BackupError;
 pub use manifest::Manifest;
+pub use rules::rules_of;
 pub use run::{FinishedRun, RunOptions, back_up};
 pub use verify::{Verified, verify};
 

@@ -1,7 +1,7 @@
 //! What a run has found and written.
 
 use bytes::Bytes;
-use ottla_mirror::messages::Transaction;
+use ottla_mirror::messages::{Pair, Transaction};
 use ottla_record::crc32c;
 use ottla_wire::metadata::access_control_entry::AccessControlEntryRecord;
 use ottla_wire::{KafkaString, Message, Struct, Uuid};
@@ -10,11 +10,13 @@ use crate::OFFSETS_TOPIC;
 
 const MAGIC: &[u8] = b"ottla backup\n";
 const VERSION: i16 = 0;
+/// Begins a frame that Zstandard's decoders skip. Its length follows in four bytes, the least significant first.
+const SKIPPABLE_FRAME: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
 
 /// The cluster at one run, and the pieces that the run has added.
 ///
 /// Its object has the line `ottla backup`, the version in two bytes, this message compressed with Zstandard, and the CRC-32C of all
-/// that in four bytes.
+/// that in four bytes. If it has [rules](Self::rules), they come before the message, in a frame that earlier releases skip.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[message(data, valid = "0", flexible = "none")]
 pub struct Manifest {
@@ -50,6 +52,16 @@ pub struct Manifest {
     pub losses: Vec<KafkaString>,
     /// What the run has left out.
     pub notes: Vec<KafkaString>,
+    /// The [rules](ottla_mirror::rules) for groups and prefixes. They are not part of the message.
+    #[field(versions = "1+", ignorable)]
+    pub rules: Vec<Pair>,
+}
+
+/// The content of the skippable frame. Later releases may add fields.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[message(data, valid = "0", flexible = "none")]
+struct Extension {
+    rules: Vec<Pair>,
 }
 
 /// A run that needs no earlier one.
@@ -199,15 +211,23 @@ pub(crate) enum Unreadable {
     Newer(i16),
 }
 
-pub(crate) fn to_object(message: &impl Message) -> Result<Bytes, String> {
+pub(crate) fn to_object(message: &impl Message, rules: &[Pair]) -> Result<Bytes, String> {
     let message = message.to_bytes(VERSION).map_err(|error| error.to_string())?;
     let compressed = zstd::bulk::compress(&message, 1).map_err(|error| error.to_string())?;
-    let mut bytes = [MAGIC, &VERSION.to_be_bytes(), &compressed].concat();
+    let mut bytes = [MAGIC, &VERSION.to_be_bytes()].concat();
+    if !rules.is_empty() {
+        let extension =
+            Extension { rules: rules.to_vec() }.to_bytes(VERSION).map_err(|error| error.to_string())?;
+        let len = u32::try_from(extension.len()).map_err(|error| error.to_string())?;
+        bytes.extend([&SKIPPABLE_FRAME, &len.to_le_bytes(), &extension[..]].concat());
+    }
+    bytes.extend(compressed);
     bytes.extend(crc32c(&bytes).to_be_bytes());
     Ok(bytes.into())
 }
 
-pub(crate) fn from_object<M: Message>(bytes: &[u8]) -> Result<M, Unreadable> {
+/// The message and the rules.
+pub(crate) fn from_object<M: Message>(bytes: &[u8]) -> Result<(M, Vec<Pair>), Unreadable> {
     let damaged = |cause: &dyn std::fmt::Display| Unreadable::Damaged(cause.to_string());
     let checked = bytes.split_last_chunk().filter(|(body, crc)| crc32c(body).to_be_bytes() == **crc);
     let (body, _) = checked.ok_or_else(|| damaged(&"its checksum is wrong"))?;
@@ -218,7 +238,16 @@ pub(crate) fn from_object<M: Message>(bytes: &[u8]) -> Result<M, Unreadable> {
         return Err(Unreadable::Newer(version));
     }
     let message = zstd::decode_all(compressed).map_err(|error| damaged(&error))?;
-    M::decode(message.into(), version).map_err(|error| damaged(&error))
+    let frame = compressed.strip_prefix(&SKIPPABLE_FRAME).and_then(<[u8]>::split_first_chunk);
+    let rules = match frame.and_then(|(len, rest)| rest.get(..u32::from_le_bytes(*len) as usize)) {
+        Some(frame) => {
+            Extension::decode_prefix(&mut Bytes::copy_from_slice(frame), version)
+                .map_err(|error| damaged(&error))?
+                .rules
+        }
+        None => Vec::new(),
+    };
+    Ok((M::decode(message.into(), version).map_err(|error| damaged(&error))?, rules))
 }
 
 impl Manifest {
@@ -312,8 +341,9 @@ mod tests {
     #[test]
     fn any_changed_or_missing_byte_shows() {
         let manifest = Manifest { run: 3, cluster_id: "c".into(), ..Manifest::default() };
-        let bytes = to_object(&manifest).unwrap();
-        assert_eq!(from_object::<Manifest>(&bytes), Ok(manifest));
+        let rules = vec![Pair { key: "prefix/eu.".into(), value: "eu-*".into() }];
+        let bytes = to_object(&manifest, &rules).unwrap();
+        assert_eq!(from_object::<Manifest>(&bytes), Ok((manifest, rules)));
         for position in 0..bytes.len() {
             let mut changed = bytes.to_vec();
             changed[position] ^= 1;

@@ -1,8 +1,10 @@
 //! A restore: which records and offsets the cluster had at a moment, and their way into another one.
 
+mod erased;
 mod groups;
 mod measure;
 mod room;
+mod schemas;
 mod send;
 #[cfg(test)]
 mod tests;
@@ -11,20 +13,21 @@ mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::sync::Arc;
 
 use futures_util::TryStreamExt as _;
-use ottla_forget::{Offsets, PartitionId};
+use ottla_forget::{Offsets, Order};
 use ottla_mirror::messages::Transaction;
 use ottla_mirror::origin::{ORIGIN, Origin};
 use ottla_mirror::{Filter, listed};
 use ottla_record::Batches;
+use ottla_residency::{PLACEMENT, Region};
 use ottla_wire::{KafkaString, Uuid};
 
 use crate::manifest::{Config, Group, Manifest, Partition, Piece, Topic, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
 use groups::GroupOffsets;
 pub use room::{Disks, Paced, Shortage};
+pub use schemas::SchemaIds;
 pub use send::{Ends, Leaders, Receiver, Sender};
 pub use tiering::TIERING_KEY;
 use transactions::Transactions;
@@ -47,7 +50,7 @@ pub struct Plan {
     pub run: i64,
     /// The moment.
     pub time_ms: i64,
-    /// The run that has the ACLs, quotas and users of the moment.
+    /// The run that has the ACLs, quotas, rules and users of the moment.
     pub base: Manifest,
     /// The selected topics, by name.
     pub topics: Vec<PlannedTopic>,
@@ -56,8 +59,10 @@ pub struct Plan {
     /// Where it may differ from the cluster at the moment.
     pub warnings: Vec<String>,
     transactions: Transactions,
-    /// The records that `ottla forget` has erased, by series.
-    erased: BTreeMap<i64, Arc<Offsets>>,
+    /// All known orders of `ottla forget`, oldest first.
+    orders: Vec<Order>,
+    /// The records that they have erased, by series.
+    erased: BTreeMap<i64, Offsets>,
 }
 
 /// A topic of a [`Plan`].
@@ -87,6 +92,25 @@ impl PlannedTopic {
     /// The value of a key.
     pub fn config(&self, key: &str) -> Option<&str> {
         self.configs.iter().find(|config| config.key == key).map(|config| config.value.as_str())
+    }
+
+    /// Sets a key on the topic.
+    pub fn set(&mut self, key: &str, value: &str) {
+        self.configs.retain(|config| config.key != key);
+        self.configs.push(Config { key: key.into(), value: value.into(), is_own: true });
+    }
+
+    /// The racks that its own key allows.
+    pub fn region(&self) -> Region {
+        Region::stored(self.config(PLACEMENT))
+    }
+
+    /// Applies a region that the topic has got since the moment, which holds for its old records, too. If the two share no rack, the
+    /// topic has moved.
+    pub fn follow_region(&mut self, later: &Region) {
+        if let Some(value) = self.region().intersection(later).value().or_else(|| later.value()) {
+            self.set(PLACEMENT, &value);
+        }
     }
 
     /// What tells its readers that it has the old records, and up to where. `None` for a topic that had no id.
@@ -144,16 +168,24 @@ impl Plan {
     ///
     /// The backup has no such run, what is read is damaged, or the store fails.
     pub async fn new(backup: &Backup, moment: Moment, filter: &Filter) -> Result<Self, BackupError> {
-        let (plan, purged) = Box::pin(Self::at(backup, moment, filter)).await?;
-        if purged.is_empty() {
-            return Ok(plan);
+        let (mut plan, purged) = Box::pin(Self::at(backup, moment, filter)).await?;
+        if !purged.is_empty() {
+            let run = plan.base.run;
+            (plan, _) = Box::pin(Self::at(backup, Moment::Run(run), filter)).await?;
+            plan.warnings.push(format!(
+                "this is run {run}, the last one before the time of --until: queries had records under way then, and deleted them before the next run, so their results would be wrong. Without the queries' topics, the time itself is restored: {}",
+                listed(purged)
+            ));
         }
-        let run = plan.base.run;
-        let (mut plan, _) = Box::pin(Self::at(backup, Moment::Run(run), filter)).await?;
-        plan.warnings.push(format!(
-            "this is run {run}, the last one before the time of --until: queries had records under way then, and deleted them before the next run, so their results would be wrong. Without the queries' topics, the time itself is restored: {}",
-            listed(purged)
-        ));
+        plan.add_orders(backup.orders().await?);
+        let last = backup.last_run_or_zero().await?;
+        if let Some(later) = backup.first_whole((plan.base.run < last).then_some(last).into_iter()).await? {
+            for topic in &mut plan.topics {
+                topic.follow_region(&Region::stored(
+                    later.topic(&topic.name).and_then(|now| now.config(PLACEMENT)),
+                ));
+            }
+        }
         Ok(plan)
     }
 
@@ -206,37 +238,13 @@ impl Plan {
             groups,
             warnings,
             transactions,
+            orders: Vec::new(),
             erased: BTreeMap::new(),
         };
-        plan.find_erased(backup, before.iter().chain([&after])).await?;
         plan.fit_groups(&reaches, until.is_none() || base.is_some());
         plan.warn(&after, moment, until.is_some(), &reaches);
         let purged = base.map(|base| plan.purged(base, &after, filter)).unwrap_or_default();
         Ok((plan, purged))
-    }
-
-    async fn find_erased(
-        &mut self,
-        backup: &Backup,
-        runs: impl Iterator<Item = &Manifest>,
-    ) -> Result<(), BackupError> {
-        let (orders, mut names) = (backup.orders().await?, BTreeSet::new());
-        let restored: BTreeSet<i64> =
-            self.topics.iter().flat_map(|topic| &topic.partitions).map(|span| span.series).collect();
-        for (topic, index, partition) in runs.flat_map(Manifest::partitions) {
-            let offsets = orders.of_partition(PartitionId { topic_id: topic.id, partition: index });
-            if let Some(offsets) = offsets.filter(|_| restored.contains(&partition.series)) {
-                self.erased.insert(partition.series, Arc::clone(offsets));
-                names.insert(&topic.name);
-            }
-        }
-        if !names.is_empty() {
-            self.warnings.push(format!(
-                "records that ottla forget has erased are left out. Those that retention or compaction had removed before it searched may come back, so run it again for: {}",
-                listed(names)
-            ));
-        }
-        Ok(())
     }
 
     fn purged(&self, before: &Manifest, after: &Manifest, filter: &Filter) -> BTreeSet<KafkaString> {

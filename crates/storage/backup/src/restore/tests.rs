@@ -1,7 +1,8 @@
 //! Restores of backups in memory.
 
-use ottla_forget::{Order, Run};
+use ottla_forget::{PartitionId, Run};
 use ottla_mirror::messages::PartitionStatus;
+use ottla_mirror::origin::id_of_copy;
 use ottla_mirror::restore::Append;
 use ottla_mirror::{Phase, TopicOverview};
 use ottla_record::{BatchSettings, LeaderEpoch, NewRecord, Offset, Timestamp, TransactionResult};
@@ -11,6 +12,7 @@ use ottla_wire::{Message as _, Uuid};
 use super::*;
 use crate::manifest::first_series;
 use crate::marker::marker_of;
+use crate::schemas::SCHEMAS_TOPIC;
 use crate::testing::{Recorder, batch, commit, in_transaction, plain, transactional};
 
 impl Receiver for Vec<Append> {
@@ -377,5 +379,96 @@ async fn restore_of_a_restored_topic_keeps_the_first_id() {
         let topic = &mut recorder.manifest.topics[0];
         topic.configs = vec![Config { key: ORIGIN.into(), value: origin.value().into(), is_own: true }];
         topic.id = second;
+    }
+}
+
+const FIRST_ID: Uuid = Uuid::from_halves(1, 1);
+
+/// A backup of the topic `a` with three records of epoch 2.
+async fn three_records() -> Recorder {
+    let mut recorder = Recorder::new(&["a"]);
+    recorder.manifest.topics[0].id = FIRST_ID;
+    let of_epoch = BatchSettings { partition_leader_epoch: LeaderEpoch(2), ..BatchSettings::default() };
+    (0..3).for_each(|_| recorder.append("a", batch(of_epoch, &NewRecord::default())));
+    recorder.end_run(10).await;
+    recorder
+}
+
+/// An order for records with these offsets and leader epochs.
+fn order_in(topic_id: Uuid, records: &[(i64, i32)]) -> Order {
+    let offsets = records.iter().map(|&(offset, epoch)| Run::of_record(Offset(offset), LeaderEpoch(epoch)));
+    let partitions = BTreeMap::from([(PartitionId { topic_id, partition: 0 }, offsets.collect())]);
+    Order { id: Uuid::from_halves(9, 9), principal: "User:ann".to_owned(), time: Timestamp(15), partitions }
+}
+
+async fn plan_of_run(recorder: &Recorder, run: i64, topics: &str) -> Plan {
+    Plan::new(&recorder.backup, Moment::Run(run), &Filter::new(Some(topics), None).unwrap()).await.unwrap()
+}
+
+#[tokio::test]
+async fn order_for_a_restored_topic_counts_for_the_first_one() {
+    let recorder = three_records().await;
+    let of_copy = order_in(id_of_copy(FIRST_ID, Uuid::from_halves(2, 2)), &[(1, 2), (2, 65_540)]);
+    recorder.backup.add_orders(&[of_copy, order_in(Uuid::from_halves(3, 1), &[(0, 2)])]).await.unwrap();
+    check(&recorder, Moment::Latest, "a: 0 _1 2").await;
+}
+
+#[tokio::test]
+async fn later_order_for_another_topic_gets_a_warning() {
+    let mut plan = plan_of_run(&three_records().await, 1, "a").await;
+    let other = order_in(Uuid::from_halves(3, 1), &[(0, 2)]);
+    plan.add_orders(vec![Order { time: Timestamp(5), ..other.clone() }]);
+    assert_eq!(plan.erasure_warning(), None);
+    plan.add_orders(vec![other]);
+    assert!(plan.erasure_warning().unwrap().ends_with("run it again for: a"));
+}
+
+#[tokio::test]
+async fn new_cluster_gets_each_order_once_for_the_restored_records() {
+    let mut plan = plan_of_run(&three_records().await, 1, "a").await;
+    let (given, new_id) =
+        (order_in(FIRST_ID, &[(2, 2), (3, 2), (1, 3)]), id_of_copy(FIRST_ID, Uuid::from_halves(2, 2)));
+    plan.add_orders(vec![given.clone(), given.clone()]);
+    let (ids, expected) = ([("a".into(), new_id)].into(), vec![order_in(new_id, &[(2, 2)])]);
+    assert_eq!(plan.orders_for(&ids, Vec::new()), expected);
+    let in_same_cluster = plan.orders_for(&ids, vec![given.clone()]);
+    assert!(matches!(&in_same_cluster[..], [order] if order.id != given.id));
+    assert_eq!(plan.orders_for(&ids, expected), []);
+}
+
+#[tokio::test]
+async fn later_region_holds_for_an_earlier_run() {
+    let mut recorder = three_records().await;
+    recorder.manifest.topics[0].configs =
+        vec![Config { key: PLACEMENT.into(), value: "eu-*".into(), is_own: true }];
+    recorder.end_run(20).await;
+    assert_eq!(plan_of_run(&recorder, 1, "a").await.topics[0].config(PLACEMENT), Some("eu-*"));
+}
+
+/// A backup whose registry has these schemas with the ids from 1 on, and whose topic `a` has a record with the id 2.
+async fn with_schemas(schemas: [&str; 3]) -> Recorder {
+    let mut recorder = Recorder::new(&[SCHEMAS_TOPIC, "a"]);
+    let record = |key: Option<&[u8]>, value: &[u8]| {
+        batch(BatchSettings::default(), &NewRecord { key, value: Some(value), ..NewRecord::default() })
+    };
+    for ((id, schema), subject) in (1..).zip(schemas).zip(["a-value", "com.Payment", "a-b-value"]) {
+        let key = serde_json::json!({"keytype": "SCHEMA", "subject": subject, "version": 1}).to_string();
+        let value = serde_json::json!({"id": id, "schema": schema}).to_string();
+        recorder.append(SCHEMAS_TOPIC, record(Some(key.as_bytes()), value.as_bytes()));
+    }
+    recorder.append("a", record(None, &[0, 0, 0, 0, 2, 14]));
+    recorder.end_run(10).await;
+    recorder
+}
+
+#[tokio::test]
+async fn id_is_misread_only_if_records_have_it_and_its_schema_differs() {
+    let recorder = with_schemas(["[1]", "[2]", "[3]"]).await;
+    let plan = plan_of_run(&recorder, 1, "a").await;
+    let old = plan.schemas(&recorder.backup).await.unwrap();
+    assert_eq!(old.of_topic("a").map(|(id, _)| id).collect::<Vec<_>>(), [1]);
+    for (schemas, expected) in [(["[7]", "[ 2 ]", "[7]"], None), (["[1]", "[7]", "[3]"], Some([2].into()))] {
+        let here = plan.schemas(&with_schemas(schemas).await.backup).await.unwrap();
+        assert_eq!(plan.misread_ids(&recorder.backup, &old, &here).await.unwrap().remove("a"), expected);
     }
 }

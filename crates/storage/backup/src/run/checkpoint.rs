@@ -46,7 +46,8 @@ impl Checkpoint {
     }
 
     pub(crate) fn object(&self) -> Result<Bytes, BackupError> {
-        to_object(self).map_err(|error| BackupError::Refused(format!("cannot write a checkpoint: {error}")))
+        to_object(self, &[])
+            .map_err(|error| BackupError::Refused(format!("cannot write a checkpoint: {error}")))
     }
 
     /// Whether an attempt that begins as `new` may continue it. Records of a topic that is left out by now must not get into the backup.
@@ -79,7 +80,9 @@ impl Checkpoint {
             .buffered(REQUESTS_AT_ONCE);
         let (mut links, mut last) = (BTreeMap::new(), None);
         while let Some((name, bytes)) = objects.next().await {
-            let Some(mut found) = bytes?.and_then(|bytes| from_object::<Self>(&bytes).ok()) else { continue };
+            let Some((mut found, _)) = bytes?.and_then(|bytes| from_object::<Self>(&bytes).ok()) else {
+                continue;
+            };
             let is_linked = found.previous.is_empty() || links.contains_key(&found.previous);
             if is_linked && backup.has_chunks(&sizes, run, found.token, &found.pieces) && is_usable(&found) {
                 links.insert(name.clone(), (found.previous.detach(), std::mem::take(&mut found.pieces)));

@@ -282,7 +282,7 @@ impl Run<'_> {
         let of_groups = partitions.iter().filter(|partition| partition.topic == OFFSETS_TOPIC);
         let stable =
             survey::offsets(admin, of_groups, OffsetSpec::Latest, IsolationLevel::ReadCommitted).await?;
-        self.manifest.groups = survey::groups(admin, filter).await?;
+        self.manifest.groups = survey::groups(admin, filter, &partitions).await?;
         let floors = survey::high_watermarks(admin, &partitions).await?;
         self.manifest.time_ms =
             now_ms().max(self.previous.as_ref().map_or(0, |previous| previous.time_ms + 1));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_client::admin::{
     ConfigResource, ConfigResourceType, ConfigSource, DescribeConfigsOptions, GroupFilter, IsolationLevel,
-    OffsetSpec,
+    OffsetSpec, ShareGroupOffset,
 };
 use ottla_client::{Admin, CallOptions, ClientError, Target, TopicPartition};
 use ottla_mirror::Filter;
@@ -16,7 +16,7 @@ use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::{Instant, sleep};
 
 use crate::manifest::{Committed, Config, EntityPart, Group, Manifest, Quota};
-use crate::{BackupError, OFFSETS_TOPIC};
+use crate::{BackupError, OFFSETS_TOPIC, rules_of};
 
 /// How many topics or groups one request names.
 const NAMES_PER_REQUEST: usize = 500;
@@ -192,7 +192,11 @@ pub(super) async fn wait_for_markers(
 }
 
 /// The groups with their offsets in the selected topics.
-pub(super) async fn groups(admin: &Admin, filter: &Filter) -> Result<Vec<Group>, BackupError> {
+pub(super) async fn groups(
+    admin: &Admin,
+    filter: &Filter,
+    partitions: &[TopicPartition],
+) -> Result<Vec<Group>, BackupError> {
     let failed = |error: &ClientError| BackupError::of_client("list the groups", error);
     let (listed, errors) =
         admin.list_groups(&GroupFilter::default()).await.map_err(|error| failed(&error))?;
@@ -228,12 +232,14 @@ pub(super) async fn groups(admin: &Admin, filter: &Filter) -> Result<Vec<Group>,
         });
         add(name, false, offsets)?;
     }
+    let ends = high_watermarks(admin, partitions.iter().filter(|_| !sharing.is_empty())).await?;
     for group in sharing {
         let offsets = admin.list_share_group_offsets(&group.group_id).await.and_then(|offsets| {
             let known = offsets.into_iter().filter_map(|(at, offset)| Some((at, offset.transpose()?)));
             known
                 .map(|(at, offset)| {
-                    offset.map(|offset| committed(at, offset.start_offset, KafkaString::EMPTY))
+                    let end = ends.get(&at).copied();
+                    offset.map(|offset| committed(at, first_unsettled(offset, end), KafkaString::EMPTY))
                 })
                 .collect()
         });
@@ -242,7 +248,13 @@ pub(super) async fn groups(admin: &Admin, filter: &Filter) -> Result<Vec<Group>,
     Ok(groups)
 }
 
-/// Adds ACLs, quotas and the names of users. What the cluster does not show gets a note.
+/// Where a share group goes on. Its stored start offset lacks the last acknowledgements, which its lag counts. `end` is the high
+/// watermark from before the group was asked.
+fn first_unsettled(offset: ShareGroupOffset, end: Option<i64>) -> i64 {
+    end.filter(|_| offset.lag == Some(0)).unwrap_or(0).max(offset.start_offset)
+}
+
+/// Adds ACLs, quotas, rules and the names of users. What the cluster does not show gets a note.
 pub(super) async fn add_access(admin: &Admin, manifest: &mut Manifest) -> Result<(), BackupError> {
     let mut notes = Vec::new();
     let mut refused = |what: &str, error: ClientError| match error.code() {
@@ -272,9 +284,25 @@ pub(super) async fn add_access(admin: &Admin, manifest: &mut Manifest) -> Result
         }
         Err(error) => refused("quotas", error)?,
     }
+    let (rules, error) = rules_of(admin).await;
+    manifest.rules = rules.pairs();
+    error.map_or(Ok(()), |error| refused("keys of groups or the rules for prefixes", error))?;
     // They are only for a reminder after a restore.
     manifest.users =
         admin.describe_user_scram_credentials(&[]).await.unwrap_or_default().into_keys().collect();
     manifest.notes = notes;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn share_group_without_lag_goes_on_at_the_end() {
+        let at = |start_offset, lag| {
+            first_unsettled(ShareGroupOffset { start_offset, leader_epoch: None, lag }, Some(9))
+        };
+        assert_eq!([at(0, Some(0)), at(12, Some(0)), at(2, Some(1)), at(2, None)], [9, 12, 2, 2]);
+    }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, ensure};
 use ottla_client::admin::GroupFilter;
 use ottla_client::{Admin, OffsetAndMetadata, TopicPartition};
+use ottla_mirror::offsets::positions_topic;
 use ottla_record::Offset;
 use ottla_wire::{ErrorCode, KafkaString};
 
@@ -30,6 +31,7 @@ pub(super) async fn lower_to(
         .filter(|group| group.protocol_type != "share")
         .map(|group| group.group_id)
         .collect();
+    let has_positions = |topic: String| ends.contains_key(&TopicPartition::new(topic, 0));
     let mut lowered = Lowered::default();
     for (group, offsets) in admin.list_offsets_of_groups(&groups).await {
         let offsets = match offsets {
@@ -52,7 +54,11 @@ pub(super) async fn lower_to(
             .and_then(|results| results.into_values().collect::<Result<(), _>>())
         {
             Ok(()) => lowered.groups.push(group),
-            Err(error) if error.code() == ErrorCode::UnknownMemberId => lowered.with_members.push(group),
+            Err(error) if error.code() == ErrorCode::UnknownMemberId => {
+                if !positions_topic(&group).is_some_and(has_positions) {
+                    lowered.with_members.push(group);
+                }
+            }
             Err(error) => return Err(error).context(format!("cannot lower the offsets of group {group}")),
         }
     }

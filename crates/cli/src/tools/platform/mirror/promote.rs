@@ -97,14 +97,18 @@ impl Promotion<'_, '_> {
             if self.is_now { self.mirror.overview().await? } else { self.until_complete().await? };
         let began = Instant::now();
         let generation = self.mirror.command(Action::Stop, before.topics_in(Phase::Following)).await?;
-        let has_offsets = |overview: &Overview| overview.before_offsets_of(generation);
+        // A promoted topic takes no more orders of `ottla forget`, so they are copied a last time, too.
+        let last_copy = |overview: &Overview| {
+            overview.before_offsets_of(generation).or_else(|| overview.before_topics_of(generation))
+        };
         if self.is_now {
-            let _ = self.mirror.wait(began + LAST_OFFSETS_TIMEOUT, self.console, has_offsets).await?;
+            let _ = self.mirror.wait(began + LAST_OFFSETS_TIMEOUT, self.console, last_copy).await?;
         } else if !before.topics.iter().all(|topic| topic.phase == Phase::Ending) {
-            self.step(has_offsets).await?;
+            self.step(last_copy).await?;
         }
         let mut stopped = self.step(|overview| overview.before_settled_in(generation)).await?;
         let have_joined = stopped.topics.extract_if(.., |topic| topic.phase == Phase::Following).count() > 0;
+        let lacks_orders = self.is_now && stopped.before_topics_of(generation).is_some();
 
         let open = stopped.open_transactions();
         let transactions = self.find_commits(&open).await?;
@@ -130,6 +134,9 @@ impl Promotion<'_, '_> {
         before.acl_notes = &stopped.acl_notes - &self.shown_notes;
         let mut notes = status::notes(&before);
         notes.extend(lowered.notes());
+        if lacks_orders {
+            notes.push("the source's last changes of rules, and its last orders of ottla forget, may be missing; ottla forget status lists those that are here".to_owned());
+        }
         if !open.is_empty() {
             let (committed, aborted) = (request.transactions.len(), open.len() - request.transactions.len());
             notes.push(format!(

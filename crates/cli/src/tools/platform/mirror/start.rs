@@ -4,18 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
+use ottla_backup::schemas::{SCHEMAS_TOPIC, Schemas};
+use ottla_cli_frame::membership::describe_all_topics;
 use ottla_cli_frame::{Arguments, ClientProperties, Console, OptionSpec, Stop, load_properties};
-use ottla_client::ConfigProviders;
 use ottla_client::admin::TopicSelector;
-use ottla_mirror::messages::{Action, MirrorRequest};
+use ottla_client::{Admin, ConfigProviders};
+use ottla_mirror::messages::{Action, MirrorRequest, Pair, SourceTopic};
 use ottla_mirror::topics::name_clash;
-use ottla_mirror::{Part, Settings};
+use ottla_mirror::{Part, Settings, listed};
 use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
 use super::cluster::Mirror;
-use super::records::has_no_schemas;
+use super::records::{partitions_of, rules_of_topics, with_records};
 use super::{TOPICS, bytes_per_second, confirm, users};
 
 pub(super) const FROM: OptionSpec = OptionSpec::value(
@@ -46,8 +48,6 @@ pub(super) const THROTTLE: OptionSpec = OptionSpec::value(
     "With start: how much each broker copies in a second at most, such as 50MiB.",
 );
 
-const SCHEMAS_TOPIC: &str = "_schemas";
-
 /// How long the command waits for the topics to be created.
 const TOPICS_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -60,39 +60,31 @@ pub(super) async fn start(arguments: &Arguments, name: &str, console: &mut Conso
         .transpose()?
         .unwrap_or_default();
     let mirror = Mirror::open(arguments, name).await?;
-    let survey = mirror.send(&MirrorRequest::with_settings(Action::Survey, name, &settings)).await?;
+    let topics = schemas_here(&mirror.admin).await.into_iter().collect();
+    let survey = mirror
+        .send(&MirrorRequest { topics, ..MirrorRequest::with_settings(Action::Survey, name, &settings) })
+        .await?;
     settings.cluster_id = survey.cluster_id.to_string();
-    // A registry creates its topic with its first request, such as that of a visit to the console.
-    let schemas = KafkaString::from_static(SCHEMAS_TOPIC);
-    let replaces_schemas = survey.taken_names.contains(&schemas)
-        && has_no_schemas(&mirror.admin, &schemas).await.unwrap_or(false);
-    let taken: Vec<_> =
-        survey.taken_names.iter().filter(|name| !(replaces_schemas && **name == schemas)).collect();
-    if !taken.is_empty() {
-        return Err(anyhow!("not started: {}", name_clash(taken)).into());
-    }
+    replaceable(&mirror, &survey.taken_names).await?;
     writeln!(console.out(), "From {}, the mirror {name} copies:", settings.source())?;
     survey.findings.iter().try_for_each(|finding| writeln!(console.out(), "  {finding}"))?;
-    if replaces_schemas {
-        writeln!(console.out(), "  {schemas}, in place of the one here, which has no schemas")?;
-    }
     if !users.is_empty() {
         writeln!(console.out(), "  once, {}", users::described(&users))?;
+    }
+    if !survey.taken_names.is_empty() {
+        writeln!(
+            console.out(),
+            "It replaces these topics, which are empty here: {}",
+            listed(&survey.taken_names)
+        )?;
     }
     survey.warnings.iter().try_for_each(|warning| writeln!(console.out(), "Note: {warning}"))?;
     confirm(arguments, console, "Start?")?;
 
-    if replaces_schemas {
-        // A schema may have come while the question was open.
-        if !has_no_schemas(&mirror.admin, &schemas).await? {
-            return Err(anyhow!("not started: {}", name_clash([&schemas])).into());
-        }
-        mirror
-            .admin
-            .delete_topics(&[TopicSelector::Name(schemas)])
-            .await?
-            .into_values()
-            .collect::<Result<(), _>>()?;
+    // A record may have come while the question was open.
+    let replaced = replaceable(&mirror, &survey.taken_names).await?;
+    if !replaced.is_empty() {
+        mirror.admin.delete_topics(&replaced).await?.into_values().collect::<Result<(), _>>()?;
     }
     let request =
         MirrorRequest { bytes_per_second, ..MirrorRequest::with_settings(Action::Start, name, &settings) };
@@ -116,6 +108,35 @@ pub(super) async fn start(arguments: &Arguments, name: &str, console: &mut Conso
         }
     }
     Ok(())
+}
+
+/// The checksum of each schema's id here, for the broker that compares them with the source's.
+async fn schemas_here(admin: &Admin) -> Option<SourceTopic> {
+    admin.list_topics().await.ok()?.iter().find(|topic| topic.name == SCHEMAS_TOPIC)?;
+    let checksums = Schemas::of_cluster(admin).await.ok()?.checksums();
+    let pair =
+        |(id, checksum): (i32, u32)| Pair { key: id.to_string().into(), value: checksum.to_string().into() };
+    let configs = Some(checksums.into_iter().map(pair).collect());
+    Some(SourceTopic { name: SCHEMAS_TOPIC.into(), configs, ..SourceTopic::default() })
+}
+
+/// The ids of the topics that have names of the source's. Services create theirs with their first request, such as that of a visit
+/// to the console. Fails if one has records or rules, or belongs to a mirror.
+async fn replaceable(mirror: &Mirror<'_>, taken: &[KafkaString]) -> anyhow::Result<Vec<TopicSelector>> {
+    if taken.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut topics = describe_all_topics(&mirror.admin).await?;
+    topics.retain(|topic| taken.contains(&topic.name));
+    let mut used = with_records(&mirror.admin, partitions_of(topics.iter())).await?;
+    let rules = rules_of_topics(&mirror.admin, topics.iter().map(|topic| &topic.name)).await?;
+    used.extend(rules.into_iter().filter(|(_, rules)| !rules.is_empty()).map(|(name, _)| name));
+    let mirrored = mirror.overviews().await?.into_iter().flat_map(|overview| overview.topics);
+    used.extend(mirrored.map(|topic| topic.name).filter(|name| taken.contains(name)));
+    // The user may not describe these.
+    used.extend(taken.iter().filter(|name| topics.iter().all(|topic| topic.name != **name)).cloned());
+    ensure!(used.is_empty(), "not started: {}", name_clash(used));
+    Ok(topics.iter().map(|topic| TopicSelector::Id(topic.id)).collect())
 }
 
 fn settings(arguments: &Arguments) -> Result<Settings, Stop> {

@@ -9,6 +9,7 @@ use ottla_backup::manifest::Group;
 use ottla_backup::restore::Ends;
 use ottla_client::admin::QuotaEntity;
 use ottla_client::{Admin, ClientError, OffsetAndMetadata, TopicPartition};
+use ottla_mirror::offsets::positions_topic;
 use ottla_mirror::{count, listed};
 use ottla_record::Offset;
 use ottla_security::{AccessRule, ResourceType};
@@ -17,11 +18,12 @@ use ottla_wire::ErrorCode;
 const GROUPS_AT_ONCE: usize = 50;
 const RULES_PER_REQUEST: usize = 1000;
 
-/// Returns notes about the groups that do not get their offsets.
+/// Returns notes about the groups that need their offsets and do not get them. `exists` tells the topics of the cluster.
 pub(super) async fn restore_groups(
     admin: &Admin,
     groups: &[Group],
     ends: &Ends,
+    exists: impl Fn(&str) -> bool,
 ) -> anyhow::Result<Vec<String>> {
     let mut committed = stream::iter(groups)
         .map(async |group| (group, commit(admin, group, ends).await))
@@ -30,7 +32,8 @@ pub(super) async fn restore_groups(
     while let Some((group, result)) = committed.next().await {
         match result {
             Err(error) if matches!(error.code(), ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) => {
-                with_members.push(&group.name)
+                let has_positions = positions_topic(&group.name).is_some_and(|topic| exists(&topic));
+                with_members.extend((!has_positions).then_some(&group.name));
             }
             result => {
                 result.with_context(|| format!("cannot restore the offsets of group {}", group.name))?

@@ -7,7 +7,7 @@ use ottla_backup::restore::{Moment, Plan};
 use ottla_cli_frame::{Arguments, Stop};
 use ottla_record::crc32c;
 
-use super::{IGNORE_SPACE, LOCAL_BYTES, MISSING, NO_RETENTION, RENAME, RUN, UNTIL, WITHOUT};
+use super::{IGNORE_SCHEMAS, IGNORE_SPACE, LOCAL_BYTES, MISSING, NO_RETENTION, RENAME, RUN, UNTIL, WITHOUT};
 use crate::tools::platform::backup::{EXCLUDE, TOPICS, shown_time};
 
 /// The name of a restore's mirror.
@@ -59,6 +59,7 @@ pub(super) fn source(arguments: &Arguments, url: &str, plan: &Plan) -> String {
         &NO_RETENTION,
         &LOCAL_BYTES,
         &IGNORE_SPACE,
+        &IGNORE_SCHEMAS,
     ]) {
         words.push(format!("--{name}"));
         words.extend(value.map(shell_word));

@@ -5,6 +5,7 @@
 
 mod access;
 mod command;
+mod rules;
 mod space;
 mod target;
 
@@ -14,12 +15,13 @@ use std::time::Instant;
 use anyhow::anyhow;
 use jiff::{Timestamp, Zoned};
 use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender, has_definitions};
-use ottla_backup::{Backup, BackupError};
+use ottla_backup::{Backup, BackupError, orders_of};
 use ottla_cli_frame::times::{EXAMPLES, parse_time};
 use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
     Tool, YES, confirm,
 };
+use ottla_forget::Order;
 use ottla_mirror::{Filter, Overview, count, listed};
 
 use super::backup::{EXCLUDE, PATIENCE, TOPICS, admin, open, shown_time, store_settings, topic_filter};
@@ -41,8 +43,11 @@ const RENAME: OptionSpec = OptionSpec::value(
     "Give a topic another name. Groups get no offsets for it. May be repeated.",
 )
 .repeated();
-const WITHOUT: OptionSpec =
-    OptionSpec::value("without", "PARTS", "Leave out offsets, acls or quotas, separated by commas.");
+const WITHOUT: OptionSpec = OptionSpec::value(
+    "without",
+    "PARTS",
+    "Leave out offsets, acls, quotas or rules, separated by commas. Rules are the keys of groups and the regions of prefixes.",
+);
 const NO_RETENTION: OptionSpec = OptionSpec::flag(
     "no-retention",
     "Set retention.ms to -1 on the topics, so that old records are not deleted at once.",
@@ -61,12 +66,16 @@ const IGNORE_SPACE: OptionSpec = OptionSpec::flag(
     "ignore-space",
     "Begin although the disks seem too small, as those that compress or grow do.",
 );
+const IGNORE_SCHEMAS: OptionSpec = OptionSpec::flag(
+    "ignore-schemas",
+    "Begin although the registry here has other schemas under the ids in the records.",
+);
 
 pub(crate) const TOOL: Tool = Tool {
     name: "restore",
     script: None,
     summary: "Restore topics and groups from a backup, with the same offsets.",
-    description: "Restores the last run of the backup at URL, or the moment of --until or --run. Records keep their offsets and timestamps, and each transaction counts in all of its partitions or in none. Groups, schemas, SQL queries and connectors go on from that moment. Without --topics and --missing, ACLs and quotas are restored, too. It says what it will do, and asks. It never overwrites a topic that has records, and the topics take no writes until all of them are whole. After a failure or a kill, the same command continues. Tiered topics stay tiered if the cluster has a store. All nodes of the cluster must run Ottla.",
+    description: "Restores the last run of the backup at URL, or the moment of --until or --run. Records keep their offsets and timestamps, and each transaction counts in all of its partitions or in none. Groups, schemas, SQL queries and connectors go on from that moment. Contracts, regions and the orders of ottla forget still apply. Without --topics and --missing, ACLs, quotas and the regions of prefixes are restored, too. It says what it will do, and asks. It never overwrites a topic that has records, and the topics take no writes until all of them are whole. After a failure or a kill, the same command continues. Tiered topics stay tiered if the cluster has a store. All nodes of the cluster must run Ottla.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("URL")],
         options: &[
@@ -80,6 +89,7 @@ pub(crate) const TOOL: Tool = Tool {
             NO_RETENTION,
             LOCAL_BYTES,
             IGNORE_SPACE,
+            IGNORE_SCHEMAS,
             PATIENCE,
             YES,
             BOOTSTRAP_SERVER,
@@ -105,22 +115,27 @@ struct Parts {
     offsets: bool,
     acls: bool,
     quotas: bool,
-    /// Their names, in a note.
-    users: bool,
+    rules: bool,
+    /// Whether the command is for the whole cluster, and not for some topics.
+    is_whole: bool,
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let url = arguments.words().first().map_or("", String::as_str);
     let (moment, parts, settings) = (moment(arguments)?, parts(arguments)?, store_settings(url, console)?);
     let backup = open(arguments, &settings)?;
-    let asked = plan(arguments, &backup, moment).await?;
+    let mut asked = plan(arguments, &backup, moment).await?;
     let mirror = Mirror {
         admin: admin(arguments).await?,
         name: "",
         filter: Filter::new(None, None).map_err(Stop::Usage)?,
     };
     let overviews = target::overviews(&mirror).await?;
-    let (name, mut plan) = Box::pin(unfinished_or(asked, arguments, &backup, &overviews)).await?;
+    let orders = orders_of(&mirror.admin).await;
+    let orders = orders
+        .map_err(|cause| anyhow!("nothing is restored: cannot read the orders of ottla forget: {cause}"))?;
+    asked.add_orders(orders.clone());
+    let (name, mut plan) = Box::pin(unfinished_or(asked, arguments, &backup, &overviews, &orders)).await?;
     let name = name.to_string();
     if arguments.has(&MISSING) {
         // The user looks for what is lost, also in the topics that stay. Damage that only these have must not stop the others.
@@ -140,10 +155,15 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         )?);
     }
     Box::pin(space::fit(arguments, &backup, &target, &mut plan)).await?;
+    let changes = Box::pin(rules::survey(&target, &mut plan, &parts)).await?;
+    if !arguments.has(&IGNORE_SCHEMAS) {
+        Box::pin(rules::compare_schemas(&backup, &target, &mut plan)).await?;
+    }
+    plan.warnings.extend(plan.erasure_warning());
     if !parts.offsets {
         plan.groups.clear();
     }
-    describe(&backup.to_string(), &plan, &parts, &target, console)?;
+    describe(&backup.to_string(), &plan, &parts, &changes, &target, console)?;
     confirm(arguments, console, "Restore?")?;
 
     let began = Instant::now();
@@ -152,7 +172,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let source =
         command::source(arguments, folder.as_ref().and_then(|folder| folder.to_str()).unwrap_or(url), &plan);
     Box::pin(target.start(&source, &plan, &sender, console)).await?;
-    let notes = match Box::pin(restore(&mut target, &plan, &parts, &mut sender, console)).await {
+    let notes = match Box::pin(restore(&mut target, &plan, &parts, &changes, &mut sender, console)).await {
         Err(Stop::Failed(error)) => {
             target.end_if_empty().await;
             let state = "The restore has not ended. The topics that it has created take no writes. To continue, run the same command again, or";
@@ -205,6 +225,7 @@ async fn unfinished_or(
     arguments: &Arguments,
     backup: &Backup,
     mirrors: &[Overview],
+    orders: &[Order],
 ) -> Result<(Name, Plan), Stop> {
     let new = Name::new(arguments, &asked)?;
     let restores = || mirrors.iter().filter_map(|mirror| Some((Name::parse(&mirror.name)?, mirror)));
@@ -217,6 +238,7 @@ async fn unfinished_or(
         let Some(moment) = command::moment_in(&mirror.source) else { continue };
         // It may be a restore of another backup, or of a run that is deleted by now.
         let Ok(mut begun) = plan(arguments, backup, moment).await else { continue };
+        begun.add_orders(orders.to_vec());
         // A full run is the remedy for damage, which may have stopped that restore.
         let is_superseded = asked.base.full_runs.last().is_some_and(|full| full.run > begun.run);
         if Name::new(arguments, &begun)? == name && !is_superseded {
@@ -249,28 +271,39 @@ async fn restore(
     target: &mut Target<'_>,
     plan: &Plan,
     parts: &Parts,
+    changes: &rules::Changes,
     sender: &mut Sender<'_>,
     console: &mut Console<'_>,
 ) -> Result<Vec<String>, Stop> {
     let mut notes = Vec::new();
+    rules::restore(&target.mirror.admin, changes).await?;
     // Clients can read a topic while it is filled, and after a failure.
     if parts.acls {
         notes.extend(access::restore_acls(&target.mirror.admin, &plan.base).await?);
     }
-    if parts.users {
+    if parts.is_whole {
         notes.extend(access::missing_users(&target.mirror.admin, &plan.base).await);
     }
     // Services that run here start a query or a connector as soon as they read it. Its state and its offsets must be there by then.
     let (definitions, others): (Vec<&PlannedTopic>, Vec<_>) =
         plan.topics.iter().partition(|topic| has_definitions(&topic.new_name));
     let mut ends: Ends = target.fill(&others, sender, console).await?;
-    notes.extend(access::restore_groups(&target.mirror.admin, &plan.groups, &ends).await?);
+    notes.extend(
+        access::restore_groups(&target.mirror.admin, &plan.groups, &ends, |name| exists(target, plan, name))
+            .await?,
+    );
     if parts.quotas {
         access::restore_quotas(&target.mirror.admin, &plan.base).await?;
     }
     let last_ends = target.fill(&definitions, sender, console).await?;
-    notes.extend(access::restore_groups(&target.mirror.admin, &plan.groups, &last_ends).await?);
+    notes.extend(
+        access::restore_groups(&target.mirror.admin, &plan.groups, &last_ends, |name| {
+            exists(target, plan, name)
+        })
+        .await?,
+    );
     ends.extend(last_ends);
+    notes.extend(Box::pin(rules::restore_orders(&target.mirror.admin, plan)).await);
     target.open(&ends, console).await?;
     notes.append(&mut target.notes);
     if !sender.moved_ids.is_empty() {
@@ -280,6 +313,11 @@ async fn restore(
         ));
     }
     Ok(notes)
+}
+
+/// Whether the cluster has a topic after the restore.
+fn exists(target: &Target<'_>, plan: &Plan, name: &str) -> bool {
+    target.has_topic(name) || plan.topics.iter().any(|topic| topic.new_name == name)
 }
 
 fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
@@ -296,16 +334,17 @@ fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
 
 fn parts(arguments: &Arguments) -> Result<Parts, Stop> {
     let is_whole = !arguments.has(&TOPICS) && !arguments.has(&MISSING);
-    let mut parts = Parts { offsets: true, acls: is_whole, quotas: is_whole, users: is_whole };
+    let mut parts = Parts { offsets: true, acls: is_whole, quotas: is_whole, rules: true, is_whole };
     for name in arguments.value(&WITHOUT)?.unwrap_or_default().split(',').map(str::trim) {
         match name {
             "offsets" => parts.offsets = false,
             "acls" => parts.acls = false,
             "quotas" => parts.quotas = false,
+            "rules" => parts.rules = false,
             "" => {}
             _ => {
                 return Err(Stop::Usage(format!(
-                    "--without {name}: offsets, acls or quotas would be right."
+                    "--without {name}: offsets, acls, quotas or rules would be right."
                 )));
             }
         }
@@ -337,6 +376,7 @@ fn describe(
     url: &str,
     plan: &Plan,
     parts: &Parts,
+    changes: &rules::Changes,
     target: &Target<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), Stop> {
@@ -368,6 +408,9 @@ fn describe(
         if is_restored && number > 0 {
             writeln!(out, "  {}", count(number, noun))?;
         }
+    }
+    if !changes.is_empty() {
+        writeln!(out, "  {}", listed(changes.keys().map(rules::described)))?;
     }
     let tiered =
         listed(plan.topics.iter().filter(|topic| !topic.tiering.is_empty()).map(|topic| &topic.new_name));

@@ -1,6 +1,7 @@
 //! The cluster that gets a restore: what is in the way there, and the steps of the mirror that holds the topics.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -17,24 +18,28 @@ use ottla_mirror::messages::{Action, MirrorRequest, Pair, SourceTopic};
 use ottla_mirror::origin::ORIGIN;
 use ottla_mirror::topics::{Configuration, SourceValue, configuration};
 use ottla_mirror::{Overview, Part, Phase, Settings, listed};
+use ottla_residency::PLACEMENT;
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::Instant;
 
 use super::command::is_restore;
-use super::{MISSING, NO_RETENTION};
+use super::{MISSING, NO_RETENTION, rules};
 use crate::tools::platform::backup::{patience, progress, report_wait};
 use crate::tools::platform::mirror::cluster::Mirror;
-use crate::tools::platform::mirror::records::has_no_schemas;
+use crate::tools::platform::mirror::records::{partitions_of, with_records};
 
 /// How long the brokers may take for a step, with thousands of partitions.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const TOPICS_PER_REQUEST: usize = 500;
+const EPOCH_DISTANCE_MAX: u64 = 1 << 18;
 
 pub(super) struct Target<'a> {
     pub(super) mirror: Mirror<'a>,
     /// The topics that it had before the restore.
     topics: Vec<TopicDescription>,
-    /// Those of them that the restore deletes, with their ids.
+    /// The racks of its live brokers.
+    pub(super) racks: Vec<Option<String>>,
+    /// The topics that the restore deletes, with their ids.
     pub(super) replaced: BTreeMap<KafkaString, Uuid>,
     /// The mirrors of restores that have not ended, and the topics that they hold.
     unfinished: BTreeMap<KafkaString, BTreeSet<KafkaString>>,
@@ -92,6 +97,7 @@ impl<'a> Target<'a> {
         let mut target = Self {
             topics: describe_all_topics(&mirror.admin).await?,
             mirror,
+            racks: Vec::new(),
             replaced: BTreeMap::new(),
             unfinished: restores.into_iter().map(held).collect(),
             continued: BTreeSet::new(),
@@ -104,6 +110,7 @@ impl<'a> Target<'a> {
         // A cluster that is built anew often gets the id of the lost one.
         let cluster = target.mirror.admin.describe_cluster(DescribeClusterOptions::default()).await;
         let cluster = cluster.context("nothing is restored: cannot describe the cluster")?;
+        target.racks = cluster.nodes.iter().map(|node| node.rack.clone()).collect();
         let has_topic = |id: Uuid| target.topics.iter().any(|topic| topic.id == id);
         let has_common_topic = plan.base.has_surviving_topic(|topic| has_topic(topic.id));
         target.is_origin = has_common_topic && cluster.cluster_id.as_deref() == Some(&plan.base.cluster_id);
@@ -131,6 +138,7 @@ impl<'a> Target<'a> {
             .map(|topic| (topic.name.clone(), topic.id))
             .collect();
         target.try_names(names.iter()).await?;
+        rules::keep_those_of_topics(&target, plan).await?;
         target.try_keys(plan).await?;
         Ok(target)
     }
@@ -171,19 +179,8 @@ impl<'a> Target<'a> {
         let restores = overviews.into_iter().filter(|overview| is_restore(&overview.name));
         let held: BTreeSet<KafkaString> =
             restores.flat_map(|overview| overview.topics).map(|topic| topic.name).collect();
-        let admin = &self.mirror.admin;
         let partitions = partitions_of(topics.iter().copied().filter(|topic| !held.contains(&topic.name)));
-        let wanted = partitions.into_iter().map(|partition| (partition, OffsetSpec::Latest)).collect();
-        let mut used = BTreeSet::new();
-        for (partition, end) in admin.list_offsets(wanted, IsolationLevel::ReadUncommitted).await {
-            let topic = partition.topic;
-            let end = end.with_context(|| format!("cannot tell whether {topic} has records; start its brokers, use --rename or --exclude, or delete it if it is lost"))?;
-            // A registry writes a record without content when it starts.
-            if end.offset.0 != 0 && !(topic == "_schemas" && has_no_schemas(admin, &topic).await?) {
-                used.insert(topic);
-            }
-        }
-        Ok(used)
+        with_records(&self.mirror.admin, partitions).await
     }
 
     /// Lets the cluster check the new names, and tell its defaults.
@@ -214,7 +211,8 @@ impl<'a> Target<'a> {
     /// another release than this command.
     async fn try_keys(&mut self, plan: &Plan) -> anyhow::Result<()> {
         let own = plan.topics.iter().flat_map(|topic| &topic.configs).filter(|config| config.is_own);
-        let mut keys: BTreeSet<&str> = own.map(|config| config.key.as_str()).chain([ORIGIN]).collect();
+        let mut keys: BTreeSet<&str> =
+            own.map(|config| config.key.as_str()).chain([ORIGIN, PLACEMENT]).collect();
         keys.retain(|key| !self.defaults.contains_key(*key));
         for key in keys {
             let mut probe = NewTopic::new(self.mirror.name, Some(1), Some(1));
@@ -273,6 +271,11 @@ impl<'a> Target<'a> {
             }
         }
         Ok(ids)
+    }
+
+    /// Whether it had a topic with this name before the restore.
+    pub(super) fn has_topic(&self, name: &str) -> bool {
+        self.topics.iter().any(|topic| topic.name == name)
     }
 
     /// Whether an earlier attempt at this restore has created a topic.
@@ -403,10 +406,8 @@ impl<'a> Target<'a> {
                 absent.map(|topic| SourceTopic { name: topic.new_name.clone(), ..SourceTopic::default() });
             self.mirror.command(Action::CopyAnew, absent.collect()).await?;
         }
-        let mut left_out = Vec::new();
         let wanted = topics.iter().map(|topic| {
             let configuration = self.configuration(topic);
-            left_out.extend(configuration.left_out.iter().map(|key| format!("{key} of {}", topic.new_name)));
             let pair = |(key, value): (String, String)| Pair { key: key.into(), value: value.into() };
             SourceTopic {
                 name: topic.new_name.clone(),
@@ -414,7 +415,7 @@ impl<'a> Target<'a> {
                 id: Uuid::ZERO,
                 partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
                 replication_factor: topic.replication_factor,
-                leader_epoch: topic.leader_epoch,
+                leader_epoch: topic.leader_epoch.saturating_add(epoch_distance()),
                 configs: Some(configuration.values.into_iter().map(pair).collect()),
             }
         });
@@ -423,12 +424,6 @@ impl<'a> Target<'a> {
             let response = self.mirror.send(&request).await?;
             self.notes.extend(response.warnings.iter().map(ToString::to_string));
             generation = response.generation;
-        }
-        if !left_out.is_empty() {
-            self.notes.push(format!(
-                "these settings are unknown here or belong to the old cluster, and are not restored: {}",
-                listed(left_out)
-            ));
         }
         Ok(generation)
     }
@@ -458,17 +453,16 @@ impl<'a> Target<'a> {
     }
 }
 
+/// Two copies of a topic get other records at the same offsets. An order of `ottla forget` counts for both, and tells these records
+/// apart by their leader epochs. The copies may be in different clusters, so only chance can keep their epochs apart.
+fn epoch_distance() -> i32 {
+    (RandomState::new().hash_one(()) % EPOCH_DISTANCE_MAX) as i32
+}
+
 /// Kafka's protocol has one code for an unknown key and for a wrong value.
 pub(super) fn is_unknown_key(error: &ClientError) -> bool {
     let text = error.to_string();
     text.contains("Unknown topic config name") || text.contains("Unknown group config name")
-}
-
-fn partitions_of<'a>(topics: impl Iterator<Item = &'a TopicDescription>) -> Vec<TopicPartition> {
-    let of_topic = |topic: &'a TopicDescription| {
-        (0..).take(topic.partitions.len()).map(|index| TopicPartition::new(topic.name.clone(), index))
-    };
-    topics.flat_map(of_topic).collect()
 }
 
 fn cuts_of<'a>(topics: impl Iterator<Item = &'a PlannedTopic>) -> Ends {

@@ -1,0 +1,106 @@
+//! The orders of `ottla forget` in a restore.
+//!
+//! An order for a topic counts for all topics of its [`lineage`]: they have the same records at the same offsets and leader epochs.
+//! What each copy has got later has epochs of its own.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_forget::{Offsets, Order, Orders, PartitionId, Run, is_internal};
+use ottla_mirror::listed;
+use ottla_mirror::origin::{id_of_copy, lineage};
+use ottla_record::Offset;
+use ottla_wire::{KafkaString, Uuid};
+
+use super::{Plan, PlannedTopic, Span};
+
+/// The records of an order in a restored partition.
+struct Part<'a> {
+    topic: &'a PlannedTopic,
+    partition: i32,
+    span: Span,
+    offsets: &'a Offsets,
+}
+
+impl Plan {
+    /// Leaves out the records of these orders, too. A cluster may have some that no run has stored yet.
+    pub fn add_orders(&mut self, orders: Vec<Order>) {
+        self.orders.extend(orders);
+        // Of the orders that repeat each other, the first and the most complete one gives the receipt.
+        self.orders.sort_by_key(|order| (order.time, Reverse(order.count())));
+        let mut runs: BTreeMap<i64, Vec<Run>> = BTreeMap::new();
+        for part in self.parts().into_iter().flat_map(|(_, parts)| parts) {
+            runs.entry(part.span.series).or_default().extend(part.offsets.runs());
+        }
+        self.erased = runs.into_iter().map(|(series, runs)| (series, Offsets::from_iter(runs))).collect();
+    }
+
+    fn parts(&self) -> Vec<(&Order, Vec<Part<'_>>)> {
+        let mut by_lineage: BTreeMap<u64, Vec<&PlannedTopic>> = BTreeMap::new();
+        for topic in &self.topics {
+            // The two differ if a controller of an earlier release has made the copy.
+            let ids = topic.origin().into_iter().flat_map(|origin| [origin.id, topic.id]);
+            for first in ids.map(lineage).collect::<BTreeSet<_>>() {
+                by_lineage.entry(first).or_default().push(topic);
+            }
+        }
+        let mut all = Vec::new();
+        for order in &self.orders {
+            let mut parts = Vec::new();
+            for (&PartitionId { topic_id, partition }, offsets) in &order.partitions {
+                for &topic in by_lineage.get(&lineage(topic_id)).into_iter().flatten() {
+                    let span = usize::try_from(partition).ok().and_then(|index| topic.partitions.get(index));
+                    parts.extend(span.map(|&span| Part { topic, partition, span, offsets }));
+                }
+            }
+            all.push((order, parts));
+        }
+        all
+    }
+
+    /// Names the topics that may bring back a forgotten person. An order has only the records that its search has found, and never
+    /// what was searched for.
+    pub fn erasure_warning(&self) -> Option<String> {
+        let has_later_order = self.orders.iter().any(|order| order.time.0 > self.time_ms);
+        let is_concerned = |topic: &&PlannedTopic| {
+            (has_later_order && !is_internal(&topic.name))
+                || topic.partitions.iter().any(|span| self.erased.contains_key(&span.series))
+        };
+        let names = listed(self.topics.iter().filter(is_concerned).map(|topic| &topic.new_name));
+        (!names.is_empty()).then(|| format!(
+            "records that ottla forget has erased are left out. Those that had left the cluster before it searched, as by retention or compaction, may come back, so run it again for: {names}"
+        ))
+    }
+
+    /// The orders that the new cluster must get, for its receipts and for later copies. `ids` are those of the restored topics, and
+    /// `present` the orders that it has.
+    pub fn orders_for(&self, ids: &BTreeMap<KafkaString, Uuid>, present: Vec<Order>) -> Vec<Order> {
+        let (mut known, mut orders) = (Orders::default(), Vec::new());
+        present.into_iter().for_each(|order| known.insert(order));
+        for (order, parts) in self.parts() {
+            let mut partitions: BTreeMap<PartitionId, Offsets> = BTreeMap::new();
+            for Part { topic, partition, span, offsets } in parts {
+                let Some(&topic_id) = ids.get(&topic.new_name) else { continue };
+                // Later offsets and epochs belong to the records that the topic will get.
+                let old = offsets.runs().iter().filter(|run| run.leader_epoch.0 <= topic.leader_epoch);
+                let restored: Offsets =
+                    old.map(|run| Run { last: run.last.min(Offset(span.cut_offset - 1)), ..*run }).collect();
+                let id = PartitionId { topic_id, partition };
+                if !restored.is_empty()
+                    && !known.of_partition(id).is_some_and(|known| known.covers(&restored))
+                {
+                    let all = partitions.entry(id).or_default();
+                    *all = all.union(&restored);
+                }
+            }
+            let Some(first) = partitions.keys().next() else { continue };
+            // An order never changes, so the cluster that has given it gets another one.
+            let id =
+                if known.order(order.id).is_some() { id_of_copy(order.id, first.topic_id) } else { order.id };
+            let new = Order { id, partitions, principal: order.principal.clone(), time: order.time };
+            known.insert(new.clone());
+            orders.push(new);
+        }
+        orders
+    }
+}
